@@ -11,11 +11,11 @@ from stranger import REPO, at_home, commit, one, run, serving
 #: same numbers. Who adds a crate to the clients has a reason.
 CRATES = {
     "": 70,
-    "broker": 108,
-    "streams": 136,
-    "broker,streams": 158,
-    "broker,streams,tls": 231,
-    "broker,sql": 297,
+    "broker": 112,
+    "streams": 138,
+    "broker,streams": 160,
+    "broker,streams,tls": 233,
+    "broker,sql": 299,
 }
 
 

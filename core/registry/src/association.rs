@@ -11,9 +11,9 @@ use crate::model::{guid_text, text_of};
 use crate::query::Query;
 use crate::record::{Key, Record};
 use crate::refusal::{Granted, association, association_conflict, bad_request, no_association};
-use crate::state::State;
+use crate::session::Session;
 use crate::subject;
-use wellhead_base::md5::md5;
+use md5::{Digest, Md5};
 
 const TOPIC: &str = "topic";
 /// Stands for every namespace in a question.
@@ -65,7 +65,7 @@ fn wanted(request: &Json, info: &Json, id: &str) -> Granted<Wanted> {
         return Err(crate::refusal::invalid_subject(&subject));
     }
     let place = Place { name, namespace, resource, part, subject };
-    let guid = guid_text(md5(format!("{id}\n{}", place.text()).as_bytes()));
+    let guid = guid_text(Md5::digest(format!("{id}\n{}", place.text())).into());
     Ok(Wanted {
         made: Association {
             place,
@@ -80,7 +80,7 @@ fn wanted(request: &Json, info: &Json, id: &str) -> Granted<Wanted> {
     })
 }
 
-impl State {
+impl Session<'_> {
     /// Those that a question names: by `of`, and by what stands behind the question mark.
     pub fn associations_of(&self, query: &Query, of: impl Fn(&Association) -> bool) -> Json {
         let parts: Vec<&str> = query.all("associationType").collect();
@@ -119,17 +119,21 @@ impl State {
         if infos.is_empty() {
             return Err(association("'associations' cannot be null or empty"));
         }
-        let all =
-            infos.iter().map(|i| wanted(request, i, &resource)).collect::<Granted<Vec<_>>>()?;
+        // There are two association types, so a third entry is rejected below as a duplicate.
+        let all = infos
+            .iter()
+            .take(3)
+            .map(|i| wanted(request, i, &resource))
+            .collect::<Granted<Vec<_>>>()?;
         // Each is decided on what the ones before it come to: a schema among them gets an id.
-        let mut after = self.clone();
+        let mut after = self.state.clone();
         let (mut records, mut said) = (Vec::new(), Vec::new());
         for (i, one) in all.iter().enumerate() {
             let part = &one.made.place.part;
             if all[..i].iter().any(|o| o.made.place.part == *part) {
                 return Err(association(format!("'associations' has two of the type '{part}'")));
             }
-            let mut new = after.bound(one, id.is_some())?;
+            let mut new = Session { state: &after, ..*self }.bound(one, id.is_some())?;
             if let Some(made) = new.1.take() {
                 said.push(made);
             }
@@ -244,7 +248,7 @@ fn frozen(a: &Association) -> crate::refusal::Refusal {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::rest::Request;
+    use crate::{Request, State};
 
     fn ask(state: &mut State, method: &str, target: &str, body: &str) -> (u16, String) {
         let decision = state.decide(Request { method, target, body: body.as_bytes() }, "c");

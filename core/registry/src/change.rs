@@ -6,11 +6,14 @@ use crate::answer::{self, Answer};
 use crate::compat::Earlier;
 use crate::json::{Json, Members};
 use crate::lookup::{Understood, dress};
+use crate::model::guid_text;
 use crate::record::{Key, Record, Version, of_subject};
 use crate::refusal::{self, Granted, invalid_schema, not_permitted};
+use crate::session::Session;
 use crate::settings::{Config, Mode, Wrong, wrong};
-use crate::state::{State, Stored};
+use crate::state::Stored;
 use crate::subject::{self, DEFAULT, GLOBAL};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// An answer, and the records that have to be durable before it is given.
@@ -34,11 +37,11 @@ fn decided(records: Vec<Record>, body: &Json) -> Granted<Decision> {
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Ways {
     pub normalize: bool,
-    /// Whether or not it fits the earlier versions.
+    /// Skips the compatibility check, and lets an import reuse a permanently deleted id.
     pub force: bool,
 }
 
-impl State {
+impl Session<'_> {
     fn may_write(&self, subject: &str) -> Granted<()> {
         if self.mode_in_scope(subject).reads_only() {
             let context = subject::prefix(subject::context_of(subject));
@@ -61,7 +64,7 @@ impl State {
         let ways = Ways { normalize: ways.normalize || config.is("normalize"), ..ways };
         if !config.adds()
             && !asked.schema.trim().is_empty()
-            && let Some(found) = self.already(&asked, ways.normalize)?
+            && let Some(found) = self.budget.scoped(|| self.already(&asked, ways.normalize))?
         {
             return decided(Vec::new(), &answer::registered(found, &shown(found)?));
         }
@@ -110,6 +113,9 @@ impl State {
                 return Err(refusal::incompatible(&subject, &clashes));
             }
         }
+        if new.version.id >= 0 {
+            self.check_import(&new.version, ways.force)?;
+        }
         let known = self.known_id(&new).filter(|id| new.version.id < 0 || new.version.id == *id);
         self.write(new.version, next, known, mode, shown)
     }
@@ -119,9 +125,9 @@ impl State {
         let understood = self.understand_asked(asked, false, normalize)?;
         let Some(found) = self.find(&understood, false, latest) else { return Ok(None) };
         let same_id = asked.id < 0 || asked.id == found.id;
-        Ok(Some(found).filter(|f| {
-            same_id && (latest || asked.version == 0 || asked.version == f.version.version)
-        }))
+        // Only a repeated import may name an existing version: otherwise it is a compare-and-set.
+        let repeated = asked.id == found.id && asked.version == found.version.version;
+        Ok((repeated || same_id && (latest || asked.version == 0)).then_some(found))
     }
 
     fn write(
@@ -138,9 +144,18 @@ impl State {
         } else if new.version != next && !mode.imports() {
             return Err(invalid_schema("Version is not one more than previous version"));
         }
+        if let Some(old) = self.version(&new.subject, new.version, true)
+            && (old.id != new.id || !old.same_schema(&new))
+        {
+            return Err(not_permitted(format!(
+                "Version {} of subject {} already exists with id {}; import the schema under \
+                 another version, subject or context",
+                new.version, new.subject, old.id
+            )));
+        }
         new.id = match known {
             Some(id) => id,
-            None if new.id >= 0 => self.free_id(&new, context)?,
+            None if new.id >= 0 => new.id,
             None => self
                 .last_id(context)
                 .checked_add(1)
@@ -162,26 +177,21 @@ impl State {
         decided(records, &answer::registered(&stored, &shown(&stored)?))
     }
 
-    /// An id that was asked for: nothing else may have it.
-    fn free_id(&self, new: &Version, context: &str) -> Granted<i32> {
-        let same = |s: &Stored| {
-            let bare = |v: &Version| Version {
-                subject: String::new(),
-                version: 0,
-                id: 0,
-                deleted: false,
-                ..v.clone()
-            };
-            bare(&s.version) == bare(new)
+    /// An imported id must not mean, or have meant, another schema.
+    fn check_import(&self, new: &Version, force: bool) -> Granted<()> {
+        let context = subject::context_of(&new.subject);
+        let hint = match (self.schema_of(context, new.id), self.reserved_for(context, new.id)) {
+            (Some(other), _) if !other.same_schema(new) => "",
+            (None, Some(guid)) if guid != new.guid() && !force => {
+                " A permanently deleted schema had this id. Add force=true if no record uses it."
+            }
+            _ => return Ok(()),
         };
-        match self.with_id(context, new.id).next() {
-            Some(other) if !same(other) => Err(not_permitted(format!(
-                "Overwrite new schema with id {} in context {} is not permitted.",
-                new.id,
-                subject::prefix(context)
-            ))),
-            _ => Ok(new.id),
-        }
+        Err(not_permitted(format!(
+            "Overwrite new schema with id {} in context {} is not permitted.{hint}",
+            new.id,
+            subject::prefix(context)
+        )))
     }
 
     /// What stands between a schema and those versions, the latest of them first; deleted ones do
@@ -202,17 +212,21 @@ impl State {
         let of_group =
             |v: &Version| group.and_then(|g| v.metadata.as_ref()?.properties.get(g).cloned());
         let own = of_group(&new.version);
-        let earlier =
-            versions.into_iter().filter(|s| of_group(&s.version) == own).map(|s| Earlier {
-                version: s.version.version,
-                text: &s.schema,
-                read: Box::new(|| self.understand(s)),
+        let lenient = config.text("compatibilityPolicy") == Some("LENIENT");
+        let check = (new.fingerprint, level, lenient);
+        let earlier = versions.into_iter().filter(|s| of_group(&s.version) == own);
+        for old in earlier.take(level.versions()).filter(|s| !s.passed.contains(&check)) {
+            let clashes = self.budget.scoped(|| {
+                let schema = self.understand(old);
+                let old = Earlier { version: old.version.version, text: &old.schema, schema };
+                level.clashes(&new.schema, lenient, old, self.budget)
             });
-        all.extend(level.clashes(
-            &new.schema,
-            config.text("compatibilityPolicy") == Some("LENIENT"),
-            earlier,
-        ));
+            if !clashes.is_empty() || self.budget.check().is_err() {
+                all.extend(clashes);
+                break;
+            }
+            old.passed.insert(check);
+        }
         if !all.is_empty() {
             let fields = config.is("validateFields");
             all.push(format!("{{validateFields: '{fields}', compatibility: '{}'}}", level.name));
@@ -243,7 +257,7 @@ impl State {
         if !stored.deleted {
             return Err(refusal::version_not_deleted(subject, number));
         }
-        let mut records = vec![stored.key().gone()];
+        let mut records = purge(&[stored]);
         if self.versions(subject).count() == 1 {
             records.extend(self.settings_gone(subject));
         }
@@ -279,8 +293,7 @@ impl State {
         }
         let last = going.last().map_or(0, |s| s.version.version);
         let records = if permanent {
-            // The last first: versions may refer to earlier ones.
-            going.iter().rev().map(|s| s.key().gone()).chain(self.settings_gone(subject)).collect()
+            [purge(&going), self.settings_gone(subject)].concat()
         } else {
             vec![
                 Key::DeleteSubject(subject.to_owned())
@@ -311,7 +324,10 @@ impl State {
         }
         self.may_write(subject)?;
         let record = config.is_some().then(|| Key::Config(subject.to_owned()).gone());
-        let body = config.unwrap_or_default().with_level().json(Members::default());
+        let body = config
+            .unwrap_or_default()
+            .with_level(self.config_in_scope(subject).level())
+            .json(Members::default());
         decided(record.into_iter().collect(), &body)
     }
 
@@ -330,7 +346,9 @@ impl State {
             if self.has(subject, false) {
                 return Err(not_permitted("Cannot import since found existing subjects"));
             }
-            for stored in self.all().filter(|s| subject::covers(subject, &s.subject)) {
+            let deleted: Vec<_> =
+                self.all().filter(|s| subject::covers(subject, &s.subject)).collect();
+            for stored in &deleted {
                 let number = stored.version.version;
                 if self
                     .referring(&stored.subject, number)
@@ -338,8 +356,8 @@ impl State {
                 {
                     return Err(refusal::referred_to(&stored.subject, number));
                 }
-                records.push(stored.key().gone());
             }
+            records = purge(&deleted);
             records.push(Key::ClearSubject(subject.to_owned()).with(of_subject(subject).done()));
         }
         let key = Key::Mode(subject.to_owned());
@@ -377,6 +395,16 @@ impl State {
     }
 }
 
+/// The records that delete versions permanently and keep their ids from being reused.
+fn purge(versions: &[&Arc<Stored>]) -> Vec<Record> {
+    let reservations = versions.iter().map(|s| {
+        let key = Key::ReservedId { context: subject::context_of(&s.subject).to_owned(), id: s.id };
+        key.with(Members::default().text("guid", &*guid_text(s.guid)).done())
+    });
+    // The last first: versions may refer to earlier ones.
+    reservations.chain(versions.iter().rev().map(|s| s.key().gone())).collect()
+}
+
 /// Fields that the metadata reserve stay reserved, and no schema has them.
 fn reserved_clashes(new: &Understood, latest: Option<&Arc<Stored>>) -> Vec<String> {
     let reserved = |v: &Version| {
@@ -386,18 +414,18 @@ fn reserved_clashes(new: &Understood, latest: Option<&Arc<Stored>>) -> Vec<Strin
             .split(',')
             .map(|f| f.trim().to_owned())
             .filter(|f| !f.is_empty())
-            .collect::<Vec<_>>()
+            .collect::<BTreeSet<_>>()
     };
     let now = reserved(&new.version);
     let before = latest.map(|l| reserved(&l.version)).unwrap_or_default();
-    let removed = before.iter().filter(|f| !now.contains(f));
+    let removed = before.difference(&now);
     let removed = removed.map(|f| {
         let what = "removed from its metadata which is present in the old schema's metadata.";
         format!("The new schema has reserved field {f} {what}")
     });
-    let taken = now
-        .iter()
-        .filter(|f| new.schema.has_field(f))
-        .map(|f| format!("The new schema has field that conflicts with the reserved field {f}."));
+    let taken =
+        new.schema.field_names().into_iter().filter(|f| now.contains(*f)).map(|f| {
+            format!("The new schema has field that conflicts with the reserved field {f}.")
+        });
     removed.chain(taken).collect()
 }

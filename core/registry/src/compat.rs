@@ -1,8 +1,11 @@
 //! What the seven levels of compatibility ask for. Owns: which schemas are compared, and which way.
 //! Does not own: what a format finds (`format` and below it).
 
+use crate::budget::Budget;
 use crate::format::Schema;
+use crate::model::Fingerprint;
 use crate::sides::{NEW_READS, OLD_READS};
+use std::sync::Mutex;
 
 /// How a subject's schemas may change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,11 +39,35 @@ pub const DEFAULT: Level = LEVELS[1];
 /// An old schema is quoted in a message up to this length.
 const QUOTED_MAX: usize = 10 * 1024;
 
-/// An earlier version, read when it is compared.
+/// The latest compatibility checks that passed against one stored version.
+///
+/// The broker decides a change twice: concurrently with other requests, and again while it holds
+/// the write lock. This cache keeps the comparison out of the second pass.
+#[derive(Debug, Default)]
+pub struct PassedChecks(Mutex<Vec<Check>>);
+
+/// The new schema, the level, and whether the policy was lenient.
+type Check = (Fingerprint, Level, bool);
+
+impl PassedChecks {
+    const CAPACITY: usize = 8;
+
+    pub fn contains(&self, check: &Check) -> bool {
+        self.0.lock().is_ok_and(|checks| checks.contains(check))
+    }
+    pub fn insert(&self, check: Check) {
+        if let Ok(mut checks) = self.0.lock() {
+            checks.truncate(Self::CAPACITY - 1);
+            checks.insert(0, check);
+        }
+    }
+}
+
+/// An earlier version of a subject.
 pub struct Earlier<'a> {
     pub version: i32,
     pub text: &'a str,
-    pub read: Box<dyn FnOnce() -> Result<Schema, String> + 'a>,
+    pub schema: Result<Schema, String>,
 }
 
 impl Level {
@@ -48,29 +75,21 @@ impl Level {
         LEVELS.iter().find(|l| l.name.eq_ignore_ascii_case(name)).copied()
     }
 
-    /// What stands between a new schema and the earlier ones, the latest of them first; nothing
-    /// where it fits. `lenient` is the policy of that name.
-    pub fn clashes<'a>(
+    /// How many of the latest versions a new schema is compared with.
+    pub fn versions(self) -> usize {
+        if self.transitive { usize::MAX } else { usize::from(self.backward || self.forward) }
+    }
+
+    /// The incompatibilities with one earlier version. `lenient` is the policy of that name.
+    pub fn clashes(
         self,
         new: &Schema,
         lenient: bool,
-        earlier: impl Iterator<Item = Earlier<'a>>,
+        old: Earlier<'_>,
+        budget: &Budget,
     ) -> Vec<String> {
-        if !self.backward && !self.forward {
-            return Vec::new();
-        }
-        for old in earlier.take(if self.transitive { usize::MAX } else { 1 }) {
-            let clashes = self.with(new, lenient, old);
-            if !clashes.is_empty() {
-                return clashes;
-            }
-        }
-        Vec::new()
-    }
-
-    fn with(self, new: &Schema, lenient: bool, old: Earlier<'_>) -> Vec<String> {
         let (version, text) = (old.version, old.text);
-        let old = match (old.read)() {
+        let old = match old.schema {
             Ok(old) => old,
             Err(why) => return vec![format!("version {version} cannot be read: {why}")],
         };
@@ -79,11 +98,11 @@ impl Level {
         }
         let mut all = Vec::new();
         if self.forward {
-            all.extend(old.clashes(new, lenient, OLD_READS));
+            all.extend(old.clashes(new, lenient, OLD_READS, budget));
         }
         let before = all.len();
         if self.backward {
-            all.extend(new.clashes(&old, lenient, NEW_READS));
+            all.extend(new.clashes(&old, lenient, NEW_READS, budget));
         }
         if all.len() > before || !self.backward && !all.is_empty() {
             all.push(format!("{{oldSchemaVersion: {version}}}"));

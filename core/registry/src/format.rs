@@ -1,6 +1,7 @@
 //! The three formats behind one door.
 
 use crate::avro::Avro;
+use crate::budget::Budget;
 use crate::json_schema::JsonSchema;
 use crate::protobuf::Proto;
 use crate::sides::Sides;
@@ -21,21 +22,31 @@ pub enum Schema {
 /// is used, and its text.
 pub type References = Vec<(String, String)>;
 
+/// How many of a format's rules a schema must follow.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Validation {
+    /// New schemas.
+    Strict,
+    /// Lookups, imports and `validateNewSchemas=false`.
+    Relaxed,
+    /// Schemas that data was already written with: they only need a clear meaning.
+    None,
+}
+
 impl Schema {
-    /// Understands a schema. One that is `new` is held to all the rules.
     pub fn read(
         kind: &str,
         text: &str,
         references: &References,
-        new: bool,
+        validation: Validation,
+        budget: &Budget,
     ) -> Result<Schema, String> {
+        budget.parse(text)?;
+        references.iter().try_for_each(|(_, text)| budget.parse(text))?;
         match kind {
-            AVRO => {
-                let texts: Vec<String> = references.iter().map(|(_, t)| t.clone()).collect();
-                Avro::read(text, &texts, new).map(Schema::Avro)
-            }
-            JSON => JsonSchema::read(text, references).map(Schema::Json),
-            PROTOBUF => Proto::read(text, references).map(Schema::Protobuf),
+            AVRO => Avro::read(text, references, validation, budget).map(Schema::Avro),
+            JSON => JsonSchema::read(text, references, validation, budget).map(Schema::Json),
+            PROTOBUF => Proto::read(text, references, budget).map(Schema::Protobuf),
             _ => Err(format!("Invalid schema type {kind}")),
         }
     }
@@ -56,18 +67,18 @@ impl Schema {
         }
     }
     /// The text that is kept where schemas are compared by what they mean.
-    pub fn normal(&self) -> Result<String, String> {
+    pub fn normal(&self, budget: &Budget) -> Result<String, String> {
         match self {
             Schema::Avro(s) => s.normal().canonical(),
             Schema::Json(s) => Ok(s.normal()),
-            Schema::Protobuf(s) => s.normal(),
+            Schema::Protobuf(s) => s.normal(budget),
         }
     }
     /// The text in a form that somebody asks for; one that is not known is the usual one.
-    pub fn formatted(&self, form: &str) -> Result<String, String> {
+    pub fn formatted(&self, form: &str, budget: &Budget) -> Result<String, String> {
         match self {
             Schema::Avro(s) if form == "resolved" => s.resolved(),
-            Schema::Protobuf(s) => s.formatted(form),
+            Schema::Protobuf(s) => s.formatted(form, budget),
             other => other.canonical(),
         }
     }
@@ -79,20 +90,36 @@ impl Schema {
         }
     }
     /// Why this one cannot read what was written with another of its kind.
-    pub fn clashes(&self, writer: &Schema, lenient: bool, sides: Sides) -> Vec<String> {
+    pub fn clashes(
+        &self,
+        writer: &Schema,
+        lenient: bool,
+        sides: Sides,
+        budget: &Budget,
+    ) -> Vec<String> {
         match (self, writer) {
-            (Schema::Avro(r), Schema::Avro(w)) => r.clashes(w, sides),
-            (Schema::Json(r), Schema::Json(w)) => r.clashes(w, lenient, sides),
-            (Schema::Protobuf(r), Schema::Protobuf(w)) => r.clashes(w, sides),
+            (Schema::Avro(r), Schema::Avro(w)) => r.clashes(w, sides, budget),
+            (Schema::Json(r), Schema::Json(w)) => r.clashes(w, lenient, sides, budget),
+            (Schema::Protobuf(r), Schema::Protobuf(w)) => r.clashes(w, sides, budget),
             _ => vec!["Incompatible because of different schema type".to_owned()],
         }
     }
-    /// Whether it has this member itself, for fields that are reserved.
-    pub fn has_field(&self, name: &str) -> bool {
+    /// The names of the top-level fields.
+    pub fn field_names(&self) -> Vec<&str> {
         match self {
-            Schema::Avro(s) => s.has_field(name),
-            Schema::Json(s) => s.has_field(name),
-            Schema::Protobuf(s) => s.has_field(name),
+            Schema::Avro(s) => s.field_names(),
+            Schema::Json(s) => s.field_names(),
+            Schema::Protobuf(s) => s.field_names(),
+        }
+    }
+    /// The additional checks of `validateFields=true`.
+    pub fn validate_fields(&self, budget: &Budget) -> Result<(), String> {
+        match self {
+            Schema::Protobuf(s) => s.validate(budget),
+            Schema::Json(s) if s.field_names().iter().any(|name| name.starts_with("$$")) => {
+                Err("Field names cannot start with $$ prefix".into())
+            }
+            _ => Ok(()),
         }
     }
 }

@@ -2,13 +2,14 @@
 //! compared and found again by their text, so what is read here is written as Jackson writes it,
 //! which is what the original registry's text went through.
 //!
-//! Owns: reading with a bound on depth, writing. Does not own: what the members mean.
+//! `serde_json` parses; its own `Value` keeps neither the order nor the digits.
 
+use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use std::collections::HashMap;
 use std::fmt::Write;
 
-/// Values within values. The reader and whoever walks a value recurse, and a peer chooses the text.
-pub const DEPTH_MAX: usize = 100;
+/// The recursion limit of `serde_json`, which also bounds every walk over a value.
+const DEPTH_MAX: usize = 127;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub enum Json {
@@ -35,10 +36,21 @@ pub enum Fractions {
 impl Json {
     /// Reads one value that is the whole text.
     pub fn read(text: &str) -> Result<Json, String> {
-        let mut reader = Reader { text, at: 0 };
-        let value = reader.value(0)?;
-        reader.space();
-        if reader.at < text.len() { Err(reader.wrong("the end")) } else { Ok(value) }
+        let (masked, numbers) = mask_numbers(text);
+        let mut parser = serde_json::Deserializer::from_slice(&masked);
+        let value = Builder(&mut numbers.into_iter()).deserialize(&mut parser);
+        value.and_then(|value| parser.end().map(|()| value)).map_err(|e| {
+            if e.to_string().starts_with("recursion limit") {
+                format!("nested more than {DEPTH_MAX} levels deep, which is the limit for JSON")
+            } else {
+                format!("not JSON: {e}")
+            }
+        })
+    }
+
+    /// The same value with numbers rounded to 64 bits.
+    pub fn to_value(&self) -> serde_json::Value {
+        serde_json::from_str(&self.to_text(Fractions::Double)).unwrap_or_default()
     }
 
     pub fn text(text: impl Into<String>) -> Json {
@@ -70,9 +82,6 @@ impl Json {
     }
     /// A whole number that fits.
     pub fn as_int(&self) -> Option<i64> {
-        if let Json::Number(n) = self { n.parse().ok() } else { None }
-    }
-    pub fn as_f64(&self) -> Option<f64> {
         if let Json::Number(n) = self { n.parse().ok() } else { None }
     }
     pub fn is_null(&self) -> bool {
@@ -132,7 +141,7 @@ impl Json {
 }
 
 /// An object of what is there; lists, objects and texts that are empty are left out, as the
-/// original leaves them out everywhere.
+/// original does in most responses.
 #[derive(Debug, Default)]
 pub struct Members(Vec<(String, Json)>);
 
@@ -154,6 +163,11 @@ impl Members {
     }
     pub fn int(self, name: &str, value: impl Into<i64>) -> Members {
         self.add(name, Json::int(value))
+    }
+    /// Adds a list even if it is empty.
+    pub fn list(mut self, name: &str, items: &[String]) -> Members {
+        self.0.push((name.to_owned(), Json::texts(items)));
+        self
     }
     pub fn done(self) -> Json {
         Json::Object(self.0)
@@ -238,195 +252,76 @@ fn decimal(out: &mut String, text: &str) {
     }
 }
 
-struct Reader<'a> {
-    text: &'a str,
-    at: usize,
+/// Replaces each number with a padded `0`, and returns the numbers as written. The alternative,
+/// `serde_json`'s `arbitrary_precision`, would change every other user of it in a program.
+fn mask_numbers(text: &str) -> (Vec<u8>, Vec<&str>) {
+    let (mut masked, mut numbers) = (text.as_bytes().to_vec(), Vec::new());
+    let (mut at, mut in_string) = (0, false);
+    while let Some(byte) = masked.get(at) {
+        match byte {
+            b'"' => in_string = !in_string,
+            b'\\' => at += 1,
+            b'-' | b'0'..=b'9' if !in_string => {
+                let len =
+                    masked[at..].iter().take_while(|b| b"0123456789+-.eE".contains(b)).count();
+                let number = &text[at..at + len];
+                // A malformed number stays, for the parser to report.
+                if serde_json::from_str::<IgnoredAny>(number).is_ok() {
+                    numbers.push(number);
+                    masked[at..at + len].fill(b' ');
+                    masked[at] = b'0';
+                }
+                at += len - 1;
+            }
+            _ => {}
+        }
+        at += 1;
+    }
+    (masked, numbers)
 }
 
-impl Reader<'_> {
-    fn peek(&self) -> u8 {
-        self.text.as_bytes().get(self.at).copied().unwrap_or(0)
-    }
-    fn space(&mut self) {
-        while matches!(self.peek(), b' ' | b'\t' | b'\n' | b'\r') {
-            self.at += 1;
-        }
-    }
-    fn wrong(&self, expected: &str) -> String {
-        let before = &self.text.as_bytes()[..self.at.min(self.text.len())];
-        let line = before.split(|b| *b == b'\n').count();
-        let column = before.iter().rev().take_while(|b| **b != b'\n').count() + 1;
-        let found = self.text.get(self.at..).and_then(|t| t.chars().next());
-        let found = found.map_or("the end".to_owned(), |c| format!("{c:?}"));
-        format!("not JSON: expected {expected}, found {found} at line {line}, column {column}")
-    }
-    fn take(&mut self, byte: u8) -> bool {
-        let found = self.peek() == byte;
-        self.at += usize::from(found);
-        found
-    }
-    fn word(&mut self, word: &str, value: Json) -> Result<Json, String> {
-        if !self.text[self.at..].starts_with(word) {
-            return Err(self.wrong("a value"));
-        }
-        self.at += word.len();
-        Ok(value)
-    }
+/// Builds a value, taking its numbers from [`mask_numbers`].
+struct Builder<'a, 'text>(&'a mut std::vec::IntoIter<&'text str>);
 
-    fn value(&mut self, depth: usize) -> Result<Json, String> {
-        if depth > DEPTH_MAX {
-            return Err(format!("more than {DEPTH_MAX} values within each other"));
-        }
-        self.space();
-        match self.peek() {
-            b'{' => self.object(depth),
-            b'[' => self.list(depth),
-            b'"' => self.string().map(Json::Text),
-            b't' => self.word("true", Json::Bool(true)),
-            b'f' => self.word("false", Json::Bool(false)),
-            b'n' => self.word("null", Json::Null),
-            b'-' | b'0'..=b'9' => self.number(),
-            _ => Err(self.wrong("a value")),
-        }
+impl<'de> DeserializeSeed<'de> for Builder<'_, '_> {
+    type Value = Json;
+    fn deserialize<D: Deserializer<'de>>(self, parser: D) -> Result<Json, D::Error> {
+        parser.deserialize_any(self)
     }
+}
 
-    fn list(&mut self, depth: usize) -> Result<Json, String> {
-        self.at += 1;
-        let mut items = Vec::new();
-        self.space();
-        if self.take(b']') {
-            return Ok(Json::List(items));
-        }
-        loop {
-            items.push(self.value(depth + 1)?);
-            self.space();
-            if self.take(b']') {
-                return Ok(Json::List(items));
-            }
-            if !self.take(b',') {
-                return Err(self.wrong("a comma or ]"));
-            }
-        }
+impl<'de> Visitor<'de> for Builder<'_, '_> {
+    type Value = Json;
+    fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("a well-formed value")
     }
-
-    fn object(&mut self, depth: usize) -> Result<Json, String> {
-        self.at += 1;
-        let mut members: Vec<(String, Json)> = Vec::new();
-        let mut places: HashMap<String, usize> = HashMap::new();
-        self.space();
-        if self.take(b'}') {
-            return Ok(Json::Object(members));
-        }
-        loop {
-            self.space();
-            if self.peek() != b'"' {
-                return Err(self.wrong("a name in quotation marks"));
-            }
-            let name = self.string()?;
-            self.space();
-            if !self.take(b':') {
-                return Err(self.wrong("a colon"));
-            }
-            let value = self.value(depth + 1)?;
-            match places.get(&name) {
-                Some(place) => members[*place].1 = value,
-                None => {
-                    places.insert(name.clone(), members.len());
-                    members.push((name, value));
-                }
-            }
-            self.space();
-            if self.take(b'}') {
-                return Ok(Json::Object(members));
-            }
-            if !self.take(b',') {
-                return Err(self.wrong("a comma or }"));
-            }
-        }
+    fn visit_unit<E>(self) -> Result<Json, E> {
+        Ok(Json::Null)
     }
-
-    fn digits(&mut self) -> Result<(), String> {
-        let begin = self.at;
-        while self.peek().is_ascii_digit() {
-            self.at += 1;
-        }
-        if self.at == begin { Err(self.wrong("a digit")) } else { Ok(()) }
+    fn visit_bool<E>(self, value: bool) -> Result<Json, E> {
+        Ok(Json::Bool(value))
     }
-    fn number(&mut self) -> Result<Json, String> {
-        let begin = self.at;
-        self.take(b'-');
-        if !self.take(b'0') {
-            self.digits()?;
-        } else if self.peek().is_ascii_digit() {
-            return Err(self.wrong("a number without zeros before it"));
-        }
-        if self.take(b'.') {
-            self.digits()?;
-        }
-        if self.take(b'e') || self.take(b'E') {
-            let _ = self.take(b'+') || self.take(b'-');
-            self.digits()?;
-        }
-        Ok(Json::Number(self.text[begin..self.at].to_owned()))
+    fn visit_u64<E>(self, _: u64) -> Result<Json, E> {
+        Ok(Json::Number(self.0.next().unwrap_or_default().to_owned()))
     }
-
-    fn string(&mut self) -> Result<String, String> {
-        self.at += 1;
-        let mut out = String::new();
-        loop {
-            let rest = &self.text[self.at..];
-            let plain = rest.find(|c| c == '"' || c == '\\' || c < ' ').unwrap_or(rest.len());
-            out.push_str(&rest[..plain]);
-            self.at += plain;
-            match self.peek() {
-                b'"' => {
-                    self.at += 1;
-                    return Ok(out);
-                }
-                b'\\' => {
-                    self.at += 1;
-                    out.push(self.escaped()?);
-                }
-                _ => return Err(self.wrong("the text's end in quotation marks")),
+    fn visit_str<E>(self, value: &str) -> Result<Json, E> {
+        Ok(Json::text(value))
+    }
+    fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<Json, A::Error> {
+        let items = std::iter::from_fn(|| seq.next_element_seed(Builder(self.0)).transpose());
+        items.collect::<Result<_, _>>().map(Json::List)
+    }
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Json, A::Error> {
+        let (mut members, mut positions) = (Vec::new(), HashMap::new());
+        while let Some(name) = map.next_key::<String>()? {
+            let position = *positions.entry(name.clone()).or_insert(members.len());
+            let member = (name, map.next_value_seed(Builder(self.0))?);
+            match members.get_mut(position) {
+                Some(earlier) => *earlier = member,
+                None => members.push(member),
             }
         }
-    }
-    fn escaped(&mut self) -> Result<char, String> {
-        let c = match self.peek() {
-            b'n' => '\n',
-            b't' => '\t',
-            b'r' => '\r',
-            b'b' => '\u{8}',
-            b'f' => '\u{c}',
-            c @ (b'"' | b'\\' | b'/') => c as char,
-            b'u' => {
-                self.at += 1;
-                let first = self.hex()?;
-                let rest = self.text.as_bytes().get(self.at..self.at + 2);
-                let code = if (0xd800..0xdc00).contains(&first) && rest == Some(b"\\u") {
-                    self.at += 2;
-                    match self.hex()? {
-                        second @ 0xdc00..0xe000 => {
-                            0x10000 + ((first - 0xd800) << 10) + (second - 0xdc00)
-                        }
-                        _ => first,
-                    }
-                } else {
-                    first
-                };
-                return char::from_u32(code).ok_or_else(|| self.wrong("whole characters"));
-            }
-            _ => return Err(self.wrong("an escape that JSON has")),
-        };
-        self.at += 1;
-        Ok(c)
-    }
-    fn hex(&mut self) -> Result<u32, String> {
-        let digits = self.text.get(self.at..self.at + 4);
-        let digits = digits.filter(|d| d.bytes().all(|b| b.is_ascii_hexdigit()));
-        let code = digits.and_then(|d| u32::from_str_radix(d, 16).ok());
-        self.at += if code.is_some() { 4 } else { 0 };
-        code.ok_or_else(|| self.wrong("four hexadecimal digits"))
+        Ok(Json::Object(members))
     }
 }
 
@@ -451,6 +346,8 @@ mod tests {
     /// The right side is what Java says.
     #[test]
     fn numbers_are_written_as_java_does() {
+        let mixed = r#"["1\"2\\",3.0,{"4é":-5}]"#;
+        assert_eq!(round(mixed, Fractions::Exact), mixed);
         for (text, as_double, exact) in [
             ("1", "1", "1"),
             ("-0", "0", "0"),
@@ -472,13 +369,26 @@ mod tests {
 
     #[test]
     fn what_is_not_json_is_refused_with_its_place() {
-        for bad in
-            ["", "{", "[1,]", "{\"a\" 1}", "01", "1.", "\"a", "nul", "1 2", "\"\\ud800x\"", "{a:1}"]
-        {
+        for bad in [
+            "",
+            "{",
+            "[1,]",
+            "{\"a\" 1}",
+            "01",
+            "1.",
+            "\"a",
+            "nul",
+            "1 2",
+            "\"\\ud800x\"",
+            "{a:1}",
+            "1-2",
+            "[1.5.5]",
+            "-",
+        ] {
             assert!(round(bad, Fractions::Exact).starts_with("not JSON"), "{bad}");
         }
-        assert!(round("[\n1,\n x]", Fractions::Exact).ends_with("line 3, column 2"));
+        assert!(round("[\n1,\n x]", Fractions::Exact).ends_with("line 3 column 2"));
         let deep = "[".repeat(100_000);
-        assert!(round(&deep, Fractions::Exact).contains("100 values"));
+        assert!(round(&deep, Fractions::Exact).contains("127 levels"));
     }
 }

@@ -6,8 +6,9 @@
 
 mod answer;
 mod association;
-mod avro;
+pub mod avro;
 mod bound;
+mod budget;
 mod change;
 mod compat;
 mod format;
@@ -20,8 +21,10 @@ mod query;
 mod record;
 mod refusal;
 mod rest;
+mod session;
 mod settings;
 mod sides;
+mod spellings;
 mod state;
 mod subject;
 #[cfg(test)]
@@ -31,6 +34,7 @@ mod vectors;
 
 pub use answer::Answer;
 pub use change::Decision;
+pub use json::Json;
 pub use record::Record;
 pub use refusal::{Refusal, store, too_large};
 pub use rest::Request;
@@ -39,7 +43,8 @@ pub use state::State;
 /// A schema in Protocol Buffers as a `FileDescriptorSet` in which its own file is the last.
 /// `references` are the files that it imports, by the names under which it does.
 pub fn descriptor_set(text: &str, references: &[(String, String)]) -> Result<Vec<u8>, String> {
-    protobuf::Proto::read(text, references)?.descriptor_set()
+    let budget = &budget::Budget::default();
+    protobuf::Proto::read(text, references, budget)?.descriptor_set(budget)
 }
 
 /// Where the schemas are kept: the original's topic, in its format.

@@ -1,13 +1,16 @@
 //! Whether a schema is there already. Owns: how a request's schema becomes the one that is kept,
 //! and when two of them are the same.
 
-use crate::format::{AVRO, Schema};
+use crate::format::{AVRO, Schema, Validation};
 use crate::json::Json;
-use crate::model::{CONFLUENT_VERSION, Metadata, Reference, Rules, guid, int_of, text_of};
+use crate::model::{
+    CONFLUENT_VERSION, Fingerprint, Metadata, Reference, Rules, fingerprint, int_of, text_of,
+};
 use crate::record::Version;
 use crate::refusal::{Granted, bad_request, invalid_schema};
+use crate::session::Session;
 use crate::settings::Config;
-use crate::state::{State, Stored};
+use crate::state::Stored;
 use crate::subject;
 use std::sync::Arc;
 
@@ -15,7 +18,10 @@ use std::sync::Arc;
 pub struct Understood {
     pub version: Version,
     pub schema: Schema,
-    likeness: String,
+    /// Of the request's text and of everything that it references.
+    pub fingerprint: Fingerprint,
+    /// As sent and, where that can differ, as stored.
+    likenesses: Vec<Fingerprint>,
 }
 
 /// What a request says of a schema. Its version is 0 and its id -1 where it names none.
@@ -46,7 +52,7 @@ pub fn asked(subject: &str, request: &Json) -> Granted<Version> {
     })
 }
 
-impl State {
+impl Session<'_> {
     /// Understands what was asked about and brings it into the form that is kept.
     pub fn understand_asked(
         &self,
@@ -64,33 +70,56 @@ impl State {
             }
             invalid_schema(format!("Invalid schema of type {}, details: {why}", asked.kind))
         };
-        let (mut references, texts) =
-            self.resolve(&asked.subject, &asked.references, !new).map_err(wrong)?;
+        let resolved = self.resolve(&asked.subject, &asked.references, !new).map_err(wrong)?;
         let normalize = normalize && !imports;
         // Older versions of the original let loose Avro through, and so it is in use.
         let config = self.config_in_scope(&asked.subject);
         let loose = config.get("validateNewSchemas").and_then(Json::as_bool) == Some(false);
         let strict = new && !imports && !loose;
-        let read = |strict| Schema::read(&asked.kind, &asked.schema, &texts, strict);
-        let schema = read(strict).map_err(|why| {
-            if strict && read(false).is_ok() {
-                return wrong(format!("{why} (validateNewSchemas=false in /config lets it in)"));
-            }
-            wrong(why)
-        })?;
-        let text = if normalize { schema.normal() } else { schema.canonical() }.map_err(wrong)?;
-        if let Schema::Protobuf(_) = schema {
+        let read = |text, validation| {
+            Schema::read(&asked.kind, text, &resolved.texts, validation, self.budget)
+        };
+        let schema = if strict {
+            let validated = read(&asked.schema, Validation::Strict).and_then(|schema| {
+                self.check_shadowed(&resolved)?;
+                if config.is("validateFields") {
+                    schema.validate_fields(self.budget)?;
+                }
+                Ok(schema)
+            });
+            validated.map_err(|why| match read(&asked.schema, Validation::Relaxed) {
+                Ok(_) => format!("{why} (validateNewSchemas=false in /config lets it in)"),
+                Err(_) => why,
+            })
+        } else {
+            read(&asked.schema, Validation::Relaxed)
+        };
+        let schema = schema.map_err(wrong)?;
+        let text = if normalize { schema.normal(self.budget) } else { schema.canonical() }
+            .map_err(wrong)?;
+        let mut likenesses = vec![fingerprint([&*schema.likeness().map_err(wrong)?])];
+        match schema {
             // A descriptor may have names and values that no file can.
-            Schema::read(&asked.kind, &text, &texts, false)
-                .map_err(|why| wrong(format!("it cannot be kept as a .proto file: {why}")))?;
+            Schema::Protobuf(_) => {
+                let stored = self
+                    .budget
+                    .scoped(|| read(&text, Validation::None)?.likeness())
+                    .map_err(|why| wrong(format!("it cannot be kept as a .proto file: {why}")))?;
+                likenesses.push(fingerprint([&*stored]));
+            }
+            // The canonical text defines each type at its first use, which can nest deeper.
+            Schema::Avro(_) => drop(Json::read(&text).map_err(wrong)?),
+            Schema::Json(_) => {}
         }
+        let texts = resolved.texts.iter().flat_map(|(name, text)| [&**name, text]);
+        let fingerprint = fingerprint(texts.chain([&*asked.kind, &asked.schema]));
+        let mut references = resolved.pinned;
         if normalize {
             references.sort_by(|a, b| (&a.subject, a.version).cmp(&(&b.subject, b.version)));
             references.dedup();
         }
-        let likeness = schema.likeness().map_err(wrong)?;
         let version = Version { schema: text, references, ..asked.clone() };
-        Ok(Understood { version, schema, likeness })
+        Ok(Understood { version, schema, fingerprint, likenesses })
     }
 
     /// The version of the subject that has this schema.
@@ -109,15 +138,16 @@ impl State {
         let same = self
             .known_id(asked)
             .and_then(|id| self.with_id(context, id).find(|s| s.subject == *subject));
-        same.filter(there)
+        same.filter(|s| there(s) && s.same_schema(&asked.version))
             .or_else(|| self.versions(subject).rev().filter(there).find(|s| self.alike(asked, s)))
     }
 
     /// The id that exactly this schema has in the subject's context.
     pub fn known_id(&self, asked: &Understood) -> Option<i32> {
         let v = &asked.version;
-        let guid = guid(&v.schema, &v.references, v.metadata.as_ref(), v.rules.as_ref());
-        self.id_of(subject::context_of(&v.subject), guid)
+        self.with_guid(subject::context_of(&v.subject), v.guid())
+            .find(|s| s.same_schema(v))
+            .map(|s| s.id)
     }
 
     /// Whether they differ in nothing that matters: not in the order of members, nor in whether
@@ -129,7 +159,7 @@ impl State {
             && (written_out || new.references == stored.references)
             && new.rules == stored.rules
             && metadata_alike(new.metadata.as_ref(), stored)
-            && self.likeness(stored) == Some(&asked.likeness)
+            && self.likeness(stored).is_some_and(|l| asked.likenesses.contains(&l))
     }
 
     /// The version that has the schema as it was asked about, or as it would be registered: with
@@ -140,8 +170,12 @@ impl State {
         normalize: bool,
         deleted: bool,
     ) -> Granted<Option<&Arc<Stored>>> {
-        let understood = self.understand_asked(asked, false, normalize)?;
-        if let Some(found) = self.find(&understood, deleted, false) {
+        let find = |asked| {
+            self.budget.scoped(|| {
+                Ok(self.find(&self.understand_asked(asked, false, normalize)?, deleted, false))
+            })
+        };
+        if let Some(found) = find(asked)? {
             return Ok(Some(found));
         }
         let Some(latest) = self.version(&asked.subject, -1, false) else { return Ok(None) };
@@ -150,7 +184,7 @@ impl State {
         if full == *asked {
             return Ok(None);
         }
-        Ok(self.find(&self.understand_asked(&full, false, normalize)?, deleted, false))
+        find(&full)
     }
 }
 

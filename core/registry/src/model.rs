@@ -2,8 +2,9 @@
 //! requests, answers and records share, and the hash that is a schema's guid.
 
 use crate::json::{Json, Members};
+use md5::{Digest, Md5};
+use sha2::Sha256;
 use std::collections::{BTreeMap, BTreeSet};
-use wellhead_base::md5::md5;
 
 /// The member of metadata's properties that counts versions.
 pub const CONFLUENT_VERSION: &str = "confluent:version";
@@ -48,7 +49,10 @@ const LISTS: [&str; 3] = ["migrationRules", "domainRules", "encodingRules"];
 
 /// The text of a member; numbers and truths are taken for theirs, as Jackson does.
 pub fn text_of(json: &Json, name: &str) -> Option<String> {
-    match json.get(name)? {
+    scalar_text(json.get(name)?)
+}
+fn scalar_text(json: &Json) -> Option<String> {
+    match json {
         Json::Text(text) | Json::Number(text) => Some(text.clone()),
         Json::Bool(b) => Some(b.to_string()),
         _ => None,
@@ -74,7 +78,7 @@ fn pairs(json: Option<&Json>) -> BTreeMap<String, String> {
     let members = json.map_or(&[][..], Json::members);
     members
         .iter()
-        .filter_map(|(n, _)| Some((n.clone(), text_of(json?, n)?)))
+        .filter_map(|(n, v)| Some((n.clone(), scalar_text(v)?)))
         .collect::<BTreeMap<_, _>>()
 }
 fn object<'a>(pairs: impl IntoIterator<Item = (&'a String, Json)>) -> Option<Json> {
@@ -245,7 +249,8 @@ impl Rules {
             return newer.or(older);
         };
         for (list, new) in all.lists.iter_mut().zip(newer.lists) {
-            list.retain(|r| !new.iter().any(|n| n.text("name") == r.text("name")));
+            let names: BTreeSet<_> = new.iter().map(|n| n.text("name")).collect();
+            list.retain(|r| !names.contains(&r.text("name")));
             list.extend(new);
         }
         all.enable_at = newer.enable_at.or(all.enable_at);
@@ -282,7 +287,16 @@ pub fn guid(
         r.lists.iter().flatten().for_each(|rule| rule.hash(&mut all));
         all.extend(r.enable_at.iter().flat_map(|e| e.bytes()));
     }
-    md5(&all)
+    Md5::digest(&all).into()
+}
+
+/// A collision-resistant hash, unlike a guid. It is never stored.
+pub type Fingerprint = [u8; 32];
+
+pub fn fingerprint<'a>(parts: impl IntoIterator<Item = &'a str>) -> Fingerprint {
+    let add =
+        |hash: Sha256, part: &str| hash.chain_update(part.len().to_le_bytes()).chain_update(part);
+    parts.into_iter().fold(Sha256::new(), add).finalize().into()
 }
 
 /// In groups of hexadecimal digits, as a UUID.

@@ -3,7 +3,7 @@
 
 use crate::bound::Place;
 use crate::json::{Fractions, Json, Members};
-use crate::model::{Metadata, Reference, Rules, int_of, text_of};
+use crate::model::{Metadata, Reference, Rules, guid, int_of, text_of};
 
 /// What is written: a key, and its value or that it is gone.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -26,6 +26,12 @@ pub enum Key {
     ClearSubject(String),
     Context(String),
     Association(Place),
+    /// Reserves the id of a permanently deleted version beyond compaction. The value has the guid.
+    /// Other registries read the key as a `NOOP`.
+    ReservedId {
+        context: String,
+        id: i32,
+    },
     /// Of no consequence here: the original's mark, or one of a newer kind.
     Other,
 }
@@ -70,6 +76,10 @@ impl Key {
             "CLEAR_SUBJECT" => Key::ClearSubject(subject),
             "CONTEXT" => Key::Context(text_of(&json, "context").unwrap_or_default()),
             "ASSOC" if json.get("resourceName").is_some() => Key::Association(Place::read(&json)),
+            "NOOP" => int_of(&json, "reservedId")?.map_or(Key::Other, |id| Key::ReservedId {
+                context: text_of(&json, "context").unwrap_or_default(),
+                id,
+            }),
             _ => Key::Other,
         })
     }
@@ -95,6 +105,13 @@ impl Key {
                 .done()
                 .to_text(Fractions::Exact),
             Key::Association(place) => place.text(),
+            Key::ReservedId { context, id } => Members::default()
+                .text("keytype", "NOOP")
+                .int("magic", 0)
+                .text("context", &**context)
+                .int("reservedId", *id)
+                .done()
+                .to_text(Fractions::Exact),
             Key::Other => subject_key("NOOP", ""),
         }
     }
@@ -108,6 +125,22 @@ impl Key {
 }
 
 impl Version {
+    pub fn guid(&self) -> [u8; 16] {
+        guid(&self.schema, &self.references, self.metadata.as_ref(), self.rules.as_ref())
+    }
+
+    /// Whether both may share an id. Equal guids are not enough: a guid ignores the schema type and
+    /// the boundaries between its inputs.
+    pub fn same_schema(&self, other: &Version) -> bool {
+        // Compared as stored, since records omit the empty members of a rule.
+        let rules = |v: &Version| v.rules.as_ref().map(Rules::json);
+        self.kind == other.kind
+            && self.schema == other.schema
+            && self.references == other.references
+            && self.metadata == other.metadata
+            && rules(self) == rules(other)
+    }
+
     pub fn key(&self) -> Key {
         Key::Schema { subject: self.subject.clone(), version: self.version }
     }

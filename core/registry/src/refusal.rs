@@ -123,6 +123,12 @@ pub fn invalid_subject(subject: &str) -> Refusal {
 pub fn too_large(why: impl Into<String>) -> Refusal {
     refusal(42209, why.into())
 }
+pub fn over_budget(limit: &str) -> Refusal {
+    too_large(format!(
+        "Parsing and comparing the schemas takes {limit}, which is the registry's limit for one \
+         request. Simplify the schema, or use a non-transitive compatibility level or NONE."
+    ))
+}
 pub fn invalid_rules(why: impl Into<String>) -> Refusal {
     refusal(42210, why.into())
 }

@@ -2,6 +2,7 @@
 //! bodies. Does not own: sockets (the broker's), what is decided (`change`, `lookup`).
 
 use crate::answer::{self, Answer};
+use crate::budget::Budget;
 use crate::change::{Decision, Ways};
 use crate::format::{AVRO, JSON, PROTOBUF};
 use crate::json::{Json, Members};
@@ -10,6 +11,7 @@ use crate::model::{guid_text, read_guid};
 use crate::protobuf::is_descriptor;
 use crate::query::{Query, address};
 use crate::refusal::{self, Granted, bad_request, invalid_schema, no_such_method, no_such_path};
+use crate::session::Session;
 use crate::state::{State, Stored};
 use crate::subject::{self, ANY, DEFAULT};
 use std::collections::BTreeSet;
@@ -29,7 +31,7 @@ pub struct Request<'a> {
 
 /// What a request is about, once its address is taken apart.
 struct Call<'a> {
-    state: &'a State,
+    state: &'a Session<'a>,
     method: &'a str,
     query: Query,
     body: &'a [u8],
@@ -40,10 +42,37 @@ struct Call<'a> {
 impl State {
     /// What a request comes to. `cluster` is the id of the cluster that keeps the topic.
     pub fn decide(&self, request: Request<'_>, cluster: &str) -> Decision {
-        self.route(request, cluster).unwrap_or_else(|refusal| Answer::from(refusal).into())
+        self.decide_within(request, cluster, &Budget::default())
+            .unwrap_or_else(|limit| Answer::from(refusal::over_budget(&limit)).into())
     }
 
+    /// Like [`State::decide`], but gives up on a request that needs much work or memory.
+    pub fn decide_if_small(&self, request: Request<'_>, cluster: &str) -> Option<Decision> {
+        self.decide_within(request, cluster, &Budget::small()).ok()
+    }
+
+    pub(crate) fn decide_within(
+        &self,
+        request: Request<'_>,
+        cluster: &str,
+        budget: &Budget,
+    ) -> Result<Decision, String> {
+        let decision = Session { state: self, budget }.route(request, cluster);
+        budget.check()?;
+        let mut decision = decision.unwrap_or_else(|refusal| Answer::from(refusal).into());
+        self.complete_deletions(&mut decision.records);
+        Ok(decision)
+    }
+}
+
+impl Session<'_> {
     fn route(&self, request: Request<'_>, cluster: &str) -> Granted<Decision> {
+        let method = match request.method {
+            "OPTIONS" => return Ok(Answer::empty().into()),
+            // The HTTP server omits the body.
+            "HEAD" => "GET",
+            method => method,
+        };
         let (parts, query) = address(request.target)?;
         let mut parts: Vec<&str> = parts.iter().map(|p| &**p).collect();
         let mut scope = String::new();
@@ -52,8 +81,9 @@ impl State {
             scope = subject::of_path(context).ok_or_else(wrong)?;
             parts.drain(..2);
         }
-        let call = Call { state: self, method: request.method, query, body: request.body, scope };
+        let call = Call { state: self, method, query, body: request.body, scope };
         match parts[..] {
+            [] if method == "POST" => Ok(Answer::ok(&Json::Object(Vec::new())).into()),
             [] => call.get(|| Ok(Json::Object(Vec::new()))),
             ["subjects"] => call.get(|| call.subjects()),
             ["subjects", s] => call.subject(&call.named(s)),
@@ -79,6 +109,9 @@ impl State {
             }
             ["schemas", ref rest @ ..] => call.schemas(rest),
             ["v1", "metadata", "id"] => call.get(|| Ok(cluster_id(cluster))),
+            ["v1", "metadata", "deployment"] => {
+                call.get(|| Ok(Members::default().list("attributes", &[]).done()))
+            }
             ["v1", "metadata", "version"] => call.get(|| {
                 Ok(Members::default()
                     .text("version", env!("CARGO_PKG_VERSION"))
@@ -113,7 +146,9 @@ impl State {
         if form.trim().is_empty() {
             return Ok(stored.schema.clone());
         }
-        self.understand(stored).and_then(|s| s.formatted(form.trim())).map_err(invalid_schema)
+        self.understand(stored)
+            .and_then(|s| s.formatted(form.trim(), self.budget))
+            .map_err(invalid_schema)
     }
 }
 
@@ -122,13 +157,7 @@ fn cluster_id(cluster: &str) -> Json {
         .text("kafka-cluster", cluster)
         .text("schema-registry-cluster", "schema-registry");
     Members::default()
-        .add(
-            "scope",
-            Members::default()
-                .add("path", Json::List(Vec::new()))
-                .add("clusters", inner.done())
-                .done(),
-        )
+        .add("scope", Members::default().list("path", &[]).add("clusters", inner.done()).done())
         .done()
 }
 
@@ -156,13 +185,37 @@ impl Call<'_> {
     fn json(&self) -> Granted<Json> {
         let text = std::str::from_utf8(self.body)
             .map_err(|_| bad_request("the request's body is not UTF-8"))?;
-        Json::read(text).map_err(|e| bad_request(format!("the request's body is {e}")))
+        self.state
+            .budget
+            .parse(text)
+            .and_then(|()| Json::read(text))
+            .map_err(|e| bad_request(format!("the request's body is {e}")))
     }
     fn form(&self) -> &str {
         self.query.text("format")
     }
     fn shown(&self, stored: &Stored) -> Granted<String> {
         self.state.shown(stored, self.form())
+    }
+    /// Rejects parameters that would change the response of Confluent's registry.
+    fn unsupported(&self, names: &[&str]) -> Granted<()> {
+        match names.iter().find(|name| !self.query.text(name).is_empty()) {
+            Some(name) => {
+                Err(refusal::not_permitted(format!("the parameter {name} is not supported")))
+            }
+            None => Ok(()),
+        }
+    }
+    /// A version with its references in the requested `referenceFormat`.
+    fn with_reference_format(&self, stored: &Arc<Stored>) -> Arc<Stored> {
+        if self.query.text("referenceFormat") != "qualified" {
+            return stored.clone();
+        }
+        let mut copy = Stored::new(stored.version.clone(), stored.timestamp_ms);
+        for reference in &mut copy.version.references {
+            reference.subject = subject::beside(&stored.subject, &reference.subject);
+        }
+        Arc::new(copy)
     }
     /// Those of a list of versions that were asked for.
     fn wanted(&self, deleted: bool) -> bool {
@@ -173,15 +226,10 @@ impl Call<'_> {
         let prefix =
             self.query.get("subjectPrefix").unwrap_or(if self.scope.is_empty() { ANY } else { "" });
         let prefix = self.named(prefix);
-        let begins = |s: &str| match prefix.strip_prefix(ANY) {
-            Some(name) => subject::split(s).1.starts_with(name),
-            None => s.starts_with(&prefix),
-        };
         // A subject is deleted when all of it is.
-        let subjects = self
-            .state
-            .subjects()
-            .filter(|(s, v)| begins(s) && self.wanted(v.values().all(|v| v.deleted)));
+        let subjects = self.state.subjects().filter(|(s, v)| {
+            subject::has_prefix(s, &prefix) && self.wanted(v.values().all(|v| v.deleted))
+        });
         Ok(Json::texts(self.query.page(subjects.map(|(s, _)| s), usize::MAX)))
     }
 
@@ -201,7 +249,8 @@ impl Call<'_> {
         let mut found = self.state.look_up(&asked, normalize, deleted)?;
         if found.is_none() && subject::context_of(subject) == DEFAULT {
             // A subject that names no context is looked for in all of them.
-            for context in self.state.contexts() {
+            let has_subject = |c: &&str| self.state.has(&(subject::prefix(c) + subject), deleted);
+            for context in self.state.contexts().filter(has_subject) {
                 let there = crate::record::Version {
                     subject: subject::prefix(context) + subject,
                     ..asked.clone()
@@ -297,7 +346,8 @@ impl Call<'_> {
         }
         self.get(|| {
             let stored = self.find(subject, number, self.query.is("deleted"))?;
-            Ok(answer::version(stored, &self.shown(stored)?))
+            self.unsupported(&["findTags"])?;
+            Ok(answer::version(&self.with_reference_format(stored), &self.shown(stored)?))
         })
     }
 
@@ -355,8 +405,8 @@ impl Call<'_> {
             Err(refusal) => return Err(refusal),
         };
         let body = Members::default().add("is_compatible", Json::Bool(messages.is_empty()));
-        let messages = verbose.then(|| Json::texts(&messages));
-        Ok(Answer::ok(&body.add("messages", messages).done()).into())
+        let body = if verbose { body.list("messages", &messages) } else { body };
+        Ok(Answer::ok(&body.done()).into())
     }
 
     fn config(&self, subject: &str) -> Granted<Decision> {
@@ -373,7 +423,9 @@ impl Call<'_> {
                     state.config(subject).cloned()
                 };
                 let config = config.ok_or_else(|| refusal::no_config(subject))?;
-                Ok(config.with_level().json(Members::default()))
+                Ok(config
+                    .with_level(state.config_in_scope(subject).level())
+                    .json(Members::default()))
             }),
         }
     }
@@ -425,13 +477,15 @@ impl Call<'_> {
                             .query
                             .is("fetchMaxId")
                             .then(|| self.state.last_id(subject::context_of(&stored.subject)));
+                        self.unsupported(&["findTags"])?;
                         Ok(answer::schema(
-                            stored,
+                            &self.with_reference_format(stored),
                             &self.shown(stored)?,
                             self.query.get("subject").is_some(),
                             last,
                         ))
                     }),
+                    ["schema"] if self.method != "GET" => Err(no_such_method()),
                     ["schema"] => {
                         let stored = found.ok_or_else(|| refusal::no_schema(&id.to_string()))?;
                         Ok(Answer::text(self.shown(stored)?).into())
@@ -460,13 +514,13 @@ impl Call<'_> {
     fn by_guid(&self, text: &str, what: &[&str]) -> Granted<Decision> {
         let guid = read_guid(text);
         let contexts = std::iter::once(DEFAULT).chain(self.state.contexts());
-        let mut ids = contexts.filter_map(|c| Some((c, self.state.id_of(c, guid?)?)));
+        let mut ids = contexts.filter_map(|c| Some((c, self.state.with_guid(c, guid?).next()?.id)));
         match what {
             [] => self.get(|| {
                 let missing =
                     || refusal::no_schema(&guid.map_or_else(|| text.to_owned(), guid_text));
                 let (context, id) = ids.next().ok_or_else(missing)?;
-                let stored = self.state.with_id(context, id).next().ok_or_else(missing)?;
+                let stored = self.state.schema_of(context, id).ok_or_else(missing)?;
                 Ok(answer::schema(stored, &self.shown(stored)?, false, None))
             }),
             ["ids"] => self.get(|| {
@@ -483,23 +537,18 @@ impl Call<'_> {
     fn list(&self) -> Granted<Json> {
         let prefix = self.named(self.query.text("subjectPrefix"));
         let rule = self.query.get("ruleType").filter(|r| !r.is_empty());
-        let latest = self.query.is("latestOnly");
-        let of_subject = |versions: &'_ std::collections::BTreeMap<i32, Arc<Stored>>| {
-            let wanted = |s: &&Arc<Stored>| {
-                self.wanted(s.deleted)
-                    && rule.is_none_or(|r| s.rules.as_ref().is_some_and(|rules| rules.have_type(r)))
-            };
-            let mut all: Vec<_> = versions.values().filter(wanted).cloned().collect();
-            if latest {
-                all.drain(..all.len().saturating_sub(1));
-            }
-            all
-        };
-        let subjects = self.state.subjects().filter(|(s, _)| match prefix.strip_prefix(ANY) {
-            Some(name) => subject::split(s).1.starts_with(name),
-            None => s.starts_with(&prefix),
+        self.unsupported(&["associationType", "lifecycle"])?;
+        let subjects = self.state.subjects().filter(|(s, _)| subject::has_prefix(s, &prefix));
+        let versions = subjects.flat_map(|(_, versions)| {
+            let wanted = versions.values().filter(|s| self.wanted(s.deleted));
+            let older =
+                if self.query.is("latestOnly") { wanted.clone().skip(1).count() } else { 0 };
+            wanted.skip(older)
         });
-        let page = self.query.page(subjects.flat_map(|(_, v)| of_subject(v)), SCHEMAS_MAX);
+        let has_rule = |s: &&Arc<Stored>| {
+            rule.is_none_or(|r| s.rules.as_ref().is_some_and(|rules| rules.have_type(r)))
+        };
+        let page = self.query.page(versions.filter(has_rule), SCHEMAS_MAX);
         Ok(Json::List(page.iter().map(|s| answer::version(s, &s.schema)).collect()))
     }
 }

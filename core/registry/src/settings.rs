@@ -24,8 +24,10 @@ const NAMES: [&str; 13] = [
     "defaultRuleSet",
     "overrideRuleSet",
 ];
-/// Those that a subject without them takes from the settings for all.
-const INHERITED: [&str; 6] = [
+/// Every setting but the aliases is inherited from the enclosing scope.
+pub const INHERITED: &[&str] = NAMES.split_at(2).1;
+/// What a configured subject of any context takes from the default context, as in Confluent's.
+pub const ACROSS_CONTEXTS: [&str; 6] = [
     "normalize",
     "validateFields",
     "validateNewSchemas",
@@ -59,9 +61,9 @@ impl Config {
         all
     }
 
-    /// With what it has not and `general` has.
-    pub fn over(mut self, general: &Config) -> Config {
-        for name in INHERITED {
+    /// Takes those of `names` that are unset from `general`.
+    pub fn inherit(mut self, general: &Config, names: &[&'static str]) -> Config {
+        for &name in names {
             if self.get(name).is_none() {
                 self.0.extend(general.get(name).map(|v| (name, v.clone())));
             }
@@ -103,12 +105,8 @@ impl Config {
         self.0.iter().fold(Members::default(), |all, (n, v)| all.add(name(n), v.clone())).done()
     }
     /// With the level that holds, whether or not it was set.
-    pub fn with_level(mut self) -> Config {
-        if self.get(LEVEL).is_none() {
-            self.0.push((LEVEL, Json::text(compat::DEFAULT.name)));
-            self.0.sort_by_key(|(n, _)| NAMES.iter().position(|m| m == n));
-        }
-        self
+    pub fn with_level(self, level: Level) -> Config {
+        self.inherit(&Config(vec![(LEVEL, Json::text(level.name))]), &[LEVEL])
     }
 }
 

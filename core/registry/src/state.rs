@@ -5,20 +5,16 @@
 //! reads the same topic has the same state.
 
 use crate::bound::{Association, Place};
-use crate::format::{References, Schema};
+use crate::compat::PassedChecks;
 use crate::json::Json;
-use crate::model::{Reference, guid};
-use crate::record::{Key, Version};
-use crate::settings::{Config, Mode};
+use crate::model::{Fingerprint, Reference, read_guid};
+use crate::record::{Key, Record, Version};
+use crate::settings::{ACROSS_CONTEXTS, Config, INHERITED, Mode};
+use crate::spellings::KeySpellings;
 use crate::subject::{self, DEFAULT, GLOBAL};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Deref;
 use std::sync::{Arc, OnceLock};
-
-/// Schemas that one may refer to, with those that they refer to.
-const REFERENCES_MAX: usize = 1_000;
-/// And the bytes of all of them.
-const REFERENCES_BYTES_MAX: usize = 16 << 20;
 
 /// A version as it was read.
 #[derive(Debug, Default)]
@@ -27,14 +23,13 @@ pub struct Stored {
     pub guid: [u8; 16],
     pub timestamp_ms: i64,
     /// What it is compared by, once somebody asked.
-    likeness: OnceLock<Option<String>>,
+    pub likeness: OnceLock<Fingerprint>,
+    pub passed: PassedChecks,
 }
 
 impl Stored {
     pub fn new(version: Version, timestamp_ms: i64) -> Stored {
-        let (metadata, rules) = (version.metadata.as_ref(), version.rules.as_ref());
-        let guid = guid(&version.schema, &version.references, metadata, rules);
-        Stored { version, guid, timestamp_ms, likeness: OnceLock::new() }
+        Stored { guid: version.guid(), version, timestamp_ms, ..Stored::default() }
     }
 }
 
@@ -45,13 +40,24 @@ impl Deref for Stored {
     }
 }
 
+/// What an id means, and which subjects use it.
+#[derive(Debug, Clone)]
+struct IdEntry {
+    /// The first version that had the id. No later record changes this.
+    schema: Arc<Stored>,
+    /// The newest version with the id in each subject.
+    subjects: BTreeMap<String, i32>,
+}
+
 #[derive(Debug, Default, Clone)]
 pub struct State {
     versions: BTreeMap<String, BTreeMap<i32, Arc<Stored>>>,
-    /// By context and id: the versions that have it, the newest of each subject.
-    ids: HashMap<(String, i32), BTreeMap<String, i32>>,
-    /// By context and guid.
-    guids: HashMap<(String, [u8; 16]), i32>,
+    /// By context and id.
+    ids: HashMap<(String, i32), IdEntry>,
+    /// By context and id: the guids of permanently deleted versions.
+    reserved_ids: HashMap<(String, i32), [u8; 16]>,
+    /// By context and guid, oldest first.
+    guids: HashMap<(String, [u8; 16]), Vec<i32>>,
     /// The largest id that a context ever had.
     last_ids: HashMap<String, i32>,
     /// By subject, or a context's prefix; the empty one holds for all.
@@ -59,17 +65,22 @@ pub struct State {
     modes: BTreeMap<String, Mode>,
     contexts: BTreeSet<String>,
     associations: BTreeMap<Place, Association>,
+    spellings: KeySpellings,
 }
 
 impl State {
-    /// Takes in the topic's next record. An error says why it is of no use; the state is as before.
+    /// Applies the topic's next record. An error says what was ignored, and why.
     pub fn replay(
         &mut self,
         key: &[u8],
         value: Option<&[u8]>,
         timestamp_ms: i64,
     ) -> Result<(), String> {
+        let spelling = String::from_utf8_lossy(key);
         let key = Key::read(key)?;
+        if key != Key::Other {
+            self.spellings.observe(&key.text(), &spelling, value.is_none());
+        }
         let value = match value {
             Some(bytes) => {
                 let text = std::str::from_utf8(bytes).map_err(|_| "its value is not text")?;
@@ -81,7 +92,15 @@ impl State {
             (Key::Schema { subject, version }, None) => self.forget(&subject, version),
             (Key::Schema { subject, version }, Some(value)) => {
                 let found = Version { subject, version, ..Version::read(&value)? };
-                self.keep(found, timestamp_ms);
+                self.keep(found, timestamp_ms)?;
+            }
+            (Key::ReservedId { context, id }, Some(value)) => {
+                let guid = value.get("guid").and_then(Json::as_str).and_then(read_guid);
+                self.reserved_ids.insert((context.clone(), id), guid.ok_or("it has no guid")?);
+                self.raise_last_id(context, id);
+            }
+            (Key::ReservedId { context, id }, None) => {
+                self.reserved_ids.remove(&(context, id));
             }
             (Key::Config(subject), None) => drop(self.configs.remove(&subject)),
             (Key::Config(subject), Some(value)) => {
@@ -121,36 +140,70 @@ impl State {
         Ok(())
     }
 
-    fn keep(&mut self, version: Version, timestamp_ms: i64) {
+    /// The last record of a version wins, as in compaction, but the first schema of an id does.
+    fn keep(&mut self, version: Version, timestamp_ms: i64) -> Result<(), String> {
         let (id, number) = (version.id, version.version);
         let subject = version.subject.clone();
         let context = subject::context_of(&subject).to_owned();
         let stored = Arc::new(Stored::new(version, timestamp_ms));
-        let subjects = self.ids.entry((context.clone(), id)).or_default();
-        subjects.insert(subject.clone(), number);
-        self.guids.insert((context.clone(), stored.guid), id);
+        let versions = self.versions.entry(subject.clone()).or_default();
+        if let Some(replaced) = versions.insert(number, stored.clone()) {
+            self.reindex(&subject, replaced.id);
+        }
+        self.raise_last_id(context.clone(), id);
+        let ids = self.guids.entry((context.clone(), stored.guid)).or_default();
+        ids.retain(|other| *other != id);
+        ids.push(id);
+        let new = || IdEntry { schema: stored.clone(), subjects: BTreeMap::new() };
+        let entry = self.ids.entry((context, id)).or_insert_with(new);
+        let newest = entry.subjects.entry(subject).or_insert(number);
+        *newest = number.max(*newest);
+        if entry.schema.same_schema(&stored) {
+            return Ok(());
+        }
+        Err(format!(
+            "version {number} of {} redefines id {id}, which keeps the schema from {}; check that \
+             no other registry writes to the topic",
+            stored.subject, entry.schema.subject
+        ))
+    }
+
+    fn raise_last_id(&mut self, context: String, id: i32) {
         let last = self.last_ids.entry(context).or_insert(0);
         *last = id.max(*last);
-        self.versions.entry(subject).or_default().insert(number, stored);
     }
 
     fn forget(&mut self, subject: &str, version: i32) {
         let Some(versions) = self.versions.get_mut(subject) else { return };
         let Some(gone) = versions.remove(&version) else { return };
-        // An earlier version may have the same schema.
-        let other = versions.values().rev().find(|s| s.id == gone.id).map(|s| s.version.version);
         if versions.is_empty() {
             self.versions.remove(subject);
         }
-        let place = (subject::context_of(subject).to_owned(), gone.id);
-        if let Some(subjects) = self.ids.get_mut(&place) {
-            match other {
-                Some(other) => drop(subjects.insert(subject.to_owned(), other)),
-                None => drop(subjects.remove(subject)),
-            }
-            if subjects.is_empty() {
-                self.ids.remove(&place);
-            }
+        self.reindex(subject, gone.id);
+        let key = (subject::context_of(subject).to_owned(), gone.id);
+        if self.ids.get(&key).is_some_and(|entry| entry.subjects.is_empty()) {
+            self.ids.remove(&key);
+            self.reserved_ids.insert(key, gone.guid);
+        }
+    }
+
+    /// Updates an id's entry after one of its versions was removed or replaced.
+    fn reindex(&mut self, subject: &str, id: i32) {
+        let newest = self.versions(subject).rfind(|s| s.id == id).map(|s| s.version.version);
+        if let Some(entry) = self.ids.get_mut(&(subject::context_of(subject).to_owned(), id)) {
+            entry.subjects.remove(subject);
+            entry.subjects.extend(newest.map(|number| (subject.to_owned(), number)));
+        }
+    }
+
+    /// Adds the tombstones that other spellings of deleted keys need.
+    pub(crate) fn complete_deletions(&self, records: &mut Vec<Record>) {
+        if !records.is_empty() {
+            // After the id reservations, and before any record that creates a key again.
+            let reserves =
+                |r: &&Record| matches!(Key::read(r.key.as_bytes()), Ok(Key::ReservedId { .. }));
+            let at = records.iter().take_while(reserves).count();
+            records.splice(at..at, self.spellings.tombstones(records));
         }
     }
 
@@ -192,8 +245,18 @@ impl State {
 
     /// The versions that have an id, one of each subject.
     pub fn with_id(&self, context: &str, id: i32) -> impl Iterator<Item = &Arc<Stored>> {
-        let subjects = self.ids.get(&(context.to_owned(), id)).into_iter().flatten();
+        let subjects =
+            self.ids.get(&(context.to_owned(), id)).into_iter().flat_map(|e| &e.subjects);
         subjects.filter_map(|(subject, version)| self.versions.get(subject)?.get(version))
+    }
+    /// The schema that an id means, from a current version if there is one.
+    pub fn schema_of(&self, context: &str, id: i32) -> Option<&Arc<Stored>> {
+        let first = &self.ids.get(&(context.to_owned(), id))?.schema;
+        self.with_id(context, id).find(|s| s.same_schema(first)).or(Some(first))
+    }
+    /// The guid that an id had when it was permanently deleted.
+    pub fn reserved_for(&self, context: &str, id: i32) -> Option<[u8; 16]> {
+        self.reserved_ids.get(&(context.to_owned(), id)).copied()
     }
     /// The schema of an id, as `subject` has it, or whoever of its context. A subject that names no
     /// context is looked for in all of them.
@@ -201,18 +264,20 @@ impl State {
         let (context, name) = subject::split(subject);
         let under = |context: &str| {
             let full = subject::prefix(context) + name;
-            self.with_id(context, id).find(|s| name.is_empty() || s.subject == full)
+            let schema =
+                self.schema_of(context, id).filter(|s| name.is_empty() || s.subject == full);
+            schema.or_else(|| self.with_id(context, id).find(|s| s.subject == full))
         };
         if context != DEFAULT || name.is_empty() {
             return under(context);
         }
         let elsewhere = || self.contexts().find_map(under);
-        under(context).or_else(elsewhere).or_else(|| self.with_id(context, id).next())
+        under(context).or_else(elsewhere).or_else(|| self.schema_of(context, id))
     }
-    /// The id that a schema has in a context.
-    pub fn id_of(&self, context: &str, guid: [u8; 16]) -> Option<i32> {
-        let id = *self.guids.get(&(context.to_owned(), guid))?;
-        self.with_id(context, id).next().map(|_| id)
+    /// The schemas with a guid in a context, newest first.
+    pub fn with_guid(&self, context: &str, guid: [u8; 16]) -> impl Iterator<Item = &Arc<Stored>> {
+        let ids = self.guids.get(&(context.to_owned(), guid)).into_iter().flatten().rev();
+        ids.filter_map(move |id| self.schema_of(context, *id).filter(|s| s.guid == guid))
     }
     pub fn last_id(&self, context: &str) -> i32 {
         self.last_ids.get(context).copied().unwrap_or(0)
@@ -246,90 +311,23 @@ impl State {
             .cloned()
             .collect()
     }
-    /// What holds for a subject: its own, its context's, or the one for all.
-    fn in_scope<'a, T>(map: &'a BTreeMap<String, T>, subject: &str) -> Option<&'a T> {
-        let context = map.get(&subject::prefix(subject::context_of(subject)));
-        map.get(subject).or(context).or_else(|| map.get(&subject::prefix(GLOBAL)))
+    /// The entries that apply to a subject: its own, its context's, and the global context's.
+    fn in_scope<'a, T>(map: &'a BTreeMap<String, T>, subject: &str) -> impl Iterator<Item = &'a T> {
+        let context = subject::prefix(subject::context_of(subject));
+        [subject, &context, &subject::prefix(GLOBAL)].map(|s| map.get(s)).into_iter().flatten()
     }
+    /// Each setting from the narrowest scope that has it.
     pub fn config_in_scope(&self, subject: &str) -> Config {
-        match (self.configs.get(subject), self.configs.get("")) {
-            (Some(own), Some(general)) if !subject.is_empty() => own.clone().over(general),
-            _ => Self::in_scope(&self.configs, subject).cloned().unwrap_or_default(),
+        let own = self.config(subject);
+        let inherit = |config: Config, outer| config.inherit(outer, INHERITED);
+        let config =
+            Self::in_scope(&self.configs, subject).fold(own.cloned().unwrap_or_default(), inherit);
+        match own.and(self.config("")) {
+            Some(default_context) => config.inherit(default_context, &ACROSS_CONTEXTS),
+            None => config,
         }
     }
     pub fn mode_in_scope(&self, subject: &str) -> Mode {
-        Self::in_scope(&self.modes, subject).copied().unwrap_or(Mode::ReadWrite)
+        Self::in_scope(&self.modes, subject).next().copied().unwrap_or(Mode::ReadWrite)
     }
-
-    /// The schemas that `references` of `subject` lead to, with their own before them; and the
-    /// references with the versions that they mean today.
-    pub fn resolve(
-        &self,
-        subject: &str,
-        references: &[Reference],
-        deleted: bool,
-    ) -> Result<(Vec<Reference>, References), String> {
-        let mut fixed = references.to_vec();
-        let mut found = Found::default();
-        for reference in &mut fixed {
-            let stored = self.follow(subject, reference, deleted, &mut found, 0)?;
-            reference.version = stored.version.version;
-        }
-        Ok((fixed, found.texts))
-    }
-
-    fn follow(
-        &self,
-        subject: &str,
-        reference: &Reference,
-        deleted: bool,
-        found: &mut Found,
-        depth: usize,
-    ) -> Result<&Stored, String> {
-        let target = subject::beside(subject, &reference.subject);
-        let missing = || {
-            format!(
-                "No schema reference found for subject \"{target}\" and version {}",
-                reference.version
-            )
-        };
-        let stored = self.version(&target, reference.version, deleted).ok_or_else(missing)?;
-        if found.names.insert(reference.name.clone()) {
-            found.bytes += stored.schema.len();
-            if found.names.len() > REFERENCES_MAX
-                || found.bytes > REFERENCES_BYTES_MAX
-                || depth > 100
-            {
-                return Err(format!(
-                    "more than {REFERENCES_MAX} references, {REFERENCES_BYTES_MAX} bytes in them, \
-                     or 100 of them in a row"
-                ));
-            }
-            for next in &stored.references {
-                self.follow(&stored.subject, next, deleted, found, depth + 1)?;
-            }
-            found.texts.push((reference.name.clone(), stored.schema.clone()));
-        }
-        Ok(stored)
-    }
-
-    /// A version that is here, understood.
-    pub fn understand(&self, stored: &Stored) -> Result<Schema, String> {
-        let (_, references) = self.resolve(&stored.subject, &stored.references, true)?;
-        Schema::read(&stored.kind, &stored.schema, &references, false)
-    }
-    /// What a version is compared by; None where it cannot be understood.
-    pub fn likeness<'a>(&self, stored: &'a Stored) -> Option<&'a str> {
-        stored
-            .likeness
-            .get_or_init(|| self.understand(stored).and_then(|s| s.likeness()).ok())
-            .as_deref()
-    }
-}
-
-#[derive(Default)]
-struct Found {
-    names: BTreeSet<String>,
-    texts: References,
-    bytes: usize,
 }

@@ -38,6 +38,12 @@ pub fn beside(parent: &str, subject: &str) -> String {
     prefix(if context == DEFAULT { context_of(parent) } else { context }) + name
 }
 
+/// Whether `subjectPrefix` selects a subject. It selects in one context unless it names [`ANY`].
+pub fn has_prefix(subject: &str, prefix: &str) -> bool {
+    let ((context, name), (wanted, start)) = (split(subject), split(prefix));
+    (context == wanted || prefix.starts_with(ANY)) && name.starts_with(start)
+}
+
 /// What follows `/contexts/` in a path, as a prefix of subjects; None where it cannot be one.
 pub fn of_path(context: &str) -> Option<String> {
     let bare = context.strip_prefix(':').unwrap_or(context);

@@ -1,8 +1,14 @@
 //! The interface as clients see it, against the machine alone: each request's records are replayed
 //! before the next one, as the broker does.
 
+mod formats;
+mod ids;
+mod limits;
+mod rest;
+
 use crate::json::{Fractions, Json};
 use crate::{Record, Request, State};
+use serde_json::{Value, json};
 
 /// A registry whose topic is a list.
 #[derive(Default)]
@@ -38,16 +44,55 @@ impl Registry {
         assert_eq!(status, 200, "{answer}");
         Json::read(&answer).unwrap().get("id").unwrap().to_text(Fractions::Exact)
     }
+    /// Registers a schema with further members of the request, such as [`JSON`].
+    fn post(&mut self, subject: &str, schema: impl ToString, more: &str) -> (u16, String) {
+        self.ask("POST", &format!("/subjects/{subject}/versions"), &body(&schema.to_string(), more))
+    }
+    /// Appends a version as another registry wrote it, with other key bytes than ours.
+    fn migrate(
+        &mut self,
+        subject: &str,
+        id: i32,
+        kind: &str,
+        schema: impl ToString,
+    ) -> Result<(), String> {
+        let key = json!({"subject": subject, "version": 1, "magic": 0, "keytype": "SCHEMA"});
+        let value =
+            json!({"version": 1, "id": id, "schemaType": kind, "schema": schema.to_string()});
+        self.append(&key, Some(&value))
+    }
+    fn append(&mut self, key: &Value, value: Option<&Value>) -> Result<(), String> {
+        let (key, value) = (key.to_string(), value.map(Value::to_string));
+        self.topic.push(Record { key: key.clone(), value: value.clone() });
+        self.state.replay(key.as_bytes(), value.as_deref().map(str::as_bytes), 0)
+    }
     /// What is left when the topic is read from its start, whole and compacted.
     fn again(&self) -> [Registry; 2] {
         let newest = |i: usize| self.topic[i + 1..].iter().all(|r| r.key != self.topic[i].key);
-        let compacted = (0..self.topic.len()).filter(|i| newest(*i)).map(|i| self.topic[i].clone());
+        let compacted = (0..self.topic.len())
+            .filter(|i| newest(*i) && self.topic[*i].value.is_some())
+            .map(|i| self.topic[i].clone());
         [self.topic.clone(), compacted.collect()].map(|topic| {
             let mut state = State::default();
             topic.iter().for_each(|r| take(&mut state, r));
             Registry { state, topic }
         })
     }
+}
+
+#[track_caller]
+fn accepted((status, answer): (u16, String)) {
+    assert_eq!(status, 200, "{answer:.600}");
+}
+#[track_caller]
+fn rejected((status, answer): (u16, String), expected: u16, part: &str) {
+    assert!(status == expected && answer.contains(part), "{status} {answer:.600}");
+}
+/// The member `references` of a request, from names, subjects and versions.
+fn references(all: &[(&str, &str, i32)]) -> String {
+    let all: Value =
+        all.iter().map(|(n, s, v)| json!({"name": n, "subject": s, "version": v})).collect();
+    format!(r#","references":{all}"#)
 }
 
 fn take(state: &mut State, record: &Record) {
@@ -433,6 +478,7 @@ fn records_that_make_no_sense_change_nothing() {
     assert_eq!(r.get("/subjects/a/versions"), "[1]");
 }
 
+const JSON: &str = r#","schemaType":"JSON""#;
 const PROTOBUF: &str = r#","schemaType":"PROTOBUF""#;
 
 /// The text that is kept of a descriptor of protoc's. The file that it was made of, and the

@@ -2,8 +2,9 @@
 //! schema, the text that is kept of it, its normal form, and what is in the way of older ones under
 //! a level; or that it is refused.
 
+use crate::budget::Budget;
 use crate::compat::{Earlier, Level};
-use crate::format::{References, Schema};
+use crate::format::{References, Schema, Validation};
 use crate::json::Json;
 
 fn text<'a>(line: &'a Json, name: &str) -> Option<&'a str> {
@@ -15,6 +16,7 @@ fn differences(kind: &str, lines: &str) -> Vec<String> {
     let mut all = Vec::new();
     for (number, line) in lines.lines().enumerate() {
         let line = Json::read(line).unwrap();
+        let budget = &Budget::default();
         let references: References = line
             .get("refs")
             .map_or(&[][..], Json::members)
@@ -31,7 +33,13 @@ fn differences(kind: &str, lines: &str) -> Vec<String> {
                 ));
             }
         };
-        let new = match Schema::read(kind, text(&line, "new").unwrap(), &references, true) {
+        let new = match Schema::read(
+            kind,
+            text(&line, "new").unwrap(),
+            &references,
+            Validation::Strict,
+            budget,
+        ) {
             Ok(new) => new,
             Err(why) => {
                 differ("refusal", &why, &line.get("refused").map_or("", |_| &why));
@@ -43,31 +51,41 @@ fn differences(kind: &str, lines: &str) -> Vec<String> {
             continue;
         }
         differ("text", &new.canonical().unwrap(), &text(&line, "canonical").unwrap());
-        for kept in [new.canonical().unwrap(), new.normal().unwrap()] {
-            let again = Schema::read(kind, &kept, &references, false);
+        for kept in [new.canonical().unwrap(), new.normal(budget).unwrap()] {
+            let again = Schema::read(kind, &kept, &references, Validation::Relaxed, budget);
             differ("reading again", &again.err(), &None::<String>);
         }
         if let Some(normal) = text(&line, "normalized") {
-            differ("normal form", &new.normal().unwrap(), &normal);
+            differ("normal form", &new.normal(budget).unwrap(), &normal);
         }
         if let Some(form) = text(&line, "format") {
-            differ(form, &new.formatted(form).unwrap(), &text(&line, "formatted").unwrap());
+            differ(form, &new.formatted(form, budget).unwrap(), &text(&line, "formatted").unwrap());
         }
         if let Some(old) = line.get("old") {
             let level = Level::of(text(&line, "level").unwrap_or("BACKWARD")).unwrap();
             let read: Vec<_> = old
                 .items()
                 .iter()
-                .map(|o| Schema::read(kind, o.as_str().unwrap(), &references, false).unwrap())
+                .map(|o| {
+                    Schema::read(
+                        kind,
+                        o.as_str().unwrap(),
+                        &references,
+                        Validation::Relaxed,
+                        budget,
+                    )
+                    .unwrap()
+                })
                 .collect();
             let texts: Vec<_> = read.iter().map(|o| o.canonical().unwrap()).collect();
             let earlier = read.into_iter().zip(&texts).rev();
-            let earlier = earlier.map(|(schema, text)| Earlier {
-                version: 1,
-                text,
-                read: Box::new(|| Ok(schema)),
-            });
-            let mut ours = level.clashes(&new, false, earlier);
+            let earlier =
+                earlier.map(|(schema, text)| Earlier { version: 1, text, schema: Ok(schema) });
+            let mut ours = earlier
+                .take(level.versions())
+                .map(|old| level.clashes(&new, false, old, budget))
+                .find(|clashes| !clashes.is_empty())
+                .unwrap_or_default();
             ours.retain(|m| !m.starts_with("{oldSchemaVersion"));
             let mut theirs: Vec<_> = line
                 .get("messages")

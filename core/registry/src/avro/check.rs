@@ -2,12 +2,11 @@
 //! promotions, unions, defaults, symbols. Each thing in the way is said with its place.
 
 use super::{Avro, Field, Named, Node, Plain, Shape};
+use crate::budget::{Budget, NODE_BYTES, PAIR_STEPS};
 use crate::sides::Sides;
 use std::collections::BTreeSet;
 use std::collections::HashMap;
 
-/// Pairs of types within each other: types that go round in circles of different lengths make many.
-const PAIRS_MAX: usize = 300;
 /// Clashes of one pair that are kept: types that are used twice, on each of many levels, double
 /// them.
 const CLASHES_MAX: usize = 200;
@@ -27,13 +26,23 @@ struct Checker<'a> {
     known: HashMap<(usize, usize), Option<Vec<Clash>>>,
     place: Vec<String>,
     depth: usize,
+    /// The branches of the reader's unions by name and alias; unnamed types are under `None`.
+    unions: HashMap<usize, HashMap<Option<&'a str>, Vec<&'a Node>>>,
+    budget: &'a Budget,
 }
 
 impl Avro {
     /// Why this schema cannot read what was written with `writer`; nothing where it can.
-    pub fn clashes(&self, writer: &Avro, sides: Sides) -> Vec<String> {
-        let mut checker =
-            Checker { reader: self, writer, known: HashMap::new(), place: Vec::new(), depth: 0 };
+    pub(crate) fn clashes(&self, writer: &Avro, sides: Sides, budget: &Budget) -> Vec<String> {
+        let mut checker = Checker {
+            reader: self,
+            writer,
+            known: HashMap::new(),
+            place: Vec::new(),
+            depth: 0,
+            unions: HashMap::new(),
+            budget,
+        };
         let say = |c: Clash| {
             let said = c.said.replacen("{r}", sides.update, 1).replacen("{w}", sides.original, 1);
             format!("{{errorType:'{}', description:'{said}', additionalInfo:'{}'}}", c.kind, c.more)
@@ -57,6 +66,19 @@ fn type_name(schema: &Avro, node: &Node) -> String {
     name.to_uppercase()
 }
 
+/// The cost of matching the names in a type.
+fn steps(named: &Named) -> usize {
+    let name = |name: &String| PAIR_STEPS / 4 + name.len() / 16;
+    let members: usize = match &named.shape {
+        Shape::Record { fields, .. } => {
+            fields.iter().flat_map(|f| f.aliases.iter().chain([&f.name])).map(name).sum()
+        }
+        Shape::Enum { symbols, .. } => symbols.iter().map(name).sum(),
+        Shape::Fixed { .. } => 0,
+    };
+    members + named.aliases.iter().map(|a| name(&a.full())).sum::<usize>()
+}
+
 /// Where a type lies, which is what tells it from others.
 fn address(schema: &Avro, node: &Node) -> usize {
     match node {
@@ -72,7 +94,13 @@ impl<'a> Checker<'a> {
         format!("/{}", escaped.join("/"))
     }
     fn clash(&self, kind: &'static str, said: &str, more: String) -> Vec<Clash> {
-        vec![Clash { kind, said: said.replace("{at}", &self.at()).replace("{more}", &more), more }]
+        let said = said.replace("{at}", &self.at()).replace("{more}", &more);
+        self.copy(&[Clash { kind, said, more }])
+    }
+    /// Copies clashes, and charges their memory.
+    fn copy(&self, clashes: &[Clash]) -> Vec<Clash> {
+        let bytes: usize = clashes.iter().map(|c| NODE_BYTES + c.said.len() + c.more.len()).sum();
+        self.budget.allocate(NODE_BYTES + bytes).map(|()| clashes.to_vec()).unwrap_or_default()
     }
     fn within<T>(&mut self, place: impl ToString, f: impl FnOnce(&mut Self) -> T) -> T {
         self.place.push(place.to_string());
@@ -82,28 +110,23 @@ impl<'a> Checker<'a> {
     }
 
     fn nodes(&mut self, reader: &'a Node, writer: &'a Node) -> Vec<Clash> {
+        let names = reader.name_len() + writer.name_len();
+        if self.budget.descend(self.depth).and(self.budget.spend(names / 8)).is_err() {
+            return Vec::new();
+        }
         let pair = (address(self.reader, reader), address(self.writer, writer));
         match self.known.get(&pair) {
-            Some(Some(clashes)) => return clashes.clone(),
+            Some(Some(clashes)) => return self.copy(clashes),
             // Round the circle: fine, unless something else is not.
             Some(None) => return Vec::new(),
             None => {}
-        }
-        if self.depth == PAIRS_MAX {
-            let said = "The types at path '{at}' of the {r} and the {w} schema lie too deep to be \
-             compared";
-            return self.clash(
-                "TYPE_MISMATCH",
-                said,
-                format!("more than {PAIRS_MAX} within each other"),
-            );
         }
         self.known.insert(pair, None);
         self.depth += 1;
         let mut found = self.compare(reader, writer);
         found.truncate(CLASHES_MAX);
         self.depth -= 1;
-        self.known.insert(pair, Some(found.clone()));
+        self.known.insert(pair, Some(self.copy(&found)));
         found
     }
 
@@ -132,7 +155,11 @@ impl<'a> Checker<'a> {
                 each.flat_map(|(i, b)| self.within(i, |c| c.nodes(reader, b))).collect()
             }
             (Node::Union(branches), _) => {
-                if branches.iter().any(|b| self.alone(b, writer).is_empty()) {
+                if self
+                    .candidates(branches, writer)
+                    .into_iter()
+                    .any(|b| self.alone(b, writer).is_empty())
+                {
                     return Vec::new();
                 }
                 self.missing_branch(writer)
@@ -154,6 +181,9 @@ impl<'a> Checker<'a> {
             }
             (Node::Name(r), Node::Name(w)) => {
                 let (r, w) = (self.reader.named(r), self.writer.named(w));
+                if self.budget.spend(steps(r) + steps(w)).is_err() {
+                    return Vec::new();
+                }
                 match (&r.shape, &w.shape) {
                     (Shape::Fixed { size }, Shape::Fixed { size: written }) => {
                         let mut all = self.names(r, w);
@@ -175,6 +205,37 @@ impl<'a> Checker<'a> {
             }
             _ => self.mismatch(reader, writer),
         }
+    }
+
+    /// The branches of a reader's union that may match `writer`: Avro pairs named types by name.
+    fn candidates(&mut self, branches: &'a [Node], writer: &'a Node) -> Vec<&'a Node> {
+        let index = self.unions.entry(branches.as_ptr().addr()).or_insert_with(|| {
+            let mut index: HashMap<_, Vec<_>> = HashMap::new();
+            for branch in branches {
+                let Node::Name(name) = branch else {
+                    index.entry(None).or_default().push(branch);
+                    continue;
+                };
+                let named = self.reader.named(name);
+                if self.budget.allocate(NODE_BYTES * (1 + named.aliases.len())).is_err() {
+                    break;
+                }
+                for name in std::iter::once(&named.name).chain(&named.aliases) {
+                    index.entry(Some(&*name.name)).or_default().push(branch);
+                }
+            }
+            index
+        });
+        let name = match writer {
+            Node::Name(name) => Some(&*self.writer.named(name).name.name),
+            _ => None,
+        };
+        let mut candidates = index.get(&name).cloned().unwrap_or_default();
+        // Several namespaces may have the name. The same one most likely matches.
+        if let Some(same) = candidates.iter().position(|c| name.is_some() && *c == writer) {
+            candidates.swap(0, same);
+        }
+        self.budget.spend(candidates.len() / 4).map(|()| candidates).unwrap_or_default()
     }
 
     fn mismatch(&self, reader: &Node, writer: &Node) -> Vec<Clash> {

@@ -1,4 +1,5 @@
 //! Schemas in Avro: read, written as Apache Avro's Java library writes them, and compared.
+//! The stream engine builds its decoders from the same model.
 //!
 //! Types that have a name lie in one table, and everything else in trees that name them, so that a
 //! type may refer to itself and to what comes later.
@@ -11,22 +12,22 @@ mod write;
 use crate::json::Json;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Named types within each other. Writing and comparing recurse, and a peer chooses the schema.
-const NESTED_MAX: usize = 100;
+/// Nested types, with each named type expanded at its first use. Bounds recursion.
+const NESTED_MAX: usize = 300;
 
 /// A schema and all that it needs.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Avro {
-    root: Node,
+    pub root: Node,
     named: BTreeMap<String, Named>,
     /// What its references define: written by name alone.
     known: BTreeSet<String>,
 }
 
-type Properties = Vec<(String, Json)>;
+pub type Properties = Vec<(String, Json)>;
 
 #[derive(Debug, Clone, PartialEq)]
-enum Node {
+pub enum Node {
     Plain(Plain, Properties),
     Array(Box<Node>, Properties),
     Map(Box<Node>, Properties),
@@ -35,8 +36,15 @@ enum Node {
     Name(String),
 }
 
+impl Node {
+    /// The length of the name that a visit looks up.
+    fn name_len(&self) -> usize {
+        if let Node::Name(name) = self { name.len() } else { 0 }
+    }
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Plain {
+pub enum Plain {
     Null,
     Boolean,
     Int,
@@ -65,20 +73,20 @@ impl Plain {
     fn of(name: &str) -> Option<Plain> {
         PLAIN.iter().find(|(n, _)| *n == name).map(|(_, p)| *p)
     }
-    fn name(self) -> &'static str {
+    pub fn name(self) -> &'static str {
         PLAIN.iter().find(|(_, p)| *p == self).map_or("", |(n, _)| n)
     }
 }
 
 /// A name and the namespace that it stands in.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-struct Name {
+pub struct Name {
     space: Option<String>,
-    name: String,
+    pub name: String,
 }
 
 impl Name {
-    fn full(&self) -> String {
+    pub fn full(&self) -> String {
         self.space.as_ref().map_or_else(|| self.name.clone(), |s| format!("{s}.{}", self.name))
     }
     /// As it is written where `space` is the namespace.
@@ -93,35 +101,35 @@ impl Name {
 }
 
 #[derive(Debug, Clone, PartialEq)]
-struct Named {
-    name: Name,
+pub struct Named {
+    pub name: Name,
     doc: Option<String>,
-    aliases: Vec<Name>,
-    properties: Properties,
-    shape: Shape,
+    pub aliases: Vec<Name>,
+    pub properties: Properties,
+    pub shape: Shape,
 }
 
 #[derive(Debug, Clone, PartialEq)]
-enum Shape {
+pub enum Shape {
     Record { error: bool, fields: Vec<Field> },
     Enum { symbols: Vec<String>, default: Option<String> },
     Fixed { size: i64 },
 }
 
 #[derive(Debug, Clone, PartialEq)]
-struct Field {
-    name: String,
-    node: Node,
+pub struct Field {
+    pub name: String,
+    pub node: Node,
     doc: Option<String>,
-    default: Option<Json>,
+    pub default: Option<Json>,
     /// `descending` or `ignore`; ascending is not written.
     order: Option<String>,
-    aliases: Vec<String>,
-    properties: Properties,
+    pub aliases: Vec<String>,
+    pub properties: Properties,
 }
 
 impl Avro {
-    fn named(&self, name: &str) -> &Named {
+    pub fn named(&self, name: &str) -> &Named {
         // The reader refuses names that nothing defines.
         &self.named[name]
     }

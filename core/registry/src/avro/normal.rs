@@ -25,7 +25,7 @@ const LOGICAL: [(&str, &str); 14] = [
 impl Avro {
     pub fn normal(&self) -> Avro {
         let mut all = self.clone();
-        node(&mut all.root);
+        each_properties(&mut all.root, properties);
         for named in all.named.values_mut() {
             named.doc = named.doc.take().filter(|d| !d.is_empty());
             named.aliases.sort_by_key(super::Name::full);
@@ -37,21 +37,22 @@ impl Avro {
                 field.aliases.sort();
                 properties("", &mut field.properties);
                 field.default = field.default.take().map(|d| default(&field.node, d));
-                node(&mut field.node);
+                each_properties(&mut field.node, properties);
             }
         }
         all
     }
 }
 
-fn node(of: &mut Node) {
-    match of {
+/// Visits the properties of the unnamed types in a tree, with the primitive type's name if any.
+pub(super) fn each_properties(node: &mut Node, visit: fn(&str, &mut Properties)) {
+    match node {
         Node::Name(_) => {}
-        Node::Union(branches) => branches.iter_mut().for_each(node),
-        Node::Plain(plain, given) => properties(plain.name(), given),
+        Node::Union(branches) => branches.iter_mut().for_each(|b| each_properties(b, visit)),
+        Node::Plain(plain, given) => visit(plain.name(), given),
         Node::Array(inner, given) | Node::Map(inner, given) => {
-            node(inner);
-            properties("", given);
+            each_properties(inner, visit);
+            visit("", given);
         }
     }
 }
@@ -68,9 +69,13 @@ fn default(of: &Node, value: Json) -> Json {
     }
 }
 
-fn properties(type_: &str, given: &mut Properties) {
+pub(super) fn sort_properties(given: &mut Properties) {
     given.sort_by(|a, b| a.0.cmp(&b.0));
     given.iter_mut().for_each(|(_, v)| *v = v.sorted());
+}
+
+fn properties(type_: &str, given: &mut Properties) {
+    sort_properties(given);
     let of = |name: &str| given.iter().find(|(n, _)| n == name).map(|(_, v)| v.clone());
     let Some(Json::Text(logical)) = of("logicalType") else { return };
     // Java's own note on a text keeps it from being anything else.

@@ -1,6 +1,8 @@
 //! From JSON to types: what may stand where, and which names mean what.
 
 use super::{Avro, Field, Name, Named, Node, Plain, Properties, Shape};
+use crate::budget::Budget;
+use crate::format::Validation;
 use crate::json::{Fractions, Json};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,29 +13,40 @@ const RESERVED: [&str; 10] =
 const FIELD_RESERVED: [&str; 6] = ["default", "doc", "name", "order", "type", "aliases"];
 
 impl Avro {
-    /// Reads a schema after those that it refers to. One that is `new` is held to all the rules; an
-    /// older one may have defaults and names that were once let through.
-    pub fn read(text: &str, references: &[String], new: bool) -> Read<Avro> {
-        let mut reader = Reader { named: BTreeMap::new(), new };
+    /// Parses a self-contained schema to decode or encode data. Rules that do not affect the
+    /// encoding, such as the spelling of names, are not enforced.
+    pub fn parse(text: &str) -> Read<Avro> {
+        Avro::read(text, &[], Validation::None, &Budget::default())
+    }
+
+    /// Parses a schema after those that it refers to.
+    pub(crate) fn read(
+        text: &str,
+        references: &[(String, String)],
+        validation: Validation,
+        budget: &Budget,
+    ) -> Read<Avro> {
+        let mut reader =
+            Reader { named: BTreeMap::new(), declared: BTreeSet::new(), validation, budget };
         let mut known = BTreeSet::new();
-        for reference in references {
+        for (_, reference) in references {
             if let Node::Name(name) = reader.node(&Json::read(reference)?, None)? {
                 known.insert(name);
             }
         }
         let root = reader.node(&Json::read(text)?, None)?;
         let schema = Avro { root, named: reader.named, known };
-        schema.check_names()?;
+        schema.check_names(validation)?;
         // Whether it is too deep to be written is found out now, and not when somebody asks for it.
         schema.resolved()?;
-        if new {
-            schema.check_defaults()?;
+        if validation == Validation::Strict {
+            schema.check_defaults(budget)?;
         }
         Ok(schema)
     }
 
     /// Every name is defined, and each branch of a union can be told from the others.
-    fn check_names(&self) -> Read<()> {
+    fn check_names(&self, validation: Validation) -> Read<()> {
         let mut open = vec![&self.root];
         let records = self.named.values().filter_map(|n| match &n.shape {
             Shape::Record { fields, .. } => Some(fields),
@@ -46,6 +59,7 @@ impl Avro {
                 Node::Array(inner, _) | Node::Map(inner, _) => open.push(inner),
                 Node::Name(name) if self.named.contains_key(name) => {}
                 Node::Name(name) => return Err(format!("Undefined schema: {name}")),
+                Node::Union(branches) if validation == Validation::None => open.extend(branches),
                 Node::Union(branches) => {
                     let mut seen = BTreeSet::new();
                     for branch in branches {
@@ -67,12 +81,12 @@ impl Avro {
         Ok(())
     }
 
-    fn check_defaults(&self) -> Read<()> {
+    fn check_defaults(&self, budget: &Budget) -> Read<()> {
         for named in self.named.values().filter(|n| !self.known.contains(&n.name.full())) {
             let Shape::Record { fields, .. } = &named.shape else { continue };
             for field in fields {
                 if let Some(default) =
-                    field.default.as_ref().filter(|d| !self.takes(&field.node, d, 0))
+                    field.default.as_ref().filter(|d| !self.takes(&field.node, d, 0, budget))
                 {
                     let (value, record) = (default.to_text(Fractions::Double), named.name.full());
                     let wanted = self.text_of(&field.node);
@@ -87,11 +101,11 @@ impl Avro {
     }
 
     /// Whether a value may be a default of this type.
-    fn takes(&self, node: &Node, value: &Json, depth: usize) -> bool {
+    fn takes(&self, node: &Node, value: &Json, depth: usize, budget: &Budget) -> bool {
         let whole = |least: i64, most: i64| value.as_int().is_some_and(|n| n >= least && n <= most);
         // A record's own defaults stand for members that are left out, and may go round in a
         // circle.
-        if depth > super::NESTED_MAX {
+        if depth > super::NESTED_MAX || budget.spend(4 + node.name_len() / 16).is_err() {
             return false;
         }
         match node {
@@ -106,31 +120,37 @@ impl Avro {
             Node::Plain(Plain::Bytes | Plain::String, _) => value.as_str().is_some(),
             Node::Array(inner, _) => {
                 matches!(value, Json::List(_))
-                    && value.items().iter().all(|v| self.takes(inner, v, depth + 1))
+                    && value.items().iter().all(|v| self.takes(inner, v, depth + 1, budget))
             }
             Node::Map(inner, _) => {
                 let members = value.members();
                 matches!(value, Json::Object(_))
-                    && members.iter().all(|(_, v)| self.takes(inner, v, depth + 1))
+                    && members.iter().all(|(_, v)| self.takes(inner, v, depth + 1, budget))
             }
-            Node::Union(branches) => branches.iter().any(|b| self.takes(b, value, depth + 1)),
+            Node::Union(branches) => {
+                branches.iter().any(|b| self.takes(b, value, depth + 1, budget))
+            }
             Node::Name(name) => match &self.named(name).shape {
                 Shape::Enum { .. } | Shape::Fixed { .. } => value.as_str().is_some(),
                 Shape::Record { fields, .. } => {
-                    let given = |f: &Field| value.get(&f.name).or(f.default.as_ref()).cloned();
                     matches!(value, Json::Object(_))
-                        && fields
-                            .iter()
-                            .all(|f| given(f).is_some_and(|v| self.takes(&f.node, &v, depth + 1)))
+                        && fields.iter().all(|f| {
+                            let given = value.get(&f.name).or(f.default.as_ref());
+                            budget.spend(value.members().len() / 8).is_ok()
+                                && given.is_some_and(|v| self.takes(&f.node, v, depth + 1, budget))
+                        })
                 }
             },
         }
     }
 }
 
-struct Reader {
+struct Reader<'a> {
     named: BTreeMap<String, Named>,
-    new: bool,
+    /// Includes the types whose definition has not ended yet.
+    declared: BTreeSet<String>,
+    validation: Validation,
+    budget: &'a Budget,
 }
 
 fn text<'a>(json: &'a Json, name: &str) -> Option<&'a str> {
@@ -144,26 +164,28 @@ fn shown(json: &Json) -> String {
 fn others(json: &Json, reserved: &[&str]) -> Properties {
     json.members().iter().filter(|(n, _)| !reserved.contains(&&**n)).cloned().collect()
 }
-fn aliases(json: &Json) -> Read<Vec<String>> {
-    let mut out: Vec<String> = Vec::new();
-    match json.get("aliases") {
-        None => {}
-        Some(Json::List(all)) => {
-            for alias in all {
-                let alias =
-                    alias.as_str().ok_or_else(|| format!("alias not a string: {}", shown(json)))?;
-                if !out.iter().any(|a| a == alias) {
-                    out.push(alias.to_owned());
-                }
-            }
-        }
-        Some(_) => return Err(format!("aliases not an array: {}", shown(json))),
-    }
-    Ok(out)
-}
 
-impl Reader {
+impl Reader<'_> {
+    /// Enforces a rule that does not affect the encoding.
+    fn require(&self, holds: bool, why: impl FnOnce() -> String) -> Read<()> {
+        if holds || self.validation == Validation::None { Ok(()) } else { Err(why()) }
+    }
+
+    fn aliases(&self, json: &Json) -> Read<Vec<String>> {
+        let Some(list) = json.get("aliases") else { return Ok(Vec::new()) };
+        self.require(matches!(list, Json::List(_)), || {
+            format!("aliases not an array: {}", shown(json))
+        })?;
+        let names = list.items().iter().map(Json::as_str);
+        self.require(names.clone().all(|name| name.is_some()), || {
+            format!("alias not a string: {}", shown(json))
+        })?;
+        let mut seen = BTreeSet::new();
+        Ok(names.flatten().filter(|name| seen.insert(*name)).map(str::to_owned).collect())
+    }
+
     fn node(&mut self, json: &Json, space: Option<&str>) -> Read<Node> {
+        self.budget.allocate(4 * space.map_or(0, str::len))?;
         match json {
             Json::Text(name) => Ok(self.find(name, space)),
             Json::List(branches) => {
@@ -181,15 +203,19 @@ impl Reader {
         }
         let full = match space {
             Some(space) if !name.contains('.') => format!("{space}.{name}"),
-            _ => name.to_owned(),
+            _ => name.strip_prefix('.').unwrap_or(name).to_owned(),
         };
         // What is not there yet may come later, in the namespace.
-        let bare = !self.named.contains_key(&full) && self.named.contains_key(name);
+        let bare = !self.declared.contains(&full) && self.declared.contains(name);
         Node::Name(if bare { name.to_owned() } else { full })
     }
 
     fn object(&mut self, json: &Json, space: Option<&str>) -> Read<Node> {
-        let type_ = text(json, "type").ok_or_else(|| format!("No type: {}", shown(json)))?;
+        let type_ = match json.get("type") {
+            Some(Json::Text(type_)) => &**type_,
+            Some(inner) if self.validation == Validation::None => return self.node(inner, space),
+            _ => return Err(format!("No type: {}", shown(json))),
+        };
         let inner =
             |name: &str| json.get(name).ok_or_else(|| format!("No {name}: {}", shown(json)));
         if let Some(plain) = Plain::of(type_) {
@@ -205,11 +231,7 @@ impl Reader {
                 others(json, &RESERVED),
             )),
             "record" | "error" | "enum" | "fixed" => self.define(json, type_, space),
-            _ => Err(format!(
-                "A schema \"type\" MUST be a primitive type or one of \"enum\", \"fixed\", \
-                 \"record\", \"error\", \
-                 \"array\" or \"map\", not \"{type_}\""
-            )),
+            name => Ok(self.find(name, space)),
         }
     }
 
@@ -217,10 +239,11 @@ impl Reader {
         let name =
             text(json, "name").ok_or_else(|| format!("No name in schema: {}", shown(json)))?;
         let name = self.name(name, text(json, "namespace").or(space))?;
-        if Plain::of(&name.full()).is_some() {
-            return Err(format!("Schemas may not be named after primitives: {}", name.name));
-        }
-        let aliases = aliases(json)?;
+        self.require(Plain::of(&name.full()).is_none(), || {
+            format!("Schemas may not be named after primitives: {}", name.name)
+        })?;
+        self.declared.insert(name.full());
+        let aliases = self.aliases(json)?;
         let mut properties = others(json, &RESERVED);
         let shape = match type_ {
             "enum" => {
@@ -260,18 +283,16 @@ impl Reader {
         for symbol in all {
             let symbol = symbol.as_str().ok_or("an enum's symbols are texts")?;
             self.sound(symbol)?;
-            if !seen.insert(symbol) {
-                return Err(format!("Duplicate enum symbol: {symbol}"));
-            }
+            self.require(seen.insert(symbol), || format!("Duplicate enum symbol: {symbol}"))?;
             symbols.push(symbol.to_owned());
         }
         let default = text(json, "default").map(str::to_owned);
-        match default.filter(|d| !seen.contains(&**d)) {
-            Some(d) => {
-                Err(format!("The Enum Default: {d} is not in the enum symbol set: {symbols:?}"))
-            }
-            None => Ok(Shape::Enum { default: text(json, "default").map(str::to_owned), symbols }),
+        if let Some(d) = &default {
+            self.require(seen.contains(&**d), || {
+                format!("The Enum Default: {d} is not in the enum symbol set: {symbols:?}")
+            })?;
         }
+        Ok(Shape::Enum { symbols, default })
     }
 
     fn fields(&mut self, json: &Json, name: &Name, error: bool) -> Read<Shape> {
@@ -296,9 +317,10 @@ impl Reader {
         let type_ = json.get("type").ok_or_else(|| format!("No field type: {}", shown(json)))?;
         let node = self.node(type_, space)?;
         let order = text(json, "order").map(str::to_ascii_lowercase);
-        if !order.as_deref().is_none_or(|o| ["ascending", "descending", "ignore"].contains(&o)) {
-            return Err(format!("the order of field {name} is ascending, descending or ignore"));
-        }
+        let valid = matches!(order.as_deref(), None | Some("ascending" | "descending" | "ignore"));
+        self.require(valid, || {
+            format!("the order of field {name} is ascending, descending or ignore")
+        })?;
         let mut default = json.get("default").cloned();
         if let (Node::Plain(Plain::Float | Plain::Double, _), Some(Json::Text(t))) =
             (&node, &default)
@@ -312,7 +334,7 @@ impl Reader {
             doc: text(json, "doc").map(str::to_owned),
             default,
             order: order.filter(|o| o != "ascending"),
-            aliases: aliases(json)?,
+            aliases: self.aliases(json)?,
             properties: others(json, &FIELD_RESERVED),
         })
     }
@@ -322,18 +344,20 @@ impl Reader {
         let (space, name) = name.rsplit_once('.').map_or((space, name), |(s, n)| (Some(s), n));
         self.sound(name)?;
         let space = space.filter(|s| !s.is_empty());
-        if self.new {
+        self.budget.allocate(8 * space.map_or(0, str::len))?;
+        if self.validation == Validation::Strict {
             space.map_or(Ok(()), |s| s.split('.').try_for_each(|part| self.sound(part)))?;
         }
         Ok(Name { space: space.map(str::to_owned), name: name.to_owned() })
     }
 
     fn sound(&self, name: &str) -> Read<()> {
-        let letter = |c: char| {
-            c == '_' || if self.new { c.is_ascii_alphabetic() } else { c.is_alphabetic() }
-        };
-        let digit = |c: char| if self.new { c.is_ascii_digit() } else { c.is_alphanumeric() };
+        let strict = self.validation == Validation::Strict;
+        let letter =
+            |c: char| c == '_' || if strict { c.is_ascii_alphabetic() } else { c.is_alphabetic() };
+        let digit = |c: char| if strict { c.is_ascii_digit() } else { c.is_alphanumeric() };
         match name.chars().next() {
+            _ if self.validation == Validation::None => Ok(()),
             None => Err("Empty name".into()),
             Some(first) if !letter(first) => Err(format!("Illegal initial character: {name}")),
             _ if !name.chars().all(|c| letter(c) || digit(c)) => {

@@ -1,7 +1,8 @@
 //! From types to the text that the original registry keeps: the members in Avro's own order, each
 //! named type defined where it comes first.
 
-use super::{Avro, NESTED_MAX, Name, Named, Node, Properties, Shape};
+use super::normal::{each_properties, sort_properties};
+use super::{Avro, Field, NESTED_MAX, Name, Named, Node, Properties, Shape};
 use crate::json::{Fractions, Json, quote};
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -39,18 +40,23 @@ impl Avro {
         let mut plain = self.clone();
         for named in plain.named.values_mut() {
             named.aliases.sort();
-            if let Shape::Record { fields, .. } = &mut named.shape {
-                fields.iter_mut().for_each(|f| f.aliases.sort());
+            sort_properties(&mut named.properties);
+            let Shape::Record { fields, .. } = &mut named.shape else { continue };
+            for field in fields {
+                field.aliases.sort();
+                field.default = field.default.as_ref().map(Json::sorted);
+                sort_properties(&mut field.properties);
+                each_properties(&mut field.node, |_, properties| sort_properties(properties));
             }
         }
-        Ok(Json::read(&plain.resolved()?)?.sorted().to_text(Fractions::Double))
+        each_properties(&mut plain.root, |_, properties| sort_properties(properties));
+        plain.resolved()
     }
-    /// The name of the record that it is.
-    pub fn has_field(&self, name: &str) -> bool {
-        let Node::Name(root) = &self.root else { return false };
+    pub fn field_names(&self) -> Vec<&str> {
+        let Node::Name(root) = &self.root else { return Vec::new() };
         match &self.named(root).shape {
-            Shape::Record { fields, .. } => fields.iter().any(|f| f.name == name),
-            _ => false,
+            Shape::Record { fields, .. } => fields.iter().map(|f| &*f.name).collect(),
+            _ => Vec::new(),
         }
     }
 }
@@ -58,16 +64,16 @@ impl Avro {
 impl Named {
     /// Whether another definition of the same name says the same but for docs and aliases.
     pub(super) fn means(&self, other: &Named) -> bool {
-        let bare = |n: &Named| {
-            let mut n = Named { doc: None, aliases: Vec::new(), ..n.clone() };
-            if let Shape::Record { fields, .. } = &mut n.shape {
-                for f in fields {
-                    (f.doc, f.aliases) = (None, Vec::new());
+        fn essence(f: &Field) -> impl PartialEq {
+            (&f.name, &f.node, &f.default, &f.order, &f.properties)
+        }
+        self.properties == other.properties
+            && match (&self.shape, &other.shape) {
+                (Shape::Record { error, fields }, Shape::Record { error: e, fields: others }) => {
+                    error == e && fields.iter().map(essence).eq(others.iter().map(essence))
                 }
+                (shape, other) => shape == other,
             }
-            n
-        };
-        bare(self) == bare(other)
     }
 }
 
@@ -108,6 +114,18 @@ impl Writer<'_> {
     }
 
     fn node(&mut self, node: &Node, space: Option<&str>) -> Result<(), String> {
+        if self.depth == NESTED_MAX {
+            return Err(format!(
+                "more than {NESTED_MAX} nested types, which is the limit for Avro"
+            ));
+        }
+        self.depth += 1;
+        self.contents(node, space)?;
+        self.depth -= 1;
+        Ok(())
+    }
+
+    fn contents(&mut self, node: &Node, space: Option<&str>) -> Result<(), String> {
         let (type_, member, inner, properties) = match node {
             Node::Union(branches) => return self.list(branches, |w, b| w.node(b, space)),
             Node::Name(name) => return self.named(name, space),
@@ -137,12 +155,6 @@ impl Writer<'_> {
             quote(&mut self.out, &named.name.within(space));
             return Ok(());
         }
-        if self.depth == NESTED_MAX {
-            return Err(format!(
-                "more than {NESTED_MAX} types within each other, the last of them {name}"
-            ));
-        }
-        self.depth += 1;
         self.out.push('{');
         let type_ = match &named.shape {
             Shape::Record { error: true, .. } => "error",
@@ -163,7 +175,6 @@ impl Writer<'_> {
         self.properties(&named.properties);
         self.aliases(&named.aliases, own)?;
         self.out.push('}');
-        self.depth -= 1;
         Ok(())
     }
 

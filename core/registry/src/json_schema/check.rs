@@ -6,19 +6,14 @@
 //! that known, until nothing changes.
 
 use super::said::say;
-use super::{How, Id, JsonSchema, Node, Number, Shape, Text};
-use crate::json::{Fractions, Json};
+use super::{Decimal, How, Id, JsonSchema, Node, Number, Shape, Text, matching};
+use crate::budget::{Budget, NODE_BYTES};
+use crate::model::Fingerprint;
 use crate::sides::Sides;
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 
-/// Pairs within each other. Schemas that refer to each other make long rows of them.
-const DEPTH_MAX: usize = 120;
 /// Differences of one pair that are kept: what is used twice, on each of many levels, doubles them.
 const CLASHES_MAX: usize = 200;
-/// Pairs of two combined schemas that are compared.
-const PARTNERS_MAX: usize = 100_000;
-/// Rounds after which what is known stands.
-const ROUNDS_MAX: usize = 10;
 
 /// Differences that the policy LENIENT allows.
 const LENIENT: [&str; 9] = [
@@ -39,9 +34,10 @@ type Clash = (&'static str, Vec<String>);
 pub(super) struct Checker<'a> {
     pub old: &'a JsonSchema,
     pub new: &'a JsonSchema,
+    pub budget: &'a Budget,
     lenient: bool,
     known: HashMap<Pair, Vec<Clash>>,
-    /// Pairs that did not fit in the round before.
+    /// Pairs that did not fit in earlier rounds.
     before: HashMap<Pair, Vec<Clash>>,
     open: HashSet<Pair>,
     /// A circle was taken to fit.
@@ -60,13 +56,19 @@ struct Pair {
 
 impl JsonSchema {
     /// Why this schema does not allow all that `writer` does; nothing where it does.
-    pub fn clashes(&self, writer: &JsonSchema, lenient: bool, sides: Sides) -> Vec<String> {
+    pub fn clashes(
+        &self,
+        writer: &JsonSchema,
+        lenient: bool,
+        sides: Sides,
+        budget: &Budget,
+    ) -> Vec<String> {
         let mut before = HashMap::new();
-        let mut found = Vec::new();
-        for _ in 0..ROUNDS_MAX {
+        let found = loop {
             let mut checker = Checker {
                 old: writer,
                 new: self,
+                budget,
                 lenient,
                 known: HashMap::new(),
                 before,
@@ -76,14 +78,13 @@ impl JsonSchema {
                 found: Vec::new(),
             };
             checker.nodes(writer.root, self.root, false);
-            found = checker.found;
-            let bad: HashMap<_, _> =
-                checker.known.into_iter().filter(|(_, c)| !c.is_empty()).collect();
-            if !checker.hoped || bad.len() == checker.before.len() {
-                break;
+            before = checker.before;
+            let count = before.len();
+            before.extend(checker.known.into_iter().filter(|(_, c)| !c.is_empty()));
+            if !checker.hoped || before.len() == count {
+                break checker.found;
             }
-            before = bad;
-        }
+        };
         found
             .into_iter()
             .map(|(kind, at)| say(kind, &format!("#/{}", at.join("/")), sides))
@@ -94,12 +95,12 @@ impl JsonSchema {
         &self.nodes[id]
     }
     /// What a node is once references are followed.
-    fn target(&self, id: Id) -> Id {
+    fn target(&self, id: Id, budget: &Budget) -> Id {
         let mut at = id;
         // A reference to a reference may lead back; the number of nodes bounds the way.
         for _ in 0..self.nodes.len() {
             match self.nodes[at].shape {
-                Shape::Reference(next) => at = next,
+                Shape::Reference(next) if budget.spend(1).is_ok() => at = next,
                 _ => return at,
             }
         }
@@ -109,8 +110,8 @@ impl JsonSchema {
 
 impl<'a> Checker<'a> {
     pub fn clash(&mut self, kind: &'static str) {
-        if self.found.len() < CLASHES_MAX && !(self.lenient && LENIENT.contains(&kind)) {
-            self.found.push((kind, self.place.clone()));
+        if !(self.lenient && LENIENT.contains(&kind)) {
+            self.rebase(&[(kind, Vec::new())]);
         }
     }
     pub fn clash_at(&mut self, place: &str, kind: &'static str) {
@@ -144,7 +145,11 @@ impl<'a> Checker<'a> {
 
     pub fn nodes(&mut self, old: Id, new: Id, turned: bool) {
         let (from, to) = self.schemas(turned);
-        let pair = Pair { old: from.target(old), new: to.target(new), turned };
+        let budget = self.budget;
+        let pair = Pair { old: from.target(old, budget), new: to.target(new, budget), turned };
+        if budget.descend(self.open.len()).is_err() {
+            return;
+        }
         if !self.known.contains_key(&pair) {
             if !self.open.insert(pair) {
                 // Round the circle.
@@ -155,9 +160,9 @@ impl<'a> Checker<'a> {
                 return;
             }
             let place = std::mem::take(&mut self.place);
-            let deep = self.open.len() > DEPTH_MAX;
-            let clashes =
-                self.apart(|c| if deep { c.clash("TYPE_CHANGED") } else { c.compare(pair) });
+            let steps = steps(from.node(pair.old)) + steps(to.node(pair.new));
+            let affordable = budget.spend(steps).and(budget.allocate(NODE_BYTES)).is_ok();
+            let clashes = if affordable { self.apart(|c| c.compare(pair)) } else { Vec::new() };
             self.place = place;
             self.open.remove(&pair);
             self.known.insert(pair, clashes);
@@ -166,14 +171,23 @@ impl<'a> Checker<'a> {
         self.rebase(&clashes);
     }
     fn rebase(&mut self, clashes: &[Clash]) {
-        let room = CLASHES_MAX.saturating_sub(self.found.len());
-        let place = &self.place;
-        let rebased =
-            clashes.iter().take(room).map(|(kind, at)| (*kind, [&place[..], at].concat()));
-        self.found.extend(rebased);
+        for (kind, at) in clashes {
+            let bytes: usize = self.place.iter().chain(at).map(|p| NODE_BYTES / 2 + p.len()).sum();
+            if self.budget.allocate(size_of::<Clash>() + bytes).is_ok()
+                && self.found.len() < CLASHES_MAX
+            {
+                self.found.push((*kind, [&self.place[..], at].concat()));
+            }
+        }
     }
 
     pub fn fits(&mut self, old: Id, new: Id, turned: bool) -> bool {
+        let (from, to) = self.schemas(turned);
+        // Long lists of constants are common, and need no table of pairs.
+        if let (Shape::Const(was), Shape::Const(is)) = (&from.node(old).shape, &to.node(new).shape)
+        {
+            return self.budget.spend(1).is_ok() && was == is;
+        }
         self.apart(|c| c.nodes(old, new, turned)).is_empty()
     }
 
@@ -199,7 +213,7 @@ impl<'a> Checker<'a> {
             (Shape::Text(was), Shape::Text(is)) => self.texts(was, is),
             (Shape::Number(was), Shape::Number(is)) => self.numbers(was, is),
             (Shape::Const(was), Shape::Const(is)) => {
-                if was.sorted() != is.sorted() {
+                if was != is {
                     self.clash_at("const", "ENUM_ARRAY_CHANGED");
                 }
             }
@@ -228,8 +242,8 @@ impl<'a> Checker<'a> {
     pub fn limit(
         &mut self,
         place: &str,
-        was: Option<f64>,
-        is: Option<f64>,
+        was: Option<Decimal>,
+        is: Option<Decimal>,
         kinds: [&'static str; 2],
     ) {
         let upper = kinds[1].ends_with("DECREASED");
@@ -282,14 +296,9 @@ impl<'a> Checker<'a> {
         }
     }
 
-    fn enums(&mut self, was: &[Json], is: &[Json]) {
-        let texts = |all: &[Json]| {
-            all.iter().map(|v| v.sorted().to_text(Fractions::Double)).collect::<HashSet<_>>()
-        };
-        let (was, is) = (texts(was), texts(is));
-        if !was.is_subset(&is) {
-            let kind =
-                if is.is_subset(&was) { "ENUM_ARRAY_NARROWED" } else { "ENUM_ARRAY_CHANGED" };
+    fn enums(&mut self, was: &BTreeSet<Fingerprint>, is: &BTreeSet<Fingerprint>) {
+        if !was.is_subset(is) {
+            let kind = if is.is_subset(was) { "ENUM_ARRAY_NARROWED" } else { "ENUM_ARRAY_CHANGED" };
             self.clash_at("enum", kind);
         }
     }
@@ -309,14 +318,18 @@ impl<'a> Checker<'a> {
             self.clash("SUM_TYPE_NARROWED");
         }
         // Each of the fewer ones needs a partner of its own.
-        let mut matching = Matching { edges: Vec::new(), partner: vec![None; is.len()] };
-        if was.len().saturating_mul(is.len()) <= PARTNERS_MAX {
-            for one in was {
-                let fitting = (0..is.len()).filter(|i| self.fits(*one, is[*i], turned)).collect();
-                matching.edges.push(fitting);
-            }
-        }
-        if matching.size() < was.len().min(is.len()) {
+        let (from, to) = self.schemas(turned);
+        let unchanged: HashMap<_, _> = is
+            .iter()
+            .enumerate()
+            .filter_map(|(i, id)| Some((to.node(*id).fingerprint?, i)))
+            .collect();
+        let hint = |id: &Id| unchanged.get(&from.node(*id).fingerprint?).copied();
+        let hints: Vec<_> = was.iter().map(hint).collect();
+        let fits = |old: usize, new: usize| {
+            self.budget.check().ok().map(|()| self.fits(was[old], is[new], turned))
+        };
+        if matching::is_complete(&hints, is.len(), fits) != Some(true) {
             self.clash("COMBINED_TYPE_SUBSCHEMAS_CHANGED");
         }
     }
@@ -342,24 +355,19 @@ fn divides(small: &str, large: &str) -> bool {
     exact() == Some(0)
 }
 
-/// Which of two groups go together, each with one of the other at most.
-struct Matching {
-    edges: Vec<Vec<usize>>,
-    partner: Vec<Option<usize>>,
-}
-
-impl Matching {
-    fn size(&mut self) -> usize {
-        (0..self.edges.len()).filter(|i| self.place(*i, &mut HashSet::new())).count()
-    }
-    /// Finds a partner, if need be by giving another one a new one.
-    fn place(&mut self, one: usize, seen: &mut HashSet<usize>) -> bool {
-        for i in self.edges[one].clone() {
-            if seen.insert(i) && self.partner[i].is_none_or(|other| self.place(other, seen)) {
-                self.partner[i] = Some(one);
-                return true;
-            }
+/// The cost of comparing a node, without its subschemas.
+fn steps(node: &Node) -> usize {
+    let text = |text: &String| 2 + text.len() / 16;
+    match &node.shape {
+        Shape::Object(o) => {
+            let names = o.properties.keys().chain(o.needs.keys()).chain(o.needs_schema.keys());
+            names.chain(&o.required).chain(o.needs.values().flatten()).map(text).sum()
         }
-        false
+        Shape::Array(array) => 2 * array.first.len(),
+        Shape::Combined(_, branches) => branches.len(),
+        Shape::Enum(values) => values.len(),
+        Shape::Text(Text { pattern: Some(t), .. })
+        | Shape::Number(Number { multiple_of: Some(t), .. }) => t.len(),
+        _ => 0,
     }
 }

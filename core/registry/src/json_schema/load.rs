@@ -1,10 +1,15 @@
-//! From JSON to nodes. Owns: which keywords make which part, and where references lead. A schema
+//! From JSON to nodes. Owns: which keywords make which part. A schema
 //! with several parts (a type and an enum, say) is all of them.
 
-use super::{Array, How, Id, JsonSchema, Node, Number, Object, Rest, Shape, Text};
+use super::resolve::{Draft, Index, ResourceId};
+use super::{
+    Array, Decimal, How, Id, JsonSchema, Node, Number, Object, Pattern, Rest, Shape, Text, validate,
+};
+use crate::budget::{Budget, NODE_BYTES};
+use crate::format::Validation;
 use crate::json::{Fractions, Json};
-use std::collections::BTreeMap;
-use std::collections::{HashMap, HashSet};
+use crate::model::{Fingerprint, fingerprint};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 type Load<T> = Result<T, String>;
 
@@ -40,7 +45,12 @@ const META: [&str; 2] = ["http://json-schema.org/", "https://json-schema.org/"];
 
 impl JsonSchema {
     /// Reads a schema; `references` are what it may refer to, by the names under which it does.
-    pub fn read(text: &str, references: &[(String, String)]) -> Load<JsonSchema> {
+    pub fn read(
+        text: &str,
+        references: &[(String, String)],
+        validation: Validation,
+        budget: &Budget,
+    ) -> Load<JsonSchema> {
         let json = Json::read(text)?;
         if !matches!(json, Json::Object(_) | Json::Bool(_)) {
             return Err("Invalid JSON schema: expected an object or boolean at the root".into());
@@ -48,49 +58,35 @@ impl JsonSchema {
         let read = |(name, text): &(String, String)| Ok((name.clone(), Json::read(text)?));
         let others: Vec<(String, Json)> = references.iter().map(read).collect::<Load<_>>()?;
         let mut loader = Loader {
-            files: Vec::new(),
+            index: Index::new(&json, &others, budget)?,
+            validation,
+            budget,
             nodes: Vec::new(),
             places: HashMap::new(),
             open: Vec::new(),
         };
-        loader.files.push(File::of("", &json));
-        loader.files.extend(others.iter().map(|(name, json)| File::of(name, json)));
         // A reference to the whole leads to another node, whose differences are told for
         // themselves.
         let root = loader.child(0, &json);
-        while let Some((id, file, json)) = loader.open.pop() {
-            loader.nodes[id] = loader.node(file, json)?;
+        while let Some((id, base, json)) = loader.open.pop() {
+            let base = loader.index.enter(base, json)?;
+            let fingerprint = loader.nodes[id].fingerprint;
+            loader.nodes[id] = Node { fingerprint, ..loader.node(base, json)? };
         }
         let nodes = loader.nodes;
         Ok(JsonSchema { json, nodes, root })
     }
 }
 
-/// A document that references may lead into.
-struct File<'a> {
-    name: &'a str,
-    id: &'a str,
-    json: &'a Json,
-    /// Since 2019 other keywords count beside `$ref`.
-    modern: bool,
-}
-
-impl<'a> File<'a> {
-    fn of(name: &'a str, json: &'a Json) -> File<'a> {
-        let text = |name| json.get(name).and_then(Json::as_str).unwrap_or("");
-        let schema = text("$schema");
-        let id = if text("$id").is_empty() { text("id") } else { text("$id") };
-        File { name, id, json, modern: schema.contains("/draft/20") }
-    }
-}
-
 struct Loader<'a> {
-    files: Vec<File<'a>>,
+    index: Index<'a>,
+    validation: Validation,
+    budget: &'a Budget,
     nodes: Vec<Node>,
-    /// What references led to, by file and place in it.
-    places: HashMap<(usize, String), Id>,
+    /// The targets of references.
+    places: HashMap<*const Json, Id>,
     /// Nodes that have a place and no shape yet.
-    open: Vec<(Id, usize, &'a Json)>,
+    open: Vec<(Id, ResourceId, &'a Json)>,
 }
 
 fn shown(json: &Json) -> String {
@@ -103,75 +99,70 @@ impl<'a> Loader<'a> {
         self.nodes.len() - 1
     }
     /// A node that is read later, so that depth is no matter and circles end.
-    fn child(&mut self, file: usize, json: &'a Json) -> Id {
+    fn child(&mut self, base: ResourceId, json: &'a Json) -> Id {
         let id = self.add(Shape::Any);
-        self.open.push((id, file, json));
+        self.open.push((id, base, json));
         id
     }
-    fn place(&mut self, file: usize, pointer: &str, json: &'a Json) -> Id {
-        let key = (file, pointer.to_owned());
-        if let Some(id) = self.places.get(&key) {
-            return *id;
-        }
-        let id = self.child(file, json);
-        self.places.insert(key, id);
-        id
+
+    fn fingerprint(&self, json: &Json, fractions: Fractions) -> Load<Fingerprint> {
+        let text = json.sorted().to_text(fractions);
+        self.budget.spend(text.len())?;
+        Ok(fingerprint([&*text]))
     }
 
     /// Where a reference leads.
-    fn lookup(&mut self, file: usize, reference: &str) -> Load<Id> {
-        let (document, pointer) = reference.split_once('#').unwrap_or((reference, ""));
-        if META.iter().any(|m| document.starts_with(m)) {
+    fn lookup(&mut self, base: ResourceId, reference: &str) -> Load<Id> {
+        if META.iter().any(|m| reference.starts_with(m)) {
             return Ok(self.add(Shape::Any));
         }
-        let missing = || {
-            format!(
-                "$ref \"{reference}\" is in none of the schema's references, and nothing is \
-                 fetched from elsewhere"
-            )
-        };
-        let target = if document.is_empty() || document == self.files[file].id {
-            file
-        } else {
-            let bare = document.trim_start_matches("./");
-            // A relative reference goes on from where its schema says that it is.
-            let home = self.files[file].id.rsplit_once('/').map_or("", |(h, _)| h);
-            let full = format!("{home}/{bare}");
-            let fits = |f: &File<'_>| {
-                f.name == document
-                    || f.name == bare
-                    || f.name == full
-                    || !f.id.is_empty() && (f.id == document || f.id == full)
-            };
-            self.files.iter().position(fits).ok_or_else(missing)?
-        };
-        let json = self.files[target].json;
-        let found = if pointer.is_empty() || pointer.starts_with('/') {
-            follow(json, pointer)
-        } else {
-            anchor(json, pointer)
-        };
-        let found = found.ok_or_else(|| format!("$ref \"{reference}\" leads nowhere"))?;
-        Ok(self.place(target, pointer, found))
+        let (base, json) = self.index.resolve(base, reference)?;
+        if let Some(id) = self.places.get(&std::ptr::from_ref(json)) {
+            return Ok(*id);
+        }
+        let id = self.child(base, json);
+        self.places.insert(json, id);
+        Ok(id)
     }
 
-    fn node(&mut self, file: usize, json: &'a Json) -> Load<Node> {
+    fn node(&mut self, base: ResourceId, json: &'a Json) -> Load<Node> {
         let members = match json {
             Json::Bool(true) => return Ok(Node::default()),
             Json::Bool(false) => return Ok(Node { shape: Shape::Nothing, ..Node::default() }),
             Json::Object(members) => members,
             _ => return Err(format!("a schema is an object or a boolean, not {}", shown(json))),
         };
-        let modern = self.files[file].modern;
+        let entries: usize =
+            members.iter().map(|(_, v)| 1 + v.items().len() + v.members().len()).sum();
+        self.budget.allocate(size_of::<Node>() + NODE_BYTES * entries)?;
+        let draft = self.index.resources[base].draft;
+        let modern = draft == Draft::Modern;
+        // Referenced schemas are stored already, whatever the rules were then.
+        let strict =
+            self.validation == Validation::Strict && self.index.resources[base].document == 0;
         let mut parts = Vec::new();
         let mut bare = false;
         if let Some(reference) = json.get("$ref") {
             let reference = reference.as_str().ok_or("$ref is not a text")?;
-            parts.push(Shape::Reference(self.lookup(file, reference)?));
+            parts.push(Shape::Reference(self.lookup(base, reference)?));
             bare = !modern;
         }
+        // A dynamic reference is compared by its initial target.
+        for keyword in ["$dynamicRef", "$recursiveRef"].into_iter().filter(|_| modern) {
+            match json.get(keyword).and_then(Json::as_str).map(|r| self.lookup(base, r)) {
+                Some(Ok(target)) => parts.push(Shape::Reference(target)),
+                Some(Err(why)) if strict => return Err(why),
+                _ => {}
+            }
+        }
+        if strict && !bare {
+            validate::keywords(json, draft, self.budget)?;
+            for subschema in validate::uncompared(json, draft) {
+                self.child(base, subschema);
+            }
+        }
         if !bare {
-            self.parts(file, json, members.iter().map(|(n, _)| &**n).collect(), &mut parts)?;
+            self.parts(base, json, members.iter().map(|(n, _)| &**n).collect(), &mut parts)?;
         }
         let shape = if parts.len() > 1 {
             Shape::Combined(How::All, parts.into_iter().map(|p| self.add(p)).collect())
@@ -179,21 +170,27 @@ impl<'a> Loader<'a> {
             parts.pop().unwrap_or_default()
         };
         let connect_bytes = json.get("connect.type").and_then(Json::as_str) == Some("bytes");
-        Ok(Node { shape, has_default: json.get("default").is_some(), connect_bytes })
+        Ok(Node {
+            shape,
+            has_default: json.get("default").is_some(),
+            connect_bytes,
+            fingerprint: None,
+        })
     }
 
     /// The parts that the keywords make. Keywords of a type that is named are that part's own;
     /// others make a part for values of their type.
     fn parts(
         &mut self,
-        file: usize,
+        base: ResourceId,
         json: &'a Json,
         mut left: HashSet<&'a str>,
         parts: &mut Vec<Shape>,
     ) -> Load<()> {
         if let Some(values) = json.get("enum") {
             let Json::List(values) = values else { return Err("enum is not a list".into()) };
-            parts.push(Shape::Enum(values.clone()));
+            let values = values.iter().map(|v| self.fingerprint(v, Fractions::Double));
+            parts.push(Shape::Enum(values.collect::<Load<_>>()?));
         }
         for how in [How::All, How::Any, How::One] {
             let Some(several) = json.get(how.name()) else { continue };
@@ -201,15 +198,22 @@ impl<'a> Loader<'a> {
                 return Err(format!("{} is not a list", how.name()));
             };
             let mut seen = HashSet::new();
-            let different =
-                several.iter().filter(|s| seen.insert(s.sorted().to_text(Fractions::Exact)));
-            parts.push(Shape::Combined(how, different.map(|s| self.child(file, s)).collect()));
+            let mut branches = Vec::new();
+            for branch in several {
+                let fingerprint = self.fingerprint(branch, Fractions::Exact)?;
+                if seen.insert(fingerprint) {
+                    let id = self.child(base, branch);
+                    self.nodes[id].fingerprint = Some(fingerprint);
+                    branches.push(id);
+                }
+            }
+            parts.push(Shape::Combined(how, branches));
         }
         if let Some(not) = json.get("not") {
-            parts.push(Shape::Not(self.child(file, not)));
+            parts.push(Shape::Not(self.child(base, not)));
         }
         if let Some(value) = json.get("const") {
-            parts.push(Shape::Const(value.clone()));
+            parts.push(Shape::Const(self.fingerprint(value, Fractions::Exact)?));
         }
         let mut of_type = |loader: &mut Self, name: &Json| {
             let name = name.as_str().ok_or("type is a text or a list of texts")?;
@@ -218,8 +222,8 @@ impl<'a> Loader<'a> {
                 "integer" | "number" => (Shape::Number(number(json, name == "integer")?), &NUMBER),
                 "boolean" => (Shape::Boolean, &[]),
                 "null" => (Shape::Null, &[]),
-                "array" => (loader.array(file, json)?, &ARRAY),
-                "object" => (loader.object(file, json)?, &OBJECT),
+                "array" => (loader.array(base, json)?, &ARRAY),
+                "object" => (loader.object(base, json)?, &OBJECT),
                 other => return Err(format!("unknown type: [{other}]")),
             };
             left.retain(|k| !own.contains(k));
@@ -238,10 +242,10 @@ impl<'a> Loader<'a> {
         }
         let has = |keywords: &[&str]| keywords.iter().any(|k| left.contains(k));
         if has(&ARRAY) {
-            parts.push(self.array(file, json)?);
+            parts.push(self.array(base, json)?);
         }
         if has(&OBJECT) {
-            parts.push(self.object(file, json)?);
+            parts.push(self.object(base, json)?);
         }
         if has(&NUMBER) {
             parts.push(Shape::Number(number(json, false)?));
@@ -255,36 +259,45 @@ impl<'a> Loader<'a> {
         Ok(())
     }
 
-    fn rest(&mut self, file: usize, json: Option<&'a Json>) -> Rest {
+    fn rest(&mut self, base: ResourceId, json: Option<&'a Json>) -> Rest {
         match json {
             None | Some(Json::Bool(true)) => Rest::Open,
             Some(Json::Bool(false)) => Rest::Closed,
-            Some(schema) => Rest::Of(self.child(file, schema)),
+            Some(schema) => Rest::Of(self.child(base, schema)),
         }
     }
-    fn children(&mut self, file: usize, json: &'a Json, name: &str) -> Load<Vec<(String, Id)>> {
+    fn children(
+        &mut self,
+        base: ResourceId,
+        json: &'a Json,
+        name: &str,
+    ) -> Load<Vec<(String, Id)>> {
         match json.get(name) {
             None => Ok(Vec::new()),
             Some(Json::Object(members)) => {
-                Ok(members.iter().map(|(n, s)| (n.clone(), self.child(file, s))).collect())
+                Ok(members.iter().map(|(n, s)| (n.clone(), self.child(base, s))).collect())
             }
             Some(_) => Err(format!("{name} is not an object")),
         }
     }
 
-    fn object(&mut self, file: usize, json: &'a Json) -> Load<Shape> {
+    fn object(&mut self, base: ResourceId, json: &'a Json) -> Load<Shape> {
         let mut object = Object {
             properties: self
-                .children(file, json, "properties")?
+                .children(base, json, "properties")?
                 .into_iter()
                 .collect::<BTreeMap<_, _>>(),
-            required: texts(json, "required")?,
-            patterns: self.children(file, json, "patternProperties")?,
-            additional: self.rest(file, json.get("additionalProperties")),
-            unevaluated: json.get("unevaluatedProperties").map(|s| self.child(file, s)),
+            required: texts(json.get("required"), "required")?,
+            patterns: self
+                .children(base, json, "patternProperties")?
+                .into_iter()
+                .map(|(p, id)| (Pattern::new(p), id))
+                .collect(),
+            additional: self.rest(base, json.get("additionalProperties")),
+            unevaluated: json.get("unevaluatedProperties").map(|s| self.child(base, s)),
             size: limits(json, ["minProperties", "maxProperties"])?,
             needs_schema: self
-                .children(file, json, "dependentSchemas")?
+                .children(base, json, "dependentSchemas")?
                 .into_iter()
                 .collect::<BTreeMap<_, _>>(),
             ..Object::default()
@@ -293,16 +306,16 @@ impl<'a> Loader<'a> {
         {
             for (name, what) in needs.members() {
                 if let Json::List(_) = what {
-                    object.needs.insert(name.clone(), texts(needs, name)?);
+                    object.needs.insert(name.clone(), texts(Some(what), name)?);
                 } else {
-                    object.needs_schema.insert(name.clone(), self.child(file, what));
+                    object.needs_schema.insert(name.clone(), self.child(base, what));
                 }
             }
         }
         Ok(Shape::Object(Box::new(object)))
     }
 
-    fn array(&mut self, file: usize, json: &'a Json) -> Load<Shape> {
+    fn array(&mut self, base: ResourceId, json: &'a Json) -> Load<Shape> {
         let modern = json.get("prefixItems").is_some();
         let (items, first) = match json.get("items") {
             Some(Json::List(first)) => (json.get("additionalItems"), Some(first)),
@@ -315,16 +328,16 @@ impl<'a> Loader<'a> {
         };
         let all = json.get("items").filter(|_| first.is_none());
         let array = Array {
-            all: all.map(|s| self.child(file, s)),
-            first: first.into_iter().flatten().map(|s| self.child(file, s)).collect(),
-            additional: self.rest(file, items),
-            unevaluated: json.get("unevaluatedItems").map(|s| self.child(file, s)),
+            all: all.map(|s| self.child(base, s)),
+            first: first.into_iter().flatten().map(|s| self.child(base, s)).collect(),
+            additional: self.rest(base, items),
+            unevaluated: json.get("unevaluatedItems").map(|s| self.child(base, s)),
             size: limits(json, ["minItems", "maxItems"])?,
             unique: json.get("uniqueItems").and_then(Json::as_bool).unwrap_or_default(),
             contains: match json.get("contains") {
-                Some(_) if self.files[file].modern => {
+                Some(_) if self.index.resources[base].draft == Draft::Modern => {
                     let [least, most] = limits(json, ["minContains", "maxContains"])?;
-                    [Some(least.unwrap_or(1.0)), most]
+                    [least.or(Decimal::of(&Json::int(1))), most]
                 }
                 _ => [None; 2],
             },
@@ -333,10 +346,10 @@ impl<'a> Loader<'a> {
     }
 }
 
-fn texts(json: &Json, name: &str) -> Load<Vec<String>> {
+fn texts(list: Option<&Json>, name: &str) -> Load<BTreeSet<String>> {
     let wrong = || format!("{name} is not a list of texts");
-    match json.get(name) {
-        None => Ok(Vec::new()),
+    match list {
+        None => Ok(BTreeSet::new()),
         Some(Json::List(all)) => {
             all.iter().map(|t| t.as_str().map(str::to_owned).ok_or_else(wrong)).collect()
         }
@@ -344,13 +357,13 @@ fn texts(json: &Json, name: &str) -> Load<Vec<String>> {
     }
 }
 
-fn limits<const N: usize>(json: &Json, names: [&str; N]) -> Load<[Option<f64>; N]> {
+fn limits<const N: usize>(json: &Json, names: [&str; N]) -> Load<[Option<Decimal>; N]> {
     for name in names {
-        if json.get(name).is_some_and(|v| v.as_f64().is_none()) {
+        if json.get(name).is_some_and(|v| Decimal::of(v).is_none()) {
             return Err(format!("{name} is not a number"));
         }
     }
-    Ok(names.map(|n| json.get(n).and_then(Json::as_f64)))
+    Ok(names.map(|n| json.get(n).and_then(Decimal::of)))
 }
 
 fn text(json: &Json) -> Load<Text> {
@@ -367,7 +380,7 @@ fn text(json: &Json) -> Load<Text> {
 fn number(json: &Json, integer: bool) -> Load<Number> {
     let [least, most] = limits(json, ["minimum", "maximum"])?;
     // In the fourth draft these two are truths about the others.
-    let exclusive = |name| json.get(name).and_then(Json::as_f64);
+    let exclusive = |name| json.get(name).and_then(Decimal::of);
     let limits = [least, most, exclusive("exclusiveMinimum"), exclusive("exclusiveMaximum")];
     let multiple_of = match json.get("multipleOf") {
         None => None,
@@ -375,36 +388,4 @@ fn number(json: &Json, integer: bool) -> Load<Number> {
         Some(_) => return Err("multipleOf is not a number other than 0".into()),
     };
     Ok(Number { integer, limits, multiple_of })
-}
-
-/// The value at a JSON pointer. What stands under `definitions` is found under `$defs` too.
-fn follow<'a>(json: &'a Json, pointer: &str) -> Option<&'a Json> {
-    let mut at = json;
-    for part in pointer.split('/').skip(1) {
-        let part = crate::query::decoded(part, false).ok()?.replace("~1", "/").replace("~0", "~");
-        at = match at {
-            Json::List(items) => items.get(part.parse::<usize>().ok()?)?,
-            other => {
-                let twin = || (part == "$defs").then(|| other.get("definitions")).flatten();
-                other.get(&part).or_else(twin)?
-            }
-        };
-    }
-    Some(at)
-}
-
-/// The schema that gives itself this name.
-fn anchor<'a>(json: &'a Json, name: &str) -> Option<&'a Json> {
-    let mut open = vec![json];
-    while let Some(json) = open.pop() {
-        let own = |n: &str| json.get(n).and_then(Json::as_str);
-        if own("$anchor") == Some(name)
-            || own("$id").and_then(|i| i.strip_prefix('#')) == Some(name)
-        {
-            return Some(json);
-        }
-        open.extend(json.items());
-        open.extend(json.members().iter().map(|(_, v)| v));
-    }
-    None
 }

@@ -3,11 +3,17 @@
 mod array;
 mod check;
 mod load;
+mod matching;
 mod object;
+mod pattern;
+mod resolve;
 mod said;
+mod validate;
 
 use crate::json::{Fractions, Json};
-use std::collections::BTreeMap;
+use crate::model::Fingerprint;
+use pattern::Pattern;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A schema and what it refers to.
 #[derive(Debug)]
@@ -28,6 +34,8 @@ struct Node {
     has_default: bool,
     /// The original's converters mark numbers that they write as bytes.
     connect_bytes: bool,
+    /// Of the text of a branch: an unchanged branch is the first candidate for a match.
+    fingerprint: Option<Fingerprint>,
 }
 
 #[derive(Debug, Default)]
@@ -42,9 +50,9 @@ enum Shape {
     Text(Text),
     Number(Number),
     /// Exactly this.
-    Const(Json),
+    Const(Fingerprint),
     /// One of these.
-    Enum(Vec<Json>),
+    Enum(BTreeSet<Fingerprint>),
     Combined(How, Vec<Id>),
     Not(Id),
     Object(Box<Object>),
@@ -74,7 +82,7 @@ impl How {
 
 #[derive(Debug, Default)]
 struct Text {
-    length: [Option<f64>; 2],
+    length: [Option<Decimal>; 2],
     pattern: Option<String>,
 }
 
@@ -82,20 +90,20 @@ struct Text {
 struct Number {
     integer: bool,
     /// The least and the most, with the limits themselves and without.
-    limits: [Option<f64>; 4],
+    limits: [Option<Decimal>; 4],
     multiple_of: Option<String>,
 }
 
 #[derive(Debug, Default)]
 struct Object {
     properties: BTreeMap<String, Id>,
-    required: Vec<String>,
-    patterns: Vec<(String, Id)>,
+    required: BTreeSet<String>,
+    patterns: Vec<(Pattern, Id)>,
     additional: Rest,
     unevaluated: Option<Id>,
-    size: [Option<f64>; 2],
+    size: [Option<Decimal>; 2],
     /// Members that others ask for, and schemas that hold when a member is there.
-    needs: BTreeMap<String, Vec<String>>,
+    needs: BTreeMap<String, BTreeSet<String>>,
     needs_schema: BTreeMap<String, Id>,
 }
 
@@ -105,9 +113,37 @@ struct Array {
     first: Vec<Id>,
     additional: Rest,
     unevaluated: Option<Id>,
-    size: [Option<f64>; 2],
+    size: [Option<Decimal>; 2],
     unique: bool,
-    contains: [Option<f64>; 2],
+    contains: [Option<Decimal>; 2],
+}
+
+/// A number that compares exactly up to 38 significant digits. Every field carries the sign.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Decimal {
+    sign: i8,
+    magnitude: i64,
+    digits: i128,
+}
+
+impl Decimal {
+    fn of(json: &Json) -> Option<Decimal> {
+        let Json::Number(text) = json else { return None };
+        let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
+        let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
+        let digits = format!("{whole}{fraction}");
+        let digits = digits.trim_start_matches(['-', '0']);
+        let sign = i8::from(!digits.is_empty()) * if text.starts_with('-') { -1 } else { 1 };
+        // The cast saturates.
+        let exponent = exponent.parse::<f64>().ok()? as i32;
+        let magnitude = i64::from(exponent) + digits.len() as i64 - fraction.len() as i64;
+        let digits: i128 = format!("{digits:0<38.38}").parse().ok()?;
+        Some(Decimal {
+            sign,
+            magnitude: magnitude * i64::from(sign),
+            digits: digits * i128::from(sign),
+        })
+    }
 }
 
 /// What may stand beside what is named.
@@ -126,7 +162,7 @@ impl JsonSchema {
     pub fn normal(&self) -> String {
         self.json.sorted().to_text(Fractions::Exact)
     }
-    pub fn has_field(&self, name: &str) -> bool {
-        self.json.get("properties").is_some_and(|p| p.get(name).is_some())
+    pub fn field_names(&self) -> Vec<&str> {
+        self.json.get("properties").into_iter().flat_map(Json::members).map(|(n, _)| &**n).collect()
     }
 }

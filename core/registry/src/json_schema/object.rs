@@ -3,6 +3,7 @@
 
 use super::check::Checker;
 use super::{Id, JsonSchema, Object, Rest, Shape};
+use crate::budget::Budget;
 
 /// What members that are not named may be.
 enum Model {
@@ -13,24 +14,34 @@ enum Model {
 }
 
 impl Object {
-    fn model(&self, schema: &JsonSchema, name: &str) -> Model {
-        let unevaluated = self.unevaluated.map(|u| (u, &schema.node(u).shape));
-        let by_pattern = || {
-            let fits = |p: &str| regex_lite::Regex::new(p).is_ok_and(|r| r.is_match(name));
-            self.patterns.iter().find(|(p, _)| fits(p)).map(|(_, id)| *id)
-        };
-        match (self.additional, unevaluated) {
-            (Rest::Open, None | Some((_, Shape::Any))) if self.patterns.is_empty() => Model::Open,
-            (rest, unevaluated) => match (by_pattern(), rest, unevaluated) {
-                (Some(id), ..) | (None, Rest::Of(id), _) => Model::Of(id),
-                (None, Rest::Open, Some((id, shape)))
+    /// What an unnamed property may be. A pattern that cannot be evaluated may or may not match, so
+    /// it adds a model, and a change has to be compatible with each.
+    fn models(&self, schema: &JsonSchema, name: &str, budget: &Budget) -> Vec<Model> {
+        let mut models = Vec::new();
+        for (pattern, id) in self.patterns.iter().take_while(|_| budget.spend(1).is_ok()) {
+            let matches = pattern.matches(name, budget);
+            if matches != Some(false) {
+                models.push(Model::Of(*id));
+            }
+            if matches == Some(true) {
+                return models;
+            }
+        }
+        models.push(
+            match (self.additional, self.unevaluated.map(|u| (u, &schema.node(u).shape))) {
+                (Rest::Open, None | Some((_, Shape::Any))) if self.patterns.is_empty() => {
+                    Model::Open
+                }
+                (Rest::Of(id), _) => Model::Of(id),
+                (Rest::Open, Some((id, shape)))
                     if !matches!(shape, Shape::Nothing | Shape::Any) =>
                 {
                     Model::Of(id)
                 }
                 _ => Model::Closed,
             },
-        }
+        );
+        models
     }
 }
 
@@ -93,48 +104,59 @@ impl Checker<'_> {
     fn properties(&mut self, was: &Object, is: &Object, turned: bool) {
         let (from, to) = self.schemas(turned);
         for (name, old) in &was.properties {
-            self.within(name, |c| match (is.properties.get(name), is.model(to, name)) {
-                (Some(new), _) => c.nodes(*old, *new, turned),
-                (None, Model::Open) => {}
-                (None, Model::Of(rest)) => {
-                    let clashes = c.apart(|c| c.nodes(*old, rest, turned));
-                    if !clashes.is_empty() {
-                        c.found.extend(clashes);
-                        c.clash("PROPERTY_REMOVED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL");
+            if let Some(new) = is.properties.get(name) {
+                self.within(name, |c| c.nodes(*old, *new, turned));
+                continue;
+            }
+            for model in is.models(to, name, self.budget) {
+                self.within(name, |c| match model {
+                    Model::Open => {}
+                    Model::Of(rest) => {
+                        let clashes = c.apart(|c| c.nodes(*old, rest, turned));
+                        if !clashes.is_empty() {
+                            c.found.extend(clashes);
+                            c.clash("PROPERTY_REMOVED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL");
+                        }
                     }
-                }
-                (None, Model::Closed) => {
-                    if !matches!(from.node(*old).shape, Shape::Nothing) {
-                        c.clash("PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL");
+                    Model::Closed => {
+                        if !matches!(from.node(*old).shape, Shape::Nothing) {
+                            c.clash("PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL");
+                        }
                     }
-                }
-            });
+                });
+            }
         }
         for (name, new) in is.properties.iter().filter(|(n, _)| !was.properties.contains_key(*n)) {
             let required = is.required.contains(name);
             let default = to.node(*new).has_default;
-            self.within(name, |c| match was.model(from, name) {
-                Model::Open => match (&to.node(*new).shape, required, default) {
-                    (Shape::Any, ..) => {}
-                    (_, true, true) => {
-                        c.clash("REQUIRED_PROPERTY_WITH_DEFAULT_ADDED_TO_OPEN_CONTENT_MODEL");
-                    }
-                    (_, true, false) => c.clash("REQUIRED_PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL"),
-                    (_, false, _) => c.clash("OPTIONAL_PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL"),
-                },
-                model => {
-                    if let Model::Of(rest) = model {
-                        let clashes = c.apart(|c| c.nodes(rest, *new, turned));
-                        if !clashes.is_empty() {
-                            c.found.extend(clashes);
-                            c.clash("PROPERTY_ADDED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL");
+            for model in was.models(from, name, self.budget) {
+                self.within(name, |c| match model {
+                    Model::Open => match (&to.node(*new).shape, required, default) {
+                        (Shape::Any, ..) => {}
+                        (_, true, true) => {
+                            c.clash("REQUIRED_PROPERTY_WITH_DEFAULT_ADDED_TO_OPEN_CONTENT_MODEL");
+                        }
+                        (_, true, false) => {
+                            c.clash("REQUIRED_PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL");
+                        }
+                        (_, false, _) => c.clash("OPTIONAL_PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL"),
+                    },
+                    model => {
+                        if let Model::Of(rest) = model {
+                            let clashes = c.apart(|c| c.nodes(rest, *new, turned));
+                            if !clashes.is_empty() {
+                                c.found.extend(clashes);
+                                c.clash(
+                                    "PROPERTY_ADDED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL",
+                                );
+                            }
+                        }
+                        if required && !default {
+                            c.clash("REQUIRED_PROPERTY_ADDED_TO_UNOPEN_CONTENT_MODEL");
                         }
                     }
-                    if required && !default {
-                        c.clash("REQUIRED_PROPERTY_ADDED_TO_UNOPEN_CONTENT_MODEL");
-                    }
-                }
-            });
+                });
+            }
         }
     }
 
@@ -143,7 +165,7 @@ impl Checker<'_> {
         for name in is
             .required
             .iter()
-            .filter(|n| was.properties.contains_key(*n) && !was.required.contains(n))
+            .filter(|n| was.properties.contains_key(*n) && !was.required.contains(*n))
         {
             if is.properties.get(name).is_some_and(|new| !to.node(*new).has_default) {
                 self.clash_at(name, "REQUIRED_ATTRIBUTE_ADDED");
@@ -157,8 +179,8 @@ impl Checker<'_> {
                 self.clash_at(name, "DEPENDENCY_ARRAY_ADDED");
                 continue;
             };
-            if !needs.iter().all(|n| before.contains(n)) {
-                let more = before.iter().all(|n| needs.contains(n));
+            if !needs.is_subset(before) {
+                let more = before.is_subset(needs);
                 self.clash_at(
                     name,
                     if more { "DEPENDENCY_ARRAY_EXTENDED" } else { "DEPENDENCY_ARRAY_CHANGED" },

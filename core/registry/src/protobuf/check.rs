@@ -3,12 +3,11 @@
 
 use super::names::{Names, Type, entry};
 use super::{Field, Kind, Label, Message, Proto};
+use crate::budget::{Budget, PAIR_STEPS};
 use crate::sides::Sides;
 use std::collections::BTreeSet;
 use std::collections::{BTreeMap, HashSet};
 
-/// Messages within each other, by their place or by an import.
-const DEPTH_MAX: usize = 100;
 const CLASHES_MAX: usize = 500;
 
 /// What stands in the way, and what is to be said of it: `{r}` and `{w}` are the two schemas,
@@ -82,21 +81,23 @@ struct Checker<'a> {
     seen: HashSet<(usize, usize)>,
     found: Vec<(&'static str, String)>,
     depth: usize,
+    budget: &'a Budget,
 }
 
 impl Proto {
     /// Why this schema cannot read what was written with `writer`; nothing where it can.
-    pub fn clashes(&self, writer: &Proto, sides: Sides) -> Vec<String> {
+    pub fn clashes(&self, writer: &Proto, sides: Sides, budget: &Budget) -> Vec<String> {
         let package = |s: &'_ Proto| s.file.package.clone().unwrap_or_default();
         let packages = [package(writer), package(self)];
         let mut checker = Checker {
-            names: Pair { old: Names::of(writer), new: Names::of(self) },
+            names: Pair { old: Names::of(writer, budget), new: Names::of(self, budget) },
             packages: Pair { old: &packages[0], new: &packages[1] },
             scope: Vec::new(),
             path: Vec::new(),
             seen: HashSet::new(),
             found: Vec::new(),
             depth: 0,
+            budget,
         };
         if packages[0] != packages[1] {
             checker.clash("PACKAGE_CHANGED");
@@ -173,7 +174,9 @@ fn by_number(m: &Message) -> BTreeMap<i32, (&Field, Option<&str>)> {
 
 impl<'a> Checker<'a> {
     fn clash(&mut self, kind: &'static str) {
-        if self.found.len() < CLASHES_MAX {
+        if self.found.len() < CLASHES_MAX
+            && self.budget.allocate(4 * self.path.iter().map(String::len).sum::<usize>()).is_ok()
+        {
             self.found.push((kind, format!("#/{}", self.path.join("/"))));
         }
     }
@@ -201,11 +204,17 @@ impl<'a> Checker<'a> {
         if !self.seen.insert((std::ptr::from_ref(old).addr(), std::ptr::from_ref(new).addr())) {
             return;
         }
-        if self.depth == DEPTH_MAX {
-            return self.clash("FIELD_NAMED_TYPE_CHANGED");
+        let (before, after) = (by_number(old), by_number(new));
+        let members = before.len() + after.len() + old.messages.len() + new.messages.len();
+        let names = self.scope.iter().chain(old.oneofs.iter().chain(&new.oneofs).map(|o| &o.name));
+        let path_bytes = names.map(String::len).max().unwrap_or(0)
+            + self.packages.old.len()
+            + self.packages.new.len();
+        let steps = members * (PAIR_STEPS + self.scope.len() * path_bytes / 64);
+        if self.budget.descend(self.depth).and(self.budget.spend(steps)).is_err() {
+            return;
         }
         self.depth += 1;
-        let (before, after) = (by_number(old), by_number(new));
         self.oneofs(new, &before);
         // A oneof of which nothing is left was taken away on purpose.
         let left = before.iter().filter(|(n, _)| after.contains_key(n));

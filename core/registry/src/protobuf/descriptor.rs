@@ -8,6 +8,8 @@ use super::{
     Call, Constant, Enum, Extend, Field, File, Group, Kind, Label, Message, NESTED_MAX, Oneof,
     Service, Setting, Span, Value,
 };
+use crate::budget::Budget;
+use std::collections::HashSet;
 
 type Read<T> = Result<T, String>;
 
@@ -104,9 +106,9 @@ fn number(wire: Wire<'_>) -> i32 {
     if let Wire::Number(n) = wire { n as i32 } else { 0 }
 }
 
-pub fn read(bytes: &[u8]) -> Read<File> {
+pub fn read(bytes: &[u8], budget: &Budget) -> Read<File> {
     let mut file = File::default();
-    let (mut imports, mut public, mut weak) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut imports, mut public, mut weak) = (Vec::new(), HashSet::new(), HashSet::new());
     let all = fields(bytes)?;
     // It says last which syntax the fields before it have.
     let proto3 = all.iter().any(|(n, w)| *n == 12 && matches!(w, Wire::Bytes(b"proto3")));
@@ -114,13 +116,13 @@ pub fn read(bytes: &[u8]) -> Read<File> {
         match field {
             2 => file.package = Some(text(wire)?).filter(|p| !p.is_empty()),
             3 => imports.push(text(wire)?),
-            4 => file.messages.push(message(inner(wire)?, proto3, 0)?),
+            4 => file.messages.push(message(inner(wire)?, proto3, 0, budget)?),
             5 => file.enums.push(enum_(inner(wire)?)?),
             6 => file.services.push(service(inner(wire)?)?),
-            7 => extend(&mut file.extends, inner(wire)?, proto3)?,
+            7 => extend(&mut file.extends, inner(wire)?, proto3, budget)?,
             8 => file.options = settings(inner(wire)?, OF_FILE, "confluent.file_meta")?,
-            10 => public.push(number(wire) as usize),
-            11 => weak.push(number(wire) as usize),
+            10 => drop(public.insert(number(wire) as usize)),
+            11 => drop(weak.insert(number(wire) as usize)),
             12 => file.syntax = Some(text(wire)?).filter(|s| ["proto2", "proto3"].contains(&&**s)),
             14 => return Err("editions are not supported; use syntax = \"proto3\"".into()),
             _ => {}
@@ -144,7 +146,7 @@ pub fn read(bytes: &[u8]) -> Read<File> {
     Ok(file)
 }
 
-fn message(bytes: &[u8], proto3: bool, depth: usize) -> Read<Message> {
+fn message(bytes: &[u8], proto3: bool, depth: usize, budget: &Budget) -> Read<Message> {
     if depth == NESTED_MAX {
         return Err(format!("more than {NESTED_MAX} messages within each other"));
     }
@@ -154,10 +156,10 @@ fn message(bytes: &[u8], proto3: bool, depth: usize) -> Read<Message> {
             1 => m.name = text(wire)?,
             // Behind the oneofs that its fields may be in.
             2 => {}
-            3 => m.messages.push(message(inner(wire)?, proto3, depth + 1)?),
+            3 => m.messages.push(message(inner(wire)?, proto3, depth + 1, budget)?),
             4 => m.enums.push(enum_(inner(wire)?)?),
             5 => m.extensions.push((vec![span(inner(wire)?, 1)?], Vec::new())),
-            6 => extend(&mut m.extends, inner(wire)?, proto3)?,
+            6 => extend(&mut m.extends, inner(wire)?, proto3, budget)?,
             7 => m.options = settings(inner(wire)?, OF_MESSAGE, "confluent.message_meta")?,
             8 => {
                 let name = fields(inner(wire)?)?.into_iter().find(|(n, _)| *n == 1);
@@ -186,6 +188,7 @@ fn message(bytes: &[u8], proto3: bool, depth: usize) -> Read<Message> {
             None => m.fields.push(one),
         }
     }
+    budget.spend(bytes.len() * (1 + depth + groups.len()))?;
     for field in groups.iter().rev() {
         let group = group(field, &mut m.messages).ok_or_else(|| no_group(field))?;
         m.groups.insert(0, group);
@@ -262,7 +265,8 @@ fn field(bytes: &[u8], proto3: bool) -> Read<(Field, Option<usize>, String, bool
     Ok((f, oneof, extended, kind == 10))
 }
 
-fn extend(all: &mut Vec<Extend>, bytes: &[u8], proto3: bool) -> Read<()> {
+fn extend(all: &mut Vec<Extend>, bytes: &[u8], proto3: bool, budget: &Budget) -> Read<()> {
+    budget.spend(all.len())?;
     let (field, _, name, group) = field(bytes, proto3)?;
     if group {
         return Err(no_group(&field));

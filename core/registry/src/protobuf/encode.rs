@@ -75,6 +75,7 @@ fn message(m: &Message, scope: &str, proto3: bool, names: &Names<'_>) -> Encoded
     let full = if scope.is_empty() { m.name.clone() } else { format!("{scope}.{}", m.name) };
     let mut out = Writer::default();
     out.text(1, &m.name);
+    names.budget.allocate(2 * full.len())?;
     let mut entries = Vec::new();
     // Behind the real ones, each optional field of proto3 has a oneof of its own.
     let mut alone: Vec<String> = Vec::new();

@@ -6,12 +6,15 @@ mod descriptor;
 mod encode;
 mod names;
 mod normal;
+mod options;
 mod read;
 mod set;
 mod token;
+mod validate;
 mod wire;
 mod write;
 
+use crate::budget::{Budget, NODE_BYTES};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use names::Names;
@@ -192,47 +195,56 @@ pub fn is_descriptor(text: &str) -> bool {
 }
 
 /// A file from its text or descriptor.
-fn read(text: &str) -> Result<File, String> {
+fn read(text: &str, budget: &Budget) -> Result<File, String> {
     if is_descriptor(text)
         && let Ok(bytes) = STANDARD.decode(text.trim())
     {
-        return descriptor::read(&bytes);
+        // Two bytes of a descriptor can declare a message.
+        budget.allocate(NODE_BYTES * bytes.len())?;
+        return descriptor::read(&bytes, budget);
     }
-    read::read(text)
+    read::read(text, budget)
 }
 
 impl Proto {
-    pub fn read(text: &str, references: &[(String, String)]) -> Result<Proto, String> {
-        let file = read(text)?;
+    pub fn read(
+        text: &str,
+        references: &[(String, String)],
+        budget: &Budget,
+    ) -> Result<Proto, String> {
+        let file = read(text, budget)?;
         let import = |(name, text): &(String, String)| {
-            Ok((name.clone(), read(text).map_err(|e| format!("{name}: {e}"))?))
+            Ok((name.clone(), read(text, budget).map_err(|e| format!("{name}: {e}"))?))
         };
         let schema =
             Proto { file, imported: references.iter().map(import).collect::<Result<_, String>>()? };
         // Every type that is named is known.
-        schema.normal()?;
+        budget.scoped(|| normal::file(&schema.file, &Names::of(&schema, budget)))?;
+        budget.check()?;
         Ok(schema)
     }
     pub fn canonical(&self) -> String {
         write::file(&self.file)
     }
-    pub fn normal(&self) -> Result<String, String> {
-        Ok(write::file(&normal::file(&self.file, &Names::of(self))?))
+    pub fn normal(&self, budget: &Budget) -> Result<String, String> {
+        Ok(write::file(&normal::file(&self.file, &Names::of(self, budget))?))
     }
-    pub fn formatted(&self, form: &str) -> Result<String, String> {
+    pub fn formatted(&self, form: &str, budget: &Budget) -> Result<String, String> {
         match form {
-            "serialized" => Ok(STANDARD.encode(encode::file(&self.file, &Names::of(self))?)),
+            "serialized" => {
+                Ok(STANDARD.encode(encode::file(&self.file, &Names::of(self, budget))?))
+            }
             "ignore_extensions" => Ok(write::file(&normal::without_extensions(&self.file))),
             _ => Ok(self.canonical()),
         }
     }
-    pub fn has_field(&self, name: &str) -> bool {
+    pub fn field_names(&self) -> Vec<&str> {
         let fields = self
             .file
             .messages
             .first()
             .into_iter()
             .flat_map(|m| m.fields.iter().chain(m.oneofs.iter().flat_map(|o| &o.fields)));
-        fields.into_iter().any(|f| f.name == name)
+        fields.map(|f| &*f.name).collect()
     }
 }

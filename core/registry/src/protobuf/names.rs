@@ -1,6 +1,7 @@
 //! Which types there are, and which of them a name means where it stands.
 
-use super::{Enum, File, Kind, Message, PLAIN, Proto, Setting, Value};
+use super::{Enum, Extend, File, Kind, Label, Message, PLAIN, Proto, Setting, Value};
+use crate::budget::{Budget, NODE_BYTES};
 use std::collections::HashMap;
 
 /// A type by its full name, without the dot before it.
@@ -17,6 +18,9 @@ pub enum Type<'a> {
 /// The types of a file and of those that it imports.
 pub struct Names<'a> {
     types: HashMap<String, Place<'a>>,
+    /// The label of each extension field, by its full name.
+    extensions: HashMap<String, Option<Label>>,
+    pub budget: &'a Budget,
 }
 
 /// Where a type comes from.
@@ -47,8 +51,8 @@ fn within(scope: &str, name: &str) -> String {
 }
 
 impl<'a> Names<'a> {
-    pub fn of(schema: &'a Proto) -> Names<'a> {
-        let mut names = Names { types: HashMap::new() };
+    pub fn of(schema: &'a Proto, budget: &'a Budget) -> Names<'a> {
+        let mut names = Names { types: HashMap::new(), extensions: HashMap::new(), budget };
         for (_, file) in &schema.imported {
             names.add(file, true);
         }
@@ -58,7 +62,7 @@ impl<'a> Names<'a> {
 
     fn add(&mut self, file: &'a File, imported: bool) {
         let package = file.package.as_deref().unwrap_or("");
-        self.add_all((package, imported), package, &file.messages, &file.enums);
+        self.add_all((package, imported), package, &file.messages, &file.enums, &file.extends);
     }
     fn add_all(
         &mut self,
@@ -66,11 +70,18 @@ impl<'a> Names<'a> {
         scope: &str,
         messages: &'a [Message],
         enums: &'a [Enum],
+        extends: &[Extend],
     ) {
+        let extensions = extends.iter().flat_map(|e| &e.fields);
+        let count = messages.len() + enums.len() + extensions.clone().count();
+        if self.budget.allocate(count * (NODE_BYTES + scope.len())).is_err() {
+            return;
+        }
+        self.extensions.extend(extensions.map(|f| (within(scope, &f.name), f.label)));
         let place = |of| Place { of, package: from.0, imported: from.1 };
         for m in messages {
             let name = within(scope, &m.name);
-            self.add_all(from, &name, &m.messages, &m.enums);
+            self.add_all(from, &name, &m.messages, &m.enums, &m.extends);
             self.types.insert(name, place(Type::Message(m)));
         }
         for e in enums {
@@ -79,6 +90,10 @@ impl<'a> Names<'a> {
     }
 
     pub fn get(&self, full: &str) -> Option<Type<'a>> {
+        if let Some(Place { of: Type::Message(m), .. }) = self.types.get(full) {
+            // Callers scan the message to see whether it is a map entry.
+            self.budget.spend((m.options.len() + m.fields.len()) / 16).ok()?;
+        }
         let known = || {
             KNOWN
                 .iter()
@@ -95,27 +110,40 @@ impl<'a> Names<'a> {
     /// everybody has are known only by how their names begin, so that within their packages any
     /// name would do for one: they come last, and the outermost counts.
     pub fn resolve(&self, scope: &str, name: &str) -> Option<String> {
-        if let Some(full) = name.strip_prefix('.') {
-            return self.get(full).map(|_| full.to_owned());
-        }
-        let (mut scope, mut known) = (scope, None);
-        loop {
-            let full = within(scope, name);
+        let mut known = None;
+        for full in self.candidates(scope, name) {
             match self.get(&full) {
                 Some(Type::Known { .. }) => known = Some(full),
                 Some(_) => return Some(full),
                 None => {}
             }
-            if scope.is_empty() {
-                return known;
-            }
-            scope = scope.rsplit_once('.').map_or("", |(outer, _)| outer);
         }
+        known
+    }
+
+    /// Whether a custom option is declared to have a single value.
+    pub fn is_singular_option(&self, scope: &str, name: &str) -> bool {
+        let label = self.candidates(scope, name).find_map(|full| self.extensions.get(&full));
+        label.map_or(name.trim_start_matches('.').starts_with("confluent."), |l| {
+            *l != Some(Label::Repeated)
+        })
+    }
+
+    /// The full names that `name` can mean, from the innermost scope outwards.
+    fn candidates(&self, scope: &str, name: &str) -> impl Iterator<Item = String> {
+        let (scope, name) = name.strip_prefix('.').map_or((scope, name), |full| ("", full));
+        let outer = scope.rmatch_indices('.').map(|(dot, _)| &scope[..dot]);
+        std::iter::once(scope)
+            .chain(outer)
+            .chain([""])
+            .map(move |scope| within(scope, name))
+            .take_while(|full| self.budget.allocate(2 * full.len()).is_ok())
     }
 
     /// The same type with its full name behind a dot; a message that stands for a map's members is
     /// the map.
     pub fn full(&self, scope: &str, kind: &Kind) -> Result<Kind, String> {
+        self.budget.allocate(kind.text().len())?;
         let named = |name: &String| match name {
             plain if PLAIN.contains(&&**plain) => Ok(plain.clone()),
             name => self

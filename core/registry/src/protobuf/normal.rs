@@ -2,7 +2,7 @@
 //! everything that has a number by its number, maps as maps.
 
 use super::names::{Names, entry};
-use super::{Extend, Field, File, Group, Kind, Message, Oneof, Setting, Span, Value};
+use super::{Extend, Field, File, Group, Kind, Message, Oneof, Setting, Span, options, write};
 
 type Normal<T> = Result<T, String>;
 
@@ -14,13 +14,13 @@ pub fn file(file: &File, names: &Names<'_>) -> Normal<File> {
         imports.sort();
         imports.dedup();
     }
-    options(&mut all.options);
+    options::normalize(&mut all.options, scope, names);
     members(&mut all.messages, &mut all.enums, scope, names)?;
     all.extends = extends(&all.extends, scope, names)?;
     for service in &mut all.services {
-        options(&mut service.options);
+        options::normalize(&mut service.options, scope, names);
         for call in &mut service.calls {
-            options(&mut call.options);
+            options::normalize(&mut call.options, scope, names);
             for (_, kind) in &mut call.types {
                 *kind = names.full(scope, &Kind::Of(kind.clone()))?.text();
             }
@@ -56,47 +56,6 @@ pub fn without_extensions(file: &File) -> File {
     all
 }
 
-/// By name; those of one name that set members of the same value are one.
-fn options(all: &mut Vec<Setting>) {
-    let mut out: Vec<Setting> = Vec::with_capacity(all.len());
-    all.sort_by(|a, b| a.name.cmp(&b.name));
-    for mut setting in all.drain(..) {
-        if setting.own {
-            setting.value = members_of(setting.value);
-        }
-        match (out.last_mut(), setting.value) {
-            (Some(Setting { name, own: true, value: Value::Map(before) }), Value::Map(more))
-                if *name == setting.name =>
-            {
-                before.extend(more);
-                before.sort_by(|a, b| a.0.cmp(&b.0));
-            }
-            (_, value) => out.push(Setting { value, ..setting }),
-        }
-    }
-    *all = out;
-}
-
-/// `.member = value` as a map, and maps by their names.
-fn members_of(value: Value) -> Value {
-    match value {
-        Value::Member(inner) => members_of(Value::Map(vec![(inner.name, members_of(inner.value))])),
-        Value::Map(mut members) => {
-            members.retain(|(_, v)| *v != Value::List(Vec::new()));
-            members.sort_by(|a, b| a.0.cmp(&b.0));
-            let single = |v| match v {
-                Value::List(mut items) if items.len() == 1 => {
-                    items.pop().map_or(Value::List(items), members_of)
-                }
-                other => members_of(other),
-            };
-            Value::Map(members.into_iter().map(|(n, v)| (n, single(v))).collect())
-        }
-        Value::List(items) => Value::List(items.into_iter().map(members_of).collect()),
-        other => other,
-    }
-}
-
 /// One number or range each, by where it begins; names behind them.
 fn spans(all: &mut Vec<Vec<Span>>) {
     let mut single: Vec<Span> = all.drain(..).flatten().collect();
@@ -123,13 +82,14 @@ fn members(
 ) -> Normal<()> {
     messages.retain(|m| entry(m).is_none());
     for m in messages {
+        names.budget.check()?;
         let scope = if scope.is_empty() { m.name.clone() } else { format!("{scope}.{}", m.name) };
         message(m, &scope, names)?;
     }
     for e in enums {
         spans(&mut e.reserved);
-        options(&mut e.options);
-        e.constants.iter_mut().for_each(|c| options(&mut c.options));
+        options::normalize(&mut e.options, scope, names);
+        e.constants.iter_mut().for_each(|c| options::normalize(&mut c.options, scope, names));
         e.constants.sort_by(|a, b| (a.number, &a.name).cmp(&(b.number, &b.name)));
     }
     Ok(())
@@ -137,17 +97,20 @@ fn members(
 
 fn message(m: &mut Message, scope: &str, names: &Names<'_>) -> Normal<()> {
     spans(&mut m.reserved);
-    options(&mut m.options);
+    options::normalize(&mut m.options, scope, names);
     fields(&mut m.fields, scope, names)?;
     m.oneofs.retain(|o| !o.fields.is_empty());
     for Oneof { options: own, fields: of, groups: within, .. } in &mut m.oneofs {
-        options(own);
+        options::normalize(own, scope, names);
         fields(of, scope, names)?;
         groups(within, scope, names)?;
     }
     m.oneofs.sort_by_key(|o| o.fields.first().map(|f| f.number));
     groups(&mut m.groups, scope, names)?;
     let extensions = std::mem::take(&mut m.extensions);
+    for (spans, options) in &extensions {
+        names.budget.allocate(32 * spans.len() * write::options(options).len())?;
+    }
     m.extensions = extensions
         .into_iter()
         .flat_map(|(s, o)| s.into_iter().map(move |s| (vec![s], o.clone())))
@@ -168,7 +131,7 @@ fn groups(all: &mut [Group], scope: &str, names: &Names<'_>) -> Normal<()> {
 fn fields(all: &mut [Field], scope: &str, names: &Names<'_>) -> Normal<()> {
     all.sort_by_key(|f| f.number);
     for f in all {
-        options(&mut f.options);
+        options::normalize(&mut f.options, scope, names);
         f.kind = names.full(scope, &f.kind)?;
         if let Kind::Map(..) = f.kind {
             f.label = None;
@@ -181,6 +144,7 @@ fn fields(all: &mut [Field], scope: &str, names: &Names<'_>) -> Normal<()> {
 fn extends(all: &[Extend], scope: &str, names: &Names<'_>) -> Normal<Vec<Extend>> {
     let mut out: Vec<Extend> = Vec::new();
     for extend in all {
+        names.budget.spend(out.len())?;
         let name = names.full(scope, &Kind::Of(extend.name.clone()))?.text();
         match out.iter_mut().find(|e| e.name == name) {
             Some(same) => same.fields.extend(extend.fields.iter().cloned()),

@@ -5,24 +5,26 @@ use super::{
     Call, Constant, Enum, Extend, Field, File, Group, Kind, Label, Message, NESTED_MAX, NUMBER_MAX,
     Oneof, Service, Setting, Span, Value,
 };
+use crate::budget::Budget;
 
 type Read<T> = Result<T, String>;
 
 /// Members of one option's value; each is looked for among those before it.
 const MEMBERS_MAX: usize = 1_000;
 
-pub fn read(text: &str) -> Read<File> {
-    let mut reader = Reader { tokens: Tokens::read(text)?, proto3: false, depth: 0 };
+pub fn read(text: &str, budget: &Budget) -> Read<File> {
+    let mut reader = Reader { tokens: Tokens::read(text)?, proto3: false, depth: 0, budget };
     reader.file()
 }
 
-struct Reader {
+struct Reader<'a> {
+    budget: &'a Budget,
     tokens: Tokens,
     proto3: bool,
     depth: usize,
 }
 
-impl Reader {
+impl Reader<'_> {
     fn file(&mut self) -> Read<File> {
         let mut file = File::default();
         let mut first = true;
@@ -94,16 +96,23 @@ impl Reader {
                 continue;
             }
             let word = self.tokens.word("a declaration or '}'")?;
+            self.charge_line()?;
             one(self, word)?;
         }
         Ok(())
     }
+    /// Charges for a line of the canonical text, which is indented once per level.
+    fn charge_line(&self) -> Read<()> {
+        self.budget.spend(4 * self.depth)?;
+        self.budget.allocate(8 * self.depth)
+    }
     fn deeper<T>(&mut self, f: impl FnOnce(&mut Self) -> Read<T>) -> Read<T> {
-        if self.depth == NESTED_MAX {
+        if self.depth >= NESTED_MAX {
             return Err(self.tokens.wrong(&format!(
                 "more than {NESTED_MAX} declarations or values within each other"
             )));
         }
+        self.charge_line()?;
         self.depth += 1;
         let out = f(self);
         self.depth -= 1;
@@ -383,10 +392,10 @@ impl Reader {
         if sign == '=' || *self.tokens.peek() != Token::Sign('{') {
             self.tokens.need(sign)?;
         }
+        // Normalization turns each member of the name into a level of the value.
+        self.depth += members.len();
         let mut value = self.deeper(Self::value)?;
-        if members.len() > NESTED_MAX {
-            return Err(self.tokens.wrong("too many members of an option"));
-        }
+        self.depth -= members.len();
         for (name, own) in members.into_iter().rev() {
             value = Value::Member(Box::new(Setting { name, own, value }));
         }
@@ -416,6 +425,7 @@ impl Reader {
                             .wrong(&format!("more than {MEMBERS_MAX} members in an option")));
                     }
                     let one = self.setting(':')?;
+                    self.budget.spend(members.len() / 8)?;
                     add(&mut members, one);
                     let _ = self.tokens.take(',') || self.tokens.take(';');
                 }
@@ -435,15 +445,7 @@ fn add(members: &mut Vec<(String, Value)>, one: Setting) {
     let Some((_, there)) = members.iter_mut().find(|(n, _)| *n == one.name) else {
         return members.push((one.name, value));
     };
-    let mut all = match std::mem::replace(there, Value::List(Vec::new())) {
-        Value::List(all) => all,
-        single => vec![single],
-    };
-    match value {
-        Value::List(more) => all.extend(more),
-        single => all.push(single),
-    }
-    *there = Value::List(all);
+    super::options::append(there, value);
 }
 
 enum Member {

@@ -5,6 +5,7 @@
 use super::names::Names;
 use super::wire::Writer;
 use super::{File, Proto, encode, read};
+use crate::budget::Budget;
 
 /// By the names under which they are imported.
 const KNOWN: [(&str, &str); 13] = [
@@ -73,7 +74,7 @@ const KNOWN: [(&str, &str); 13] = [
 
 impl Proto {
     /// The file itself comes last.
-    pub fn descriptor_set(&self) -> Result<Vec<u8>, String> {
+    pub fn descriptor_set(&self, budget: &Budget) -> Result<Vec<u8>, String> {
         let here = |name: &String| self.imported.iter().any(|(n, _)| n == name);
         let files: Vec<&File> = self.imported.iter().map(|(_, f)| f).chain([&self.file]).collect();
         let mut wanted: Vec<&String> =
@@ -84,13 +85,13 @@ impl Proto {
         for (name, text) in KNOWN {
             if wanted.iter().any(|w| *w == name && !here(w)) {
                 let known = Proto {
-                    file: read(&format!("syntax = \"proto3\"; {text}"))?,
+                    file: read(&format!("syntax = \"proto3\"; {text}"), budget)?,
                     imported: Vec::new(),
                 };
-                out.bytes(1, &encode::file(&known.file, &Names::of(&known))?);
+                out.bytes(1, &encode::file(&known.file, &Names::of(&known, budget))?);
             }
         }
-        let names = Names::of(self);
+        let names = Names::of(self, budget);
         for file in files {
             out.bytes(1, &encode::file(file, &names)?);
         }
@@ -112,8 +113,7 @@ mod tests {
              message Order {{ google.protobuf.Timestamp at = 1; own.Item item = 2; }}"
         );
         let own = "syntax = \"proto3\"; package own; message Item { string name = 1; }";
-        let schema = Proto::read(&text, &[("own.proto".into(), own.into())]).expect("a schema");
-        let set = schema.descriptor_set().expect("a set");
+        let set = crate::descriptor_set(&text, &[("own.proto".into(), own.into())]).expect("a set");
         let files = fields(&set).expect("a message");
         assert_eq!(files.len(), KNOWN.len() + 2);
         let Wire::Bytes(last) = files.last().expect("files").1 else { panic!("a file") };

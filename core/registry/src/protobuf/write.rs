@@ -157,7 +157,7 @@ fn option(o: &Setting) -> String {
 }
 
 /// Those of a field, in brackets behind a space.
-fn options(all: &[Setting]) -> String {
+pub fn options(all: &[Setting]) -> String {
     let all: Vec<String> = all.iter().map(setting).collect();
     if all.is_empty() { String::new() } else { format!(" {}", bracketed(&all)) }
 }

@@ -102,7 +102,7 @@ pub(super) const TABLE: &[Function] = &[
         "md5(text or bytes): the hash of RFC 1321 as 32 hexadecimal digits",
         |a| {
             text_or_bytes(a, 0)?;
-            Ok(encode(|b, out| digits(&super::md5::md5(b), out)))
+            Ok(encode(|b, out| digits(&<md5::Md5 as md5::Digest>::digest(b), out)))
         },
     ),
     row(

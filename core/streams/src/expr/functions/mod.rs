@@ -12,7 +12,6 @@ mod exact;
 mod letters;
 mod logic;
 mod math;
-mod md5;
 mod more_strings;
 mod nested;
 mod strings;

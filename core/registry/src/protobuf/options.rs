@@ -1,0 +1,90 @@
+//! The normal form of options: sorted by name, with the assignments to one message merged.
+//!
+//! A repeated option keeps one assignment per value. Inside a value, Protobuf's rules decide: only
+//! a singular message can be part of a path, and only a repeated field can be assigned twice.
+
+use super::names::Names;
+use super::{Setting, Value};
+use crate::budget::Budget;
+
+pub fn normalize(options: &mut Vec<Setting>, scope: &str, names: &Names<'_>) {
+    options.sort_by(|a, b| a.name.cmp(&b.name));
+    for Setting { name, own, value } in std::mem::take(options) {
+        let previous = options.last_mut().filter(|p| own && p.own && p.name == name);
+        match (previous.map(|p| &mut p.value), value) {
+            (Some(Value::Map(fields)), Value::Member(path)) => assign(fields, *path, names.budget),
+            (Some(Value::Map(fields)), Value::Map(more))
+                if names.is_singular_option(scope, &name) =>
+            {
+                for (name, value) in more {
+                    assign(fields, Setting::plain(&name, value), names.budget);
+                }
+            }
+            (_, value) => {
+                options.push(Setting { name, own, value: if own { expand(value) } else { value } });
+            }
+        }
+    }
+    options.iter_mut().filter(|o| o.own).for_each(|o| sort(&mut o.value));
+}
+
+/// Applies `.a.b = value` to the fields of a message.
+fn assign(fields: &mut Vec<(String, Value)>, path: Setting, budget: &Budget) {
+    if budget.spend(fields.len()).is_err() {
+        return;
+    }
+    let name = field_name(&path);
+    match (fields.iter_mut().find(|(n, _)| *n == name), path.value) {
+        (Some((_, Value::Map(inner))), Value::Member(rest)) => assign(inner, *rest, budget),
+        (Some((_, existing)), value) => append(existing, expand(value)),
+        (None, value) => fields.push((name, expand(value))),
+    }
+}
+
+/// The text format writes extensions in square brackets.
+fn field_name(path: &Setting) -> String {
+    if path.own { format!("[{}]", path.name.trim_start_matches('.')) } else { path.name.clone() }
+}
+
+/// Turns `.a.b = value` into `{ a: { b: value } }`.
+fn expand(value: Value) -> Value {
+    match value {
+        Value::Member(path) => Value::Map(vec![(field_name(&path), expand(path.value))]),
+        other => other,
+    }
+}
+
+/// Adds values to a repeated field.
+pub fn append(existing: &mut Value, more: Value) {
+    let items = |value| match value {
+        Value::List(items) => items,
+        single => vec![single],
+    };
+    let mut all = items(std::mem::replace(existing, Value::List(Vec::new())));
+    all.extend(items(more));
+    *existing = Value::List(all);
+}
+
+/// Sorts fields by name, drops empty lists and unwraps lists of one.
+fn sort(value: &mut Value) {
+    match value {
+        Value::Member(_) => {
+            *value = expand(value.clone());
+            sort(value);
+        }
+        Value::Map(fields) => {
+            fields.retain(|(_, v)| *v != Value::List(Vec::new()));
+            fields.sort_by(|a, b| a.0.cmp(&b.0));
+            for (_, value) in fields {
+                if let Value::List(items) = value
+                    && items.len() == 1
+                {
+                    *value = items.remove(0);
+                }
+                sort(value);
+            }
+        }
+        Value::List(items) => items.iter_mut().for_each(sort),
+        Value::Text(_) | Value::Word(_) => {}
+    }
+}
