@@ -85,3 +85,17 @@ fn a_node_that_is_left_alone_still_knows_the_schema_of_an_id() {
     let said = ask(&url(nodes.life(left)), "GET", &format!("/schemas/ids/{id}/schema"), "");
     assert!(said.as_ref().is_some_and(|s| s.0 == 200 && s.1.contains("kept")), "{said:?}");
 }
+
+/// The leader declines it with the small budget, and the node that has the client asks again.
+#[test]
+fn a_large_request_is_answered_through_every_node() {
+    let nodes: Nodes<Broker> = Nodes::start();
+    work::together(&nodes);
+    let schema = format!(r#"{{"type":"int","note":"{}"}}"#, "x".repeat(600_000));
+    let body = format!("{{\"schema\":{schema:?}}}");
+    for i in 0..NODES {
+        let post = || ask(&url(nodes.life(i)), "POST", &format!("/subjects/s{i}/versions"), &body);
+        let (status, answer) = until("an answer", || post().filter(|answer| answer.0 != 500));
+        assert!(status == 200 && answer.starts_with("{\"id\":1,"), "{answer:.200}");
+    }
+}

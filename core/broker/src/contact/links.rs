@@ -116,8 +116,8 @@ pub enum Lane {
     Control,
     /// Requests of clients that are passed on to the controller.
     Passed,
-    /// Requests to the schema registry. Those that change nothing wait for no change.
-    Schemas { changes: bool },
+    /// Requests to the schema registry. Small reads wait for neither changes nor large requests.
+    Schemas { changes: bool, large: bool },
     /// The voters' messages.
     Votes,
     /// Entries of the quorum's log and snapshots, which may take long.

@@ -2,6 +2,7 @@
 
 use crate::partitions::Partition;
 use parking_lot::RwLock;
+use std::sync::Arc;
 use wellhead_base::TopicId;
 use wellhead_base::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 use wellhead_log::ReadUpTo;
@@ -14,26 +15,27 @@ const READ_BYTES: usize = 1 << 20;
 /// The state as of an offset of the topic.
 #[derive(Default)]
 pub struct Followed {
-    pub state: State,
+    /// Requests work on snapshots, so no lock is held while schemas are compared.
+    state: Arc<State>,
     /// The topic and the leader epoch that it comes from. One made anew under the name is another,
     /// and under another leader the log may have been cut.
     source: (TopicId, i32),
     next: i64,
 }
 
-/// Reads what became visible since the last time. Blocks on the disk.
+/// Reads what became visible since the last time, and returns a snapshot. Blocks on the disk.
 pub fn follow(
     followed: &RwLock<Followed>,
     topic: TopicId,
     partition: &Partition,
-) -> Result<(), String> {
+) -> Result<Arc<State>, String> {
     let source = (topic, partition.leader_epoch());
     let offsets = partition.log.offsets();
     let end = offsets.map_err(|e| format!("the topic {TOPIC} cannot be read: {e}"))?.high_watermark;
     {
         let followed = followed.read();
         if followed.source == source && followed.next >= end {
-            return Ok(());
+            return Ok(followed.state.clone());
         }
     }
     let mut followed = followed.write();
@@ -42,7 +44,8 @@ pub fn follow(
     }
     followed
         .read(partition, end)
-        .inspect_err(|why| tracing::error!("the schema registry stands still: {why}"))
+        .inspect_err(|why| tracing::error!("the schema registry stands still: {why}"))?;
+    Ok(followed.state.clone())
 }
 
 impl Followed {
@@ -76,7 +79,7 @@ impl Followed {
                         if record.offset < self.next {
                             continue;
                         }
-                        let taken = self.state.replay(
+                        let taken = Arc::make_mut(&mut self.state).replay(
                             record.key.unwrap_or_default(),
                             record.value,
                             record.timestamp,
@@ -84,7 +87,7 @@ impl Followed {
                         if let Err(why) = taken {
                             tracing::warn!(
                                 offset = record.offset,
-                                "a record of {TOPIC} is left out: {why}"
+                                "a record of {TOPIC} is left out, wholly or in part: {why}"
                             );
                         }
                     }

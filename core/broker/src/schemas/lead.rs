@@ -4,7 +4,7 @@
 //! attempt that was given up has left there, and is written in the leader epoch of its decision.
 //! Otherwise one id would be given to two schemas.
 
-use super::message::{Outcome, Question};
+use super::message::{Effort, Outcome, Question};
 use super::{Replica, Schemas, failed, no_right};
 use crate::partitions::Partition;
 use std::sync::Arc;
@@ -22,13 +22,17 @@ const BATCH_BYTES: usize = 256 << 10;
 
 impl Schemas {
     /// Answers, if this node is the one that decides.
-    pub(super) async fn lead(self: &Arc<Self>, question: &Question) -> Result<Answer, Outcome> {
+    pub(super) async fn lead(
+        self: &Arc<Self>,
+        question: &Question,
+        effort: Effort,
+    ) -> Result<Answer, Outcome> {
         if question.may_write {
             return self.change(question).await;
         }
         let none = self.decider()? == self.local().node_id() && self.local().topic(TOPIC).is_none();
         let replica = if none { None } else { Some(self.led()?) };
-        let decision = self.decide(replica.as_ref(), question).await?;
+        let decision = self.decide(replica.as_ref(), question, effort).await?;
         Ok(if decision.records.is_empty() { decision.answer } else { no_right("write to") })
     }
 
@@ -41,7 +45,7 @@ impl Schemas {
         let replica = self.led()?;
         let (partition, epoch) = (&replica.partition, replica.partition.leader_epoch());
         writable(partition, epoch, end).await?;
-        let decision = self.decide(Some(&replica), question).await?;
+        let decision = self.decide(Some(&replica), question, Effort::Full).await?;
         if decision.records.is_empty() {
             return Ok(decision.answer);
         }

@@ -14,6 +14,13 @@ pub struct Question {
     pub may_write: bool,
 }
 
+/// How much work the leader may spend on a request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Effort {
+    Small,
+    Full,
+}
+
 /// What came of one attempt.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
@@ -22,6 +29,8 @@ pub enum Outcome {
     Undone(String),
     /// A change may have been made, or may still be.
     Unknown(String),
+    /// The request needs more than [`Effort::Small`].
+    Large,
 }
 
 impl Question {
@@ -45,25 +54,31 @@ impl Question {
             )
     }
 
-    pub fn write(&self) -> Result<Bytes, EncodeError> {
+    /// The effort is an optional last byte, which older nodes ignore.
+    pub fn write(&self, effort: Effort) -> Result<Bytes, EncodeError> {
         let mut w = Writer::with_capacity(32 + self.target.len() + self.body.len());
         w.bool(self.may_write);
         w.string(&self.method, true)?;
         w.string(&self.target, true)?;
         w.bytes(&self.body, true)?;
+        if effort == Effort::Small {
+            w.bool(true);
+        }
         Ok(w.into_bytes())
     }
 
-    pub fn read(message: &Bytes) -> Result<Question, DecodeError> {
+    pub fn read(message: &Bytes) -> Result<(Question, Effort), DecodeError> {
         let mut r = Reader::new(message);
         let (may_write, method, target) = (r.bool()?, r.string(true)?, r.string(true)?);
-        Ok(Question { method, target, body: r.bytes(true)?, may_write })
+        let question = Question { method, target, body: r.bytes(true)?, may_write };
+        Ok((question, if r.bool().unwrap_or(false) { Effort::Small } else { Effort::Full }))
     }
 }
 
 /// In the place of a status of HTTP.
 const UNDONE: i16 = -1;
 const UNKNOWN: i16 = -2;
+const LARGE: i16 = -3;
 
 impl Outcome {
     pub fn write(&self) -> Bytes {
@@ -71,6 +86,7 @@ impl Outcome {
             Outcome::Answered(answer) => (answer.status as i16, &answer.body),
             Outcome::Undone(why) => (UNDONE, why),
             Outcome::Unknown(why) => (UNKNOWN, why),
+            Outcome::Large => (LARGE, &String::new()),
         };
         [&status.to_be_bytes(), text.as_bytes()].concat().into()
     }
@@ -84,6 +100,7 @@ impl Outcome {
                 Outcome::Answered(Answer { status: status as u16, body })
             }
             Some((UNDONE, why)) => Outcome::Undone(why),
+            Some((LARGE, _)) => Outcome::Large,
             Some((UNKNOWN, why)) => Outcome::Unknown(why),
             _ => Outcome::Unknown("another node's answer cannot be read".into()),
         }
@@ -102,13 +119,18 @@ mod tests {
     #[test]
     fn what_is_written_is_read_and_a_part_of_it_is_not() {
         let asked = question("POST", "/subjects/ä/versions?normalize=true");
-        let message = asked.write().unwrap();
-        assert_eq!(Question::read(&message).unwrap(), asked);
+        let [message, small] = [Effort::Full, Effort::Small].map(|effort| {
+            let message = asked.write(effort).unwrap();
+            assert_eq!(Question::read(&message).unwrap(), (asked.clone(), effort));
+            message
+        });
+        assert!(small.starts_with(&message));
         assert!((0..message.len()).all(|n| Question::read(&message.slice(..n)).is_err()));
         for outcome in [
             Outcome::Answered(Answer { status: 404, body: "ö".repeat(40_000) }),
             Outcome::Answered(Answer::empty()),
             Outcome::Undone("not now".into()),
+            Outcome::Large,
             Outcome::Unknown("perhaps".into()),
         ] {
             assert_eq!(Outcome::read(&outcome.write()), outcome);

@@ -10,6 +10,9 @@
 //! the others pass their requests on to it. So all nodes are one registry, and what one has
 //! confirmed every other one knows. One change is decided at a time; whatever changes nothing does
 //! not wait for its turn.
+//!
+//! A request first runs with a small budget. One that exceeds it runs again with the full budget,
+//! under a concurrency limit and on another connection between nodes, so it delays no small one.
 
 mod follow;
 mod lead;
@@ -24,13 +27,14 @@ use crate::local::Local;
 use crate::partitions::Partition;
 use bytes::Bytes;
 use follow::{Followed, follow};
-use message::Outcome;
+use message::{Effort, Outcome};
 use parking_lot::RwLock;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, sleep, timeout};
 use wellhead_base::{Code, TopicId};
-use wellhead_registry::{Answer, Decision, Refusal, Request, State, TOPIC, store};
+use wellhead_registry::{Answer, Decision, Refusal, Request, TOPIC, store};
 
 /// How long a request waits for a leader: longer than it takes to replace one that hangs.
 const LEADER_WITHIN: Duration = Duration::from_secs(10);
@@ -41,6 +45,9 @@ const PAUSE: Duration = Duration::from_millis(50);
 /// How long a node without a controller waits for a leader to tell the schema of an id.
 const BY_ID_WITHIN: Duration = Duration::from_secs(1);
 const FORBIDDEN: u16 = 403;
+/// Requests that run with the full budget at once, besides the change that holds the write lock.
+const LARGE_REQUESTS_MAX: usize = 2;
+const LARGE_REQUEST_WAIT: Duration = Duration::from_secs(20);
 
 /// See the module.
 pub(crate) struct Schemas {
@@ -48,6 +55,7 @@ pub(crate) struct Schemas {
     followed: RwLock<Followed>,
     /// Whoever changes something has it, from the decision until its records are visible.
     turn: tokio::sync::Mutex<()>,
+    large_requests: Arc<Semaphore>,
 }
 
 /// This node's replica of the topic.
@@ -76,7 +84,12 @@ fn failed(why: String) -> Outcome {
 impl Schemas {
     pub(crate) fn new(membership: &Arc<Membership>) -> Arc<Schemas> {
         let (followed, turn) = Default::default();
-        Arc::new(Schemas { membership: membership.clone(), followed, turn })
+        Arc::new(Schemas {
+            membership: membership.clone(),
+            followed,
+            turn,
+            large_requests: Arc::new(Semaphore::new(LARGE_REQUESTS_MAX)),
+        })
     }
 
     fn local(&self) -> &Local {
@@ -87,17 +100,23 @@ impl Schemas {
     pub(crate) async fn answer(self: Arc<Self>, question: Question) -> Answer {
         let end = Instant::now() + LEADER_WITHIN;
         let mut unsure = false;
+        let mut effort = Effort::Small;
         loop {
-            let why = match self.attempt(&question).await {
+            let why = match self.attempt(&question, effort).await {
                 Ok(answer) | Err(Outcome::Answered(answer)) => return answer,
                 Err(Outcome::Undone(why)) => why,
+                Err(Outcome::Large) if effort == Effort::Small => {
+                    effort = Effort::Full;
+                    continue;
+                }
+                Err(Outcome::Large) => "the leader did not grant the full budget".to_owned(),
                 Err(Outcome::Unknown(why)) => {
                     unsure = true;
                     why
                 }
             };
             if question.is_by_id()
-                && let Ok(copy) = self.by_copy(&question).await
+                && let Ok(copy) = self.by_copy(&question, effort).await
                 && copy.answer.status == 200
             {
                 return copy.answer;
@@ -117,7 +136,9 @@ impl Schemas {
     /// Answers what another node has passed on.
     pub(crate) async fn passed_on(self: Arc<Self>, message: Bytes) -> Bytes {
         let outcome = match Question::read(&message) {
-            Ok(question) => self.lead(&question).await.map_or_else(|o| o, Outcome::Answered),
+            Ok((question, effort)) => {
+                self.lead(&question, effort).await.map_or_else(|o| o, Outcome::Answered)
+            }
             Err(e) => failed(format!("another node's request cannot be read: {e}")),
         };
         outcome.write()
@@ -125,8 +146,12 @@ impl Schemas {
 
     /// First as somebody who may not write: most requests change nothing, also of those that could,
     /// and they neither wait behind changes nor make the topic.
-    async fn attempt(self: &Arc<Self>, question: &Question) -> Result<Answer, Outcome> {
-        let looked = self.ask(&Question { may_write: false, ..question.clone() }).await;
+    async fn attempt(
+        self: &Arc<Self>,
+        question: &Question,
+        effort: Effort,
+    ) -> Result<Answer, Outcome> {
+        let looked = self.ask(&Question { may_write: false, ..question.clone() }, effort).await;
         match looked {
             Ok(answer) if answer.status == FORBIDDEN && question.may_write => {}
             Err(Outcome::Unknown(why)) => return Err(Outcome::Undone(why)),
@@ -135,17 +160,17 @@ impl Schemas {
         if self.local().topic(TOPIC).is_none() {
             self.make_topic().await?;
         }
-        self.ask(question).await
+        self.ask(question, Effort::Full).await
     }
 
-    async fn ask(self: &Arc<Self>, question: &Question) -> Result<Answer, Outcome> {
+    async fn ask(self: &Arc<Self>, question: &Question, effort: Effort) -> Result<Answer, Outcome> {
         let decider = self.decider()?;
         match self.membership.cluster().filter(|c| c.me != decider) {
-            None => self.lead(question).await,
+            None => self.lead(question, effort).await,
             Some(c) if c.quorum.kafkas() || self.local().config.kafka.has(decider) => {
-                self.beside_kafka(decider, question).await
+                self.beside_kafka(decider, question, effort).await
             }
-            Some(cluster) => match self.pass(cluster, decider, question).await {
+            Some(cluster) => match self.pass(cluster, decider, question, effort).await {
                 Outcome::Answered(answer) => Ok(answer),
                 other => Err(other),
             },
@@ -185,15 +210,21 @@ impl Schemas {
     }
 
     /// Asks the node that decides, and waits no longer than it is that one.
-    async fn pass(&self, cluster: &Cluster, leader: i32, question: &Question) -> Outcome {
+    async fn pass(
+        &self,
+        cluster: &Cluster,
+        leader: i32,
+        question: &Question,
+        effort: Effort,
+    ) -> Outcome {
         let Some(place) = cluster.place(leader) else {
             return Outcome::Undone(format!("node {leader} is to answer and has no address"));
         };
-        let message = match question.write() {
+        let message = match question.write(effort) {
             Ok(message) => message,
             Err(e) => return failed(format!("it cannot be passed on to node {leader}: {e}")),
         };
-        let lane = Lane::Schemas { changes: question.may_write };
+        let lane = Lane::Schemas { changes: question.may_write, large: effort == Effort::Full };
         let asked = cluster.links.own(Kind::Schemas, &place, lane, message, ANSWER_WITHIN);
         let replaced = async {
             while self.decider() == Ok(leader) && !self.local().stopping() {
@@ -226,10 +257,11 @@ impl Schemas {
         self: &Arc<Self>,
         leader: i32,
         question: &Question,
+        effort: Effort,
     ) -> Result<Answer, Outcome> {
-        match self.by_copy(question).await {
+        match self.by_copy(question, effort).await {
             Ok(copy) if copy.records.is_empty() => Ok(copy.answer),
-            Err(failed @ Outcome::Answered(_)) => Err(failed),
+            Err(failed @ (Outcome::Answered(_) | Outcome::Large)) => Err(failed),
             _ => Err(failed(format!(
                 "broker {leader} leads the topic {TOPIC}, and beside Apache Kafka nothing is \
                  passed on: ask the registry there, or let this node lead the topic"
@@ -238,8 +270,13 @@ impl Schemas {
     }
 
     /// By this node's replica, which may be behind the leader's.
-    async fn by_copy(self: &Arc<Self>, question: &Question) -> Result<Decision, Outcome> {
-        self.decide(Some(&self.replica()?), question).await
+    async fn by_copy(
+        self: &Arc<Self>,
+        question: &Question,
+        effort: Effort,
+    ) -> Result<Decision, Outcome> {
+        let question = &Question { may_write: false, ..question.clone() };
+        self.decide(Some(&self.replica()?), question, effort).await
     }
 
     fn replica(&self) -> Result<Replica, Outcome> {
@@ -268,17 +305,32 @@ impl Schemas {
         self: &Arc<Self>,
         replica: Option<&Replica>,
         question: &Question,
+        effort: Effort,
     ) -> Result<Decision, Outcome> {
+        let permit = if effort == Effort::Full && !question.may_write {
+            let permit = timeout(LARGE_REQUEST_WAIT, self.large_requests.clone().acquire_owned());
+            Some(permit.await.map_err(|_| {
+                failed(format!(
+                    "the registry handles at most {LARGE_REQUESTS_MAX} requests with large schemas \
+                     at once, and this one waited {} s; try again",
+                    LARGE_REQUEST_WAIT.as_secs()
+                ))
+            })?)
+        } else {
+            None
+        };
         let (schemas, replica, question) = (self.clone(), replica.cloned(), question.clone());
         let decided = self.local().spawn_blocking(move || {
+            let _permit = permit;
             let cluster = schemas.local().metadata.image().cluster_id().to_owned();
             let Question { method, target, body, .. } = &question;
             let request = Request { method, target, body };
-            let Some(Replica { topic, partition }) = replica else {
-                return Ok(State::default().decide(request, &cluster));
-            };
-            follow(&schemas.followed, topic, &partition).map_err(failed)?;
-            Ok(schemas.followed.read().state.decide(request, &cluster))
+            let state = replica.map(|r| follow(&schemas.followed, r.topic, &r.partition));
+            let state = state.transpose().map_err(failed)?.unwrap_or_default();
+            match effort {
+                Effort::Small => state.decide_if_small(request, &cluster).ok_or(Outcome::Large),
+                Effort::Full => Ok(state.decide(request, &cluster)),
+            }
         });
         decided.await.unwrap_or_else(|_| Err(Outcome::Answered(interrupted())))
     }
