@@ -119,7 +119,7 @@ impl<'a> Place<'a> {
                 _ => return Ok(p),
             };
         }
-        Err("types are too deep within each other".to_owned())
+        Err(format!("types are nested too deep: the limit is {DEPTH_MAX} levels"))
     }
     fn word(&self) -> &'a str {
         self.v.as_str().or_else(|| self.v["type"].as_str()).unwrap_or_default()
@@ -163,7 +163,7 @@ struct Union {
 impl Union {
     fn both(&mut self, a: Place, b: Place, depth: usize) -> Result<Value, String> {
         if depth > DEPTH_MAX {
-            return Err("types are too deep within each other".to_owned());
+            return Err(format!("types are nested too deep: the limit is {DEPTH_MAX} levels"));
         }
         let (a, b, depth) = (a.meant()?, b.meant()?, depth + 1);
         if a.v.is_array() || b.v.is_array() {

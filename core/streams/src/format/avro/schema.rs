@@ -1,12 +1,13 @@
 //! An Avro schema as a table of nodes, and the columns that it has.
 
 use super::{AvroHead, binary, single};
-use crate::avro_text::{full, texts};
 use crate::format::logical::Logical;
 use crate::types::{Field, Type, nearest};
 use serde_json::Value;
 use std::collections::{BTreeMap, HashMap};
 use wellhead_base::{Error, Result};
+use wellhead_registry::Json;
+use wellhead_registry::avro::{self, Avro, Plain, Shape};
 
 pub(super) type Id = usize;
 
@@ -89,25 +90,14 @@ impl Schema {
         self.nodes.iter().any(|n| matches!(n, Node::Time(per_ms) if *per_ms > 1))
     }
     pub fn parse(text: &str) -> Result<Schema> {
-        let json: Value = serde_json::from_str(text)
-            .map_err(|e| Error::invalid_arg(format!("the Avro schema is not JSON: {e}")))?;
-        let mut p = Parser {
-            nodes: Vec::new(),
-            names: HashMap::new(),
-            named: HashMap::new(),
-            extras: HashMap::new(),
-            logical: BTreeMap::new(),
-        };
-        let root = p.node(&json, "")?;
-        Ok(Schema {
-            nodes: p.nodes,
-            root,
-            named: p.named,
-            extras: p.extras,
-            logical: p.logical,
-            logical_json: false,
-            fingerprint: single::fingerprint(&json),
-        })
+        let parsed = Avro::parse(text).map_err(wrong)?;
+        let (nodes, named, extras, logical) = Default::default();
+        let fingerprint = single::fingerprint(&parsed);
+        let schema =
+            Schema { nodes, root: 0, named, extras, logical, logical_json: false, fingerprint };
+        let mut builder = Builder { parsed: &parsed, ids: HashMap::new(), schema };
+        let root = builder.node(&parsed.root)?;
+        Ok(Schema { root, ..builder.schema })
     }
     /// What Confluent's serializers do with a schema of nothing but bytes.
     pub(super) fn rest(&mut self, head: AvroHead) {
@@ -272,159 +262,112 @@ impl Schema {
     }
 }
 
-struct Parser {
-    nodes: Vec<Node>,
-    names: HashMap<String, Id>,
-    named: HashMap<Id, Named>,
-    extras: HashMap<(Id, usize), Extra>,
-    logical: BTreeMap<Id, Logical>,
+/// Builds the table from a parsed schema.
+struct Builder<'a> {
+    parsed: &'a Avro,
+    /// Of named types, by full name.
+    ids: HashMap<&'a str, Id>,
+    schema: Schema,
 }
 
 fn wrong(what: impl std::fmt::Display) -> Error {
     Error::invalid_arg(format!("the Avro schema is wrong: {what}"))
 }
 
-impl Parser {
+impl<'a> Builder<'a> {
     fn add(&mut self, node: Node) -> Id {
-        self.nodes.push(node);
-        self.nodes.len() - 1
+        self.schema.nodes.push(node);
+        self.schema.nodes.len() - 1
     }
-    fn node(&mut self, v: &Value, namespace: &str) -> Result<Id> {
-        match v {
-            Value::String(name) => self.named(name, namespace),
-            Value::Array(branches) => {
-                let branches =
-                    branches.iter().map(|b| self.node(b, namespace)).collect::<Result<Vec<_>>>()?;
-                if branches.is_empty() {
-                    return Err(wrong("a union of no types"));
-                }
-                Ok(self.add(Node::Union(branches)))
+
+    fn node(&mut self, node: &'a avro::Node) -> Result<Id> {
+        let node = match node {
+            avro::Node::Name(name) => return self.named(name),
+            avro::Node::Array(items, _) => Node::Array(self.node(items)?),
+            avro::Node::Map(values, _) => Node::Map(self.node(values)?),
+            avro::Node::Union(branches) if branches.is_empty() => {
+                return Err(wrong("a union of no types"));
             }
-            Value::Object(o) => match &v["type"] {
-                Value::String(kind) => {
-                    let id = self.complex(kind, v, namespace)?;
-                    self.logical
-                        .extend(annotation(&self.nodes[id], v).map(|logical| (id, logical)));
-                    Ok(id)
-                }
-                Value::Null => Err(wrong(format!("no type in {}", Value::Object(o.clone())))),
-                inner => self.node(inner, namespace),
-            },
-            _ => Err(wrong(format!("{v} is not a type"))),
+            avro::Node::Union(branches) => {
+                Node::Union(branches.iter().map(|b| self.node(b)).collect::<Result<_>>()?)
+            }
+            avro::Node::Plain(plain, properties) => {
+                let properties = object(properties);
+                let node = primitive(*plain, &properties);
+                let id = self.schema.nodes.len();
+                self.schema.logical.extend(annotation(&node, &properties, &[]).map(|l| (id, l)));
+                node
+            }
+        };
+        Ok(self.add(node))
+    }
+
+    fn named(&mut self, name: &'a str) -> Result<Id> {
+        if let Some(id) = self.ids.get(name) {
+            return Ok(*id);
         }
-    }
-    fn named(&mut self, name: &str, namespace: &str) -> Result<Id> {
-        let node = match name {
-            "null" => Node::Null,
-            "boolean" => Node::Bool,
-            "int" => Node::Int,
-            "long" => Node::Long,
-            "float" => Node::Float,
-            "double" => Node::Double,
-            "bytes" => Node::Bytes,
-            "string" => Node::String,
-            _ => {
-                let known = self.names.get(&full(name, namespace)).or_else(|| self.names.get(name));
-                return known.copied().ok_or_else(|| wrong(format!("there is no type \"{name}\"")));
-            }
-        };
-        Ok(self.add(node))
-    }
-    fn complex(&mut self, kind: &str, v: &Value, namespace: &str) -> Result<Id> {
-        let node = match kind {
-            "array" => Node::Array(self.node(&v["items"], namespace)?),
-            "map" => Node::Map(self.node(&v["values"], namespace)?),
-            "record" | "error" | "enum" | "fixed" => return self.define(kind, v, namespace),
-            _ => return self.logical(kind, v, namespace),
-        };
-        Ok(self.add(node))
-    }
-    /// A type by its name, or the logical type that stands on it.
-    fn logical(&mut self, kind: &str, v: &Value, namespace: &str) -> Result<Id> {
-        let id = self.named(kind, namespace)?;
-        let logical = match (&self.nodes[id], v["logicalType"].as_str()) {
-            (Node::Int, Some("date")) => Node::Date,
-            (Node::Long, Some("timestamp-millis" | "local-timestamp-millis")) => Node::Time(1),
-            (Node::Long, Some("timestamp-micros" | "local-timestamp-micros")) => Node::Time(1000),
-            (Node::Long, Some("timestamp-nanos" | "local-timestamp-nanos")) => {
-                Node::Time(1_000_000)
-            }
-            (Node::Bytes, Some("decimal")) => match decimal(v, None) {
-                Some(node) => node,
-                None => return Ok(id),
-            },
-            _ => return Ok(id),
-        };
-        Ok(self.add(logical))
-    }
-    /// A type that gets a name here.
-    fn define(&mut self, kind: &str, v: &Value, namespace: &str) -> Result<Id> {
-        let name = v["name"].as_str().ok_or_else(|| wrong(format!("a {kind} without a name")))?;
-        let name = full(name, v["namespace"].as_str().unwrap_or(namespace));
-        let namespace = name.rsplit_once('.').map_or("", |(n, _)| n).to_owned();
-        // The name holds from here on: a record may contain itself.
+        // The id is assigned first, since a record may contain itself.
         let id = self.add(Node::Null);
-        if self.names.insert(name.clone(), id).is_some() {
-            return Err(wrong(format!("\"{name}\" is there twice")));
-        }
-        let aliases = texts(&v["aliases"]).map(|a| full(a, &namespace)).collect();
-        self.named.insert(
-            id,
-            Named {
-                name: name.clone(),
-                aliases,
-                default: v["default"].as_str().map(str::to_owned),
-            },
-        );
-        let list = |of: &str| {
-            v[of].as_array().ok_or_else(|| wrong(format!("{kind} \"{name}\" without {of}")))
-        };
-        self.nodes[id] = match kind {
-            "enum" => {
-                let symbols = list("symbols")?.iter().map(|s| s.as_str().map(str::to_owned));
-                Node::Enum(
-                    symbols
-                        .collect::<Option<_>>()
-                        .ok_or_else(|| wrong(format!("a symbol of \"{name}\" is not a text")))?,
-                )
+        self.ids.insert(name, id);
+        let definition = self.parsed.named(name);
+        let properties = object(&definition.properties);
+        let aliases = definition.aliases.iter().map(avro::Name::full).collect();
+        let mut named = Named { name: name.to_owned(), aliases, default: None };
+        let node = match &definition.shape {
+            Shape::Enum { symbols, default } => {
+                named.default.clone_from(default);
+                Node::Enum(symbols.clone())
             }
-            "fixed" => {
-                let size = v["size"].as_u64().and_then(|s| usize::try_from(s).ok());
-                let size = size.ok_or_else(|| wrong(format!("fixed \"{name}\" without a size")))?;
-                let logical =
-                    if v["logicalType"] == "decimal" { decimal(v, Some(size)) } else { None };
-                logical.unwrap_or(Node::Fixed(size))
+            Shape::Fixed { size } => {
+                decimal(&properties, Some(*size as usize)).unwrap_or(Node::Fixed(*size as usize))
             }
-            _ => {
-                let mut fields: Vec<(String, Id)> = Vec::new();
-                for f in list("fields")? {
-                    let field = f["name"]
-                        .as_str()
-                        .ok_or_else(|| wrong(format!("a field of \"{name}\" without a name")))?;
-                    if fields.iter().any(|(n, _)| n == field) {
-                        return Err(wrong(format!("\"{name}\" has two fields \"{field}\"")));
-                    }
-                    if field.is_empty() {
+            Shape::Record { fields, .. } => {
+                let mut columns = Vec::new();
+                for (position, field) in fields.iter().enumerate() {
+                    if field.name.is_empty() {
                         return Err(wrong(format!("a field of \"{name}\" has an empty name")));
                     }
-                    let of = self.node(&f["type"], &namespace)?;
-                    let extra = Extra {
-                        aliases: texts(&f["aliases"]).map(str::to_owned).collect(),
-                        default: f.get("default").cloned(),
-                    };
-                    self.extras.insert((id, fields.len()), extra);
-                    fields.push((field.to_owned(), of));
+                    let default = field.default.as_ref().map(Json::to_value);
+                    self.schema
+                        .extras
+                        .insert((id, position), Extra { aliases: field.aliases.clone(), default });
+                    columns.push((field.name.clone(), self.node(&field.node)?));
                 }
-                Node::Record(fields)
+                Node::Record(columns)
             }
         };
+        self.schema.logical.extend(annotation(&node, &properties, &named.aliases).map(|l| (id, l)));
+        self.schema.named.insert(id, named);
+        self.schema.nodes[id] = node;
         Ok(id)
+    }
+}
+
+fn object(properties: &avro::Properties) -> Value {
+    properties.iter().map(|(name, value)| (name, value.to_value())).collect()
+}
+
+/// A primitive type, or its logical type if that has a node of its own.
+fn primitive(plain: Plain, properties: &Value) -> Node {
+    match (plain, properties["logicalType"].as_str().unwrap_or_default()) {
+        (Plain::Int, "date") => Node::Date,
+        (Plain::Long, "timestamp-millis" | "local-timestamp-millis") => Node::Time(1),
+        (Plain::Long, "timestamp-micros" | "local-timestamp-micros") => Node::Time(1000),
+        (Plain::Long, "timestamp-nanos" | "local-timestamp-nanos") => Node::Time(1_000_000),
+        (Plain::Bytes, _) => decimal(properties, None).unwrap_or(Node::Bytes),
+        (Plain::Null, _) => Node::Null,
+        (Plain::Boolean, _) => Node::Bool,
+        (Plain::Int, _) => Node::Int,
+        (Plain::Long, _) => Node::Long,
+        (Plain::Float, _) => Node::Float,
+        (Plain::Double, _) => Node::Double,
+        (Plain::String, _) => Node::String,
     }
 }
 
 /// The logical type of a node, by Avro's `logicalType` or the `connect.name` of Connect's
 /// converters.
-fn annotation(node: &Node, v: &Value) -> Option<Logical> {
+fn annotation(node: &Node, v: &Value, aliases: &[String]) -> Option<Logical> {
     Some(match (node, v["logicalType"].as_str().unwrap_or_default()) {
         (Node::Int, "time-millis") => Logical::Time { per_ms: 1 },
         (Node::Long, "time-micros") => Logical::Time { per_ms: 1000 },
@@ -438,7 +381,9 @@ fn annotation(node: &Node, v: &Value) -> Option<Logical> {
             Logical::of_connect(v["connect.name"].as_str()?, &v["connect.parameters"])?
         }
         // The union of a subject's versions keeps a record's full name only as an alias.
-        (Node::Record(_), _) => texts(&v["aliases"])
+        (Node::Record(_), _) => aliases
+            .iter()
+            .map(String::as_str)
             .chain(v["connect.name"].as_str())
             .find_map(|name| Logical::of_connect(name, &Value::Null))?,
         _ => return None,
@@ -448,7 +393,7 @@ fn annotation(node: &Node, v: &Value) -> Option<Logical> {
 /// A decimal that a decimal column can hold. Wider ones are bytes with an `annotation`.
 fn decimal(v: &Value, size: Option<usize>) -> Option<Node> {
     // 16 bytes hold all that a column does.
-    if size.is_some_and(|n| n > 64) {
+    if v["logicalType"] != "decimal" || size.is_some_and(|n| n > 64) {
         return None;
     }
     let number = |name: &str| v[name].as_u64().and_then(|n| u8::try_from(n).ok());

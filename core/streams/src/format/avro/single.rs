@@ -1,18 +1,17 @@
 //! The fingerprint of a schema, by which Avro's single-object encoding names it: CRC-64-AVRO of its
 //! parsing canonical form.
 
-use crate::avro_text::full;
 use serde_json::Value;
-use std::fmt::Write;
+use std::collections::HashSet;
+use wellhead_registry::avro::{Avro, Node, Shape};
 
 /// What an object begins with, before the fingerprint in 8 bytes, little-endian.
 pub(super) const MARK: [u8; 2] = [0xc3, 0x01];
 
 const EMPTY: u64 = 0xc15d_213a_a4d7_a795;
 
-pub(super) fn fingerprint(schema: &Value) -> u64 {
-    let mut text = String::new();
-    canonical(schema, "", &mut text);
+pub(super) fn fingerprint(schema: &Avro) -> u64 {
+    let text = canonical(schema, &schema.root, &mut HashSet::new());
     text.bytes().fold(EMPTY, |fp, byte| {
         let mut part = (fp ^ u64::from(byte)) & 0xff;
         for _ in 0..8 {
@@ -23,66 +22,34 @@ pub(super) fn fingerprint(schema: &Value) -> u64 {
 }
 
 /// Only what reading depends on, in a fixed order, with whole names and without spaces.
-fn canonical(v: &Value, namespace: &str, out: &mut String) {
-    let text = |s: &str| Value::from(s).to_string();
-    match v {
-        Value::String(name) => {
-            let plain = matches!(
-                name.as_str(),
-                "null" | "boolean" | "int" | "long" | "float" | "double" | "bytes" | "string"
-            );
-            *out += &text(&if plain { name.clone() } else { full(name, namespace) });
-        }
-        Value::Array(branches) => list(branches, out, |b, out| canonical(b, namespace, out)),
-        Value::Object(_) => {
-            let kind = v["type"].as_str().unwrap_or_default();
-            let name = full(
-                v["name"].as_str().unwrap_or_default(),
-                v["namespace"].as_str().unwrap_or(namespace),
-            );
-            let within = name.rsplit_once('.').map_or("", |(n, _)| n);
-            let items = |of: &str| v[of].as_array().map_or(&[][..], Vec::as_slice);
-            match kind {
-                "array" | "map" => {
-                    let of = if kind == "array" { "items" } else { "values" };
-                    _ = write!(out, "{{\"type\":\"{kind}\",\"{of}\":");
-                    canonical(&v[of], namespace, out);
+fn canonical<'a>(schema: &'a Avro, node: &'a Node, defined: &mut HashSet<&'a str>) -> String {
+    let quoted = |s: &str| Value::from(s).to_string();
+    let is_definition = matches!(node, Node::Name(name) if defined.insert(name));
+    let mut inner = |node| canonical(schema, node, defined);
+    match node {
+        Node::Plain(plain, _) => quoted(plain.name()),
+        Node::Array(items, _) => format!(r#"{{"type":"array","items":{}}}"#, inner(items)),
+        Node::Map(values, _) => format!(r#"{{"type":"map","values":{}}}"#, inner(values)),
+        Node::Union(branches) => list(branches.iter().map(inner)),
+        Node::Name(name) if !is_definition => quoted(name),
+        Node::Name(name) => {
+            let (kind, member, value) = match &schema.named(name).shape {
+                Shape::Enum { symbols, .. } => {
+                    ("enum", "symbols", list(symbols.iter().map(|s| quoted(s))))
                 }
-                "enum" => {
-                    _ = write!(out, "{{\"name\":{},\"type\":\"enum\",\"symbols\":", text(&name));
-                    list(items("symbols"), out, |s, out| *out += &s.to_string());
-                }
-                "fixed" => {
-                    _ = write!(
-                        out,
-                        "{{\"name\":{},\"type\":\"fixed\",\"size\":{}",
-                        text(&name),
-                        v["size"]
-                    );
-                }
-                "record" | "error" => {
-                    _ = write!(out, "{{\"name\":{},\"type\":\"{kind}\",\"fields\":", text(&name));
-                    list(items("fields"), out, |f, out| {
-                        _ = write!(out, "{{\"name\":{},\"type\":", f["name"]);
-                        canonical(&f["type"], within, out);
-                        out.push('}');
+                Shape::Fixed { size } => ("fixed", "size", size.to_string()),
+                Shape::Record { error, fields } => {
+                    let fields = fields.iter().map(|f| {
+                        format!(r#"{{"name":{},"type":{}}}"#, quoted(&f.name), inner(&f.node))
                     });
+                    (if *error { "error" } else { "record" }, "fields", list(fields))
                 }
-                _ => return canonical(&v["type"], namespace, out),
-            }
-            out.push('}');
+            };
+            format!(r#"{{"name":{},"type":"{kind}","{member}":{value}}}"#, quoted(name))
         }
-        _ => {}
     }
 }
 
-fn list(items: &[Value], out: &mut String, each: impl Fn(&Value, &mut String)) {
-    out.push('[');
-    for (i, item) in items.iter().enumerate() {
-        if i > 0 {
-            out.push(',');
-        }
-        each(item, out);
-    }
-    out.push(']');
+fn list(items: impl Iterator<Item = String>) -> String {
+    format!("[{}]", items.collect::<Vec<_>>().join(","))
 }

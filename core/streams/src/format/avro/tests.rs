@@ -239,20 +239,20 @@ fn schemas_and_columns_that_do_not_fit() {
     for (schema, why) in [
         (
             "{".to_owned(),
-            "the Avro schema is not JSON: EOF while parsing an object at line 1 column 1",
+            "the Avro schema is wrong: not JSON: EOF while parsing an object at line 1 column 1",
         ),
         (
             r(json!([{"name": "a", "type": "Person"}])),
-            "the Avro schema is wrong: there is no type \"Person\"",
+            "the Avro schema is wrong: Undefined schema: Person",
         ),
-        (r(json!([{"name": "a"}])), "the Avro schema is wrong: null is not a type"),
+        (r(json!([{"name": "a"}])), "the Avro schema is wrong: No field type: {\"name\":\"a\"}"),
         (
             r(json!([{"name": "a", "type": "int"}, {"name": "a", "type": "int"}])),
-            "the Avro schema is wrong: \"R\" has two fields \"a\"",
+            "the Avro schema is wrong: Duplicate field a in record R",
         ),
         (
             r(json!([{"name": "a", "type": {"type": "fixed", "name": "F"}}])),
-            "the Avro schema is wrong: fixed \"F\" without a size",
+            "the Avro schema is wrong: Invalid or no size: {\"name\":\"F\",\"type\":\"fixed\"}",
         ),
         (r(json!([{"name": "a", "type": []}])), "the Avro schema is wrong: a union of no types"),
     ] {
@@ -387,4 +387,20 @@ fn decimals() {
         .encode(&[json_column], &mut out, &mut ends)
         .expect("encoded");
     assert_eq!(out, hex("0404e202ff"));
+}
+
+/// The registry rejects these in new schemas, but files and topics have them.
+#[test]
+fn rules_that_do_not_affect_the_encoding_are_not_enforced() {
+    let symbols = json!({"type": "enum", "name": "a-b.1", "symbols": ["n/a"], "default": "other"});
+    let inner = json!({"type": "record", "name": "n.S", "fields": [{"name": "up", "type": "R"}]});
+    let schema = json!({"type": "record", "name": "R", "aliases": null, "fields": [
+        {"name": "unit price", "type": {"type": {"type": "int"}}, "order": "up", "default": "x"},
+        {"name": "e", "type": symbols},
+        {"name": "again", "type": {"type": "a-b.1"}},
+        {"name": "u", "type": ["int", "int", inner]},
+    ]});
+    let fields = super::Schema::parse(&schema.to_string()).unwrap().fields("").unwrap();
+    let types: Vec<_> = fields.into_iter().map(|f| f.ty).collect();
+    assert_eq!(types, [Type::Int, Type::String, Type::String, Type::Json]);
 }
