@@ -194,3 +194,18 @@ fn a_version_that_release_2_normalized_is_still_found() {
     accepted(r.post("s", "option (o).tags = 1; option (o).tags = 2;", PROTOBUF));
     assert_eq!(r.get("/subjects/s/versions"), "[1]");
 }
+
+/// `protoc` rejects these files, but released versions stored them.
+#[test]
+fn stored_protobuf_stays_readable() {
+    for file in [
+        "message M { optional bytes a = 1 [default = abc]; }",
+        "option (a) = [1, 2]; message M { oneof o {} }",
+        "syntax = 'proto3'; message M { int32 a = 0 [default = 1]; }",
+    ] {
+        let mut r = Registry::default();
+        r.migrate("s", 7, "PROTOBUF", file).unwrap();
+        accepted(r.ask("POST", "/subjects/s", &body(file, PROTOBUF)));
+        accepted(r.post("s", "message M {}", PROTOBUF));
+    }
+}
