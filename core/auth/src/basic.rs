@@ -29,9 +29,16 @@ mod tests {
         let words = read("basic  QWxhZGRpbjpvcGVuIHNlc2FtZQ==").expect("two words");
         assert_eq!((words.user.as_str(), words.password.0.as_str()), ("Aladdin", "open sesame"));
         assert_eq!(read(&write(b"a:b:c")).expect("two words").password.0, "b:c");
-        for wrong in
-            ["", "Basic", "Basic ?", "Bearer QWxhZGRpbjpvcGVuIHNlc2FtZQ==", &write(b"ann"), &write(b"ann:"), &write(b":x"), &write(b"\xff:x")]
-        {
+        for wrong in [
+            "",
+            "Basic",
+            "Basic ?",
+            "Bearer QWxhZGRpbjpvcGVuIHNlc2FtZQ==",
+            &write(b"ann"),
+            &write(b"ann:"),
+            &write(b":x"),
+            &write(b"\xff:x"),
+        ] {
             assert!(read(wrong).is_none(), "{wrong}");
         }
     }

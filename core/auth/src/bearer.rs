@@ -23,12 +23,31 @@ pub fn write(token: &str, extensions: &[(String, String)]) -> Vec<u8> {
 }
 
 /// A token without a signature, for trying things out.
-pub fn unsigned(subject_claim: &str, subject: &str, scope: Option<&str>, now_s: i64, expires_s: i64) -> String {
+pub fn unsigned(
+    subject_claim: &str,
+    subject: &str,
+    scope: Option<&str>,
+    now_s: i64,
+    expires_s: i64,
+) -> String {
     // As JSON has them; a name that needs more is nobody's.
-    let quoted = |text: &str| format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\"").replace(char::is_control, " "));
+    let quoted = |text: &str| {
+        format!(
+            "\"{}\"",
+            text.replace('\\', "\\\\").replace('"', "\\\"").replace(char::is_control, " ")
+        )
+    };
     let scope = scope.map_or_else(String::new, |s| format!(",\"scope\":{}", quoted(s)));
-    let claims = format!("{{\"iat\":{now_s},\"exp\":{expires_s},{}:{}{scope}}}", quoted(subject_claim), quoted(subject));
-    format!("{}.{}.", BASE64URL_NOPAD.encode(br#"{"alg":"none"}"#), BASE64URL_NOPAD.encode(claims.as_bytes()))
+    let claims = format!(
+        "{{\"iat\":{now_s},\"exp\":{expires_s},{}:{}{scope}}}",
+        quoted(subject_claim),
+        quoted(subject)
+    );
+    format!(
+        "{}.{}.",
+        BASE64URL_NOPAD.encode(br#"{"alg":"none"}"#),
+        BASE64URL_NOPAD.encode(claims.as_bytes())
+    )
 }
 
 /// What a token says, as JSON, when it is a JWT. Nothing is checked.
@@ -42,11 +61,13 @@ pub fn read(bytes: &[u8]) -> Result<Secret, &'static str> {
         return Err("the token is too long");
     }
     let text = std::str::from_utf8(bytes).map_err(|_| "the words of OAUTHBEARER are no UTF-8")?;
-    let (header, fields) = text.split_once(SEPARATOR).ok_or("the words of OAUTHBEARER lack a part")?;
+    let (header, fields) =
+        text.split_once(SEPARATOR).ok_or("the words of OAUTHBEARER lack a part")?;
     if !header.starts_with("n,") {
         return Err("channel binding is not served");
     }
-    let auth = fields.split(SEPARATOR).find_map(|f| f.strip_prefix("auth=")).ok_or("there is no token")?;
+    let auth =
+        fields.split(SEPARATOR).find_map(|f| f.strip_prefix("auth=")).ok_or("there is no token")?;
     let (scheme, token) = auth.split_once(' ').ok_or("there is no token")?;
     if !scheme.eq_ignore_ascii_case("bearer") || token.trim().is_empty() {
         return Err("there is no token");

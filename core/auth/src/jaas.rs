@@ -18,11 +18,15 @@ impl Module {
     }
     /// Names and values of `extension_NAME="VALUE"`, which go with a token.
     pub fn extensions(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.options.iter().filter_map(|(k, v)| k.strip_prefix("extension_").map(|name| (name, v.0.as_str())))
+        self.options
+            .iter()
+            .filter_map(|(k, v)| k.strip_prefix("extension_").map(|name| (name, v.0.as_str())))
     }
     /// Names and passwords of `user_NAME="PASSWORD"`.
     pub fn users(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.options.iter().filter_map(|(k, v)| k.strip_prefix("user_").map(|user| (user, v.0.as_str())))
+        self.options
+            .iter()
+            .filter_map(|(k, v)| k.strip_prefix("user_").map(|user| (user, v.0.as_str())))
     }
 }
 
@@ -36,7 +40,10 @@ pub fn parse(text: &str) -> Result<Module, String> {
         word
     };
     let (class, flag) = (word(), word());
-    if class.is_empty() || !["required", "requisite", "sufficient", "optional"].contains(&flag.to_ascii_lowercase().as_str()) {
+    if class.is_empty()
+        || !["required", "requisite", "sufficient", "optional"]
+            .contains(&flag.to_ascii_lowercase().as_str())
+    {
         return Err("expected MODULE required OPTION=\"VALUE\" ...;".into());
     }
     let mut options = BTreeMap::new();
@@ -44,7 +51,8 @@ pub fn parse(text: &str) -> Result<Module, String> {
         let (name, after) = rest.split_once('=').ok_or("an option has no value")?;
         let after = after.trim_start();
         let (value, after) = match after.chars().next().filter(|c| matches!(c, '"' | '\'')) {
-            Some(quote) => quoted(&after[1..], quote).ok_or_else(|| format!("the value of {} has no closing quote", name.trim()))?,
+            Some(quote) => quoted(&after[1..], quote)
+                .ok_or_else(|| format!("the value of {} has no closing quote", name.trim()))?,
             None => {
                 let end = after.find(char::is_whitespace).unwrap_or(after.len());
                 (after[..end].to_owned(), &after[end..])

@@ -17,7 +17,9 @@ pub fn write(user: &str, password: &str) -> Vec<u8> {
 pub fn read(bytes: &[u8]) -> Result<Words, &'static str> {
     let text = std::str::from_utf8(bytes).map_err(|_| "the words of PLAIN are no UTF-8")?;
     let mut parts = text.split('\0');
-    let (Some(acts_as), Some(user), Some(password), None) = (parts.next(), parts.next(), parts.next(), parts.next()) else {
+    let (Some(acts_as), Some(user), Some(password), None) =
+        (parts.next(), parts.next(), parts.next(), parts.next())
+    else {
         return Err("PLAIN has three parts: whom to act as, who it is, the password");
     };
     if user.is_empty() || password.is_empty() {
@@ -38,7 +40,9 @@ mod tests {
         let words = read(&write("ann", "pass word")).unwrap();
         assert_eq!((words.user.as_str(), words.password.0.as_str()), ("ann", "pass word"));
         assert!(read(b"ann\0ann\0x").is_ok());
-        for bad in [&b""[..], b"\0ann", b"\0\0x", b"\0ann\0", b"bob\0ann\0x", b"\0a\0b\0c", b"\0\xff\0x"] {
+        for bad in
+            [&b""[..], b"\0ann", b"\0\0x", b"\0ann\0", b"bob\0ann\0x", b"\0a\0b\0c", b"\0\xff\0x"]
+        {
             assert!(read(bad).is_err(), "{bad:?}");
         }
         assert!(!format!("{words:?}").contains("pass word"));

@@ -58,7 +58,10 @@ mod tests {
     #[test]
     fn a_principal_has_a_type_and_a_name() {
         let p = Principal::parse("User:CN=a:b,O=c").unwrap();
-        assert_eq!((p.kind(), p.name(), p.to_string().as_str()), ("User", "CN=a:b,O=c", "User:CN=a:b,O=c"));
+        assert_eq!(
+            (p.kind(), p.name(), p.to_string().as_str()),
+            ("User", "CN=a:b,O=c", "User:CN=a:b,O=c")
+        );
         assert_eq!(Principal::parse("User:ANONYMOUS"), Some(Principal::anonymous()));
         for bad in ["", "ann", ":ann"] {
             assert_eq!(Principal::parse(bad), None, "{bad}");
