@@ -39,6 +39,8 @@ const LITERAL: i8 = 3;
 const PREFIXED: i8 = 4;
 const DENY: i8 = 2;
 const ALLOW: i8 = 3;
+/// A principal type of some other Kafka authorizers.
+const GROUP: &str = "Group:";
 
 fn name_of(all: &[(i8, &'static str)], id: i8) -> String {
     all.iter()
@@ -206,9 +208,10 @@ pub fn user(global: &Global, command: UserCommand) -> Done {
                 done.map_err(|e| cluster.failure(&e))?;
             }
             note(format!(
-                "{name} is deleted; connections that he has stay, and so does a password that a \
-                 node's own properties give him (plain.sasl.jaas.config). What he may do is still \
-                 there for another of this name: `wellhead acl revoke {name}`"
+                "{name} is deleted. By default, Wellhead brokers also close the user's connections \
+                 and revoke its delegation tokens. Its ACLs (`wellhead acl revoke {name}`) and \
+                 quotas remain, as does any certificate, OAuth token or sasl.jaas.config password \
+                 for this name."
             ));
         }
     }
@@ -224,36 +227,47 @@ pub fn acl(global: &Global, command: AclCommand) -> Done {
 }
 
 fn grant(global: &Global, g: &Grant) -> Done {
+    if let Some((kind, name)) = g.name.split_once(':')
+        && kind != "User"
+        && kind.eq_ignore_ascii_case("User")
+    {
+        return Err(Failure::new(format!("The principal type \"{kind}\" matches no client"))
+            .hint(format!("Write User:{name}, or User:{} if that is the user's name.", g.name)));
+    }
     let (cluster, admin) = reach(global, &g.own)?;
     let wanted = entries(g)?;
-    let first =
-        admin.describe_acls(&AclFilter::default(), cluster.timeout).is_ok_and(|all| all.is_empty());
     create(&cluster, &admin, &wanted)?;
-    if first {
-        note(
-            "From now on nobody may do anything that no entry allows. `wellhead user add NAME \
-             --admin` makes users who may do everything.",
-        );
+    if g.name.starts_with(GROUP) {
+        note(format!(
+            "Wellhead brokers have no group principals, so this ACL matches no client there. For \
+             a user with this name, write User:{}",
+            g.name
+        ));
     }
     Ok(())
+}
+
+fn has_no_acls(cluster: &Cluster, admin: &Admin) -> bool {
+    admin.describe_acls(&AclFilter::default(), cluster.timeout).is_ok_and(|all| all.is_empty())
 }
 
 fn revoke(global: &Global, g: &Grant) -> Done {
     let (cluster, admin) = reach(global, &g.own)?;
     let filters: Vec<AclFilter> = if g.operation.is_none() {
-        vec![AclFilter { principal: Some(principal(&g.name)), ..AclFilter::default() }]
+        vec![AclFilter::default()]
     } else {
         let filter = |a: Acl| AclFilter {
             resource_type: a.resource_type,
             name: Some(a.name),
             pattern: a.pattern,
-            principal: Some(a.principal),
+            principal: None,
             host: None,
             operation: a.operation,
             permission: a.permission,
         };
         entries(g)?.into_iter().map(filter).collect()
     };
+    let filters: Vec<_> = filters.iter().flat_map(|f| for_user(f, &g.name)).collect();
     let mut gone = 0;
     for done in admin.delete_acls(&filters, cluster.timeout).map_err(|e| cluster.failure(&e))? {
         if let Some(e) = done.error {
@@ -264,11 +278,11 @@ fn revoke(global: &Global, g: &Grant) -> Done {
     if gone == 0 {
         return Err(Failure::new("There is no such entry").hint("`wellhead acl list` shows them."));
     }
-    note(format!("{gone} entries are gone"));
-    if admin.describe_acls(&AclFilter::default(), cluster.timeout).is_ok_and(|all| all.is_empty()) {
+    note(format!("ACLs deleted: {gone}"));
+    if has_no_acls(&cluster, &admin) {
         note(
-            "No entry is left: whoever logs in may do everything again, until the next one is \
-             made.",
+            "No ACL is left: all authenticated users have full access, unless the brokers set \
+             authorizer.class.name.",
         );
     }
     Ok(())
@@ -278,8 +292,11 @@ fn revoke(global: &Global, g: &Grant) -> Done {
 fn list_entries(global: &Global, name: Option<&str>, own: &Own) -> Done {
     let mut out = Out::stdout(global.json);
     let (cluster, admin) = reach(global, own)?;
-    let filter = AclFilter { principal: name.map(principal), ..AclFilter::default() };
-    let all = admin.describe_acls(&filter, cluster.timeout).map_err(|e| cluster.failure(&e))?;
+    let any = AclFilter::default();
+    let mut all = Vec::new();
+    for filter in name.map_or_else(|| vec![any.clone()], |name| for_user(&any, name)) {
+        all.extend(admin.describe_acls(&filter, cluster.timeout).map_err(|e| cluster.failure(&e))?);
+    }
     let resource = |a: &Acl| {
         format!(
             "{}:{}{}",
@@ -315,8 +332,17 @@ fn list_entries(global: &Global, name: Option<&str>, own: &Own) -> Done {
     out.flush()
 }
 
+/// A colon is part of the user name, as in `wellhead user add`.
 fn principal(name: &str) -> String {
-    if name.contains(':') { name.to_owned() } else { format!("User:{name}") }
+    if name.starts_with(GROUP) { name.to_owned() } else { format!("User:{}", bare(name.into())) }
+}
+
+/// Restricts a filter to a user. `a:b` also finds the ACLs that have `a` as their principal type.
+fn for_user(filter: &AclFilter, name: &str) -> Vec<AclFilter> {
+    let mut principals = vec![principal(name)];
+    principals.extend(name.contains(':').then(|| name.to_owned()));
+    principals.dedup();
+    principals.into_iter().map(|p| AclFilter { principal: Some(p), ..filter.clone() }).collect()
 }
 
 fn entry(
@@ -380,17 +406,24 @@ fn entries(g: &Grant) -> Result<Vec<Acl>> {
 }
 
 fn create(cluster: &Cluster, admin: &Admin, wanted: &[Acl]) -> Done {
+    let first = has_no_acls(cluster, admin);
     for done in admin.create_acls(wanted, cluster.timeout).map_err(|e| cluster.failure(&e))? {
         done.map_err(|e| match e.code {
             Code::SECURITY_DISABLED => Failure::new(
-                "Nobody says who he is at this broker, so that entries about users would mean \
-                 nothing",
+                "This broker does not authenticate clients, so ACLs would have no effect",
             )
             .hint(
                 "Start it with `wellhead serve --login`, and with --tls where others can reach it.",
             ),
             _ => cluster.failure(&e),
         })?;
+    }
+    if first {
+        note(
+            "These are the first ACLs, so ACLs are now enforced: all users, including running \
+             clients, are denied whatever no ACL allows. Give them access with `wellhead acl \
+             grant`.",
+        );
     }
     Ok(())
 }

@@ -7,7 +7,7 @@ use crate::providers::Providers;
 use std::collections::BTreeMap;
 use std::path::Path;
 use wellhead_base::props::broker::{self, Known};
-use wellhead_base::props::{client, find};
+use wellhead_base::props::{Kind, Property, client, find};
 
 /// Reads a broker's properties in their order, each once. Anything wrong is an error that names the
 /// line; a property given twice has its last value, which is said in the log.
@@ -31,7 +31,11 @@ pub fn read(path: &Path) -> Result<Vec<(String, String)>> {
             Some(before) if before.value != pair.value && before.name != pair.name => {
                 let why = format!(
                     "{}={} says other than {}={} in line {}",
-                    pair.name, pair.value, before.name, before.value, before.line
+                    pair.name,
+                    pair.shown(),
+                    before.name,
+                    before.shown(),
+                    before.line
                 );
                 return Err(at(pair.line, why));
             }
@@ -41,7 +45,7 @@ pub fn read(path: &Path) -> Result<Vec<(String, String)>> {
                     "{file}: {name} stands in line {} and in line {}; the last one holds, {}",
                     before.line,
                     pair.line,
-                    pair.value
+                    pair.shown()
                 );
             }
             _ => {}
@@ -68,14 +72,15 @@ pub fn of_client(path: &Path) -> Result<OfClient> {
         Providers::read(given).map_err(|why| Failure::new(format!("{}: {why}", path.display())))?;
     let elsewhere = |path: &Path| Ok(load(path)?.into_iter().map(|p| (p.name, p.value)).collect());
     let mut out = OfClient::default();
-    for Pair { line, name, value } in all {
+    for Pair { line, name, value, continues_secret } in all {
         if name.starts_with("config.providers")
             || matches!(name.rsplit('.').next(), Some("class" | "serializer" | "deserializer"))
         {
             continue;
         }
-        if find(client::TABLE, &name).is_none() && name != "schema.registry.url" {
-            out.foreign.push(name);
+        if find(client::TABLE, &name).is_none() && !wellhead::streams::registry::is_property(&name)
+        {
+            out.foreign.push(if continues_secret { format!("line {line}") } else { name });
             continue;
         }
         let value = providers
@@ -99,21 +104,46 @@ struct Pair {
     line: usize,
     name: String,
     value: String,
+    /// The line may be the rest of a secret, such as a PEM key that lacks its backslashes.
+    continues_secret: bool,
+}
+
+impl Pair {
+    /// The value as a message may show it.
+    fn shown(&self) -> &str {
+        if is_secret(&self.name, &self.value) { "[hidden]" } else { &self.value }
+    }
+}
+
+/// A property that is in no table may be a plug-in's secret, or a misspelled one.
+fn is_secret(name: &str, value: &str) -> bool {
+    let in_url = value.contains("://") && value.contains(['@', '?']);
+    in_url || row(name).is_none_or(|row| row.kind == Kind::Secret)
+}
+
+fn row(name: &str) -> Option<&'static Property> {
+    let of_listener = || broker::of_listener(name).map(|(.., row)| row);
+    broker::find(name).or_else(of_listener).or_else(|| find(client::TABLE, name))
 }
 
 /// The property's own name, or what is wrong with it.
 fn check(pair: &Pair) -> std::result::Result<String, String> {
     let Pair { name, value, .. } = pair;
+    if pair.continues_secret {
+        return Err("not a property. If it continues the value above, end that line with \\".into());
+    }
+    let secret = is_secret(name, value);
     let quoted = |q: char| value.len() > 1 && value.starts_with(q) && value.ends_with(q);
     if quoted('"') || quoted('\'') {
         return Err(format!(
             "the quotes would be part of {name}; write {name}={}",
-            &value[1..value.len() - 1]
+            if secret { "VALUE" } else { &value[1..value.len() - 1] }
         ));
     }
     let comment = value.find(" #").or_else(|| value.find("\t#"));
     let known = broker::look_up(name, value);
     if let Some(at) = comment
+        && !secret
         && (matches!(known, Err(_) | Ok(Known::Invalid(_))) || name.contains("log.dir"))
     {
         return Err(format!(
@@ -152,7 +182,7 @@ fn decode(bytes: &[u8]) -> std::result::Result<String, &'static str> {
 /// The pairs of a text, or the number of a line that is none and why.
 fn parse(text: &str) -> std::result::Result<Vec<Pair>, (usize, String)> {
     let text = text.replace("\r\n", "\n").replace('\r', "\n");
-    let mut pairs = Vec::new();
+    let mut pairs: Vec<Pair> = Vec::new();
     let mut lines = text.split('\n').enumerate();
     while let Some((n, line)) = lines.next() {
         let line = line.trim_start();
@@ -172,7 +202,11 @@ fn parse(text: &str) -> std::result::Result<Vec<Pair>, (usize, String)> {
         if name.is_empty() {
             return Err((n + 1, "expected PROPERTY=VALUE".into()));
         }
-        pairs.push(Pair { line: n + 1, name, value });
+        let after_secret = pairs.last().is_some_and(|last| {
+            last.continues_secret || row(&last.name).is_some_and(|row| row.kind == Kind::Secret)
+        });
+        let continues_secret = after_secret && !name.contains('.') && row(&name).is_none();
+        pairs.push(Pair { line: n + 1, name, value, continues_secret });
     }
     Ok(pairs)
 }
@@ -188,7 +222,13 @@ fn split(line: &str) -> std::result::Result<(String, String), String> {
     let Some((at, _)) = end else { return Ok((unescape(line)?, String::new())) };
     let rest = line[at..].trim_start();
     let rest = rest.strip_prefix(['=', ':']).unwrap_or(rest).trim_start();
-    Ok((unescape(&line[..at])?, unescape(rest.trim_end())?))
+    let name = unescape(&line[..at])?;
+    match unescape(rest.trim_end()) {
+        Err(_) if is_secret(&name, rest) => {
+            Err("invalid \\u escape; write a backslash twice".into())
+        }
+        value => Ok((name, value?)),
+    }
 }
 
 fn unescape(s: &str) -> std::result::Result<String, String> {
