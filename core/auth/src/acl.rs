@@ -4,9 +4,10 @@
 //! begin alike. What is denied is denied, whatever else is allowed; what nobody allows is not, unless
 //! no entry speaks of the resource at all and the broker lets everybody in then.
 
-use crate::Principal;
-use std::collections::{BTreeMap, BTreeSet, HashMap};
-use wellhead_base::TopicId;
+mod index;
+
+use crate::host::canonical;
+pub use index::Acls;
 
 /// Kafka's name for everything of a kind, everybody and every host.
 pub const ANY: &str = "*";
@@ -80,10 +81,6 @@ pub struct Acl {
 }
 
 impl Acl {
-    /// Whether it speaks of who asks from there.
-    fn of(&self, who: &Principal, host: &str) -> bool {
-        (self.principal == EVERYBODY || self.principal == who.as_str()) && (self.host == ANY || self.host == host)
-    }
     /// What it says to `operation`.
     fn says(&self, operation: Operation) -> Option<Permission> {
         let speaks = match self.permission {
@@ -128,122 +125,24 @@ impl Filter {
             && pattern
             && self.kind.is_none_or(|k| k == a.kind)
             && same(&self.principal, &a.principal)
-            && same(&self.host, &a.host)
+            && self.host.as_deref().is_none_or(|host| canonical(host) == canonical(&a.host))
             && self.operation.is_none_or(|o| o == a.operation)
             && self.permission.is_none_or(|p| p == a.permission)
-    }
-}
-
-/// All entries, each with Kafka's id of it. What is asked often costs a look-up for the name, one for
-/// `*`, and one for each length that a prefix has.
-#[derive(Debug, Clone, Default)]
-pub struct Acls {
-    by_id: BTreeMap<TopicId, Acl>,
-    of: HashMap<(Kind, Pattern), HashMap<String, BTreeSet<TopicId>>>,
-    /// Lengths of prefixes, with how many have them.
-    lengths: BTreeMap<usize, usize>,
-}
-
-impl PartialEq for Acls {
-    fn eq(&self, other: &Self) -> bool {
-        self.by_id == other.by_id
-    }
-}
-
-impl Acls {
-    pub fn is_empty(&self) -> bool {
-        self.by_id.is_empty()
-    }
-    pub fn iter(&self) -> impl Iterator<Item = (TopicId, &Acl)> {
-        self.by_id.iter().map(|(id, a)| (*id, a))
-    }
-    pub fn has(&self, id: TopicId) -> bool {
-        self.by_id.contains_key(&id)
-    }
-    /// False: there is one of this id already.
-    pub fn add(&mut self, id: TopicId, acl: Acl) -> bool {
-        if self.has(id) {
-            return false;
-        }
-        if acl.pattern == Pattern::Prefixed {
-            *self.lengths.entry(acl.name.len()).or_default() += 1;
-        }
-        self.of.entry((acl.kind, acl.pattern)).or_default().entry(acl.name.clone()).or_default().insert(id);
-        self.by_id.insert(id, acl);
-        true
-    }
-    /// False: there is none of this id.
-    pub fn remove(&mut self, id: TopicId) -> bool {
-        let Some(acl) = self.by_id.remove(&id) else { return false };
-        if acl.pattern == Pattern::Prefixed
-            && let Some(n) = self.lengths.get_mut(&acl.name.len())
-        {
-            *n -= 1;
-            if *n == 0 {
-                self.lengths.remove(&acl.name.len());
-            }
-        }
-        if let Some(names) = self.of.get_mut(&(acl.kind, acl.pattern))
-            && let Some(ids) = names.get_mut(&acl.name)
-        {
-            ids.remove(&id);
-            if ids.is_empty() {
-                names.remove(&acl.name);
-            }
-        }
-        true
-    }
-
-    /// Those that speak of this resource.
-    fn about(&self, kind: Kind, name: &str) -> impl Iterator<Item = &Acl> {
-        let of = |pattern, name: &str| self.of.get(&(kind, pattern))?.get(name);
-        let whole = [of(Pattern::Literal, name), of(Pattern::Literal, ANY).filter(|_| name != ANY)];
-        let beginnings = self.lengths.keys().take_while(|n| **n <= name.len()).filter(|n| name.is_char_boundary(**n));
-        let beginnings: Vec<_> = beginnings.filter_map(|n| of(Pattern::Prefixed, &name[..*n])).collect();
-        whole.into_iter().flatten().chain(beginnings).flatten().filter_map(|id| self.by_id.get(id))
-    }
-
-    /// Whether this may be done. `unguarded` is the answer where no entry speaks of the resource.
-    pub fn allow(&self, who: &Principal, host: &str, operation: Operation, kind: Kind, name: &str, unguarded: bool) -> bool {
-        let (mut guarded, mut allowed) = (false, false);
-        for a in self.about(kind, name) {
-            guarded = true;
-            match a.of(who, host).then(|| a.says(operation)).flatten() {
-                Some(Permission::Deny) => return false,
-                Some(Permission::Allow) => allowed = true,
-                None => {}
-            }
-        }
-        allowed || !guarded && unguarded
-    }
-
-    /// Whether there is any resource of this kind to which this may be done.
-    pub fn allow_some(&self, who: &Principal, host: &str, operation: Operation, kind: Kind, unguarded: bool) -> bool {
-        let mine = |permission| {
-            let of_kind = self.by_id.values().filter(move |a| a.kind == kind && a.permission == permission);
-            of_kind.filter(|a| a.of(who, host) && a.says(operation).is_some())
-        };
-        let denied = |name: &str, pattern: Pattern| {
-            mine(Permission::Deny).any(|d| match d.pattern {
-                Pattern::Literal => d.name == ANY || pattern == Pattern::Literal && d.name == name,
-                Pattern::Prefixed => name.starts_with(&d.name),
-            })
-        };
-        if denied(ANY, Pattern::Literal) {
-            return false;
-        }
-        unguarded || mine(Permission::Allow).any(|a| a.name == ANY || !denied(&a.name, a.pattern))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Principal;
     use proptest::prelude::*;
+    use std::collections::BTreeMap;
+    use wellhead_base::TopicId;
 
     fn acl(text: &str) -> Acl {
         let w: Vec<&str> = text.split(' ').collect();
-        let (pattern, name) = w[4].strip_suffix("..").map_or((Pattern::Literal, w[4]), |p| (Pattern::Prefixed, p));
+        let (pattern, name) =
+            w[4].strip_suffix("..").map_or((Pattern::Literal, w[4]), |p| (Pattern::Prefixed, p));
         Acl {
             permission: *Permission::ALL.iter().find(|p| p.name() == w[0]).unwrap(),
             principal: format!("User:{}", w[1]),
@@ -256,7 +155,10 @@ mod tests {
     }
     fn acls(lines: &[&str]) -> Acls {
         let mut all = Acls::default();
-        lines.iter().enumerate().for_each(|(i, l)| assert!(all.add(TopicId([i as u8; 16]), acl(l))));
+        lines
+            .iter()
+            .enumerate()
+            .for_each(|(i, l)| assert!(all.add(TopicId([i as u8; 16]), acl(l))));
         all
     }
 
@@ -272,7 +174,9 @@ mod tests {
             "ALLOW bob ALTER_CONFIGS CLUSTER kafka-cluster",
         ]);
         use Operation::*;
-        let may = |who: &str, host: &str, o, name: &str| all.allow(&Principal::user(who), host, o, Kind::Topic, name, false);
+        let may = |who: &str, host: &str, o, name: &str| {
+            all.allow(&Principal::user(who), host, o, Kind::Topic, name, false)
+        };
         for (who, host, operation, name, want) in [
             ("ann", "h", Read, "orders", true),
             ("ann", "h", Describe, "orders", true),
@@ -291,15 +195,31 @@ mod tests {
         let bob = Principal::user("bob");
         assert!(all.allow(&bob, "h", DescribeConfigs, Kind::Cluster, CLUSTER, false));
         assert!(!all.allow(&bob, "h", Describe, Kind::Cluster, CLUSTER, false));
-        assert!(!all.allow(&bob, "h", Read, Kind::Group, "g", false) && all.allow(&bob, "h", Read, Kind::Group, "g", true));
+        assert!(
+            !all.allow(&bob, "h", Read, Kind::Group, "g", false)
+                && all.allow(&bob, "h", Read, Kind::Group, "g", true)
+        );
         assert!(!all.allow(&bob, "h", Read, Kind::Topic, "orders", true), "somebody speaks of it");
     }
 
     #[test]
     fn who_may_write_somewhere() {
-        let may = |lines: &[&str]| acls(lines).allow_some(&Principal::user("ann"), "h", Operation::Write, Kind::Topic, false);
-        assert!(!may(&[]) && !may(&["ALLOW ann READ TOPIC a"]) && !may(&["ALLOW bob WRITE TOPIC a"]));
-        assert!(may(&["ALLOW ann WRITE TOPIC a"]) && may(&["ALLOW ann WRITE TOPIC a..", "DENY ann WRITE TOPIC a"]));
+        let may = |lines: &[&str]| {
+            acls(lines).allow_some(
+                &Principal::user("ann"),
+                "h",
+                Operation::Write,
+                Kind::Topic,
+                false,
+            )
+        };
+        assert!(
+            !may(&[]) && !may(&["ALLOW ann READ TOPIC a"]) && !may(&["ALLOW bob WRITE TOPIC a"])
+        );
+        assert!(
+            may(&["ALLOW ann WRITE TOPIC a"])
+                && may(&["ALLOW ann WRITE TOPIC a..", "DENY ann WRITE TOPIC a"])
+        );
         assert!(!may(&["ALLOW ann WRITE TOPIC ab", "DENY ann WRITE TOPIC a.."]));
         assert!(!may(&["ALLOW ann WRITE TOPIC *", "DENY ann ALL TOPIC *"]));
     }
@@ -307,11 +227,26 @@ mod tests {
     #[test]
     fn a_filter_finds_what_it_names() {
         let a = acl("ALLOW ann READ TOPIC ord..");
-        let any = Filter { kind: None, name: None, patterns: Patterns::Any, principal: None, host: None, operation: None, permission: None };
+        let any = Filter {
+            kind: None,
+            name: None,
+            patterns: Patterns::Any,
+            principal: None,
+            host: None,
+            operation: None,
+            permission: None,
+        };
         assert!(any.matches(&a));
-        let named = |name: &str, patterns| Filter { name: Some(name.into()), patterns, ..any.clone() };
-        assert!(named("orders", Patterns::Match).matches(&a) && !named("orders", Patterns::Any).matches(&a));
-        assert!(named("ord", Patterns::Only(Pattern::Prefixed)).matches(&a) && !named("ord", Patterns::Only(Pattern::Literal)).matches(&a));
+        let named =
+            |name: &str, patterns| Filter { name: Some(name.into()), patterns, ..any.clone() };
+        assert!(
+            named("orders", Patterns::Match).matches(&a)
+                && !named("orders", Patterns::Any).matches(&a)
+        );
+        assert!(
+            named("ord", Patterns::Only(Pattern::Prefixed)).matches(&a)
+                && !named("ord", Patterns::Only(Pattern::Literal)).matches(&a)
+        );
         assert!(named("x", Patterns::Match).matches(&acl("ALLOW ann READ TOPIC *")));
         assert!(!Filter { principal: Some("User:bob".into()), ..any.clone() }.matches(&a));
         assert!(!Filter { operation: Some(Operation::Write), ..any }.matches(&a));
@@ -323,9 +258,13 @@ mod tests {
             Pattern::Literal => a.name == ANY || a.name == name,
             Pattern::Prefixed => name.starts_with(&a.name),
         };
-        let mine = || all.iter().filter(about).filter(|a| a.of(who, "h"));
-        let denied = mine().any(|a| a.permission == Permission::Deny && [Operation::All, operation].contains(&a.operation));
-        !denied && mine().any(|a| a.permission == Permission::Allow && a.operation.implies(operation))
+        let applies = |a: &&Acl| [EVERYBODY, who.as_str()].contains(&a.principal.as_str());
+        let mine = || all.iter().filter(about).filter(applies);
+        let denied = mine().any(|a| {
+            a.permission == Permission::Deny && [Operation::All, operation].contains(&a.operation)
+        });
+        !denied
+            && mine().any(|a| a.permission == Permission::Allow && a.operation.implies(operation))
     }
 
     proptest! {

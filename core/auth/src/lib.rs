@@ -10,6 +10,7 @@
 pub mod acl;
 pub mod basic;
 pub mod bearer;
+pub mod host;
 pub mod jaas;
 #[cfg(feature = "jwt")]
 pub mod jwt;

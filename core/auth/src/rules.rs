@@ -1,7 +1,7 @@
 //! Kafka's `ssl.principal.mapping.rules`: how the subject of a client's certificate becomes a name.
 //!
-//! Each rule is `RULE:PATTERN/REPLACEMENT/` with `L` or `U` behind it, or `DEFAULT`. The first whose
-//! pattern matches the whole subject counts; where none does the subject itself is the name.
+//! Each rule is `RULE:PATTERN/REPLACEMENT/`, optionally followed by `L` or `U`, or `DEFAULT`. The
+//! first rule that matches the whole subject applies. An empty list means `DEFAULT`.
 
 use regex_lite::Regex;
 
@@ -24,10 +24,13 @@ impl Rules {
                 rules.push(Rule::Default);
                 rest = after;
             } else if let Some(body) = rest.strip_prefix("RULE:") {
-                let (pattern, after) = until_slash(body).ok_or_else(|| format!("no / ends the pattern of {rest}"))?;
-                let (with, after) = until_slash(after).ok_or_else(|| format!("no / ends the replacement of {rest}"))?;
+                let (pattern, after) =
+                    until_slash(body).ok_or_else(|| format!("no / ends the pattern of {rest}"))?;
+                let (with, after) = until_slash(after)
+                    .ok_or_else(|| format!("no / ends the replacement of {rest}"))?;
                 let case = after.chars().next().filter(|c| matches!(c, 'L' | 'U'));
-                let pattern = Regex::new(&format!("^(?:{pattern})$")).map_err(|e| format!("{pattern}: {e}"))?;
+                let pattern = Regex::new(&format!("^(?:{pattern})$"))
+                    .map_err(|e| format!("{pattern}: {e}"))?;
                 // Java writes $1, and takes one digit where the group with two is not there.
                 rules.push(Rule::Replace { pattern, with: with.replace("\\/", "/"), case });
                 rest = &after[usize::from(case.is_some())..];
@@ -36,16 +39,20 @@ impl Rules {
             }
             rest = rest.trim_start();
             if !rest.is_empty() {
-                rest = rest.strip_prefix(',').ok_or_else(|| format!("expected a comma before {rest}"))?.trim_start();
+                rest = rest
+                    .strip_prefix(',')
+                    .ok_or_else(|| format!("expected a comma before {rest}"))?
+                    .trim_start();
             }
         }
         Ok(Rules(rules))
     }
 
-    pub fn apply(&self, subject: &str) -> String {
+    /// The user name, or None if no rule matches: such a client must be refused.
+    pub fn apply(&self, subject: &str) -> Option<String> {
         for rule in &self.0 {
             match rule {
-                Rule::Default => return subject.to_owned(),
+                Rule::Default => return Some(subject.to_owned()),
                 Rule::Replace { pattern, with, case } => {
                     let Some(groups) = pattern.captures(subject) else { continue };
                     let mut name = String::new();
@@ -59,15 +66,15 @@ impl Rules {
                             _ => name.push(c),
                         }
                     }
-                    return match case {
+                    return Some(match case {
                         Some('L') => name.to_lowercase(),
                         Some(_) => name.to_uppercase(),
                         None => name,
-                    };
+                    });
                 }
             }
         }
-        subject.to_owned()
+        self.0.is_empty().then(|| subject.to_owned())
     }
 }
 
@@ -97,15 +104,19 @@ mod tests {
         )
         .unwrap();
         for (subject, name) in [
-            ("CN=serviceuser,OU=ServiceUsers,O=Unknown,L=Unknown,ST=Unknown,C=Unknown", "serviceuser"),
+            (
+                "CN=serviceuser,OU=ServiceUsers,O=Unknown,L=Unknown,ST=Unknown,C=Unknown",
+                "serviceuser",
+            ),
             ("CN=adminUser,OU=Admin,O=Unknown,L=Unknown,ST=Unknown,C=Unknown", "adminuser@admin"),
             ("O=x,cn=Foo.Bar", "foo.bar"),
             ("O=x", "O=x"),
         ] {
-            assert_eq!(rules.apply(subject), name);
+            assert_eq!(rules.apply(subject).unwrap(), name);
         }
-        assert_eq!(Rules::default().apply("CN=a"), "CN=a");
-        assert_eq!(Rules::parse("").unwrap().apply("CN=a"), "CN=a");
+        assert_eq!(Rules::default().apply("CN=a").unwrap(), "CN=a");
+        assert_eq!(Rules::parse("").unwrap().apply("CN=a").unwrap(), "CN=a");
+        assert_eq!(Rules::parse("RULE:CN=(.*),OU=x/$1/").unwrap().apply("CN=a,OU=y"), None);
         for bad in ["CN=a", "RULE:a", "RULE:a/b", "RULE:(/b/", "DEFAULT DEFAULT"] {
             assert!(Rules::parse(bad).is_err(), "{bad}");
         }

@@ -62,16 +62,30 @@ impl Mechanism {
     fn hmac(self, key: &[u8], data: &[u8]) -> Vec<u8> {
         const ANY: &str = "a key of any length will do";
         match self {
-            Mechanism::Sha256 => Hmac::<Sha256>::new_from_slice(key).expect(ANY).chain_update(data).finalize().into_bytes().to_vec(),
-            Mechanism::Sha512 => Hmac::<Sha512>::new_from_slice(key).expect(ANY).chain_update(data).finalize().into_bytes().to_vec(),
+            Mechanism::Sha256 => Hmac::<Sha256>::new_from_slice(key)
+                .expect(ANY)
+                .chain_update(data)
+                .finalize()
+                .into_bytes()
+                .to_vec(),
+            Mechanism::Sha512 => Hmac::<Sha512>::new_from_slice(key)
+                .expect(ANY)
+                .chain_update(data)
+                .finalize()
+                .into_bytes()
+                .to_vec(),
         }
     }
     /// What follows from a password. Takes milliseconds.
     pub fn salted(self, password: &str, salt: &[u8], iterations: u32) -> Vec<u8> {
         let mut out = vec![0; self.hash(&[]).len()];
         match self {
-            Mechanism::Sha256 => pbkdf2::pbkdf2_hmac::<Sha256>(password.as_bytes(), salt, iterations, &mut out),
-            Mechanism::Sha512 => pbkdf2::pbkdf2_hmac::<Sha512>(password.as_bytes(), salt, iterations, &mut out),
+            Mechanism::Sha256 => {
+                pbkdf2::pbkdf2_hmac::<Sha256>(password.as_bytes(), salt, iterations, &mut out);
+            }
+            Mechanism::Sha512 => {
+                pbkdf2::pbkdf2_hmac::<Sha512>(password.as_bytes(), salt, iterations, &mut out);
+            }
         }
         out
     }
@@ -104,7 +118,12 @@ impl Credential {
         Self::of_salted(mechanism, &mechanism.salted(password, salt, iterations), salt, iterations)
     }
     /// From what a client made of the password.
-    pub fn of_salted(mechanism: Mechanism, salted: &[u8], salt: &[u8], iterations: u32) -> Credential {
+    pub fn of_salted(
+        mechanism: Mechanism,
+        salted: &[u8],
+        salt: &[u8],
+        iterations: u32,
+    ) -> Credential {
         Credential {
             salt: salt.to_vec(),
             stored_key: mechanism.hash(&mechanism.hmac(salted, b"Client Key")),
@@ -115,11 +134,19 @@ impl Credential {
     /// Of somebody who does not exist; `secret` is the server's own. Nothing proves to know its password.
     pub fn of_nobody(mechanism: Mechanism, user: &str, secret: &[u8]) -> Credential {
         let drawn = |what: &str| mechanism.hmac(secret, format!("{what} {user}").as_bytes());
-        Credential { salt: drawn("salt")[..20].to_vec(), stored_key: drawn("stored"), server_key: drawn("server"), iterations: ITERATIONS_MIN }
+        Credential {
+            salt: drawn("salt")[..20].to_vec(),
+            stored_key: drawn("stored"),
+            server_key: drawn("server"),
+            iterations: ITERATIONS_MIN,
+        }
     }
     /// Whether this is the password. Takes milliseconds.
     pub fn is_of(&self, mechanism: Mechanism, password: &str) -> bool {
-        same(&Self::of(mechanism, password, &self.salt, self.iterations).stored_key, &self.stored_key)
+        same(
+            &Self::of(mechanism, password, &self.salt, self.iterations).stored_key,
+            &self.stored_key,
+        )
     }
 }
 
@@ -185,7 +212,9 @@ impl First {
         if user.is_empty() || nonce.is_empty() {
             return Err("SCRAM without a name or a nonce");
         }
-        if !acts_as.is_empty() && acts_as.strip_prefix("a=").map(unescaped) != Some(Ok(user.clone())) {
+        if !acts_as.is_empty()
+            && acts_as.strip_prefix("a=").map(unescaped) != Some(Ok(user.clone()))
+        {
             return Err("nobody may act as somebody else");
         }
         let by_token = fields.any(|f| f.eq_ignore_ascii_case("tokenauth=true"));
@@ -211,9 +240,15 @@ impl fmt::Debug for Server {
 
 impl Server {
     /// `random` is drawn for this exchange. Gives the message to send.
-    pub fn begin(mechanism: Mechanism, first: First, credential: Credential, random: &[u8]) -> (Server, Vec<u8>) {
+    pub fn begin(
+        mechanism: Mechanism,
+        first: First,
+        credential: Credential,
+        random: &[u8],
+    ) -> (Server, Vec<u8>) {
         let nonce = format!("{}{}", first.nonce, BASE64.encode(random));
-        let said = format!("r={nonce},s={},i={}", BASE64.encode(&credential.salt), credential.iterations);
+        let said =
+            format!("r={nonce},s={},i={}", BASE64.encode(&credential.salt), credential.iterations);
         let message = said.clone().into_bytes();
         (Server { mechanism, first, credential, nonce, said }, message)
     }
@@ -223,26 +258,36 @@ impl Server {
     pub fn user(&self) -> &str {
         &self.first.user
     }
+    pub fn credential(&self) -> &Credential {
+        &self.credential
+    }
     pub fn by_token(&self) -> bool {
         self.first.by_token
     }
     /// The last message to send, if the client has proven to know the password.
     pub fn finish(&self, message: &[u8]) -> Result<Vec<u8>, &'static str> {
         let text = text(message)?;
-        let (unproven, proof) = text.rsplit_once(",p=").ok_or("the last message of SCRAM has no proof")?;
+        let (unproven, proof) =
+            text.rsplit_once(",p=").ok_or("the last message of SCRAM has no proof")?;
         let mut fields = unproven.split(',');
-        let binding = BASE64.decode(field(&mut fields, 'c')?.as_bytes()).map_err(|_| "the binding is no base64")?;
+        let binding = BASE64
+            .decode(field(&mut fields, 'c')?.as_bytes())
+            .map_err(|_| "the binding is no base64")?;
         if binding != self.first.header.as_bytes() {
             return Err("the client says another channel binding than at first");
         }
-        if field(&mut fields, 'r')? != self.nonce {
+        // librdkafka before 2.6.1 repeats its own nonce. The proof still covers the server's.
+        let nonce = field(&mut fields, 'r')?;
+        if nonce != self.nonce && nonce.strip_prefix(&self.first.nonce) != Some(&self.nonce) {
             return Err("the client answers another exchange");
         }
         let proof = BASE64.decode(proof.as_bytes()).map_err(|_| "the proof is no base64")?;
         let all = format!("{},{},{unproven}", self.first.bare, self.said);
         let signature = self.mechanism.hmac(&self.credential.stored_key, all.as_bytes());
         let key: Vec<u8> = signature.iter().zip(&proof).map(|(a, b)| a ^ b).collect();
-        if proof.len() != signature.len() || !same(&self.mechanism.hash(&key), &self.credential.stored_key) {
+        if proof.len() != signature.len()
+            || !same(&self.mechanism.hash(&key), &self.credential.stored_key)
+        {
             return Err("the password is wrong");
         }
         let signature = self.mechanism.hmac(&self.credential.server_key, all.as_bytes());
@@ -268,18 +313,43 @@ impl fmt::Debug for Client {
 
 impl Client {
     /// `random` is drawn for this exchange. Gives the first message.
-    pub fn begin(mechanism: Mechanism, user: &str, password: &str, random: &[u8]) -> (Client, Vec<u8>) {
+    pub fn begin(
+        mechanism: Mechanism,
+        user: &str,
+        password: &str,
+        random: &[u8],
+    ) -> (Client, Vec<u8>) {
         Self::begin_as(mechanism, user, password, random, "")
     }
     /// The user is a delegation token's id.
-    pub fn begin_by_token(mechanism: Mechanism, id: &str, password: &str, random: &[u8]) -> (Client, Vec<u8>) {
+    pub fn begin_by_token(
+        mechanism: Mechanism,
+        id: &str,
+        password: &str,
+        random: &[u8],
+    ) -> (Client, Vec<u8>) {
         Self::begin_as(mechanism, id, password, random, ",tokenauth=true")
     }
-    fn begin_as(mechanism: Mechanism, user: &str, password: &str, random: &[u8], more: &str) -> (Client, Vec<u8>) {
+    fn begin_as(
+        mechanism: Mechanism,
+        user: &str,
+        password: &str,
+        random: &[u8],
+        more: &str,
+    ) -> (Client, Vec<u8>) {
         let nonce = BASE64.encode(random);
         let bare = format!("n={},r={nonce}{more}", escaped(user));
         let message = format!("n,,{bare}").into_bytes();
-        (Client { mechanism, password: Secret(password.to_owned()), nonce, bare, expected: None }, message)
+        (
+            Client {
+                mechanism,
+                password: Secret(password.to_owned()),
+                nonce,
+                bare,
+                expected: None,
+            },
+            message,
+        )
     }
 
     /// The proof. Takes milliseconds.
@@ -287,13 +357,20 @@ impl Client {
         let text = text(message)?;
         let mut fields = text.split(',');
         let nonce = field(&mut fields, 'r')?;
-        let salt = BASE64.decode(field(&mut fields, 's')?.as_bytes()).map_err(|_| "the salt is no base64")?;
-        let iterations: u32 = field(&mut fields, 'i')?.parse().map_err(|_| "the number of iterations is no number")?;
+        let salt = BASE64
+            .decode(field(&mut fields, 's')?.as_bytes())
+            .map_err(|_| "the salt is no base64")?;
+        let iterations: u32 = field(&mut fields, 'i')?
+            .parse()
+            .map_err(|_| "the number of iterations is no number")?;
         if !nonce.starts_with(&self.nonce) || nonce.len() == self.nonce.len() {
             return Err("the broker answers another exchange".into());
         }
         if !(ITERATIONS_MIN..=ITERATIONS_MAX).contains(&iterations) {
-            return Err(format!("the broker wants {iterations} iterations, and {ITERATIONS_MIN} to {ITERATIONS_MAX} make sense"));
+            return Err(format!(
+                "the broker wants {iterations} iterations, and {ITERATIONS_MIN} to \
+                 {ITERATIONS_MAX} make sense"
+            ));
         }
         let salted = self.mechanism.salted(&self.password.0, &salt, iterations);
         let key = self.mechanism.hmac(&salted, b"Client Key");
@@ -302,7 +379,8 @@ impl Client {
         let signature = self.mechanism.hmac(&self.mechanism.hash(&key), all.as_bytes());
         let proof: Vec<u8> = key.iter().zip(&signature).map(|(a, b)| a ^ b).collect();
         let server_key = self.mechanism.hmac(&salted, b"Server Key");
-        self.expected = Some(format!("v={}", BASE64.encode(&self.mechanism.hmac(&server_key, all.as_bytes()))));
+        self.expected =
+            Some(format!("v={}", BASE64.encode(&self.mechanism.hmac(&server_key, all.as_bytes()))));
         Ok(format!("{unproven},p={}", BASE64.encode(&proof)).into_bytes())
     }
 
@@ -310,12 +388,18 @@ impl Client {
     pub fn finish(&self, message: &[u8]) -> Result<(), String> {
         let text = text(message)?;
         if let Some(why) = text.strip_prefix("e=") {
-            return Err(format!("the broker refuses: {}", why.chars().filter(|c| !c.is_control()).take(200).collect::<String>()));
+            return Err(format!(
+                "the broker refuses: {}",
+                why.chars().filter(|c| !c.is_control()).take(200).collect::<String>()
+            ));
         }
         let said = text.split(',').next().unwrap_or_default();
         match &self.expected {
             Some(expected) if same(expected.as_bytes(), said.as_bytes()) => Ok(()),
-            _ => Err("the broker cannot prove that it knows this user: somebody else may listen there".into()),
+            _ => Err(
+                "the broker cannot prove that it knows this user: somebody else may listen there"
+                    .into(),
+            ),
         }
     }
 }
@@ -348,10 +432,18 @@ mod tests {
             nonce: "rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0".into(),
             said: first.into(),
         };
-        assert_eq!(server.finish(last.as_bytes()).unwrap(), b"v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=");
+        assert_eq!(
+            server.finish(last.as_bytes()).unwrap(),
+            b"v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4="
+        );
     }
 
-    fn log_in(m: Mechanism, user: &str, password: &str, credential: Credential) -> Result<(), String> {
+    fn log_in(
+        m: Mechanism,
+        user: &str,
+        password: &str,
+        credential: Credential,
+    ) -> Result<(), String> {
         let (mut client, first) = Client::begin(m, user, password, &[1; 24]);
         let first = First::read(&first)?;
         assert_eq!((first.user.as_str(), first.by_token), (user, false));
@@ -368,7 +460,11 @@ mod tests {
             assert!(log_in(m, "a=n,n", "password", credential.clone()).is_err());
             assert!(credential.is_of(m, "pass,=word") && !credential.is_of(m, "x"));
             let nobody = Credential::of_nobody(m, "bob", b"secret");
-            assert_eq!(nobody, Credential::of_nobody(m, "bob", b"secret"), "else asking twice would tell");
+            assert_eq!(
+                nobody,
+                Credential::of_nobody(m, "bob", b"secret"),
+                "else asking twice would tell"
+            );
             assert!(log_in(m, "bob", "x", nobody).is_err());
         }
     }
@@ -377,7 +473,12 @@ mod tests {
     fn nothing_of_an_exchange_can_be_changed() {
         let m = Mechanism::Sha256;
         let (mut client, first) = Client::begin(m, "ann", "x", &[1; 24]);
-        let (server, said) = Server::begin(m, First::read(&first).unwrap(), Credential::of(m, "x", b"salt", 4096), &[2; 24]);
+        let (server, said) = Server::begin(
+            m,
+            First::read(&first).unwrap(),
+            Credential::of(m, "x", b"salt", 4096),
+            &[2; 24],
+        );
         let last = String::from_utf8(client.prove(&said).unwrap()).unwrap();
         assert!(server.finish(last.as_bytes()).is_ok());
         let swap = |from: &str, to: &str| server.finish(last.replacen(from, to, 1).as_bytes());
@@ -389,10 +490,24 @@ mod tests {
             assert!(server.finish(&last.as_bytes()[..n]).is_err(), "{n}");
         }
         let said = String::from_utf8(said).unwrap();
-        for (from, to) in [("i=4096", "i=4095"), ("i=4096", "i=2147483647"), ("i=4096", "i=-1"), ("r=", "r=x"), ("s=", "s=?")] {
+        for (from, to) in [
+            ("i=4096", "i=4095"),
+            ("i=4096", "i=2147483647"),
+            ("i=4096", "i=-1"),
+            ("r=", "r=x"),
+            ("s=", "s=?"),
+        ] {
             assert!(client.prove(said.replacen(from, to, 1).as_bytes()).is_err(), "{from} {to}");
         }
-        for bad in [&b""[..], b"n,,", b"p=tls-unique,,n=a,r=b", b"n,a=bob,n=ann,r=b", b"n,,n=a=b,r=c", b"n,,r=b,n=a", b"\xff"] {
+        for bad in [
+            &b""[..],
+            b"n,,",
+            b"p=tls-unique,,n=a,r=b",
+            b"n,a=bob,n=ann,r=b",
+            b"n,,n=a=b,r=c",
+            b"n,,r=b,n=a",
+            b"\xff",
+        ] {
             assert!(First::read(bad).is_err(), "{bad:?}");
         }
         assert!(First::read(b"n,,n=id,r=b,tokenauth=true").unwrap().by_token);

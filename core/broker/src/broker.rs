@@ -131,6 +131,7 @@ impl Broker {
         );
         node.start_probation();
         let opened = (|| {
+            node.config.authorizer.audit.start(&node.clock)?;
             let name = canonical(dir);
             server.listen_in_process(in_process::listen(&name)?);
             let (mut listening, mut spots) = (Vec::new(), Vec::new());

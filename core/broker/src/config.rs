@@ -8,6 +8,7 @@ pub(crate) mod seeds;
 
 pub use crate::listeners::Listener;
 use crate::listeners::{self, Protocol, Texts};
+use crate::security::audit::{self, AuditLog};
 use crate::security::kafka_nodes::{self, KafkaNodes};
 use crate::security::rights::Authorizer;
 use crate::security::{self, Door};
@@ -190,6 +191,7 @@ impl Config {
             &read.text("authorizer.class.name"),
             &read.text("super.users"),
             read.bool("allow.everyone.if.no.acl.found"),
+            AuditLog::new(read.text(audit::PROPERTY)),
         )?;
         let inter_broker_name = Some(texts.inter_broker.trim().to_ascii_uppercase());
         let inter_broker = listeners.iter().find(|l| l.name == inter_broker_name);
@@ -254,6 +256,7 @@ impl Config {
             Err(e) => tracing::warn!("the bounds of connections stay as they were: {e}"),
         }
         self.renew_certificates(image);
+        self.authorizer.image_loaded(image);
         for side in [Side::Leader, Side::Follower] {
             self.throttles.set(side, int_now(self, image, side.rate()));
         }

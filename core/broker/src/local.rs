@@ -250,6 +250,7 @@ impl Local {
 
     /// Takes on the settings that these records, which are in the image by now, have changed.
     pub(crate) fn reconfigure(&self, records: &[Record]) {
+        self.config.authorizer.records_applied(&self.metadata.image());
         for said in remarks(records) {
             tracing::warn!("{said}");
         }

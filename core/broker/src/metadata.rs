@@ -7,10 +7,12 @@
 //! log would make. A snapshot is complete or not there: it is written beside, synced, renamed. The
 //! log below a snapshot is dropped after the snapshot is durable.
 
+pub(crate) mod revocation;
 pub(crate) mod salvage;
 
 use crate::partitions::Partition;
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
+use revocation::Revocation;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -43,7 +45,8 @@ const SNAPSHOT_BATCH_RECORDS: usize = 10_000;
 
 /// The image and its log.
 pub struct Metadata {
-    image: RwLock<Image>,
+    image: Arc<RwLock<Image>>,
+    pub(crate) revocation: Revocation,
     partition: Partition,
     clock: Arc<dyn Clock>,
     disk: Arc<dyn Disk>,
@@ -215,7 +218,8 @@ impl Metadata {
         Ok(Metadata {
             guarded: AtomicBool::new(!seen.image.acls().is_empty()),
             limited: AtomicBool::new(!seen.image.quotas().is_empty()),
-            image: RwLock::new(seen.image),
+            image: Arc::new(RwLock::new(seen.image)),
+            revocation: Revocation::default(),
             partition: Partition::new(log, epoch),
             clock,
             disk,
@@ -256,6 +260,11 @@ impl Metadata {
         self.image.read_recursive()
     }
 
+    /// For readers that outlive a borrow. They must lock it as [`Self::image`] does.
+    pub(crate) fn shared_image(&self) -> Arc<RwLock<Image>> {
+        self.image.clone()
+    }
+
     fn restricts(&self, image: &Image) {
         self.guarded.store(!image.acls().is_empty(), Ordering::Release);
         self.limited.store(!image.quotas().is_empty(), Ordering::Release);
@@ -283,8 +292,11 @@ impl Metadata {
     /// Everything is as this image says.
     /// The last record in it is the one at `offset`.
     pub fn install(&self, image: Image, offset: i64) {
+        let mut current = self.image.write();
         self.restricts(&image);
-        *self.image.write() = image;
+        self.revocation.snapshot_installed(&current, &image);
+        *current = image;
+        drop(current);
         self.set_applied(offset);
     }
     /// Of a cluster's member: the last offset that the image has; -1 before the first.
@@ -311,6 +323,7 @@ impl Metadata {
         for r in &records {
             image.replay(r).map_err(|e| e.to_string())?;
         }
+        self.revocation.records_applied(&image, &records);
         self.restricts(&image);
         drop(image);
         Ok(Applied { records, removed })

@@ -3,18 +3,18 @@
 
 use crate::config::Listener;
 use crate::http::{self, Door, with_type};
-use crate::login::web;
-use crate::node::Node;
+use crate::login::{AuthError, web};
+use crate::node::{Node, StaleMetadata};
 use crate::schemas::{Question, interrupted, no_right, refused};
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
-use hyper::header::{CONTENT_TYPE, HeaderValue, WWW_AUTHENTICATE};
+use hyper::header::{ALLOW, CONTENT_TYPE, HeaderValue, WWW_AUTHENTICATE};
 use hyper::{Method, Request, Response, StatusCode, body::Incoming};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinHandle;
-use wellhead_auth::acl::Operation;
+use wellhead_auth::acl::{Kind, Operation};
 use wellhead_base::Result;
 use wellhead_registry::{Answer, TOPIC};
 
@@ -70,17 +70,23 @@ async fn answer(
     guarded: bool,
     request: Request<Incoming>,
 ) -> Response<Full<Bytes>> {
-    let rights = match web::let_in(&node, &request, guarded).await {
+    let rights = match web::authenticate(&node, &request, guarded).await {
         Ok(rights) => rights,
-        Err(why) => {
-            let mut response = response(refused(401, why));
+        Err(AuthError::Stale) => return response(refused(503, StaleMetadata::MESSAGE)),
+        Err(AuthError::Rejected { message, .. }) => {
+            let mut response = response(refused(401, message));
             response.headers_mut().insert(
                 WWW_AUTHENTICATE,
                 HeaderValue::from_static("Basic realm=\"schema registry\", charset=\"UTF-8\""),
             );
+            if node.config.doors.iter().any(|door| door.bearer.is_some()) {
+                let bearer = HeaderValue::from_static("Bearer realm=\"schema registry\"");
+                response.headers_mut().append(WWW_AUTHENTICATE, bearer);
+            }
             return response;
         }
     };
+    let is_options = request.method() == Method::OPTIONS;
     let method = request.method().as_str().to_owned();
     let target = request.uri().path_and_query().map_or("/", |p| p.as_str()).to_owned();
     if matches!(*request.method(), Method::POST | Method::PUT) && !is_json(&request) {
@@ -109,12 +115,21 @@ async fn answer(
             ));
         }
     };
-    let may = |operation: Operation| rights.topic(operation, TOPIC).is_ok();
-    let may_write = may(Operation::Write);
-    if !may_write && !may(Operation::Read) {
+    let may_write = rights.permits(Operation::Write, Kind::Topic, TOPIC);
+    if !may_write && !rights.may(Operation::Read, Kind::Topic, TOPIC) {
         return response(no_right("read"));
     }
     // What was begun is brought to its end, whether or not the client waits for it.
     let answered = node.schemas.clone().answer(Question { method, target, body, may_write });
-    response(node.runtime.spawn(answered).await.unwrap_or_else(|_| interrupted()))
+    let answer = node.runtime.spawn(answered).await.unwrap_or_else(|_| interrupted());
+    if answer.status == StatusCode::FORBIDDEN.as_u16() {
+        // Only the registry knows which requests write. Checking again logs the denial.
+        rights.may(Operation::Write, Kind::Topic, TOPIC);
+    }
+    let mut response = response(answer);
+    if is_options {
+        let methods = HeaderValue::from_static("GET, HEAD, POST, PUT, DELETE, OPTIONS");
+        response.headers_mut().insert(ALLOW, methods);
+    }
+    response
 }

@@ -3,8 +3,12 @@
 use wellhead_broker::Broker;
 use wellhead_broker::api::{TABLE, Who};
 use wellhead_net::{Address, ConnectOptions, Connection, NetError, runtime};
-use wellhead_wire::headers::encode_request_header;
-use wellhead_wire::{ApiKey, Writer};
+use wellhead_wire::headers::{decode_response, encode_request, encode_request_header};
+use wellhead_wire::messages::{
+    CreateDelegationTokenRequest, DescribeDelegationTokenRequest, ExpireDelegationTokenRequest,
+    SaslAuthenticateRequest, SaslHandshakeRequest,
+};
+use wellhead_wire::{ApiKey, Request, Writer};
 
 /// What a client says before it has logged in.
 const BEFORE_LOGIN: [ApiKey; 3] =
@@ -41,6 +45,41 @@ fn who_has_not_logged_in_gets_no_answer() {
             let said = stranger.call(vec![w.into_bytes()]).await;
             assert!(matches!(said, Err(NetError::Closed)), "{:?}: {said:?}", row.key);
         }
+    });
+    broker.close().expect("it ends");
+}
+
+async fn call<R: Request>(connection: &Connection, request: R) -> R::Response {
+    let frame = encode_request(&request, 1, 1, None).expect("a request");
+    let response = connection.call(vec![frame]).await.expect("a response");
+    decode_response::<R::Response>(&response, 1).expect("a valid response").1
+}
+
+#[test]
+fn the_owner_lists_and_expires_the_tokens_of_users() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let properties = [
+        ("listeners", "SASL_PLAINTEXT://127.0.0.1:0"),
+        ("sasl.jaas.config", "PlainLoginModule required user_ann=pw;"),
+    ];
+    let broker = Broker::start(dir.path(), properties).expect("a broker");
+    let (owner, password) = Broker::owner_login(dir.path()).expect("the owner's password");
+    let at = Address::Tcp { host: "127.0.0.1".into(), port: broker.listen_addrs()[0].port() };
+    let connect = async |user: &str, password: &str| {
+        let c = Connection::connect(&at, &ConnectOptions::default()).await.expect("connecting");
+        call(&c, SaslHandshakeRequest { mechanism: "PLAIN".into() }).await;
+        let auth_bytes = format!("\0{user}\0{password}").into();
+        assert_eq!(call(&c, SaslAuthenticateRequest { auth_bytes }).await.error_code, 0);
+        c
+    };
+    runtime().expect("a runtime").block_on(async {
+        let (ann, owner) = (connect("ann", "pw").await, connect(&owner, &password).await);
+        assert_ne!(call(&owner, CreateDelegationTokenRequest::default()).await.error_code, 0);
+        assert_eq!(call(&ann, CreateDelegationTokenRequest::default()).await.error_code, 0);
+        let list = async || call(&owner, DescribeDelegationTokenRequest { owners: None }).await;
+        let hmac = list().await.tokens.remove(0).hmac;
+        call(&owner, ExpireDelegationTokenRequest { hmac, expiry_time_period_ms: -1 }).await;
+        assert!(list().await.tokens.is_empty());
     });
     broker.close().expect("it ends");
 }

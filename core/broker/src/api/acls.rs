@@ -1,12 +1,16 @@
 //! DescribeAcls, CreateAcls, DeleteAcls. Where nobody says who he is, entries about users would
 //! mean nothing: then this node says that it has no authorizer, as a Kafka without one does.
 
+use super::audited;
 use super::codes::{code_and_message, wire_code, words};
 use super::request::{Body, RequestContext};
 use crate::node::Node;
+use crate::security::audit::clip;
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::Arc;
 use wellhead_auth::acl::{Acl, Filter, Kind, Operation, Pattern, Patterns, Permission};
+use wellhead_auth::host;
 use wellhead_base::{Code, Error};
 use wellhead_net::Answer;
 use wellhead_wire::DecodeError;
@@ -157,14 +161,33 @@ pub(super) fn create(
         return Ok(context.answer(&CreateAclsResponse { throttle_time_ms: 0, results: all(&e) }));
     }
     let (node, version) = (node.clone(), context.version());
-    let asked = request.creations.into_iter().map(|c| wanted(c, version)).collect();
+    let asked: Vec<_> = request.creations.into_iter().map(|c| wanted(c, version)).collect();
+    asked.iter().flatten().for_each(|acl| warn_if_unmatchable(&node, acl));
+    let peer = context.peer.clone();
     Ok(context.alone(async move {
-        let results = match node.command(move |image, rng| image.create_acls(asked, rng)).await {
-            Ok(results) => results.iter().map(result).collect(),
-            Err(e) => all(&e),
-        };
+        let results =
+            match audited::command(&node, &peer, move |image, rng| image.create_acls(asked, rng))
+                .await
+            {
+                Ok(results) => results.iter().map(result).collect(),
+                Err(e) => all(&e),
+            };
         CreateAclsResponse { throttle_time_ms: 0, results }
     }))
+}
+
+/// Kafka accepts such ACLs too, so tools that copy ACLs must not get an error.
+fn warn_if_unmatchable(node: &Node, acl: &Acl) {
+    let why = if !acl.principal.starts_with("User:") {
+        "the principal must be User:NAME"
+    } else if acl.host != "*" && host::canonical(&acl.host).parse::<IpAddr>().is_err() {
+        "the host must be one IP address or *"
+    } else {
+        return;
+    };
+    let (principal, host) = (clip(&acl.principal), clip(&acl.host));
+    let message = format!("the ACL for {principal:?} from {host:?} matches no client: {why}");
+    node.config.authorizer.audit.warn(&message);
 }
 
 pub(super) fn delete(
@@ -200,10 +223,11 @@ pub(super) fn delete(
         })
         .collect();
     let node = node.clone();
+    let peer = context.peer.clone();
     Ok(context.alone(async move {
         let known: Vec<Filter> = filters.iter().filter_map(|f| f.clone().ok()).collect();
-        let gone = node.command(move |image, _| image.delete_acls(&known)).await;
-        let mut gone = gone.map(Vec::into_iter);
+        let gone = audited::command(&node, &peer, move |image, _| image.delete_acls(&known)).await;
+        let mut gone = gone.and_then(|deleted| deleted).map(Vec::into_iter);
         let filter_results = filters
             .iter()
             .map(|f| match (f, &mut gone) {

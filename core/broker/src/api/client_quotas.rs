@@ -1,6 +1,7 @@
 //! DescribeClientQuotas and AlterClientQuotas: what clients may take of each node
 //! (`security::quotas`).
 
+use super::audited;
 use super::codes::{code_and_message, words};
 use super::request::{Body, RequestContext};
 use crate::node::Node;
@@ -132,8 +133,13 @@ pub(super) fn alter(
         })
         .collect();
     let (node, validate_only) = (node.clone(), request.validate_only);
+    let peer = context.peer.clone();
     Ok(context.alone(async move {
-        match node.command(move |image, _| image.alter_quotas(&asked, validate_only)).await {
+        match audited::command(&node, &peer, move |image, _| {
+            image.alter_quotas(&asked, validate_only)
+        })
+        .await
+        {
             Ok(results) => told(results),
             Err(e) => told(vec![Err(e); count]),
         }

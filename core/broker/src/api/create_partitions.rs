@@ -3,7 +3,7 @@
 use super::codes::{code_and_message, wire_code, words};
 use super::request::{Body, RequestContext};
 use crate::node::Node;
-use crate::security::quotas::Taken;
+use crate::security::quotas::QuotaType;
 use std::collections::HashMap;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;
@@ -61,7 +61,7 @@ pub(super) fn handle(
             .filter(|r| r.error_code == 0 && !validate_only)
             .filter_map(|r| new.get(&r.name))
             .sum();
-        let throttle_time_ms = node.took(&peer, &client, Taken::Changed, made as f64);
+        let throttle_time_ms = node.charge(&peer, &client, QuotaType::Mutation, made as f64);
         let code = Code::TOPIC_AUTHORIZATION_FAILED;
         let refusal = |name| CreatePartitionsTopicResult {
             name,

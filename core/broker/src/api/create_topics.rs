@@ -4,10 +4,10 @@ use super::codes::{code_and_message, wire_code};
 use super::request::{Body, RequestContext};
 use crate::config::{Source, topic_synonyms};
 use crate::node::Node;
-use crate::security::quotas::Taken;
+use crate::security::quotas::QuotaType;
 use crate::security::rights::Rights;
 use std::sync::Arc;
-use wellhead_auth::acl::Operation;
+use wellhead_auth::acl::{self, CLUSTER, Operation};
 use wellhead_base::props::topic;
 use wellhead_base::{Code, TopicId};
 use wellhead_net::Answer;
@@ -25,7 +25,7 @@ pub(super) fn handle(
 ) -> Result<Answer, DecodeError> {
     let request: CreateTopicsRequest = body.decode(&context)?;
     let rights = context.rights(node);
-    let everything = rights.cluster(Operation::Create).is_ok();
+    let everything = rights.permits(Operation::Create, acl::Kind::Cluster, CLUSTER);
     let (asked, refused): (Vec<_>, Vec<_>) = request
         .topics
         .into_iter()
@@ -96,14 +96,15 @@ pub(super) fn handle(
             .filter(|r| r.error_code == 0 && !validate_only)
             .map(|r| r.num_partitions.max(0))
             .sum();
-        let throttle_time_ms = node.took(&peer, &client, Taken::Changed, f64::from(made));
+        let throttle_time_ms = node.charge(&peer, &client, QuotaType::Mutation, f64::from(made));
         CreateTopicsResponse { throttle_time_ms, topics: results }
     }))
 }
 
 /// Whether this client may see the settings of what it made.
 fn hidden(rights: &Rights, name: &str) -> Code {
-    rights.topic(Operation::DescribeConfigs, name).err().unwrap_or(Code::NO_ERROR)
+    let visible = rights.permits(Operation::DescribeConfigs, acl::Kind::Topic, name);
+    if visible { Code::NO_ERROR } else { Code::TOPIC_AUTHORIZATION_FAILED }
 }
 
 /// Every config of the new topic, as it is in effect.

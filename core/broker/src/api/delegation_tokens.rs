@@ -1,15 +1,17 @@
 //! The four calls for delegation tokens. Whoever has said who he is, and not by such a token, may
 //! have one: it lets others in as him for a while.
 
+use super::audited;
 use super::request::{Body, RequestContext};
 use crate::login::tokens;
 use crate::node::Node;
+use crate::security::rights::is_operator;
 use std::sync::Arc;
 use wellhead_auth::Principal;
 use wellhead_auth::acl::{Kind, Operation};
 use wellhead_auth::scram::token_password;
 use wellhead_base::Code;
-use wellhead_net::Answer;
+use wellhead_net::{Answer, Peer};
 use wellhead_state::image::{NewToken, OfToken};
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::describe_delegation_token_response::{
@@ -24,10 +26,14 @@ use wellhead_wire::messages::{
 const RENEWERS_MAX: usize = 100;
 
 /// Whether this one may ask at all.
-fn asker(context: &RequestContext) -> Result<Principal, Code> {
-    let who = context.peer.principal();
+fn asker(peer: &Peer) -> Result<Principal, Code> {
+    let who = peer.principal();
     let known = who.kind() == "User" && who != Principal::anonymous() && !who.by_token;
-    if known { Ok(who) } else { Err(Code::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED) }
+    if known || is_operator(&who) {
+        Ok(who)
+    } else {
+        Err(Code::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED)
+    }
 }
 
 /// Type and name of one that is written out.
@@ -53,7 +59,11 @@ pub(super) fn create(
     let rights = context.rights(node);
     let renewers: Vec<_> =
         request.renewers.iter().map(|r| (r.principal_type.as_str(), &r.principal_name)).collect();
-    let checked = asker(&context).and_then(|_| {
+    let checked = asker(&context.peer).and_then(|_| {
+        // The directory's owner is not a user, and can only create tokens for users.
+        if is_operator(&owner) {
+            return Err(Code::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED);
+        }
         if owner != requester && !rights.may(Operation::CreateTokens, Kind::User, owner.as_str()) {
             return Err(Code::DELEGATION_TOKEN_AUTHORIZATION_FAILED);
         }
@@ -85,15 +95,16 @@ pub(super) fn create(
             context.answer(&CreateDelegationTokenResponse { error_code: code.get(), ..empty })
         );
     }
-    let node = node.clone();
+    let (node, peer) = (node.clone(), context.peer.clone());
     Ok(context.alone(async move {
         let made = match tokens::secret(&node).await {
             None => Err(Code::DELEGATION_TOKEN_AUTH_DISABLED),
             Some(secret) => {
                 let (lives, now_ms) = (tokens::lifetimes(&node), node.clock.wall_ms());
-                let made = node
-                    .command(move |image, rng| image.create_token(new, lives, now_ms, rng))
-                    .await;
+                let made = audited::command(&node, &peer, move |image, rng| {
+                    image.create_token(new, lives, now_ms, rng)
+                })
+                .await;
                 made.map_err(|e| e.code)
                     .and_then(|r| r)
                     .map(|(id, token)| (token_password(&secret, &id), id, token))
@@ -116,24 +127,19 @@ pub(super) fn create(
 /// Carries out what somebody wants with a token that he has: until when it is good then.
 async fn with(
     node: &Arc<Node>,
-    who: Result<Principal, Code>,
+    peer: &Peer,
     password: Vec<u8>,
     period_ms: i64,
     renew: bool,
 ) -> Result<i64, Code> {
-    let who = who?.as_str().to_owned();
+    let who = Some(asker(peer)?).filter(|who| !is_operator(who)).map(|who| who.to_string());
     let secret = tokens::secret(node).await.ok_or(Code::DELEGATION_TOKEN_AUTH_DISABLED)?;
     let of = OfToken { secret, password, who, period_ms };
     let (lives, now_ms) = (tokens::lifetimes(node), node.clock.wall_ms());
-    let done = node
-        .command(move |image, _| {
-            if renew {
-                image.renew_token(&of, lives, now_ms)
-            } else {
-                image.expire_token(&of, now_ms)
-            }
-        })
-        .await;
+    let done = audited::command(node, peer, move |image, _| {
+        if renew { image.renew_token(&of, lives, now_ms) } else { image.expire_token(&of, now_ms) }
+    })
+    .await;
     done.map_err(|e| e.code)?
 }
 
@@ -147,10 +153,10 @@ pub(super) fn renew(
     body: Body,
 ) -> Result<Answer, DecodeError> {
     let request: RenewDelegationTokenRequest = body.decode(&context)?;
-    let (node, who) = (node.clone(), asker(&context));
+    let (node, peer) = (node.clone(), context.peer.clone());
     Ok(context.alone(async move {
         let (error_code, expiry_timestamp_ms) =
-            outcome(with(&node, who, request.hmac.to_vec(), request.renew_period_ms, true).await);
+            outcome(with(&node, &peer, request.hmac.to_vec(), request.renew_period_ms, true).await);
         RenewDelegationTokenResponse { error_code, expiry_timestamp_ms, throttle_time_ms: 0 }
     }))
 }
@@ -161,10 +167,10 @@ pub(super) fn expire(
     body: Body,
 ) -> Result<Answer, DecodeError> {
     let request: ExpireDelegationTokenRequest = body.decode(&context)?;
-    let (node, who) = (node.clone(), asker(&context));
+    let (node, peer) = (node.clone(), context.peer.clone());
     Ok(context.alone(async move {
         let (error_code, expiry_timestamp_ms) = outcome(
-            with(&node, who, request.hmac.to_vec(), request.expiry_time_period_ms, false).await,
+            with(&node, &peer, request.hmac.to_vec(), request.expiry_time_period_ms, false).await,
         );
         ExpireDelegationTokenResponse { error_code, expiry_timestamp_ms, throttle_time_ms: 0 }
     }))
@@ -177,7 +183,7 @@ pub(super) fn describe(
 ) -> Result<Answer, DecodeError> {
     let request: DescribeDelegationTokenRequest = body.decode(&context)?;
     let (node, who, rights, tells_requester) =
-        (node.clone(), asker(&context), context.rights(node), context.version() >= 3);
+        (node.clone(), asker(&context.peer), context.rights(node), context.version() >= 3);
     Ok(context.alone(async move {
         let refused = |code: Code| DescribeDelegationTokenResponse {
             error_code: code.get(),
@@ -197,8 +203,8 @@ pub(super) fn describe(
         let tokens = image.tokens(node.clock.wall_ms()).filter(|(id, t)| {
             owners.as_ref().is_none_or(|all| all.iter().any(|o| t.is_of(o)))
                 && (t.is_of(who.as_str())
-                    || rights.may(Operation::Describe, Kind::DelegationToken, id)
-                    || rights.may(Operation::DescribeTokens, Kind::User, &t.owner))
+                    || rights.permits(Operation::Describe, Kind::DelegationToken, id)
+                    || rights.permits(Operation::DescribeTokens, Kind::User, &t.owner))
         });
         let described = tokens.map(|(id, t)| {
             let ((principal_type, principal_name), requester) =

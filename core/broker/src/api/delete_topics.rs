@@ -1,12 +1,12 @@
 //! DeleteTopics, by name or by id.
 
-use super::codes::{code_and_message, wire_code};
+use super::codes::{code_and_message, wire_code, words};
 use super::request::{Body, RequestContext};
 use crate::node::Node;
-use crate::security::quotas::Taken;
+use crate::security::quotas::QuotaType;
 use std::collections::HashMap;
 use std::sync::Arc;
-use wellhead_auth::acl::Operation;
+use wellhead_auth::acl::{Kind, Operation};
 use wellhead_base::{Code, TopicId};
 use wellhead_net::Answer;
 use wellhead_state::image::DeleteTopic;
@@ -50,13 +50,23 @@ pub(super) fn handle(
             let name =
                 t.name.clone().or_else(|| image.topic_by_id(t.id).map(|t| t.name.to_string()));
             let Some(name) = name else { return true };
-            let outcome = rights.topic(Operation::Delete, &name);
+            let visible = rights.permits(Operation::Describe, Kind::Topic, &name);
+            if visible
+                && image.topic(&name).is_none()
+                && !rights.permits(Operation::Delete, Kind::Topic, &name)
+            {
+                let code = Code::UNKNOWN_TOPIC_OR_PART;
+                refused.push(result(Some(name), t.id, code, &words(code)));
+                return false;
+            }
+            let mut outcome = rights.topic(Operation::Delete, &name);
+            // As in Kafka, deleting by name also needs Describe, which a DENY can take away.
+            if t.name.is_some() {
+                outcome = outcome.and_then(|()| rights.topic(Operation::Describe, &name));
+            }
             if let Err(code) = outcome {
-                let told = t
-                    .name
-                    .clone()
-                    .or_else(|| rights.topic(Operation::Describe, &name).ok().map(|()| name));
-                refused.push(result(told, t.id, code, "Topic authorization failed."));
+                let name = t.name.clone().or(visible.then_some(name));
+                refused.push(result(name, t.id, code, "Topic authorization failed."));
             }
             outcome.is_ok()
         };
@@ -89,7 +99,7 @@ pub(super) fn handle(
             .filter(|r| r.error_code == 0)
             .filter_map(|r| sizes.get(&r.topic_id))
             .sum();
-        let throttle_time_ms = node.took(&peer, &client, Taken::Changed, gone as f64);
+        let throttle_time_ms = node.charge(&peer, &client, QuotaType::Mutation, gone as f64);
         responses.extend(refused);
         DeleteTopicsResponse { throttle_time_ms, responses }
     }))

@@ -236,7 +236,7 @@ fn described(
     read_only: bool,
     form: Form,
 ) -> DescribeConfigsResourceResult {
-    let is_sensitive = p.kind == Kind::Secret;
+    let is_sensitive = p.kind == Kind::Secret || synonyms.iter().any(|s| url_has_secret(&s.text));
     let shown = |value: &str| (!is_sensitive).then(|| value.to_owned());
     let first = synonyms.first();
     DescribeConfigsResourceResult {
@@ -262,4 +262,9 @@ fn described(
         // Of a version that is not served any more.
         is_default: false,
     }
+}
+
+/// Whether a value holds a URL with user information or a query, either of which may be a secret.
+fn url_has_secret(value: &str) -> bool {
+    value.split_once("://").is_some_and(|(_, rest)| rest.contains(['@', '?']))
 }

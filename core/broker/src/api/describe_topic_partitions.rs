@@ -62,7 +62,8 @@ fn page(
     names.dedup();
     let all = request.topics.is_empty();
     let known: Box<dyn Iterator<Item = (&str, Option<&Arc<Topic>>)>> = if all {
-        Box::new(image.topics_from(first).filter(|t| may(&t.name)).map(|t| (&*t.name, Some(t))))
+        let listed = |t: &&Arc<Topic>| rights.permits(Operation::Describe, Kind::Topic, &t.name);
+        Box::new(image.topics_from(first).filter(listed).map(|t| (&*t.name, Some(t))))
     } else {
         Box::new(names.into_iter().map(|n| (n, image.topic(n))))
     };

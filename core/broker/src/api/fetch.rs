@@ -20,7 +20,7 @@ use super::request::{Body, RequestContext};
 use crate::node::Node;
 use crate::partitions::Partition;
 use crate::replicas::{Elsewhere, Standing};
-use crate::security::quotas::Taken;
+use crate::security::quotas::{Quota, QuotaType};
 use crate::security::rights::Rights;
 use crate::sessions::{Asked, EPOCH_FINAL, Entry, Granted, TopicKey};
 use crate::throttle::{self, Side};
@@ -49,7 +49,6 @@ const HEARD_IN_LAG: i64 = 3;
 const WATERMARK_WAIT: Duration = Duration::from_millis(5);
 
 /// The request's limits, and who made it.
-#[derive(Debug, Clone)]
 struct Limits {
     min_bytes: i64,
     max_bytes: i64,
@@ -62,6 +61,10 @@ struct Limits {
     rack: Option<Arc<str>>,
     /// What a consumer may read.
     rights: Rights,
+    /// A consumer's `consumer_byte_rate`.
+    quota: Option<Quota>,
+    /// The connection's session expired or was revoked while the fetch waited.
+    unauthenticated: bool,
 }
 
 impl Limits {
@@ -76,6 +79,25 @@ impl Limits {
                 .filter(|rack| !rack.is_empty() && node.config.rack_aware)
                 .map(Into::into),
             rights: context.rights(node),
+            quota: (view.replica_id < 0).then(|| context.quota(node, QuotaType::Fetch)).flatten(),
+            unauthenticated: false,
+        }
+    }
+
+    /// Access can end while a fetch waits, and the client chooses how long that is.
+    fn reauthorize(&mut self, node: &Node, context: &RequestContext) {
+        let peer = &context.peer;
+        self.rights = context.rights(node);
+        self.unauthenticated =
+            peer.close_reason().is_some() || !peer.is_good(|| node.clock.mono_ms());
+    }
+
+    /// The bytes of records that a consumer may get now; None means not even one batch.
+    fn allowance(&self) -> Option<i64> {
+        match &self.quota {
+            _ if self.unauthenticated => None,
+            Some(quota) => quota.allowance().map(|bytes| self.max_bytes.min(bytes as i64)),
+            None => Some(self.max_bytes),
         }
     }
 }
@@ -257,7 +279,7 @@ async fn wait(
     node: Arc<Node>,
     context: RequestContext,
     granted: Granted,
-    limits: Limits,
+    mut limits: Limits,
     deadline: Instant,
 ) -> Answer {
     let mut wait = Wait::new();
@@ -280,6 +302,7 @@ async fn wait(
         if limits.follower.is_some() && granted.session.lock().epoch() != granted.epoch {
             return answer(&node, &context, Code::NO_ERROR, granted.id, &limits, &[]);
         }
+        limits.reauthorize(&node, &context);
         let fetched = look(&node, &granted, &limits);
         if enough(&fetched, &limits, false) || node.stopping() {
             return finish(&node, &context, &granted, &limits, fetched, false);
@@ -289,6 +312,7 @@ async fn wait(
         }
         drop(fetched);
         if !wait.woken(until).await {
+            limits.reauthorize(&node, &context);
             let fetched = look(&node, &granted, &limits);
             return finish(&node, &context, &granted, &limits, fetched, true);
         }
@@ -403,12 +427,12 @@ fn room(node: &Node, limits: &Limits, e: &Entry) -> Option<i64> {
 fn read(node: &Node, granted: &Granted, limits: &Limits) -> Vec<Fetched> {
     let mut session = granted.session.lock();
     let mut out = Vec::with_capacity(session.len());
-    let mut left = limits.max_bytes;
-    let mut empty = true;
+    let allowance = limits.allowance();
+    let (mut left, mut min_one) = (allowance.unwrap_or(0), allowance.is_some());
     for e in session.entries() {
-        let f = read_one(node, e, limits, left, empty);
+        let f = read_one(node, e, limits, left, min_one);
         if f.len > 0 {
-            empty = false;
+            min_one = false;
             left -= f.len as i64;
         }
         out.push(f);
@@ -697,11 +721,10 @@ fn answer(
     fetched: &[Fetched],
 ) -> Answer {
     let bytes: usize = fetched.iter().map(|f| f.len).sum();
-    let throttle_ms = if limits.follower.is_some() {
-        0
-    } else {
-        node.took(&context.peer, context.client_id(), Taken::Fetched, bytes as f64)
-    };
+    let throttle_ms = limits.quota.as_ref().map_or(0, |quota| {
+        quota.charge(bytes as f64);
+        quota.throttle(&context.peer)
+    });
     match encode(node, context, code, session_id, (limits.read_committed, throttle_ms), fetched) {
         Ok(parts) => Answer::Now(Frame(parts)),
         Err(e) => Answer::Close(

@@ -7,6 +7,7 @@
 
 use super::envelope::{self, Passed};
 use super::request::{Body, Handler, RequestContext};
+use super::throttling;
 use crate::cluster::Cluster;
 use crate::contact::links::{Lane, Place};
 use crate::node::Node;
@@ -52,6 +53,7 @@ pub(super) fn pass(
             if let Some(leader) = cluster.controller().filter(|l| l.node != cluster.me) {
                 match ask(&cluster, &leader, &context, &frame).await {
                     Ok(Passed::Answered { response, decided }) => {
+                        throttling::adopt_debt(&node, &context, &response);
                         seen(&cluster, decided).await;
                         return Answer::Now(Frame::from(response));
                     }

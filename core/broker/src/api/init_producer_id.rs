@@ -30,7 +30,7 @@ pub(super) fn handle(
     }
     let rights = context.rights(node);
     // Who may write somewhere may do it in order.
-    if rights.cluster(Operation::IdempotentWrite).is_err() && !rights.some_topic(Operation::Write) {
+    if !rights.some_topic(Operation::Write) && rights.cluster(Operation::IdempotentWrite).is_err() {
         return Ok(context.answer(&refused(Code::CLUSTER_AUTHORIZATION_FAILED)));
     }
     // A producer that lost its place asks with what it had; it gets a new id, as from Kafka without

@@ -3,7 +3,7 @@
 use super::request::{Body, RequestContext};
 use crate::node::Node;
 use std::sync::Arc;
-use wellhead_auth::acl::Operation;
+use wellhead_auth::acl::{CLUSTER, Kind, Operation};
 use wellhead_net::Answer;
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::list_groups_response::ListedGroup;
@@ -19,7 +19,7 @@ pub fn handle(
 ) -> Result<Answer, DecodeError> {
     let request: ListGroupsRequest = body.decode(&context)?;
     let rights = context.rights(node);
-    let all_of_them = rights.cluster(Operation::Describe).is_ok();
+    let all_of_them = rights.permits(Operation::Describe, Kind::Cluster, CLUSTER);
     let listed = node.coordinator.list();
     Ok(context.later(async move {
         let all = match listed.await {
@@ -40,7 +40,7 @@ pub fn handle(
                 wanted(&request.states_filter, g.state.name())
                     && wanted(&request.types_filter, CLASSIC)
             })
-            .filter(|g| all_of_them || rights.group(Operation::Describe, &g.group).is_ok())
+            .filter(|g| all_of_them || rights.permits(Operation::Describe, Kind::Group, &g.group))
             .map(|g| ListedGroup {
                 group_id: g.group.to_string(),
                 protocol_type: g.protocol_type,

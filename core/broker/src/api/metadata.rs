@@ -73,14 +73,14 @@ fn missing_topics(
             && name != TRANSACTIONS_TOPIC
             && image.topic(name).is_none()
             && !out.contains(name)
-            && rights.topic(Operation::Describe, name).is_ok()
+            && rights.permits(Operation::Describe, Kind::Topic, name)
         {
-            match rights
-                .cluster(Operation::Create)
-                .or_else(|_| rights.topic(Operation::Create, name))
+            if rights.permits(Operation::Create, Kind::Cluster, CLUSTER)
+                || rights.may(Operation::Create, Kind::Topic, name)
             {
-                Ok(()) => out.push(name.clone()),
-                Err(code) => refused.push((name.clone(), code)),
+                out.push(name.clone());
+            } else {
+                refused.push((name.clone(), Code::TOPIC_AUTHORIZATION_FAILED));
             }
         }
     }
@@ -94,13 +94,18 @@ fn response(
     failed: &[(String, Code)],
 ) -> MetadataResponse {
     let version = context.version();
-    let operations = |asked: bool, all: i32| if asked { all } else { operations::NOT_ASKED };
     let rights = context.rights(node);
-    let may = |name: &str| rights.topic(Operation::Describe, name).is_ok();
+    let operations = |asked: bool, kind: Kind, name: &str, all: i32| {
+        if asked { rights.operations(kind, name, all) } else { operations::NOT_ASKED }
+    };
+    let may = |name: &str| rights.may(Operation::Describe, Kind::Topic, name);
+    let listed = |name: &str| rights.permits(Operation::Describe, Kind::Topic, name);
     let topic_operations = |name: &str| {
         operations(
             request.include_topic_authorized_operations,
-            rights.operations(Kind::Topic, name, operations::TOPIC),
+            Kind::Topic,
+            name,
+            operations::TOPIC,
         )
     };
     let image = node.metadata.image();
@@ -110,9 +115,9 @@ fn response(
     let topics = match &request.topics {
         // Version 0 says "all" by an empty list.
         // Topics that this client may not know of are not there.
-        None => image.topics().filter(|t| may(&t.name)).map(|t| found(t)).collect(),
+        None => image.topics().filter(|t| listed(&t.name)).map(|t| found(t)).collect(),
         Some(list) if list.is_empty() && version == 0 => {
-            image.topics().filter(|t| may(&t.name)).map(|t| found(t)).collect()
+            image.topics().filter(|t| listed(&t.name)).map(|t| found(t)).collect()
         }
         Some(list) => list
             .iter()
@@ -170,7 +175,9 @@ fn response(
         topics,
         cluster_authorized_operations: operations(
             cluster_asked,
-            rights.operations(Kind::Cluster, CLUSTER, operations::CLUSTER),
+            Kind::Cluster,
+            CLUSTER,
+            operations::CLUSTER,
         ),
         ..MetadataResponse::default()
     }

@@ -19,6 +19,7 @@ mod alter_partition;
 mod alter_partition_reassignments;
 mod api_versions;
 mod assign_replicas_to_dirs;
+mod audited;
 mod broker_heartbeat;
 mod broker_registration;
 mod brokers;
@@ -68,6 +69,7 @@ mod sasl;
 mod scram_users;
 mod service;
 mod sync_group;
+mod throttling;
 mod transactions;
 mod unregister_broker;
 mod update_features;
@@ -76,8 +78,8 @@ pub use crate::security::rights::Need;
 pub use request::{Body, Handler, RequestContext};
 
 use crate::contact::links;
-use crate::node::Node;
-use crate::security::quotas::Taken;
+use crate::node::{Node, StaleMetadata};
+use crate::security::quotas::QuotaType;
 use crate::security::rights::Rights;
 use bytes::BytesMut;
 use std::sync::Arc;
@@ -250,6 +252,9 @@ impl RequestContext {
 
 /// Reads a frame's header and answers it.
 pub fn dispatch(node: &Arc<Node>, peer: &Arc<Peer>, frame: BytesMut) -> Answer {
+    if let Some(reason) = peer.close_reason() {
+        return Answer::Close(reason.to_owned().into());
+    }
     if let Some(pause) = peer.held(|| node.clock.mono_ms()) {
         return held_back(node.clone(), peer.clone(), frame, pause);
     }
@@ -297,10 +302,13 @@ pub fn dispatch(node: &Arc<Node>, peer: &Arc<Peer>, frame: BytesMut) -> Answer {
         );
     }
     if !login && !peer.is_good(|| node.clock.mono_ms()) {
-        return Answer::Close(
-            "its login has expired (connections.max.reauth.ms), and it has not logged in anew"
-                .into(),
+        let principal = peer.principal();
+        let reason = format!(
+            "the session of {:?} has expired with its credential or connections.max.reauth.ms, and \
+             the client has not re-authenticated",
+            principal.as_str()
         );
+        return Answer::Close(reason.into());
     }
     if !api.serves(version) {
         if api.key == ApiKey::ApiVersions {
@@ -316,8 +324,21 @@ pub fn dispatch(node: &Arc<Node>, peer: &Arc<Peer>, frame: BytesMut) -> Answer {
     if let Some(pause) = node.probation_delay(peer).filter(|_| !login) {
         return held_back(node.clone(), peer.clone(), frame, pause);
     }
+    if must_catch_up(node, peer, row) {
+        return once_caught_up(node.clone(), peer.clone(), frame);
+    }
+    if !login
+        && let Some(quota) = context.quota(node, QuotaType::Request)
+        && let Ok(ms @ 1..) = u64::try_from(quota.throttle(peer))
+    {
+        return held_back(node.clone(), peer.clone(), frame, Duration::from_millis(ms));
+    }
     node.saw_request(peer.id, context.client_id(), api.key);
     let body = Body { frame, start };
+    if let Some(quota) = throttling::mutation_quota(node, &context) {
+        let node = node.clone();
+        return throttling::queue_mutation(quota, move || decide(&node, row, context, body));
+    }
     match own_settings::find(node, row, &context, &body) {
         Some(own) => own.first(node, row, context, body),
         None => decide(node, row, context, body),
@@ -354,6 +375,24 @@ fn once_started(node: Arc<Node>, peer: Arc<Peer>, frame: BytesMut) -> Answer {
     }))
 }
 
+/// Whether the request would be authorized with ACLs that may be stale. Nodes, the owner and super
+/// users need none, so a node without a quorum can still be diagnosed and rejoin.
+fn must_catch_up(node: &Node, peer: &Peer, row: &Row) -> bool {
+    !(node.can_decide_access()
+        || row.needs.is_empty()
+        || node.is_a_node(peer)
+        || node.config.authorizer.is_exempt(&peer.principal()))
+}
+
+fn once_caught_up(node: Arc<Node>, peer: Arc<Peer>, frame: BytesMut) -> Answer {
+    Answer::Alone(Box::pin(async move {
+        match node.catch_up().await {
+            Ok(()) => dispatch(&node, &peer, frame),
+            Err(StaleMetadata) => Answer::Close(StaleMetadata::MESSAGE.into()),
+        }
+    }))
+}
+
 /// Answers what another node passed on to this one, the controller.
 fn passed_on(node: &Arc<Node>, client: &Arc<Peer>, frame: BytesMut) -> Answer {
     let (context, start) = match context(client, &frame) {
@@ -380,19 +419,17 @@ fn context(peer: &Arc<Peer>, frame: &BytesMut) -> Result<(RequestContext, usize)
 
 fn handle(node: &Arc<Node>, row: &Row, context: RequestContext, body: Body) -> Answer {
     let version = context.version();
-    let limited = node
-        .metadata
-        .limited()
-        .then(|| (context.client_id().to_owned(), context.peer.clone(), node.clock.mono_us()));
-    let answer = (row.handler)(node, context, body).unwrap_or_else(|e| {
-        Answer::Close(
-            format!("a request of {} v{version} that cannot be read: {e}", row.key.name()).into(),
-        )
-    });
-    if let Some((client, peer, begun_us)) = limited {
-        node.took(&peer, &client, Taken::Worked, (node.clock.mono_us() - begun_us) as f64);
+    let quota = context.quota(node, QuotaType::Request);
+    let run = || {
+        (row.handler)(node, context, body).unwrap_or_else(|e| {
+            let api = row.key.name();
+            Answer::Close(format!("a request of {api} v{version} that cannot be read: {e}").into())
+        })
+    };
+    match quota {
+        Some(quota) => throttling::charge_time(node, quota, run),
+        None => run(),
     }
-    answer
 }
 
 /// The answer to a produce request of which only the beginning was kept, as it is larger than

@@ -8,7 +8,7 @@ use crate::security::rights::Rights;
 use std::future::{Future, ready};
 use std::pin::Pin;
 use std::sync::Arc;
-use wellhead_auth::acl::Operation;
+use wellhead_auth::acl::{Kind, Operation};
 use wellhead_base::{Code, TopicId};
 use wellhead_net::Answer;
 use wellhead_state::group::Committed;
@@ -214,7 +214,7 @@ fn fetch_all(
                 let image = node.metadata.image();
                 for (name, p, committed) in offsets
                     .into_iter()
-                    .filter(|(name, ..)| rights.topic(Operation::Describe, name).is_ok())
+                    .filter(|(name, ..)| rights.permits(Operation::Describe, Kind::Topic, name))
                 {
                     let Some(topic) = image
                         .topic(&name)

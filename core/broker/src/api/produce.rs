@@ -6,8 +6,9 @@ use super::request::{Body, RequestContext};
 use crate::node::Node;
 use crate::partitions::Partition;
 use crate::replicas::Elsewhere;
-use crate::security::quotas::Taken;
+use crate::security::quotas::{Quota, QuotaType};
 use crate::security::rights::Rights;
+use bytes::BytesMut;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -40,6 +41,16 @@ const AT_MAGIC: usize = 16;
 /// How often a request that waits for replicas looks whether this node is cut off.
 const LOOK: Duration = Duration::from_secs(1);
 
+/// A parsed request.
+struct Request {
+    frame: BytesMut,
+    acks: i16,
+    timeout: Duration,
+    topics: Vec<Topic>,
+    /// The error for all partitions, if nothing may be appended.
+    rejection: Option<(Code, &'static str)>,
+}
+
 /// One topic of the request.
 struct Topic {
     name: String,
@@ -67,7 +78,7 @@ pub(super) fn handle(
     context: RequestContext,
     body: Body,
 ) -> Result<Answer, DecodeError> {
-    let (mut frame, start) = body.into_parts();
+    let (frame, start) = body.into_parts();
     let version = context.version();
     let mut reader = Reader::from_slice(&frame).of_request();
     reader.skip(start)?;
@@ -76,14 +87,14 @@ pub(super) fn handle(
     // Whether a request is transactional its batches say: some clients fill in the id without one.
     let transactional =
         |p: Range<usize>| BatchRef::parse(&frame[p]).is_ok_and(|b| b.is_transactional());
-    let all = if !matches!(acks, -1..=1) {
+    let rejection = if !matches!(acks, -1..=1) {
         Some((Code::INVALID_REQUIRED_ACKS, "acks must be -1, 0 or 1"))
     } else if view.topics().any(|t| t.partitions().any(|p| transactional(p.range))) {
         Some((Code::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, "transactions are not served yet"))
     } else {
         None
     };
-    let mut topics: Vec<Topic> = view
+    let topics: Vec<Topic> = view
         .topics()
         .map(|t| Topic {
             name: t.name.to_owned(),
@@ -101,12 +112,55 @@ pub(super) fn handle(
         })
         .collect();
 
+    let timeout = Duration::from_millis(timeout_ms.max(0) as u64);
+    let request = Request { frame, acks, timeout, topics, rejection };
+    Ok(match context.quota(node, QuotaType::Produce) {
+        Some(quota) => produce_within(quota, node, context, request),
+        None => produce(node, context, request, 0),
+    })
+}
+
+/// Delays the append until the entity's earlier requests, on any connection, are paid for.
+fn produce_within(
+    quota: Quota,
+    node: &Arc<Node>,
+    context: RequestContext,
+    mut request: Request,
+) -> Answer {
+    // A client that times out sends the records again, and both copies would be charged and
+    // appended. So a long wait becomes a retriable error, where there is a response to carry it.
+    let wait_max = if request.acks == 0 { Duration::MAX } else { request.timeout / 2 };
+    let wait = quota.reserve(request.frame.len() as f64, wait_max).unwrap_or_else(|| {
+        let why = "the producer_byte_rate quota is exhausted; nothing was appended";
+        request.rejection.get_or_insert((Code::REQUEST_TIMED_OUT, why));
+        Duration::ZERO
+    });
+    let node = node.clone();
+    let run = move || {
+        let throttle_ms = quota.throttle(&context.peer);
+        produce(&node, context, request, throttle_ms)
+    };
+    if wait.is_zero() {
+        return run();
+    }
+    let admitted_at = Instant::now() + wait;
+    Answer::Alone(Box::pin(async move {
+        tokio::time::sleep_until(admitted_at).await;
+        run()
+    }))
+}
+
+fn produce(
+    node: &Arc<Node>,
+    context: RequestContext,
+    request: Request,
+    throttle_ms: i32,
+) -> Answer {
+    let Request { mut frame, acks, timeout, mut topics, rejection } = request;
     let rights = context.rights(node);
-    let throttle_ms =
-        node.took(&context.peer, context.client_id(), Taken::Produced, frame.len() as f64);
     for topic in &mut topics {
         for target in &mut topic.partitions {
-            target.outcome = match all {
+            target.outcome = match rejection {
                 Some((code, message)) => refused(code, message),
                 None => append(
                     node,
@@ -125,14 +179,14 @@ pub(super) fn handle(
     if acks == 0 {
         // There is no answer to carry an error; as Kafka, end the connection so that the client
         // looks again.
-        return Ok(
-            match topics.iter().flat_map(|t| &t.partitions).find_map(|p| p.outcome.as_ref().err()) {
-                Some(e) => {
-                    Answer::Close(format!("a produce request with acks=0 failed: {e}").into())
-                }
-                None => Answer::Silent,
-            },
-        );
+        return match topics
+            .iter()
+            .flat_map(|t| &t.partitions)
+            .find_map(|p| p.outcome.as_ref().err())
+        {
+            Some(e) => Answer::Close(format!("a produce request with acks=0 failed: {e}").into()),
+            None => Answer::Silent,
+        };
     }
     let visible = |t: &Target| match (&t.outcome, &t.partition) {
         (Ok(a), Some(p)) => p.acknowledged(a.last_offset, a.leader_epoch) == Some(Ok(())),
@@ -140,11 +194,11 @@ pub(super) fn handle(
     };
     if acks == 1 || topics.iter().flat_map(|t| &t.partitions).all(visible) {
         find_leaders(node, &context, &mut topics);
-        return Ok(respond(&context, &topics, throttle_ms));
+        return respond(&context, &topics, throttle_ms);
     }
     let node = node.clone();
-    let deadline = Instant::now() + Duration::from_millis(timeout_ms.max(0) as u64);
-    Ok(Answer::Later(Box::pin(async move {
+    let deadline = Instant::now() + timeout;
+    Answer::Later(Box::pin(async move {
         for target in topics.iter_mut().flat_map(|t| &mut t.partitions) {
             if let (Ok(a), Some(p)) = (&target.outcome, &target.partition)
                 && let Err(code) = visible_by(&node, p, a, deadline).await
@@ -154,7 +208,7 @@ pub(super) fn handle(
         }
         find_leaders(&node, &context, &mut topics);
         respond(&context, &topics, throttle_ms)
-    })))
+    }))
 }
 
 /// Waits until what was appended is visible. Where this node gives way the time is up sooner: the

@@ -2,6 +2,7 @@
 //! it, and which rights it may ask for (`TABLE`).
 
 use crate::node::Node;
+use crate::security::quotas::{Quota, QuotaType};
 use crate::shards::EMBEDDED_HOST;
 use bytes::{Bytes, BytesMut};
 use std::future::Future;
@@ -37,6 +38,9 @@ impl RequestContext {
         } else {
             format!("/{}", self.peer.host())
         }
+    }
+    pub(super) fn quota(&self, node: &Node, kind: QuotaType) -> Option<Quota> {
+        node.quota(&self.peer, self.client_id(), kind)
     }
     /// The answer to this request.
     pub fn answer<M: Message>(&self, response: &M) -> Answer {

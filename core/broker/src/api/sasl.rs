@@ -4,15 +4,15 @@
 
 use super::request::{Body, RequestContext};
 use crate::contact::hello::{self, MECHANISM, Me};
-use crate::login::{self, Heard};
-use crate::node::Node;
+use crate::login::{self, AuthError, OWNER_MECHANISM, Step, session};
+use crate::node::{Node, StaleMetadata};
 use crate::security::Door;
 use crate::security::logins::address;
 use crate::security::rights::operator;
 use bytes::{Bytes, BytesMut};
 use std::sync::Arc;
 use wellhead_base::{Code, TopicId};
-use wellhead_net::{Answer, Endpoint, Frame, Peer};
+use wellhead_net::{Answer, Endpoint, Frame, Peer, Software};
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::{
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
@@ -36,7 +36,10 @@ pub(super) fn handshake(
     };
     if request.mechanism != MECHANISM {
         let Some(door) = door(node, &context.peer) else { return Ok(context.answer(&without)) };
-        let known = door.mechanisms.contains(&request.mechanism);
+        // Only our own client authenticates as the owner; other clients get Kafka's error.
+        let may_be_owner = request.mechanism == OWNER_MECHANISM.name()
+            && context.peer.software.get() == Some(&Software::Wellhead);
+        let known = may_be_owner || door.mechanisms.contains(&request.mechanism);
         let code = if known { Code::NO_ERROR } else { Code::UNSUPPORTED_SASL_MECHANISM };
         let answer = context.answer(&SaslHandshakeResponse {
             error_code: code.get(),
@@ -91,22 +94,19 @@ pub(super) fn authenticate(
     let (node, peer) = (node.clone(), context.peer.clone());
     if node.logins.under_way(&peer) {
         return Ok(Answer::Alone(Box::pin(async move {
-            let (answer, why) = match log_in(&node, &peer, &request.auth_bytes).await {
-                Ok((say, good_ms)) => {
-                    let session_lifetime_ms = good_ms.unwrap_or(0);
-                    (
-                        SaslAuthenticateResponse {
-                            error_message: None,
-                            auth_bytes: say.into(),
-                            session_lifetime_ms,
-                            ..Default::default()
-                        },
-                        None,
-                    )
+            match log_in(&node, &peer, &request.auth_bytes).await {
+                Ok((reply, session_lifetime_ms)) => context.answer(&SaslAuthenticateResponse {
+                    error_message: None,
+                    auth_bytes: reply.into(),
+                    session_lifetime_ms,
+                    ..Default::default()
+                }),
+                Err(AuthError::Rejected { message, reason }) => {
+                    let response = refused(Code::SASL_AUTHENTICATION_FAILED, message);
+                    last(context.answer(&response), Some(reason))
                 }
-                Err((told, why)) => (refused(Code::SASL_AUTHENTICATION_FAILED, told), Some(why)),
-            };
-            last(context.answer(&answer), why)
+                Err(AuthError::Stale) => Answer::Close(StaleMetadata::MESSAGE.into()),
+            }
         })));
     }
     let proven = peer.node.get().is_some() || peer.guest.get().is_some();
@@ -145,41 +145,28 @@ pub(super) fn raw(node: &Arc<Node>, peer: &Arc<Peer>, words: BytesMut) -> Answer
     Answer::Alone(Box::pin(async move {
         match log_in(&node, &peer, &words).await {
             Ok((say, _)) => Answer::Now(Frame::from(say)),
-            Err((_, why)) => Answer::Close(why.into()),
+            Err(AuthError::Rejected { reason, .. }) => Answer::Close(reason.into()),
+            Err(AuthError::Stale) => Answer::Close(StaleMetadata::MESSAGE.into()),
         }
     }))
 }
 
-/// What to say to a user's words, and how long his login is good. Err: what he is told, and the
-/// log.
+/// Returns the reply to a user's SASL message, and the session lifetime in milliseconds.
 async fn log_in(
     node: &Arc<Node>,
     peer: &Arc<Peer>,
-    words: &[u8],
-) -> Result<(Vec<u8>, Option<i64>), (String, String)> {
-    let Some(door) = door(node, peer) else {
-        return Err((String::new(), "there are no logins on this listener".into()));
-    };
-    let (told, why) = match login::hear(node, door, peer, words).await {
-        Heard::Say(say) => return Ok((say, None)),
-        Heard::In { say, who, good_ms } => {
-            let before = peer.principal();
-            if peer.is_stranger() || before == who {
-                tracing::debug!(%peer, %who, "logged in");
-                peer.is(who);
-                peer.good_until(
-                    good_ms.map_or(i64::MAX, |ms| node.clock.mono_ms().saturating_add(ms)),
-                );
-                return Ok((say, good_ms));
-            }
-            let told =
-                format!("Cannot change principals during re-authentication from {before} to {who}");
-            (told.clone(), told)
-        }
-        Heard::Out { told, why } => (told, why),
-    };
-    login::failed(node, address(peer)).await;
-    Err((told, format!("it was not let in: {why}")))
+    message: &[u8],
+) -> Result<(Vec<u8>, i64), AuthError> {
+    let door = door(node, peer).expect("an exchange begins only on a SASL listener");
+    let mut result = login::step(node, door, peer, message).await.and_then(|step| {
+        let Step { reply, identity } = step;
+        Ok((reply, identity.map_or(Ok(0), |identity| session::start(node, door, peer, identity))?))
+    });
+    if let Err(AuthError::Rejected { reason, .. }) = &mut result {
+        login::failed(node, address(peer), reason).await;
+        reason.insert_str(0, "authentication failed: ");
+    }
+    result
 }
 
 /// What to say to a node's words. Err: why it is not let in.

@@ -1,6 +1,7 @@
 //! DescribeUserScramCredentials and AlterUserScramCredentials: users with passwords. No answer has
 //! more of a password than how often it was hashed.
 
+use super::audited;
 use super::codes::{code_and_message, words};
 use super::request::{Body, RequestContext};
 use crate::node::Node;
@@ -131,11 +132,13 @@ pub(super) fn alter(
         );
     }
     let node = node.clone();
+    let peer = context.peer.clone();
     Ok(context.alone(async move {
-        let results = match node.command(move |image, _| image.alter_users(&asked)).await {
-            Ok(results) => results.into_iter().map(result).collect(),
-            Err(e) => all(&e),
-        };
+        let results =
+            match audited::command(&node, &peer, move |image, _| image.alter_users(&asked)).await {
+                Ok(results) => results.into_iter().map(result).collect(),
+                Err(e) => all(&e),
+            };
         AlterUserScramCredentialsResponse { throttle_time_ms: 0, results }
     }))
 }

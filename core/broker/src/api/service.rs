@@ -3,15 +3,15 @@
 
 use super::{dispatch, refuse_large};
 use crate::contact::hello::Me;
+use crate::login::session;
 use crate::meters::metered;
 use crate::node::NodeService;
-use crate::security::quotas::Taken;
+use crate::security::quotas::QuotaType;
 use crate::security::rights::operator;
 use bytes::BytesMut;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
-use wellhead_auth::Principal;
 use wellhead_net::{Admission, Answer, Endpoint, Peer, Service, tls};
 
 impl Service for NodeService {
@@ -43,13 +43,16 @@ impl Service for NodeService {
             (Some(door), _) if door.sasl => peer.must_log_in(),
             // A node, or the owner of one.
             _ if peer.key_of_nodes => peer.is(operator()),
-            (Some(door), Some(subject)) => peer.is(Principal::user(&door.rules.apply(subject))),
+            (Some(door), Some(subject)) => {
+                session::start_with_certificate(&self.0, door, peer, subject);
+            }
             _ => {}
         }
-        self.0.took(peer, "", Taken::Connected, 1.0);
+        self.0.charge(peer, "", QuotaType::Connection, 1.0);
     }
     fn disconnected(&self, peer: &Peer) {
         self.0.logins.forget(peer);
+        self.0.metadata.revocation.forget(peer);
         // Also a killed process closes its connections at once.
         if let (Some(id), Some(cluster)) = (peer.node.get().copied(), self.0.cluster().cloned()) {
             cluster.missed(id);

@@ -1,12 +1,14 @@
 //! Delegation tokens at the login: what they are made with, and whose they are. Does not own: the
 //! tokens themselves (`state::image`), the calls for them (`api::delegation_tokens`).
 
+use super::Identity;
 use crate::contact::hello::Me;
+use crate::metadata::revocation::StoredCredential;
 use crate::node::Node;
 use data_encoding::BASE64;
 use std::sync::Arc;
 use wellhead_auth::Principal;
-use wellhead_auth::scram::{Credential, ITERATIONS_MIN, Mechanism, token_password};
+use wellhead_auth::scram::{Mechanism, token_password};
 use wellhead_state::image::Lifetimes;
 
 /// What their passwords are made with. None: there are no tokens here.
@@ -25,24 +27,19 @@ pub(crate) fn lifetimes(node: &Node) -> Lifetimes {
     }
 }
 
-/// What a token's password is known by. None: there is no such token, or not any more.
-pub(super) async fn credential(
-    node: &Arc<Node>,
-    m: Mechanism,
-    id: &str,
-    salt: Vec<u8>,
-) -> Option<Credential> {
+/// The SCRAM password of a valid token.
+pub(super) async fn password(node: &Arc<Node>, id: &str) -> Option<String> {
     node.metadata.image().token(id, node.clock.wall_ms())?;
-    let password = BASE64.encode(&token_password(&secret(node).await?, id));
-    node.spawn_blocking(move || Credential::of(m, &password, &salt, ITERATIONS_MIN)).await.ok()
+    Some(BASE64.encode(&token_password(&secret(node).await?, id)))
 }
 
-/// Who comes with a token that he has proven to have, and for how many milliseconds.
-pub(super) fn owner(node: &Node, id: &str) -> Option<(Principal, i64)> {
-    let now_ms = node.clock.wall_ms();
+/// The identity that a valid token gives its holder.
+pub(super) fn identity(node: &Node, mechanism: Mechanism, id: &str) -> Option<Identity> {
     let image = node.metadata.image();
-    let token = image.token(id, now_ms)?;
-    let mut who = Principal::parse(&token.owner)?;
-    who.by_token = true;
-    Some((who, token.expires_ms - now_ms))
+    let token = image.token(id, node.clock.wall_ms())?;
+    let mut principal = Principal::parse(&token.owner)?;
+    principal.by_token = true;
+    let expires_ms = token.expires_ms.min(token.max_ms);
+    let stored = Some(StoredCredential::DelegationToken { id: id.to_owned(), expires_ms });
+    Some(Identity { principal, mechanism: mechanism.name(), expires_ms: Some(expires_ms), stored })
 }

@@ -1,7 +1,10 @@
-//! Who asks by HTTP, and the certificate that he is shown: users log in there with the passwords
-//! that they have for Kafka's protocol, by HTTP's Basic; where nobody logs in, a client is who its
-//! certificate says. Does not own: what is answered (`registry`, `admin`).
+//! Authentication of HTTP requests with the broker's credentials: a password (Basic), an OAuth
+//! token (Bearer) or a client certificate. Does not own: the responses (`registry`, `admin`).
 
+use super::owner::OWNER;
+use super::{
+    AuthError, Identity, by_bearer_token, by_certificate, by_password, failed, record_success,
+};
 use crate::http::Client;
 use crate::listeners::Listener;
 use crate::node::Node;
@@ -11,7 +14,7 @@ use hyper::Request;
 use hyper::header::AUTHORIZATION;
 use std::sync::Arc;
 use wellhead_auth::acl::{Kind, Operation};
-use wellhead_auth::{Principal, basic};
+use wellhead_auth::{Principal, Secret, basic, host};
 use wellhead_net::tls;
 
 const NEEDS: &[Need] = &[(Operation::Read, Kind::Topic), (Operation::Write, Kind::Topic)];
@@ -30,29 +33,77 @@ impl Node {
     }
 }
 
-/// What he may do with topics, or what to tell him. Whoever says nothing is told how to say it, and
-/// has not failed.
-pub(crate) async fn let_in<B>(
+/// Returns the client's rights on topics. Unless credentials are `required`, a request without any
+/// is anonymous.
+pub(crate) async fn authenticate<B>(
     node: &Arc<Node>,
     request: &Request<B>,
-    guarded: bool,
-) -> Result<Rights, &'static str> {
+    required: bool,
+) -> Result<Rights, AuthError> {
     let client = request.extensions().get::<Client>();
-    let from = client.map(|c| c.address);
-    let rights = |who| Ok(node.config.authorizer.rights_of(&node.metadata, who, from, NEEDS));
-    if !guarded {
-        // As at the listener whose certificate was shown.
-        let door = node.config.doors.iter().find(|door| door.tls().is_some());
-        let named = door.zip(client.and_then(|c| c.subject.as_ref()));
-        let user = named.map(|(door, subject)| Principal::user(&door.rules.apply(subject)));
-        return rights(user.unwrap_or_else(Principal::anonymous));
+    let (from, subject) = (client.map(|c| c.address), client.and_then(|c| c.subject.as_deref()));
+    let header = request.headers().get(AUTHORIZATION).map(|h| h.to_str().unwrap_or_default());
+    // Without SASL only the owner has a password. Other credentials may be meant for a proxy.
+    let header = header.filter(|h| required || basic::read(h).is_some_and(|b| b.user == OWNER));
+    let authorizer = &node.config.authorizer;
+    let principal = match identify(node, header, subject).await {
+        Ok(Some(identity)) => {
+            record_success(node, from, &identity);
+            identity.principal
+        }
+        // Not a failed attempt: many clients send credentials only after a challenge.
+        Ok(None) if required => return Err(no_credentials()),
+        Ok(None) => Principal::anonymous(),
+        Err(error) => {
+            if let AuthError::Rejected { reason, .. } = &error {
+                let host = from.map(host::text).unwrap_or_default();
+                authorizer.audit.warn(&format!("HTTP authentication from {host} failed: {reason}"));
+                failed(node, from, reason).await;
+            }
+            return Err(error);
+        }
+    };
+    if !authorizer.is_exempt(&principal) {
+        node.catch_up().await?;
     }
-    let said = request
-        .headers()
-        .get(AUTHORIZATION)
-        .ok_or("log in with a user of this node, by HTTP's Basic authentication")?;
-    let words = said.to_str().ok().and_then(basic::read);
-    let who =
-        super::by_basic(node, from, words).await.ok_or("the name or the password is wrong")?;
-    rights(who)
+    Ok(authorizer.rights_of(&node.metadata, principal, from, NEEDS))
+}
+
+async fn identify(
+    node: &Arc<Node>,
+    header: Option<&str>,
+    subject: Option<&str>,
+) -> Result<Option<Identity>, AuthError> {
+    let doors = &node.config.doors;
+    let Some(header) = header else {
+        // This listener's truststore verified the certificate. With SASL it identifies no user.
+        let door = doors.iter().find(|door| door.tls().is_some()).filter(|door| !door.sasl);
+        let identity = door.zip(subject).map(|(door, subject)| by_certificate(door, subject));
+        return identity.transpose().map_err(AuthError::explained);
+    };
+    if let Some(given) = basic::read(header) {
+        return by_password(node, doors, given).await.map(Some);
+    }
+    let token = match header.split_once(' ') {
+        Some((scheme, token)) if scheme.eq_ignore_ascii_case("bearer") => {
+            Secret(token.trim().into())
+        }
+        _ => return Err(no_credentials()),
+    };
+    let mut reason = "OAUTHBEARER is not enabled".to_owned();
+    for door in doors.iter().filter(|door| door.bearer.is_some()) {
+        match by_bearer_token(node, door, &token).await {
+            Ok(identity) => return Ok(Some(identity)),
+            Err(why) => reason = why,
+        }
+    }
+    Err(AuthError::Rejected {
+        message: "Authentication failed: Invalid bearer token".into(),
+        reason,
+    })
+}
+
+fn no_credentials() -> AuthError {
+    let why = "authenticate with a broker user's password (Basic) or an OAuth token (Bearer)";
+    AuthError::explained(why.into())
 }

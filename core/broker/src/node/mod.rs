@@ -8,10 +8,12 @@
 //! brings requests to the groups, and has their topic made by a command; so does `schemas` for the
 //! registry.
 
+mod catch_up;
 mod conflict;
 mod peers;
 
 pub use crate::local::{Local, Parts};
+pub(crate) use catch_up::StaleMetadata;
 
 use crate::cluster::{Cluster, Membership, ask};
 use crate::commands;
@@ -22,7 +24,7 @@ use crate::newcomers::Newcomers;
 use crate::partitions::Partition;
 use crate::schemas::Schemas;
 use crate::security::logins::Logins;
-use crate::security::quotas::{Quotas, Taken};
+use crate::security::quotas::{Quota, QuotaType, Quotas};
 use crate::sessions::Sessions;
 use crate::waiters::Waiters;
 use parking_lot::Mutex;
@@ -61,6 +63,8 @@ pub struct Node {
     pub started_ms: i64,
     /// Partitions are being recovered in the background.
     recovering: AtomicBool,
+    /// See `catch_up`.
+    caught_up: AtomicBool,
     stop_waiters: Arc<Waiters>,
     pub(crate) reserved_ids: Mutex<Vec<ReservedId>>,
     conflict: conflict::ConflictGuard,
@@ -98,6 +102,7 @@ impl Node {
             producer_ids: Mutex::new((0, 0)),
             meters: Meters::default(),
             recovering: AtomicBool::new(false),
+            caught_up: AtomicBool::new(false),
             stop_waiters: Arc::default(),
             reserved_ids: Mutex::default(),
             conflict: conflict::ConflictGuard::default(),
@@ -231,9 +236,17 @@ impl Node {
 }
 
 impl Node {
-    /// Notes what a client has taken of this node; see [`Quotas::took`].
-    pub(crate) fn took(&self, peer: &Peer, client: &str, what: Taken, amount: f64) -> i32 {
-        self.quotas.took(&self.metadata, &*self.clock, peer, client, what, amount)
+    /// The quota that applies to this client, if any.
+    pub(crate) fn quota(&self, peer: &Peer, client_id: &str, kind: QuotaType) -> Option<Quota> {
+        self.quotas.find(&self.metadata, &self.clock, peer, client_id, kind)
+    }
+
+    /// Charges the client's quota, if it has one, and returns the throttle time in milliseconds.
+    pub(crate) fn charge(&self, peer: &Peer, client_id: &str, kind: QuotaType, amount: f64) -> i32 {
+        self.quota(peer, client_id, kind).map_or(0, |quota| {
+            quota.charge(amount);
+            quota.throttle(peer)
+        })
     }
 
     /// Takes note of what a connection asks for, while connections are new.

@@ -5,6 +5,7 @@
 //! The configuration and the node keep these parts, so none of them knows either: each is given the
 //! metadata or the clock that it needs.
 
+pub(crate) mod audit;
 mod certificates;
 mod files;
 pub mod kafka_nodes;
@@ -56,6 +57,8 @@ pub struct Door {
     pub rules: Rules,
     /// A login is good for so long; 0: for ever.
     pub reauth_ms: i64,
+    /// How long after its expiry an OAuth token is still accepted.
+    pub clock_skew_s: i64,
     pub bearer: Option<Bearer>,
     tls: Option<Encryption>,
 }
@@ -87,6 +90,7 @@ pub fn read(
         rules: Rules::parse(&of("", "ssl.principal.mapping.rules"))
             .map_err(|e| bad("ssl.principal.mapping.rules", &e))?,
         reauth_ms: of("", "connections.max.reauth.ms").parse().unwrap_or(0),
+        clock_skew_s: of("", "sasl.oauthbearer.clock.skew.seconds").parse().unwrap_or(0),
         bearer: None,
         tls: None,
     };

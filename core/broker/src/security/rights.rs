@@ -1,176 +1,242 @@
-//! Whether somebody may do what he asks for. Owns: when access control entries count, and who needs
-//! none. Does not own: the entries (`state::image`), how they are read (`auth::acl`), which right
-//! an API needs (`api::TABLE`).
+//! Authorization. Owns: when ACLs are enforced, who is exempt, and the logging of denials. Does not
+//! own: the ACLs (`state::image`), their evaluation (`auth::acl`), what APIs need (`api::TABLE`).
 //!
-//! Entries count as soon as there is one, or `authorizer.class.name` is set: a directory that Kafka
-//! guarded is guarded here. The program that opened this broker, other nodes, and whoever has the
-//! cluster's token may do everything.
+//! ACLs are enforced as soon as one exists or `authorizer.class.name` is set. The embedding
+//! program, other nodes and the holder of the cluster secret are exempt.
 
 use crate::metadata::Metadata;
 use crate::security::Door;
+use crate::security::audit::{AuditLog, clip};
 use crate::security::logins::address;
+use parking_lot::{Mutex, RwLock};
+use serde_json::json;
 use std::collections::HashSet;
 use std::net::IpAddr;
 use std::sync::Arc;
-use wellhead_auth::Principal;
 use wellhead_auth::acl::{Acls, CLUSTER, Kind, Operation};
+use wellhead_auth::{Principal, host};
 use wellhead_base::{Code, Error, Result};
 use wellhead_net::Peer;
+use wellhead_state::image::Image;
 
 /// An operation on a kind of resource.
 pub type Need = (Operation, Kind);
 
-/// The kind of principal that nobody can log in as.
+/// A principal type that no user can authenticate as.
 const OPERATOR: &str = "Operator";
 
-/// Who may do everything: the node itself, or who owns it.
+/// The principal of nodes and of the data directory's owner.
 pub(crate) fn operator() -> Principal {
     Principal::of(OPERATOR, "node")
 }
-pub(crate) fn is_operator(who: &Principal) -> bool {
-    who.kind() == OPERATOR
+pub(crate) fn is_operator(principal: &Principal) -> bool {
+    principal.kind() == OPERATOR
 }
 
-/// What the properties say.
-#[derive(Debug, Default)]
+/// The equivalent of Kafka's `StandardAuthorizer`.
 pub struct Authorizer {
-    /// Also without any entry.
+    /// ACLs are enforced even while there are none.
     pub always: bool,
+    pub(crate) audit: Arc<AuditLog>,
     super_users: HashSet<String>,
-    unguarded: bool,
+    allow_if_no_acl: bool,
+    /// Whether there were ACLs at the last change; None before any metadata is loaded.
+    had_acls: Mutex<Option<bool>>,
 }
 
 impl Authorizer {
-    pub fn read(class: &str, super_users: &str, unguarded: bool) -> Result<Authorizer> {
+    pub(crate) fn read(
+        class: &str,
+        super_users: &str,
+        allow_if_no_acl: bool,
+        audit: AuditLog,
+    ) -> Result<Authorizer> {
         let mut all = HashSet::new();
         for user in super_users.split(';').map(str::trim).filter(|u| !u.is_empty()) {
-            let p = Principal::parse(user).ok_or_else(|| {
+            let principal = Principal::parse(user).ok_or_else(|| {
                 Error::invalid_arg(format!(
                     "Invalid value \"{user}\" for configuration property \"super.users\": expected \
                      User:NAME, with semicolons between them"
                 ))
             })?;
-            all.insert(p.as_str().to_owned());
+            if principal.kind() != "User" {
+                tracing::warn!("super.users: {user} matches no client; write User:NAME");
+            }
+            all.insert(user.to_owned());
         }
-        Ok(Authorizer { always: !class.is_empty(), super_users: all, unguarded })
+        Ok(Authorizer {
+            always: !class.is_empty(),
+            audit: Arc::new(audit),
+            super_users: all,
+            allow_if_no_acl,
+            had_acls: Mutex::default(),
+        })
     }
 
-    /// Of who sent a request.
+    /// Costs one atomic load while ACLs are not enforced.
     pub(crate) fn rights(
         &self,
         metadata: &Metadata,
         peer: &Peer,
         needs: &'static [Need],
     ) -> Rights {
-        // Next to nothing where nobody is restricted.
-        if self.always || metadata.guarded() {
+        if self.enforces(metadata) {
             return self.rights_of(metadata, peer.principal(), address(peer), needs);
         }
-        Rights::all()
+        Rights(None)
     }
-    /// Without an address it is somebody in this process.
+
+    /// A client without an address is in this process.
     pub(crate) fn rights_of(
         &self,
         metadata: &Metadata,
-        who: Principal,
+        principal: Principal,
         from: Option<IpAddr>,
         needs: &'static [Need],
     ) -> Rights {
-        let free = !self.always && !metadata.guarded()
-            || is_operator(&who)
-            || self.super_users.contains(who.as_str());
-        let Some(host) = from.filter(|_| !free).map(|ip| ip.to_string()) else {
-            return Rights::all();
-        };
-        let acls = metadata.image().acls().clone();
-        Rights(Some(Arc::new(Limited { who, host, acls, unguarded: self.unguarded, needs })))
+        let restricted = self.enforces(metadata) && !self.is_exempt(&principal);
+        Rights(from.filter(|_| restricted).map(|from| {
+            Arc::new(Restricted {
+                principal,
+                host: host::text(from),
+                image: metadata.shared_image(),
+                audit: self.audit.clone(),
+                always: self.always,
+                allow_if_no_acl: self.allow_if_no_acl,
+                needs,
+            })
+        }))
     }
 
-    /// Why access control entries would mean nothing here: nobody says who he is.
+    pub(crate) fn is_exempt(&self, principal: &Principal) -> bool {
+        is_operator(principal) || self.super_users.contains(principal.as_str())
+    }
+
+    fn enforces(&self, metadata: &Metadata) -> bool {
+        self.always || metadata.guarded()
+    }
+
+    /// Whether this node neither authenticates clients nor enforces ACLs.
     pub(crate) fn knows_nobody(&self, metadata: &Metadata, doors: &[Door]) -> bool {
-        let known = doors.iter().any(Door::knows_its_guests);
-        !known && !self.always && !metadata.guarded()
+        !doors.iter().any(Door::knows_its_guests) && !self.enforces(metadata)
+    }
+
+    /// As [`Self::records_applied`], except that the metadata found at startup is not a change.
+    pub(crate) fn image_loaded(&self, image: &Image) {
+        let is_blank = image.first_record().is_some();
+        if !is_blank {
+            self.had_acls.lock().get_or_insert(!image.acls().is_empty());
+            self.records_applied(image);
+        }
+    }
+
+    /// Logs when ACL enforcement is switched on or off.
+    pub(crate) fn records_applied(&self, image: &Image) {
+        let enforced = !image.acls().is_empty();
+        if self.always || self.had_acls.lock().replace(enforced).unwrap_or(false) == enforced {
+            return;
+        }
+        self.audit.change("acl_enforcement", json!({ "enforced": enforced }));
+        if enforced {
+            tracing::warn!("ACLs are now enforced, because the first ACL was created");
+        } else {
+            tracing::warn!(
+                "ACLs are no longer enforced, because the last ACL was deleted: all clients have \
+                 full access. Set authorizer.class.name to deny access while there are no ACLs"
+            );
+        }
     }
 }
 
-/// What one client may do now.
-#[derive(Clone, Debug)]
-pub struct Rights(Option<Arc<Limited>>);
+/// Authorizes the operations of one request.
+#[derive(Clone)]
+pub struct Rights(Option<Arc<Restricted>>);
 
-#[derive(Debug)]
-struct Limited {
-    who: Principal,
+struct Restricted {
+    principal: Principal,
     host: String,
-    acls: Arc<Acls>,
-    unguarded: bool,
-    /// What may be asked.
+    /// Not a snapshot: holding one would make every ACL change copy all ACLs.
+    image: Arc<RwLock<Image>>,
+    audit: Arc<AuditLog>,
+    always: bool,
+    allow_if_no_acl: bool,
+    /// The operations that the request's API declares.
     needs: &'static [Need],
 }
 
-impl Limited {
-    fn may(&self, operation: Operation, kind: Kind, name: &str) -> bool {
-        let yes = self.acls.allow(&self.who, &self.host, operation, kind, name, self.unguarded);
-        if !yes {
-            tracing::debug!(
-                who = %self.who,
-                host = self.host,
-                "not allowed: {} on {} {name}",
-                operation.name(),
-                kind.name()
-            );
-        }
-        yes
-    }
-}
-
 impl Rights {
-    pub(crate) fn all() -> Rights {
-        Rights(None)
-    }
-    pub fn may(&self, operation: Operation, kind: Kind, name: &str) -> bool {
-        let Some(l) = &self.0 else { return true };
+    /// Checks without logging: for filtering a list, or for one of several sufficient permissions.
+    pub fn permits(&self, operation: Operation, kind: Kind, name: &str) -> bool {
+        let Some(client) = &self.0 else { return true };
         debug_assert!(
-            l.needs.contains(&(operation, kind)),
+            client.needs.contains(&(operation, kind)),
             "api::TABLE does not say that {} on {} is needed",
             operation.name(),
             kind.name()
         );
-        l.may(operation, kind, name)
+        client.permits(operation, kind, name)
+    }
+
+    /// Checks an operation that the client requested, and logs a denial.
+    pub fn may(&self, operation: Operation, kind: Kind, name: &str) -> bool {
+        let allowed = self.permits(operation, kind, name);
+        if !allowed && let Some(client) = &self.0 {
+            client.log_denial(operation.name(), kind.name(), clip(name));
+        }
+        allowed
     }
     pub fn topic(&self, operation: Operation, name: &str) -> Result<(), Code> {
-        if self.may(operation, Kind::Topic, name) {
-            Ok(())
-        } else {
-            Err(Code::TOPIC_AUTHORIZATION_FAILED)
-        }
+        self.may(operation, Kind::Topic, name).then_some(()).ok_or(Code::TOPIC_AUTHORIZATION_FAILED)
     }
     pub fn group(&self, operation: Operation, name: &str) -> Result<(), Code> {
-        if self.may(operation, Kind::Group, name) {
-            Ok(())
-        } else {
-            Err(Code::GROUP_AUTHORIZATION_FAILED)
-        }
+        self.may(operation, Kind::Group, name).then_some(()).ok_or(Code::GROUP_AUTHORIZATION_FAILED)
     }
     pub fn cluster(&self, operation: Operation) -> Result<(), Code> {
-        if self.may(operation, Kind::Cluster, CLUSTER) {
-            Ok(())
-        } else {
-            Err(Code::CLUSTER_AUTHORIZATION_FAILED)
-        }
+        let allowed = self.may(operation, Kind::Cluster, CLUSTER);
+        allowed.then_some(()).ok_or(Code::CLUSTER_AUTHORIZATION_FAILED)
     }
-    /// Whether there is any topic with which this may be done.
+
+    /// Whether the operation is allowed on at least one topic. Logs nothing.
     pub fn some_topic(&self, operation: Operation) -> bool {
-        let Some(l) = &self.0 else { return true };
-        l.acls.allow_some(&l.who, &l.host, operation, Kind::Topic, l.unguarded)
+        let Some(c) = &self.0 else { return true };
+        c.check(|acls| {
+            acls.allow_some(&c.principal, &c.host, operation, Kind::Topic, c.allow_if_no_acl)
+        })
     }
-    /// Those of `all`, a set of bits, that may be done.
+
+    /// The allowed operations among `all`, a bit set. Logs nothing.
     pub fn operations(&self, kind: Kind, name: &str, all: i32) -> i32 {
-        if self.0.is_none() {
-            return all;
-        }
-        let may = |o: &&Operation| {
-            all & 1 << (**o as i8) != 0 && self.0.as_ref().is_some_and(|l| l.may(**o, kind, name))
-        };
-        Operation::ALL.iter().filter(may).fold(0, |set, o| set | 1 << (*o as i8))
+        let Some(client) = &self.0 else { return all };
+        let allowed =
+            |o: &&Operation| all & 1 << (**o as i8) != 0 && client.permits(**o, kind, name);
+        Operation::ALL.iter().filter(allowed).fold(0, |set, o| set | 1 << (*o as i8))
+    }
+}
+
+impl Restricted {
+    fn check(&self, allowed: impl FnOnce(&Acls) -> bool) -> bool {
+        let image = self.image.read_recursive();
+        !self.always && image.acls().is_empty() || allowed(image.acls())
+    }
+
+    fn permits(&self, operation: Operation, kind: Kind, name: &str) -> bool {
+        self.check(|acls| {
+            acls.allow(&self.principal, &self.host, operation, kind, name, self.allow_if_no_acl)
+        })
+    }
+
+    fn log_denial(&self, operation: &str, kind: &str, name: &str) {
+        let (principal, host) = (clip(self.principal.as_str()), &self.host);
+        self.audit
+            .warn(&format!("denied {operation} on {kind} {name:?} to {principal:?} from {host}"));
+        self.audit.client_event("denied", || {
+            json!({
+                "principal": principal,
+                "host": host,
+                "operation": operation,
+                "resource_type": kind,
+                "resource": name,
+            })
+        });
     }
 }

@@ -10,7 +10,8 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock};
-use wellhead_auth::Principal;
+use tokio::sync::Notify;
+use wellhead_auth::{Principal, host};
 use wellhead_base::TopicId;
 use wellhead_base::limits::STRANGERS_REQUEST_BYTES_MAX;
 
@@ -84,6 +85,8 @@ pub struct Peer {
     pub listener: usize,
     /// The subject of the certificate that the client has shown.
     pub subject: Option<String>,
+    /// When that certificate expires, in seconds since the epoch.
+    pub certificate_expires_s: Option<i64>,
     /// It has shown the key that follows from the cluster's secret (`tls::Nodes`).
     pub key_of_nodes: bool,
     /// Who it is, as far as that is known.
@@ -94,6 +97,9 @@ pub struct Peer {
     until_ms: AtomicI64,
     /// It took too much: no request is begun before.
     held_until_ms: AtomicI64,
+    /// Why the service has closed the connection.
+    close_reason: OnceLock<String>,
+    closing: Notify,
     /// What the client says that it is, if that is one of these.
     pub software: OnceLock<Software>,
     /// The node of the same cluster at the other side, once it has proven to be one.
@@ -121,11 +127,14 @@ impl Peer {
             local,
             listener,
             subject: None,
+            certificate_expires_s: None,
             key_of_nodes: false,
             principal,
             stranger,
             until_ms: AtomicI64::new(i64::MAX),
             held_until_ms: AtomicI64::new(0),
+            close_reason: OnceLock::new(),
+            closing: Notify::new(),
             software: OnceLock::new(),
             node: OnceLock::new(),
             guest: OnceLock::new(),
@@ -162,6 +171,20 @@ impl Peer {
         let left = if until > 0 { until - now_ms() } else { 0 };
         u64::try_from(left).ok().filter(|ms| *ms > 0).map(std::time::Duration::from_millis)
     }
+    /// Closes a TCP connection, and drops the responses that are still pending.
+    pub fn close(&self, reason: String) {
+        if self.close_reason.set(reason).is_ok() {
+            self.closing.notify_one();
+        }
+    }
+    pub fn close_reason(&self) -> Option<&str> {
+        self.close_reason.get().map(String::as_str)
+    }
+    /// Waits for [`Self::close`], and returns its reason.
+    pub(super) async fn closed(&self) -> String {
+        self.closing.notified().await;
+        self.close_reason().unwrap_or_default().to_owned()
+    }
     pub fn is_stranger(&self) -> bool {
         self.stranger.load(Ordering::Acquire)
     }
@@ -176,10 +199,10 @@ impl Peer {
             Endpoint::Embedded(_) => true,
         }
     }
-    /// The client's address without its port, or `embedded`.
+    /// The client's address in Kafka's spelling, or `embedded`.
     pub fn host(&self) -> String {
         match &self.remote {
-            Endpoint::Tcp(a) => a.ip().to_string(),
+            Endpoint::Tcp(a) => host::text(a.ip()),
             Endpoint::Embedded(_) => "embedded".to_owned(),
         }
     }

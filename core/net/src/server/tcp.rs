@@ -82,10 +82,15 @@ async fn serve_tcp(
     let id = shared.next_id.fetch_add(1, Ordering::Relaxed);
     let mut peer = Peer::new(id, Endpoint::Tcp(remote), Endpoint::Tcp(local), listener);
     (peer.subject, peer.key_of_nodes) = (shown.subject, shown.key_of_nodes);
+    peer.certificate_expires_s = wire.certificate_expires_s();
     let peer = Arc::new(peer);
     shared.service.connected(&peer);
     // The socket closes when what there is to say of it has been said.
-    let reason = TcpConnection::new(&shared, &peer, &mut wire).run().await;
+    let reason = tokio::select! {
+        biased;
+        why = peer.closed() => End::Complaint(why.into()),
+        end = TcpConnection::new(&shared, &peer, &mut wire).run() => end,
+    };
     shared.service.disconnected(&peer);
     match reason {
         End::Quiet => {}

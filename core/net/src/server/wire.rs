@@ -75,6 +75,19 @@ impl Wire {
         }
     }
 
+    /// When the client's certificate expires, in seconds since the epoch.
+    pub fn certificate_expires_s(&self) -> Option<i64> {
+        match self {
+            Wire::Plain(_) => None,
+            #[cfg(feature = "tls")]
+            Wire::Tls { stream, .. } => {
+                let der = stream.get_ref().1.peer_certificates()?.first()?;
+                let (_, certificate) = x509_parser::parse_x509_certificate(der).ok()?;
+                Some(certificate.validity().not_after.timestamp())
+            }
+        }
+    }
+
     /// Waits until there is something to read, or the end.
     pub async fn readable(&mut self) -> io::Result<()> {
         match self {

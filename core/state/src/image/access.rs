@@ -40,7 +40,7 @@ impl std::fmt::Debug for NewPassword {
 }
 
 impl Image {
-    pub fn acls(&self) -> &Arc<Acls> {
+    pub fn acls(&self) -> &Acls {
         &self.acls
     }
     /// What is kept of a user's password.
@@ -61,13 +61,14 @@ impl Image {
         asked: Vec<Result<Acl, Error>>,
         rng: &mut Rng,
     ) -> Decision<Vec<Result<(), Error>>> {
-        let mut known: BTreeSet<&Acl> = self.acls.iter().map(|(_, a)| a).collect();
+        let mut added: BTreeSet<&Acl> = BTreeSet::new();
         let mut records = Vec::new();
         let mut response = Vec::with_capacity(asked.len());
         for one in &asked {
             let checked = one.as_ref().map_err(Clone::clone).and_then(|a| check(a).map(|()| a));
             if let Ok(acl) = &checked
-                && known.insert(acl)
+                && !self.acls.contains(acl)
+                && added.insert(acl)
             {
                 records.push(Record::Acl { id: self.new_acl_id(rng), acl: (*acl).clone() });
             }
@@ -97,25 +98,32 @@ impl Image {
         }
     }
 
-    /// Deletes what each filter matches, and says what that was.
-    pub fn delete_acls(&self, filters: &[Filter]) -> Decision<Vec<Vec<Acl>>> {
-        let mut gone = BTreeSet::new();
-        let response = filters
-            .iter()
-            .map(|f| {
-                let matched = self.acls.iter().filter(|(_, a)| f.matches(a));
-                matched
-                    .map(|(id, a)| {
-                        gone.insert(id);
-                        a.clone()
-                    })
-                    .collect()
-            })
-            .collect();
-        Decision {
-            records: gone.into_iter().map(|id| Record::RemoveAcl { id }).collect(),
-            response,
+    /// Deletes and returns the ACLs that each filter matches, or nothing if they are too many.
+    pub fn delete_acls(&self, filters: &[Filter]) -> Decision<Result<Vec<Vec<Acl>>, Error>> {
+        let too_many = |what: &str| {
+            let why = format!(
+                "more than {METADATA_RECORDS_PER_REQUEST_MAX} {what} in one DeleteAcls request; \
+                 nothing was deleted. Use several requests with narrower filters"
+            );
+            Decision { records: Vec::new(), response: Err(refuse(Code::POLICY_VIOLATION, why)) }
+        };
+        if filters.len() > METADATA_RECORDS_PER_REQUEST_MAX {
+            return too_many("filters");
         }
+        let (mut ids, mut matches) = (BTreeSet::new(), 0);
+        let mut deleted = vec![Vec::new(); filters.len()];
+        for (filter, deleted) in filters.iter().zip(&mut deleted) {
+            for (id, acl) in self.acls.iter().filter(|(_, acl)| filter.matches(acl)) {
+                matches += 1;
+                if matches > METADATA_RECORDS_PER_REQUEST_MAX {
+                    return too_many("matching ACLs");
+                }
+                ids.insert(id);
+                deleted.push(acl.clone());
+            }
+        }
+        let records = ids.into_iter().map(|id| Record::RemoveAcl { id }).collect();
+        Decision { records, response: Ok(deleted) }
     }
 
     /// The outcomes are by user, each once, in the order of the first time that he is named.
@@ -153,7 +161,27 @@ impl Image {
             };
             places.get(name.as_str()).is_some_and(|place| response[*place].1.is_ok())
         });
+        records.extend(self.remove_tokens_of_deleted_users(&records));
         Decision { records, response }
+    }
+
+    /// Removes the delegation tokens owned or requested by users who lose their last credential.
+    fn remove_tokens_of_deleted_users(&self, changes: &[Record]) -> Vec<Record> {
+        let (mut removals, mut kept) = (BTreeMap::<&str, usize>::new(), BTreeSet::new());
+        for change in changes {
+            match change {
+                Record::RemoveUser { name, .. } => *removals.entry(name).or_default() += 1,
+                Record::User { name, .. } => drop(kept.insert(name.as_str())),
+                _ => {}
+            }
+        }
+        removals.retain(|name, count| self.users[*name].len() == *count && !kept.contains(name));
+        let deleted = |principal: &str| {
+            principal.strip_prefix("User:").is_some_and(|name| removals.contains_key(name))
+        };
+        let orphans =
+            self.tokens.iter().filter(|(_, t)| deleted(&t.owner) || deleted(&t.requester));
+        orphans.map(|(id, _)| Record::RemoveToken { id: id.clone() }).collect()
     }
 
     fn alter_user(&self, one: &AlterUser) -> Result<Record, Error> {

@@ -47,8 +47,21 @@ fn entries_are_made_once_and_deleted_by_filter() {
     };
     let gone =
         image.delete_acls(&[filter(Some("User:ann")), filter(None), filter(Some("User:eve"))]);
-    assert_eq!(replayed(&mut image, gone).iter().map(Vec::len).collect::<Vec<_>>(), [1, 2, 0]);
+    assert_eq!(
+        replayed(&mut image, gone).unwrap().iter().map(Vec::len).collect::<Vec<_>>(),
+        [1, 2, 0]
+    );
     assert!(image.acls().is_empty());
+
+    for (principal, count) in [("User:ann", 10_000), ("User:bob", 1)] {
+        let asked = (0..count).map(|i| Ok(acl(principal, &i.to_string()))).collect();
+        let made = image.create_acls(asked, &mut rng);
+        replayed(&mut image, made);
+    }
+    let refused = image.delete_acls(&[filter(None)]);
+    assert!(refused.records.is_empty());
+    assert!(refused.response.unwrap_err().message().contains("10000 matching ACLs"));
+    assert_eq!(image.delete_acls(&[filter(Some("User:ann"))]).records.len(), 10_000);
 }
 
 #[test]
@@ -134,4 +147,15 @@ fn the_most_special_quota_counts() {
         [Some(5), Some(4), Some(3), Some(3)]
     );
     assert!(image.quota_of("consumer_byte_rate", "ann", "c").is_none());
+}
+
+#[test]
+fn an_ipv6_quota_applies_in_any_spelling() {
+    for spelling in ["::1", "0:0:0:0:0:0:0:1"] {
+        let mut image = Image::new(settings());
+        let entity = Entity::from([("ip".to_owned(), Some(spelling.to_owned()))]);
+        image.replay_quota(&entity, "connection_creation_rate", Some(Rate(5.0)));
+        assert_eq!(image.quota_of_address("0:0:0:0:0:0:0:1"), Some(5.0));
+        assert_eq!(image.quota_of_address("0:0:0:0:0:0:0:2"), None);
+    }
 }

@@ -4,6 +4,7 @@
 
 use super::{Decision, Image, Record, refuse};
 use std::collections::{BTreeMap, BTreeSet};
+use wellhead_auth::host;
 use wellhead_base::limits::METADATA_RECORDS_PER_REQUEST_MAX;
 use wellhead_base::{Code, Error};
 
@@ -112,7 +113,7 @@ impl Image {
         })
     }
 
-    /// Connections in a second from one address.
+    /// Connections per second from one address, which is spelled as by [`host::text`].
     pub fn quota_of_address(&self, ip: &str) -> Option<f64> {
         let of = |name: Option<String>| {
             self.quotas
@@ -120,7 +121,13 @@ impl Image {
                 .get(OF_ADDRESSES[0])
                 .map(|r| r.0)
         };
-        of(Some(ip.to_owned())).or_else(|| of(None))
+        // IPv6 addresses are stored as the administrator spelled them.
+        let other_spelling = || {
+            let first = ip.contains(':').then(|| Entity::from([("ip".to_owned(), None)]))?;
+            let names = self.quotas.range(first..).map_while(|(entity, _)| entity.get("ip"));
+            of(Some(names.flatten().find(|name| host::canonical(name) == ip)?.clone()))
+        };
+        of(Some(ip.to_owned())).or_else(other_spelling).or_else(|| of(None))
     }
 
     /// The quota of a user and his client, the most special first as Kafka orders them, with whom

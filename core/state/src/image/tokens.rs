@@ -58,7 +58,8 @@ pub struct OfToken {
     pub secret: Vec<u8>,
     /// The token's own.
     pub password: Vec<u8>,
-    pub who: String,
+    /// None for the cluster's owner, who may renew and expire every token.
+    pub who: Option<String>,
     /// Below zero: the usual time to renew it, and at once to end it.
     pub period_ms: i64,
 }
@@ -111,7 +112,7 @@ impl Image {
         let found =
             self.tokens.iter().find(|(id, _)| same(&token_password(&of.secret, id), &of.password));
         let (id, token) = found.ok_or(Code::DELEGATION_TOKEN_NOT_FOUND)?;
-        if token.is_of(&of.who) {
+        if of.who.as_deref().is_none_or(|who| token.is_of(who)) {
             Ok((id, token))
         } else {
             Err(Code::DELEGATION_TOKEN_OWNER_MISMATCH)
@@ -200,7 +201,7 @@ mod tests {
         let of = |who: &str, period_ms| OfToken {
             secret: b"s".to_vec(),
             password: token_password(b"s", &id),
-            who: who.into(),
+            who: Some(who.into()),
             period_ms,
         };
         let d = image.renew_token(&of("User:bob", -1), LIVES, 50);
