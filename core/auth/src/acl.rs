@@ -1,8 +1,8 @@
 //! Access control lists as Kafka's `StandardAuthorizer` reads them.
 //!
-//! A list entry says that somebody may, or may not, do something to one resource or to all whose names
-//! begin alike. What is denied is denied, whatever else is allowed; what nobody allows is not, unless
-//! no entry speaks of the resource at all and the broker lets everybody in then.
+//! A list entry says that somebody may, or may not, do something to one resource or to all whose
+//! names begin alike. What is denied is denied, whatever else is allowed; what nobody allows is
+//! not, unless no entry speaks of the resource at all and the broker lets everybody in then.
 
 mod index;
 
@@ -268,7 +268,8 @@ mod tests {
     }
 
     proptest! {
-        /// Removing one entry took others of the resource with it, in another broker (CVE-2024-27309).
+        /// Removing one entry took others of the resource with it, in another broker
+        /// (CVE-2024-27309).
         #[test]
         fn entries_come_and_go_one_by_one(steps in proptest::collection::vec((0u8..12, 0usize..6, 0usize..3, 0usize..4, any::<bool>(), any::<bool>()), 1..60)) {
             let (mut all, mut list) = (Acls::default(), BTreeMap::new());

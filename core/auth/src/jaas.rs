@@ -1,5 +1,6 @@
 //! Lines of Java's login configuration, as Kafka's properties hold them:
-//! `org.apache.kafka.common.security.plain.PlainLoginModule required username="a" password="b" user_c="d";`
+//! `org.apache.kafka.common.security.plain.PlainLoginModule required username="a" password="b"
+//! user_c="d";`
 
 use crate::Secret;
 use std::collections::BTreeMap;

@@ -1,8 +1,8 @@
-//! Who somebody is and what he may do: Kafka's principals, the words of its SASL mechanisms, and its
-//! access control lists.
+//! Who somebody is and what he may do: Kafka's principals, the words of its SASL mechanisms, and
+//! its access control lists.
 //!
-//! Owns: both sides of each mechanism, so that they are tested against each other; the decision of an
-//! authorizer. Does not own: connections and Kafka's requests around the words (`net`, `broker`,
+//! Owns: both sides of each mechanism, so that they are tested against each other; the decision of
+//! an authorizer. Does not own: connections and Kafka's requests around the words (`net`, `broker`,
 //! `client`), where users and lists are kept (`state::image`), TLS (`net`).
 //!
 //! Pure: random bytes and the time come in as arguments. No secret has a `Debug` that shows it.

@@ -1,4 +1,5 @@
-//! SASL PLAIN (RFC 4616): name and password as they are, so that only TLS makes it good for a network.
+//! SASL PLAIN (RFC 4616): name and password as they are, so that only TLS makes it good for a
+//! network.
 
 use crate::Secret;
 

@@ -131,7 +131,8 @@ impl Credential {
             iterations,
         }
     }
-    /// Of somebody who does not exist; `secret` is the server's own. Nothing proves to know its password.
+    /// Of somebody who does not exist; `secret` is the server's own. Nothing proves to know its
+    /// password.
     pub fn of_nobody(mechanism: Mechanism, user: &str, secret: &[u8]) -> Credential {
         let drawn = |what: &str| mechanism.hmac(secret, format!("{what} {user}").as_bytes());
         Credential {

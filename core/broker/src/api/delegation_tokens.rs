@@ -25,11 +25,12 @@ use wellhead_wire::messages::{
 
 const RENEWERS_MAX: usize = 100;
 
-/// Whether this one may ask at all.
-fn asker(peer: &Peer) -> Result<Principal, Code> {
+/// The principal, if it may use these APIs: a user, or the owner of a node that has users.
+fn asker(node: &Node, peer: &Peer) -> Result<Principal, Code> {
     let who = peer.principal();
     let known = who.kind() == "User" && who != Principal::anonymous() && !who.by_token;
-    if known || is_operator(&who) {
+    let has_users = !node.config.authorizer.knows_nobody(&node.metadata, &node.config.doors);
+    if known || is_operator(&who) && has_users {
         Ok(who)
     } else {
         Err(Code::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED)
@@ -59,7 +60,7 @@ pub(super) fn create(
     let rights = context.rights(node);
     let renewers: Vec<_> =
         request.renewers.iter().map(|r| (r.principal_type.as_str(), &r.principal_name)).collect();
-    let checked = asker(&context.peer).and_then(|_| {
+    let checked = asker(node, &context.peer).and_then(|_| {
         // The directory's owner is not a user, and can only create tokens for users.
         if is_operator(&owner) {
             return Err(Code::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED);
@@ -132,7 +133,7 @@ async fn with(
     period_ms: i64,
     renew: bool,
 ) -> Result<i64, Code> {
-    let who = Some(asker(peer)?).filter(|who| !is_operator(who)).map(|who| who.to_string());
+    let who = Some(asker(node, peer)?).filter(|who| !is_operator(who)).map(|who| who.to_string());
     let secret = tokens::secret(node).await.ok_or(Code::DELEGATION_TOKEN_AUTH_DISABLED)?;
     let of = OfToken { secret, password, who, period_ms };
     let (lives, now_ms) = (tokens::lifetimes(node), node.clock.wall_ms());
@@ -183,7 +184,7 @@ pub(super) fn describe(
 ) -> Result<Answer, DecodeError> {
     let request: DescribeDelegationTokenRequest = body.decode(&context)?;
     let (node, who, rights, tells_requester) =
-        (node.clone(), asker(&context.peer), context.rights(node), context.version() >= 3);
+        (node.clone(), asker(node, &context.peer), context.rights(node), context.version() >= 3);
     Ok(context.alone(async move {
         let refused = |code: Code| DescribeDelegationTokenResponse {
             error_code: code.get(),
