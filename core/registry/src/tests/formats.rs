@@ -42,7 +42,8 @@ fn pattern_properties_are_matched_or_assumed_to_match() {
         (r"^(a)\1", "aa", 409),
         ("(?<=a)b", "ab", 409),
     ] {
-        let old = json!({"patternProperties": {pattern: {"type": "string"}}, "additionalProperties": false});
+        let patterns = json!({pattern: {"type": "string"}});
+        let old = json!({"patternProperties": patterns, "additionalProperties": false});
         let mut new = old.clone();
         new["properties"] = json!({name: {"type": "integer"}});
         assert_eq!(evolve(&old, &new), status, "{pattern} {name}");

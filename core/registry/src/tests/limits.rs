@@ -18,7 +18,10 @@ fn event(i: usize, fields: Value) -> Value {
 fn long_unions_are_compared_within_the_small_budget() {
     let avro: fn(usize) -> Value =
         |n| (0..n).rev().map(|i| event(i, json!([{"name": "a", "type": "int"}]))).collect();
-    let constants = |n| json!({"oneOf": (0..n).rev().map(|i| json!({"const": i, "title": "t"})).collect::<Value>()});
+    let constants = |n| {
+        let branches: Value = (0..n).rev().map(|i| json!({"const": i, "title": "t"})).collect();
+        json!({"oneOf": branches})
+    };
     let changed = |n| {
         let branch = |i| json!({"properties": {"a": {"const": i}}, "maxProperties": n});
         json!({"anyOf": (0..n).map(branch).collect::<Value>()})
@@ -35,7 +38,8 @@ fn long_unions_are_compared_within_the_small_budget() {
 fn a_long_chain_of_types_names_the_depth_limit() {
     let chain = |n: usize, title: &str| {
         let link = |i: usize| json!({"properties": {"a": {"$ref": format!("#/x/{}", i + 1)}}});
-        json!({"$ref": "#/x/0", "title": title, "x": (0..n).map(link).chain([json!({})]).collect::<Value>()})
+        let links: Value = (0..n).map(link).chain([json!({})]).collect();
+        json!({"$ref": "#/x/0", "title": title, "x": links})
     };
     let mut r = Registry::default();
     for (subject, n) in [("a", 290), ("b", 1000)] {
