@@ -3,6 +3,7 @@
 //! A type that streams have holds the column; what is nested (structs, maps, lists of them) becomes
 //! JSON, and what is neither its text.
 
+use crate::batch::{BATCH_BYTES, decoded_bytes};
 use crate::found::{Found, Told, short};
 use crate::options::{As, Options};
 use crate::rows::{Column, Opened, Rows, column};
@@ -322,7 +323,10 @@ impl Rows for Batches {
                 Some(b) => b.map_err(|e| Error::invalid_arg(e.to_string()))?,
             },
         };
-        let n = rows.min(batch.num_rows());
+        let mut n = rows.min(batch.num_rows());
+        while n > 1 && decoded_bytes(batch.slice(0, n).columns()) > BATCH_BYTES {
+            n /= 2;
+        }
         if n < batch.num_rows() {
             self.rest = Some(batch.slice(n, batch.num_rows() - n));
         }

@@ -39,6 +39,15 @@ fn cannot(e: io::Error) -> Error {
     }
 }
 
+fn block_too_large() -> io::Error {
+    let why = format!(
+        "a block exceeds the limit of {} MiB per Avro block: unless the file is damaged, write it \
+         with a smaller sync interval",
+        BLOCK_BYTES_MAX >> 20
+    );
+    io::Error::new(io::ErrorKind::InvalidData, why)
+}
+
 /// A number of seven bits a byte, the sign in the lowest bit.
 fn long(from: &mut impl Read) -> io::Result<i64> {
     let (mut x, mut byte) = (0u64, [0]);
@@ -53,13 +62,12 @@ fn long(from: &mut impl Read) -> io::Result<i64> {
 }
 /// Bytes behind their number. Memory grows with what comes, and not with what is claimed.
 fn bytes(from: &mut impl Read) -> io::Result<Vec<u8>> {
-    let n = u64::try_from(long(from)?).ok().filter(|n| *n <= BLOCK_BYTES_MAX);
-    let n = n.ok_or_else(|| {
-        io::Error::new(
-            io::ErrorKind::InvalidData,
-            format!("a length beyond {} MB", BLOCK_BYTES_MAX >> 20),
-        )
+    let n = u64::try_from(long(from)?).map_err(|_| {
+        io::Error::new(io::ErrorKind::InvalidData, "a length is negative: the file is damaged")
     })?;
+    if n > BLOCK_BYTES_MAX {
+        return Err(block_too_large());
+    }
     let mut out = Vec::new();
     if from.take(n).read_to_end(&mut out)? as u64 != n {
         return Err(io::ErrorKind::UnexpectedEof.into());
@@ -81,7 +89,11 @@ pub fn open(source: Source, options: &Options) -> Result<Opened> {
             if n < 0 {
                 long(&mut from)?;
             }
-            for _ in 0..n.saturating_abs().min(ENTRIES_MAX) {
+            if n.saturating_abs() > ENTRIES_MAX {
+                let why = format!("the Avro header exceeds the limit of {ENTRIES_MAX} entries");
+                return Err(io::Error::new(io::ErrorKind::InvalidData, why));
+            }
+            for _ in 0..n.abs() {
                 let (key, value) = (bytes(&mut from)?, bytes(&mut from)?);
                 let value = || String::from_utf8_lossy(&value).into_owned();
                 match &key[..] {
@@ -131,7 +143,7 @@ fn objects_as_json(ty: &mut Type) {
 
 fn unpack(codec: &str, packed: Vec<u8>) -> io::Result<Vec<u8>> {
     let mut out = Vec::new();
-    let mut all = |from: &mut dyn Read| from.take(BLOCK_BYTES_MAX).read_to_end(&mut out);
+    let mut all = |from: &mut dyn Read| from.take(BLOCK_BYTES_MAX + 1).read_to_end(&mut out);
     match codec {
         "null" => return Ok(packed),
         "deflate" => all(&mut flate2::read::DeflateDecoder::new(&packed[..]))?,
@@ -146,10 +158,7 @@ fn unpack(codec: &str, packed: Vec<u8>) -> io::Result<Vec<u8>> {
                 .map(|n| &packed[..n])
                 .ok_or(io::ErrorKind::UnexpectedEof)?;
             if snap::raw::decompress_len(body)? as u64 > BLOCK_BYTES_MAX {
-                return Err(io::Error::new(
-                    io::ErrorKind::InvalidData,
-                    "a block that is too large",
-                ));
+                return Err(block_too_large());
             }
             return Ok(snap::raw::Decoder::new().decompress_vec(body)?);
         }
@@ -160,7 +169,7 @@ fn unpack(codec: &str, packed: Vec<u8>) -> io::Result<Vec<u8>> {
             ));
         }
     };
-    Ok(out)
+    if out.len() as u64 > BLOCK_BYTES_MAX { Err(block_too_large()) } else { Ok(out) }
 }
 
 impl Rows for Avro {

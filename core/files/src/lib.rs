@@ -11,6 +11,7 @@
 
 mod arrow;
 mod avro;
+mod batch;
 mod csv;
 mod encoding;
 mod event_time;
@@ -42,7 +43,7 @@ pub use found::{BadRow, Found, Told};
 pub use number::Decimal;
 pub use options::{As, Format, NAMES, Options, ReadOptions};
 pub use pack::{ENDINGS as PACKED, Writer};
-pub use parquet::{About, about, footer_needs_repair};
+pub use parquet::{About, about, footer_needs_repair, parquet_row_bytes};
 pub use paths::paths;
 pub use progress::Progress;
 pub use reader::{Reader, open, read, table};

@@ -1,5 +1,6 @@
 //! Lines of text, as of a log: one column.
 
+use crate::batch::BATCH_BYTES;
 use crate::found::Told;
 use crate::options::Options;
 use crate::rows::{Column, Opened, Rows, Text};
@@ -12,8 +13,6 @@ use wellhead_streams::Type;
 
 /// The most bytes of a line.
 const LINE_BYTES_MAX: usize = 64 << 20;
-/// A batch ends when its rows had so many bytes.
-const BATCH_BYTES: usize = 8 << 20;
 
 struct Lines {
     from: Text,
@@ -60,7 +59,11 @@ impl Rows for Lines {
             if line.len() == LINE_BYTES_MAX {
                 return Err(Error::new(
                     Code::FS,
-                    format!("line {} has more than {} MB", self.line, LINE_BYTES_MAX >> 20),
+                    format!(
+                        "line {} exceeds the limit of {} MiB per line",
+                        self.line,
+                        LINE_BYTES_MAX >> 20
+                    ),
                 ));
             }
             if self.line <= self.skip as u64 {

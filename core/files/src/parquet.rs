@@ -1,17 +1,19 @@
 //! Parquet files. What is in them is said by themselves; only the wanted columns are read.
 
 mod footer;
+mod size;
 mod thrift;
 
 pub use footer::footer_needs_repair;
 
 use crate::arrow::{as_uuid, convert, found, told};
+use crate::batch::{BATCH_BYTES, batch_rows};
 use crate::found::{Found, Told};
 use crate::options::Options;
 use crate::progress::Progress;
 use crate::rows::{Column, Opened, Rows};
 use crate::source::{Source, plain};
-use arrow_array::ArrayRef;
+use arrow_array::{ArrayRef, RecordBatch};
 use arrow_schema::{DataType, Field, Schema};
 use parquet::arrow::ProjectionMask;
 use parquet::arrow::arrow_reader::{
@@ -22,6 +24,10 @@ use parquet::schema::types::Type;
 use std::fs::File;
 use wellhead_base::{Code, Error, Result};
 
+/// The batch size in a row group that exceeds [`BATCH_BYTES`]. Only the mean size of its rows is
+/// known, and the large ones may be adjacent.
+const LARGE_GROUP_BATCH_ROWS: usize = 1_024;
+
 struct Parquet {
     file: File,
     about: ArrowReaderMetadata,
@@ -29,6 +35,7 @@ struct Parquet {
     columns: Vec<Column>,
     wanted: Vec<usize>,
     reader: Option<ParquetRecordBatchReader>,
+    next_group: usize,
     progress: Progress,
     read: u64,
 }
@@ -128,10 +135,51 @@ pub fn open(source: Source, options: &Options) -> Result<Opened> {
         columns: columns.clone(),
         wanted,
         reader: None,
+        next_group: 0,
         progress,
         read: 0,
     };
     Ok(Opened { columns, found, rows: Box::new(rows) })
+}
+
+/// The estimated size of a decoded row in a Parquet file's widest row group.
+pub fn parquet_row_bytes(path: &std::path::Path) -> Option<usize> {
+    let file = File::open(path).ok()?;
+    let footer = footer::load(&file).ok()?;
+    let groups = footer.metadata().row_groups().iter().enumerate();
+    // A query may skip most of the file, so only the first group's dictionaries are read.
+    groups.map(|(i, group)| size::row_bytes(group, |_| true, (i == 0).then_some(&file))).max()
+}
+
+impl Parquet {
+    /// Reads each row group with a batch size that fits the width of its rows.
+    fn next_batch(&mut self, rows_max: usize) -> Result<Option<RecordBatch>> {
+        loop {
+            if let Some(batch) = self.reader.as_mut().and_then(Iterator::next) {
+                return batch.map(Some).map_err(broken);
+            }
+            self.reader = None;
+            let Some(group) = self.about.metadata().row_groups().get(self.next_group) else {
+                return Ok(None);
+            };
+            let mask =
+                ProjectionMask::roots(self.about.parquet_schema(), self.wanted.iter().copied());
+            let row_bytes =
+                size::row_bytes(group, |leaf| mask.leaf_included(leaf), Some(&self.file));
+            let mut rows = batch_rows(row_bytes, rows_max);
+            if row_bytes.saturating_mul(group.num_rows() as usize) > BATCH_BYTES {
+                rows = rows.min(LARGE_GROUP_BATCH_ROWS);
+            }
+            let file = self.file.try_clone().map_err(|e| Error::new(Code::FS, plain(&e)))?;
+            let builder =
+                ParquetRecordBatchReaderBuilder::new_with_metadata(file, self.about.clone())
+                    .with_row_groups(vec![self.next_group])
+                    .with_batch_size(rows)
+                    .with_projection(mask);
+            self.reader = Some(builder.build().map_err(broken)?);
+            self.next_group += 1;
+        }
+    }
 }
 
 impl Rows for Parquet {
@@ -140,22 +188,13 @@ impl Rows for Parquet {
         Ok(())
     }
     fn next(&mut self, rows: usize, _: &mut Told) -> Result<Option<(usize, Vec<ArrayRef>)>> {
-        if self.reader.is_none() {
-            let file = self.file.try_clone().map_err(|e| Error::new(Code::FS, plain(&e)))?;
-            let builder =
-                ParquetRecordBatchReaderBuilder::new_with_metadata(file, self.about.clone())
-                    .with_batch_size(rows);
-            let mask = ProjectionMask::roots(builder.parquet_schema(), self.wanted.iter().copied());
-            self.reader = Some(builder.with_projection(mask).build().map_err(broken)?);
-        }
         let total = self.about.metadata().file_metadata().num_rows() as u64;
-        let Some(batch) = self.reader.as_mut().and_then(Iterator::next) else {
+        let Some(batch) = self.next_batch(rows)? else {
             if self.read != total {
                 return Err(broken(format!("it declares {total} rows and holds {}", self.read)));
             }
             return Ok(None);
         };
-        let batch = batch.map_err(broken)?;
         // They come in the file's order, each once.
         let mut order = self.wanted.clone();
         order.sort_unstable();

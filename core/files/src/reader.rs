@@ -3,6 +3,7 @@
 //! Owns how a file's format is found. What a format needs to know of a text is found
 //! from the same head that its rows begin with, so that a pipe is read as a file is.
 
+use crate::batch::{batch_rows, decoded_bytes};
 use crate::encoding::{self, Decode, Why};
 use crate::event_time::{EventTime, TimeUnit};
 use crate::found::{Found, Told};
@@ -23,6 +24,8 @@ use wellhead_streams::Type;
 
 /// Rows of a batch where no option says otherwise.
 const ROWS: usize = 8_192;
+/// Rows from which the width of a file's rows is estimated.
+const SAMPLE_ROWS: usize = 256;
 
 /// An opened file. Its batches come in the file's order; memory does not grow with it.
 pub struct Reader {
@@ -251,6 +254,11 @@ impl Reader {
         while self.next_batch()?.is_some() {}
         Ok(())
     }
+    /// The mean size of the first rows. Errors are left to the scan, which reads them again.
+    pub(crate) fn sample_row_bytes(mut self) -> usize {
+        self.batch = SAMPLE_ROWS;
+        self.next_batch().ok().flatten().map_or(0, |b| decoded_bytes(b.columns()) / b.num_rows())
+    }
     pub fn progress(&self) -> &Progress {
         &self.progress
     }
@@ -269,7 +277,9 @@ impl Reader {
     /// The next batch; None at the end. After an error there is nothing more.
     pub fn next_batch(&mut self) -> Result<Option<RecordBatch>> {
         loop {
-            let next = self.rows.next(self.batch, &mut self.told);
+            // A null takes a slot in its column, although it may take no byte of the file.
+            let rows_max = batch_rows(self.columns.len() * size_of::<i64>(), self.batch);
+            let next = self.rows.next(rows_max, &mut self.told);
             let next =
                 next.map_err(|e| Error::new(e.code, format!("{}: {}", self.name, e.message())))?;
             self.observe(next.as_ref().map_or(&[], |(_, columns)| columns))?;

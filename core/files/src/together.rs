@@ -23,6 +23,7 @@ pub struct Together {
     fields: Vec<Field>,
     folders: Folders,
     found: Vec<(PathBuf, Found)>,
+    row_bytes: usize,
 }
 
 /// The type that holds the values of both.
@@ -42,6 +43,7 @@ impl Together {
     /// Like [`Together::open`], with all options.
     pub fn open_with(paths: Vec<PathBuf>, given: &ReadOptions) -> Result<Together> {
         let (mut fields, mut files, mut found): (Vec<Field>, Vec<_>, Vec<_>) = Default::default();
+        let mut row_bytes = 0;
         for path in paths {
             let reader = Reader::open(&path, given)?;
             found.extend(reader.understood().iter().map(|f| (path.clone(), f.clone())));
@@ -52,6 +54,7 @@ impl Together {
                 }
             }
             files.push((path, reader.format(), reader.columns().to_vec()));
+            row_bytes = row_bytes.max(reader.sample_row_bytes());
         }
         let files = files.into_iter().map(|(path, format, own)| {
             let mut options = given.clone();
@@ -70,7 +73,11 @@ impl Together {
         let folders = Folders::of(files.iter().map(|(path, _)| path.as_path()));
         fields.retain(|f| folders.columns.iter().all(|(name, _)| *name != f.name));
         fields.extend(folders.columns.iter().map(|(name, ty)| Field::new(name, ty.clone())));
-        Ok(Together { files, fields, folders, found })
+        Ok(Together { files, fields, folders, found, row_bytes })
+    }
+    /// The estimated size of a decoded row, in the file with the widest rows.
+    pub fn row_bytes(&self) -> usize {
+        self.row_bytes
     }
     pub fn fields(&self) -> &[Field] {
         &self.fields

@@ -14,7 +14,7 @@ pub const SEPARATORS: &[u8] = b",;\t|";
 const ROWS: usize = 1_000;
 /// Rows above a header at most: a longer preface is a table itself.
 const ABOVE_MAX: usize = 50;
-/// A text with more columns is no table.
+/// The limit of columns. Detection reads one more, so that the caller can refuse a wider table.
 pub const COLUMNS_MAX: usize = 16_384;
 
 /// What a field may be enclosed in.
@@ -78,7 +78,11 @@ fn rows(text: &str, whole: bool, separator: u8, quote: Option<Quote>) -> Vec<Row
     let (mut out, mut record): (Vec<Row>, _) = (Vec::new(), ByteRecord::new());
     while out.len() < ROWS && reader.read_byte_record(&mut record).unwrap_or(false) {
         out.push(
-            record.iter().map(|c| super::trimmed(&String::from_utf8_lossy(c)).to_owned()).collect(),
+            record
+                .iter()
+                .take(COLUMNS_MAX + 1)
+                .map(|c| super::trimmed(&String::from_utf8_lossy(c)).to_owned())
+                .collect(),
         );
     }
     if !whole && out.len() > 1 && reader.is_done() {
@@ -456,7 +460,7 @@ fn names(
     rows: &[Row],
     options: &Options,
 ) -> (Vec<String>, Vec<(String, String)>) {
-    let mut width = width.max(head.len()).min(COLUMNS_MAX);
+    let mut width = width.max(head.len());
     let bare = |i: usize| {
         head.get(i).is_none_or(String::is_empty)
             && rows.iter().all(|r| r.get(i).is_none_or(String::is_empty))
@@ -466,13 +470,14 @@ fn names(
     }
     let (mut names, mut renamed): (Vec<String>, Vec<_>) = (Vec::new(), Vec::new());
     let mut taken = std::collections::HashSet::new();
+    let mut next_suffix = std::collections::HashMap::new();
     for i in 0..width {
         let given = options.names.get(i).or(head.get(i)).cloned().unwrap_or_default();
         let mut name = if given.is_empty() { format!("column{}", i + 1) } else { given.clone() };
-        let mut n = 2;
+        let n = next_suffix.entry(given.clone()).or_insert(2);
         while !taken.insert(name.clone()) {
             name = format!("{}_{n}", if given.is_empty() { "column" } else { &given });
-            n += 1;
+            *n += 1;
         }
         if name != given && !head.is_empty() {
             renamed.push((given, name.clone()));

@@ -49,6 +49,10 @@ pub fn open(
             options.names.iter().map(|n| Column::new(n, Type::String)).collect(),
         ));
     };
+    if dialect.names.len() > dialect::COLUMNS_MAX {
+        let why = format!("the table exceeds the limit of {} columns", dialect::COLUMNS_MAX);
+        return Err(Error::new(Code::FS, why));
+    }
     let guesses = sample(&head, whole, skipped as u64, &dialect, all);
     let house = guess::house(&guesses, dialect.separator, options);
     let mut meanings: Vec<Meaning> = guesses.iter().map(|g| g.meaning(house)).collect();
@@ -113,10 +117,8 @@ pub fn looks_so(head: &str, whole: bool, options: &Options) -> bool {
 
 /// Passes over lines; how many there were.
 fn skip(text: &mut Text, lines: usize) -> io::Result<usize> {
-    let mut line = Vec::new();
     for n in 0..lines {
-        line.clear();
-        if text.read_until(b'\n', &mut line)? == 0 {
+        if text.skip_until(b'\n')? == 0 {
             return Ok(n);
         }
     }

@@ -6,6 +6,7 @@
 
 use super::cell::Cell;
 use super::dialect::{self, Dialect};
+use crate::batch::BATCH_BYTES;
 use crate::found::{Told, short};
 use crate::options::Options;
 use crate::rows::{Rows, Text};
@@ -21,8 +22,6 @@ use wellhead_streams::format::Column;
 
 /// The most bytes of one row.
 pub const ROW_BYTES_MAX: u64 = 64 << 20;
-/// A batch ends when its rows had so many bytes.
-const BATCH_BYTES: usize = 8 << 20;
 
 /// Looks at what the table reads: gives an error when a row takes more than it may, and knows the
 /// last bytes.
@@ -128,11 +127,21 @@ impl Csv {
             Ok(false) => Ok(None),
             Err(e) => {
                 let why = match e.kind() {
-                    csv::ErrorKind::Io(io) if io.kind() == io::ErrorKind::FileTooLarge => format!(
-                        "the row that begins near line {begin} has more than {} MB: a quote is \
-                         opened there and not closed (quote: none takes quotes as text)",
-                        ROW_BYTES_MAX >> 20
-                    ),
+                    csv::ErrorKind::Io(io) if io.kind() == io::ErrorKind::FileTooLarge => {
+                        // The line feed of the previous row's CRLF counts as one.
+                        let spans_lines =
+                            self.lines_before + self.reader.position().line() > begin + 1;
+                        let hint = if spans_lines {
+                            ": a quote there may not be closed (quote: none takes quotes as text)"
+                        } else {
+                            ""
+                        };
+                        format!(
+                            "the row that begins near line {begin} exceeds the limit of {} MiB per \
+                             row{hint}",
+                            ROW_BYTES_MAX >> 20
+                        )
+                    }
                     csv::ErrorKind::Io(io) => plain(io),
                     _ => e.to_string(),
                 };
@@ -164,6 +173,12 @@ impl Csv {
             ));
         }
         if self.record.iter().skip(want).any(|c| !c.iter().all(u8::is_ascii_whitespace)) {
+            if have > dialect::COLUMNS_MAX {
+                return Err(format!(
+                    "{have} fields exceed the limit of {} columns",
+                    dialect::COLUMNS_MAX
+                ));
+            }
             let separator = char::from(self.dialect.separator);
             return Err(format!(
                 "{have} fields where there are {want} columns: a value with {separator:?} in it \

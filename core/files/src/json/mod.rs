@@ -9,6 +9,7 @@ mod kinds;
 mod values;
 mod within;
 
+use crate::batch::BATCH_BYTES;
 use crate::found::{Found, Told, short};
 use crate::options::{As, Options};
 use crate::rows::{Column, Opened, Rows, Text, Texts, column};
@@ -24,8 +25,6 @@ use wellhead_streams::{Field, Format, Type};
 
 /// Columns of which it is told why they are JSON.
 const MIXED_TOLD: usize = 10;
-/// A batch ends when its rows had so many bytes.
-const BATCH_BYTES: usize = 8 << 20;
 
 /// Whether a text of unknown format begins as JSON does.
 pub fn looks_so(head: &str) -> bool {

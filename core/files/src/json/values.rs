@@ -3,6 +3,9 @@
 //!
 //! Owns where a value begins and ends, and in which line. Whether it is well-formed is for its
 //! reader. A value has a limit, so that memory does not grow with a file that is a single one.
+//!
+//! This only frames values. `serde_json`'s stream reader cannot do that: it stops at the first
+//! malformed value, comment or `NaN`, and does not yield an array's elements one by one.
 
 use crate::rows::Text;
 use std::io::{self, BufRead};
@@ -200,8 +203,7 @@ impl Values {
 
 fn too_long(line: u64) -> io::Error {
     let why = format!(
-        "the value that begins in line {line} has more than {} MB: a bracket or a quote is opened \
-         and not closed",
+        "the value that begins in line {line} exceeds the limit of {} MiB per row",
         VALUE_BYTES_MAX >> 20
     );
     io::Error::new(io::ErrorKind::InvalidData, why)

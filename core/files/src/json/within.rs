@@ -7,6 +7,9 @@
 /// the text.
 const NAMES: &[&str] = &["features", "records", "results", "data", "rows", "value"];
 
+/// The nesting limit of JSON. Deeper brackets are only counted.
+const DEPTH_MAX: usize = 128;
+
 /// An array within an object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Within {
@@ -33,22 +36,26 @@ struct Open {
 pub fn find(head: &str, told: Option<&str>) -> Option<Within> {
     let bytes = head.as_bytes();
     let mut open: Vec<Open> = Vec::new();
-    let (mut best, mut end, mut last, mut at) = (None::<(usize, Within)>, bytes.len(), (0, 0), 0);
+    let (mut best, mut end, mut last, mut at) = (None, bytes.len(), (0, 0), 0);
     let mut take = |array: &Open, outer: &[Open], end: usize| {
-        let path: Vec<&str> = outer.iter().map(|o| &head[o.name.0..o.name.1]).collect();
-        let (path, bytes) = (path.join("."), end - array.at);
-        let named = outer.last().is_some_and(|o| NAMES.contains(&&head[o.name.0..o.name.1]));
-        let table = || if named { array.objects > 0 } else { array.objects > 1 && bytes * 2 > end };
-        let wanted = told.map_or_else(table, |t| t == path);
-        if array.array
-            && !array.deep
-            && !outer.is_empty()
-            && wanted
-            && best.as_ref().is_none_or(|(most, _)| *most < bytes)
-        {
-            best = Some((bytes, Within { path, at: array.at }));
+        let bytes = end - array.at;
+        let longest = best.as_ref().is_none_or(|(most, _, _)| *most < bytes);
+        if !array.array || array.deep || outer.is_empty() || !longest {
+            return;
+        }
+        let names = || outer.iter().map(|o| &head[o.name.0..o.name.1]);
+        let wanted = match told {
+            Some(path) => {
+                names().flat_map(|n| ".".bytes().chain(n.bytes())).skip(1).eq(path.bytes())
+            }
+            None if names().next_back().is_some_and(|n| NAMES.contains(&n)) => array.objects > 0,
+            None => array.objects > 1 && bytes * 2 > end,
+        };
+        if wanted {
+            best = Some((bytes, names().collect::<Vec<_>>(), array.at));
         }
     };
+    let mut excess_depth = 0usize;
     while at < bytes.len() {
         match bytes[at] {
             b'"' => {
@@ -59,6 +66,8 @@ pub fn find(head: &str, told: Option<&str>) -> Option<Within> {
                 }
                 last = (from, at);
             }
+            b'{' | b'[' if open.len() == DEPTH_MAX => excess_depth += 1,
+            b'}' | b']' if excess_depth > 0 => excess_depth -= 1,
             b':' => {
                 if let Some(o) = open.last_mut() {
                     o.name = last;
@@ -88,7 +97,7 @@ pub fn find(head: &str, told: Option<&str>) -> Option<Within> {
         take(&cut, &open, bytes.len());
     }
     let alone = bytes[end..].trim_ascii().is_empty();
-    best.filter(|_| alone).map(|(_, within)| within)
+    best.filter(|_| alone).map(|(_, names, at)| Within { path: names.join("."), at })
 }
 
 #[cfg(test)]
