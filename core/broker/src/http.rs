@@ -5,8 +5,11 @@
 //! name of elsewhere comes from a web page that a browser here was shown (DNS rebinding), and is
 //! refused.
 
+mod connections;
+
 use crate::config::Listener;
 use bytes::Bytes;
+use connections::{Activity, Connections};
 use http_body_util::Full;
 use hyper::header::{CONTENT_TYPE, HOST, HeaderValue};
 use hyper::{
@@ -15,6 +18,7 @@ use hyper::{
 use hyper_util::rt::{TokioIo, TokioTimer};
 use std::convert::Infallible;
 use std::future::Future;
+use std::io::{Read, Write};
 use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -22,8 +26,7 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;
-use tokio::sync::Semaphore;
-use tokio::task::{JoinHandle, JoinSet};
+use tokio::task::JoinHandle;
 use wellhead_base::process::Ours;
 use wellhead_base::{Code, Error, Result};
 use wellhead_net::tls;
@@ -38,7 +41,7 @@ pub type Answering = Pin<Box<dyn Future<Output = Response<Full<Bytes>>> + Send>>
 pub struct Door {
     /// For messages: what is answered here.
     pub what: &'static str,
-    /// Connections at once; more wait to be accepted.
+    /// Connections at once; a further one replaces an idle one, or is refused.
     pub connections_max: usize,
     /// A request's head must come within this, the first one and each that follows on the
     /// connection.
@@ -84,19 +87,27 @@ pub fn listen(
 }
 
 async fn accept(door: Arc<Door>, listener: Ours<TcpListener>) {
-    let room = Arc::new(Semaphore::new(door.connections_max));
-    // Dropped with this task, which ends them.
-    let mut open = JoinSet::new();
+    let mut open = Connections::new(door.what, door.connections_max);
     loop {
-        let Ok(permit) = room.clone().acquire_owned().await else { return };
-        while open.try_join_next().is_some() {}
         match listener.io.accept().await {
             Ok((stream, from)) => {
-                let door = door.clone();
-                open.spawn(async move {
-                    let _permit = permit;
-                    let _ = tokio::time::timeout(door.connection, greet(&door, stream, from)).await;
-                });
+                if let Err(why) = open.reserve(from).await {
+                    if door.tls.is_none() {
+                        refuse(stream, &why);
+                    }
+                    continue;
+                }
+                let (door, activity) = (door.clone(), Activity::new());
+                open.add(
+                    activity.clone(),
+                    tokio::spawn(async move {
+                        let _ = tokio::time::timeout(
+                            door.connection,
+                            greet(&door, stream, from, activity),
+                        )
+                        .await;
+                    }),
+                );
             }
             // Out of descriptors, perhaps: others need them more.
             Err(e) => {
@@ -107,27 +118,46 @@ async fn accept(door: Arc<Door>, listener: Ours<TcpListener>) {
     }
 }
 
+/// Sends a 503 without waiting for the peer; the socket is non-blocking.
+fn refuse(stream: TcpStream, why: &str) {
+    let Ok(mut stream) = stream.into_std() else { return };
+    // Closing a socket with unread bytes resets the connection.
+    let _ = stream.read(&mut [0; HEAD_BYTES_MAX]);
+    let response = format!(
+        "HTTP/1.1 503 Service Unavailable\r\nconnection: close\r\nretry-after: 1\r\n\
+         content-type: text/plain\r\ncontent-length: {}\r\n\r\n{why}",
+        why.len()
+    );
+    let _ = stream.write_all(response.as_bytes());
+}
+
 /// A connection, encrypted or not, so that the code that serves it is there once.
 trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Socket for S {}
 
-async fn greet(door: &Arc<Door>, stream: TcpStream, from: SocketAddr) {
+async fn greet(door: &Arc<Door>, stream: TcpStream, from: SocketAddr, activity: Activity) {
     let on_loopback = stream.local_addr().is_ok_and(|a| a.ip().is_loopback());
     let client = |subject| Client { address: from.ip(), subject };
     let Some(tls) = &door.tls else {
-        return serve(door, Box::new(stream), client(None), on_loopback).await;
+        return serve(door, Box::new(stream), client(None), on_loopback, activity).await;
     };
     let Some(tls) = tls() else { return };
     match tokio::time::timeout(door.head, tls::accept(&tls, stream)).await {
         Ok(Ok((stream, subject))) => {
-            serve(door, Box::new(stream), client(subject), on_loopback).await;
+            serve(door, Box::new(stream), client(subject), on_loopback, activity).await;
         }
         Ok(Err(why)) => tracing::debug!("{from} asks for {}: {why}", door.what),
         Err(_) => {}
     }
 }
 
-async fn serve(door: &Arc<Door>, stream: Box<dyn Socket>, from: Client, on_loopback: bool) {
+async fn serve(
+    door: &Arc<Door>,
+    stream: Box<dyn Socket>,
+    from: Client,
+    on_loopback: bool,
+    activity: Activity,
+) {
     let of = door.clone();
     let service = service_fn(move |mut request: Request<Incoming>| {
         request.extensions_mut().insert(from.clone());
@@ -141,7 +171,7 @@ async fn serve(door: &Arc<Door>, stream: Box<dyn Socket>, from: Client, on_loopb
         } else {
             (of.answer)(request)
         };
-        async move { Ok::<_, Infallible>(answer.await) }
+        activity.clone().during(async move { Ok::<_, Infallible>(answer.await) })
     });
     let served = http1::Builder::new()
         .timer(TokioTimer::new())

@@ -25,7 +25,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use wellhead_base::Result;
 
-/// Connections at once; more wait to be accepted.
+/// Connections at once; a further one replaces an idle one, or is refused.
 const CONNECTIONS_MAX: usize = 32;
 /// A request's head must come within this, and a connection ends after `CONNECTION` whatever it
 /// does.
