@@ -4,6 +4,8 @@
 //! as rows are printed and sent: JSON columns as JSON, times with their date, lists as text in CSV.
 //! Parquet is written by the engine.
 
+mod formulas;
+
 use crate::columns::{columns, ours};
 use crate::errors::external;
 use datafusion::arrow::array::{ArrayRef, Int64Array, RecordBatch, StringArray};
@@ -33,10 +35,14 @@ pub struct Text {
     format: Format,
     header: bool,
     null: String,
+    escape_formulas: bool,
 }
 
 /// What the engine is asked, and the file of text that becomes of it.
-pub fn asked(tree: &Statement) -> wellhead_base::Result<(Parsed, Option<Text>)> {
+pub fn asked(
+    tree: &Statement,
+    escape_formulas: bool,
+) -> wellhead_base::Result<(Parsed, Option<Text>)> {
     let Statement::Copy { source, to, target, options, .. } = tree else {
         return Ok((Parsed::Statement(Box::new(tree.clone())), None));
     };
@@ -72,10 +78,14 @@ pub fn asked(tree: &Statement) -> wellhead_base::Result<(Parsed, Option<Text>)> 
             CopyOption::Null(n) => null.clone_from(n),
             other => {
                 return Err(Error::invalid_arg(format!(
-                    "COPY does not know {other}: FORMAT, HEADER, DELIMITER and NULL are there"
+                    "COPY does not know {other}: its options are FORMAT, HEADER, DELIMITER, NULL \
+                     and ESCAPE_FORMULAS"
                 )));
             }
         }
+    }
+    if escape_formulas && format != "csv" && format != "tsv" {
+        return Err(Error::invalid_arg("ESCAPE_FORMULAS is an option of csv and tsv"));
     }
     let ask = || Parsed::Statement(Box::new(Statement::Query(query.clone())));
     let format = match format.as_str() {
@@ -113,7 +123,7 @@ pub fn asked(tree: &Statement) -> wellhead_base::Result<(Parsed, Option<Text>)> 
             )));
         }
     };
-    Ok((ask(), Some(Text { path: path.to_owned(), format, header, null })))
+    Ok((ask(), Some(Text { path: path.to_owned(), format, header, null, escape_formulas })))
 }
 
 impl Text {
@@ -151,7 +161,7 @@ impl Text {
                 let names = fields
                     .iter()
                     .map(|f| Arc::new(StringArray::from(vec![f.name.as_str()])) as ArrayRef);
-                lines(
+                self.lines(
                     &mut *self.format.encoder(&titles).map_err(external)?,
                     &names.collect::<Vec<_>>(),
                     &mut file,
@@ -162,7 +172,7 @@ impl Text {
             while let Some(batch) = rows.next().await {
                 let columns = self.columns(&schema, &fields, &batch?).map_err(external)?;
                 count += columns.first().map_or(0, |c| c.len()) as i64;
-                lines(&mut *encoder, &columns, &mut file).map_err(external)?;
+                self.lines(&mut *encoder, &columns, &mut file).map_err(external)?;
             }
             file.finish().map_err(external)?;
             Ok(RecordBatch::try_new(answer, vec![Arc::new(Int64Array::from(vec![count]))])?)
@@ -192,21 +202,27 @@ impl Text {
             };
         schema.fields().iter().zip(fields).zip(made).map(one).collect()
     }
-}
 
-/// Appends a line for each row.
-fn lines(
-    encoder: &mut dyn wellhead_streams::format::Encoder,
-    columns: &[ArrayRef],
-    file: &mut Writer,
-) -> wellhead_base::Result<()> {
-    let (mut bytes, mut ends) = (Vec::new(), Vec::new());
-    encoder.encode(columns, &mut bytes, &mut ends)?;
-    let mut from = 0;
-    for end in ends {
-        file.write(&bytes[from..end])?;
-        file.write(b"\n")?;
-        from = end;
+    /// Appends a line for each row.
+    fn lines(
+        &self,
+        encoder: &mut dyn wellhead_streams::format::Encoder,
+        columns: &[ArrayRef],
+        file: &mut Writer,
+    ) -> wellhead_base::Result<()> {
+        let (mut bytes, mut ends) = (Vec::new(), Vec::new());
+        encoder.encode(columns, &mut bytes, &mut ends)?;
+        let mut from = 0;
+        for end in ends {
+            match self.format {
+                Format::Csv { delimiter } if self.escape_formulas => {
+                    file.write(&formulas::escape(&bytes[from..end], delimiter))?;
+                }
+                _ => file.write(&bytes[from..end])?,
+            }
+            file.write(b"\n")?;
+            from = end;
+        }
+        Ok(())
     }
-    Ok(())
 }

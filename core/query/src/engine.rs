@@ -5,13 +5,14 @@
 //! given as it is made; only what SQL cannot do otherwise (a sort, a group, a join) is held, and
 //! put on disk where that helps. Nothing of this exists before the first question.
 
+use crate::batches::RowWidth;
 use crate::columns::{columns, ours};
 use crate::copy::{self, Text};
-use crate::errors::{missing, plain, said};
+use crate::errors::{execution_error, missing, plain, said};
 use crate::files::{self, FileTable};
-use crate::functions::{self, Meaning};
+use crate::functions::{self, Meaning, chain};
 use crate::json_order;
-use crate::limits::{STACK_BYTES, question_bytes_max};
+use crate::limits::{MemoryLimit, STACK_BYTES};
 use crate::parquet::{self, is_parquet};
 use crate::rules;
 use crate::scan::{Cluster, Topic};
@@ -28,7 +29,7 @@ use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
 use datafusion::execution::session_state::SessionStateBuilder;
 use datafusion::execution::{FunctionRegistry, SendableRecordBatchStream};
 use datafusion::logical_expr::LogicalPlan;
-use datafusion::physical_plan::{displayable, execute_stream};
+use datafusion::physical_plan::{ExecutionPlan, displayable, execute_stream};
 use datafusion::prelude::{SessionConfig, SessionContext};
 #[cfg(test)]
 use datafusion::sql::parser::Statement as Parsed;
@@ -36,17 +37,21 @@ use futures::StreamExt;
 use std::sync::Arc;
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
+use wellhead_streams::sql::memory::rlimit_bytes;
 use wellhead_streams::sql::{Catalog, Question};
 use wellhead_streams::{Field, Schema, Type};
 
 /// How often whoever waits for rows looks whether they are still wanted.
 const LOOK: Duration = Duration::from_millis(100);
+/// Spill files that are merged at once. An unbounded merge takes the whole pool, and starves the
+/// operator or Parquet writer that consumes its rows.
+const MERGE_FAN_IN: usize = 8;
 
 pub struct Engine {
     runtime: tokio::runtime::Runtime,
     cluster: Cluster,
     env: Arc<RuntimeEnv>,
-    threads: usize,
+    memory: MemoryLimit,
 }
 
 /// The rows of a question, in pieces.
@@ -55,34 +60,50 @@ pub struct Answer {
     stream: SendableRecordBatchStream,
     schema: Arc<Schema>,
     told: Told,
+    memory: MemoryLimit,
 }
 
 impl Engine {
     /// `properties` are librdkafka's names for the connection to the brokers that topics are read
-    /// from.
+    /// from. The memory limit is `WELLHEAD_SQL_MEMORY_LIMIT`, or part of what the process may use.
     pub fn new(properties: &[(String, String)], timeout: Duration) -> Result<Engine> {
+        Engine::with_memory_limit(properties, timeout, MemoryLimit::detect()?.bytes())
+    }
+
+    /// Like [`Engine::new`], with a limit that its concurrent queries share. Sorts and groups spill
+    /// to disk beyond it; a join that exceeds it fails.
+    pub fn with_memory_limit(
+        properties: &[(String, String)],
+        timeout: Duration,
+        bytes: usize,
+    ) -> Result<Engine> {
+        let memory = MemoryLimit::new(bytes)?;
         let no = |e: &dyn std::fmt::Display| {
             Error::new(
                 Code::CRIT_SYS_RESOURCE,
                 format!("the engine of questions cannot start: {e}"),
             )
         };
-        let threads = std::thread::available_parallelism().map_or(1, usize::from);
+        let threads = memory.partitions();
+        // Stacks count against an rlimit in full, also those of threads that read and spill.
+        let stack_bytes = rlimit_bytes("/".as_ref())
+            .map_or(STACK_BYTES, |left| (left / 64 / threads).clamp(STACK_BYTES / 8, STACK_BYTES));
         let mut runtime = tokio::runtime::Builder::new_multi_thread();
         // Plans are walked recursively, and a long chain of ANDs is a deep tree.
         runtime
             .worker_threads(threads)
-            .thread_stack_size(STACK_BYTES)
+            .thread_stack_size(stack_bytes)
             .thread_name("wellhead-sql")
             .enable_all();
         let env = RuntimeEnvBuilder::new()
-            .with_memory_pool(Arc::new(FairSpillPool::new(question_bytes_max())))
+            .with_memory_pool(Arc::new(FairSpillPool::new(bytes)))
+            .with_max_spill_merge_fan_in(MERGE_FAN_IN)
             .build_arc();
         Ok(Engine {
             runtime: runtime.build().map_err(|e| no(&e))?,
             cluster: Cluster::new(properties, timeout)?,
             env: env.map_err(|e| no(&e))?,
-            threads,
+            memory,
         })
     }
 
@@ -94,20 +115,21 @@ impl Engine {
         let told = Told::default();
         let (context, plan, copy) = self.plan(q, catalog, &told)?;
         let names = plan.schema().clone();
+        let memory = self.memory;
         let begun = self.runtime.block_on(self.runtime.spawn(async move {
-            let plan = context.state().create_physical_plan(&plan).await?;
+            let plan = physical_plan(&context, &plan, memory).await?;
             execute_stream(plan, context.task_ctx())
         }));
         let stream = begun
             .map_err(|e| Error::new(Code::FAIL, format!("the question failed: {e}")))?
-            .map_err(|e| said(&e, q))?;
+            .map_err(|e| execution_error(&e, q, memory))?;
         let (stream, schema) = match copy {
             Some(copy) => {
                 (copy.write(&names, stream)?, Schema::new(vec![Field::new("count", Type::Int)], 0)?)
             }
             None => (stream, columns(&names)?),
         };
-        Ok(Answer { runtime: self.runtime.handle().clone(), schema, stream, told })
+        Ok(Answer { runtime: self.runtime.handle().clone(), schema, stream, told, memory })
     }
 
     /// The same over one table.
@@ -137,6 +159,7 @@ impl Engine {
             schema: columns(&names)?,
             stream,
             told: Told::default(),
+            memory: self.memory,
         })
     }
 
@@ -146,8 +169,9 @@ impl Engine {
     }
     fn shown(&self, q: &Question, catalog: &Catalog) -> Result<String> {
         let (context, plan, _) = self.plan(q, catalog, &Told::default())?;
+        let memory = self.memory;
         let plan = self.runtime.block_on(
-            self.runtime.spawn(async move { context.state().create_physical_plan(&plan).await }),
+            self.runtime.spawn(async move { physical_plan(&context, &plan, memory).await }),
         );
         let plan = plan
             .map_err(|e| Error::new(Code::FAIL, format!("the question failed: {e}")))?
@@ -179,7 +203,7 @@ impl Engine {
                     pseudo,
                     in_order,
                     told.clone(),
-                    self.threads,
+                    self.memory.partitions(),
                 )),
                 None if name.contains(['.', '/']) => {
                     Self::file(&context, &name, &tree, told).map_err(|e| place.of(&e))?
@@ -192,10 +216,14 @@ impl Engine {
             };
             context.register_table(TableReference::bare(name), table).map_err(|e| said(&e, q))?;
         }
+        let mut flatten = true;
         loop {
             let state = context.state();
+            let mut marked = json_order::case::mark(&tree);
+            let flattened = flatten && chain::flatten(&mut marked);
+            chain::check_depth(&mut marked).map_err(|e| q.place.of(&e))?;
             let (parsed, copy) =
-                copy::asked(&json_order::case::mark(&tree)).map_err(|e| q.place.of(&e))?;
+                copy::asked(&marked, q.escape_formulas).map_err(|e| q.place.of(&e))?;
             let planned = self.runtime.block_on(self.runtime.spawn(async move {
                 let plan = json_order::accept_json(state)?.statement_to_plan(parsed).await?;
                 sums::exact(json_order::rewrite(windows::place(plan)?)?)
@@ -212,6 +240,8 @@ impl Engine {
                     ))
                 }) {
                     Some((name, meant)) if tree::rename(&mut tree, &name, &meant) => {}
+                    // Only a tree can add to dates, or match a part of itself in GROUP BY.
+                    _ if flattened && chain::check_depth(&mut tree).is_ok() => flatten = false,
                     _ => return Err(said(&e, q)),
                 },
             }
@@ -239,15 +269,20 @@ impl Engine {
                     .map_err(|e| cannot(&format!("{}: {}", p.display(), e.message())))
             })
             .collect::<Result<Vec<_>>>()?;
+        let row_bytes = paths.iter().filter_map(|p| wellhead_files::parquet_row_bytes(p)).max();
+        RowWidth::of(&context.copied_config()).report(row_bytes.unwrap_or(0));
         Ok(parquet::table(context, &paths, &abouts).map_err(|e| cannot(&plain(&e)))?.into_view())
     }
 
     fn context(&self, in_order: bool) -> SessionContext {
         let mut config = SessionConfig::new()
-            .with_target_partitions(self.threads)
+            .with_extension(Arc::new(RowWidth::default()))
             .with_round_robin_repartition(!in_order);
         for (name, value) in SETTINGS {
             config = config.set_str(name, value);
+        }
+        for (name, value) in self.memory.settings(0) {
+            config = config.set_usize(name, value);
         }
         let mut state = SessionStateBuilder::new()
             .with_config(config)
@@ -263,13 +298,33 @@ impl Engine {
             crate::percentile::install(all);
         }
         if let Some(all) = state.scalar_functions() {
+            crate::generators::bound(all, self.memory);
             all.extend(functions::all());
+            all.push(chain::function());
             all.push(json_order::case::placeholder());
             all.push(Arc::new(windows::start()));
         }
 
         SessionContext::new_with_state(state.build())
     }
+}
+
+/// Plans a second time if the sources report rows that are too wide for the default batch size.
+async fn physical_plan(
+    context: &SessionContext,
+    plan: &LogicalPlan,
+    memory: MemoryLimit,
+) -> datafusion::common::Result<Arc<dyn ExecutionPlan>> {
+    let state = context.state();
+    let physical = state.create_physical_plan(plan).await?;
+    let settings = memory.settings(RowWidth::of(state.config()).bytes());
+    if settings == memory.settings(0) {
+        return Ok(physical);
+    }
+    for (name, value) in settings {
+        context.state_ref().write().config_mut().options_mut().set(name, &value.to_string())?;
+    }
+    context.state().create_physical_plan(plan).await
 }
 
 /// Runs what walks a question's tree, which may be deep, with a stack that is made for this.
@@ -312,7 +367,7 @@ impl Answer {
                 Ok(None) => return Ok(None),
                 Ok(Some(Ok(batch))) if batch.num_rows() == 0 => {}
                 Ok(Some(Ok(batch))) => return ours(&self.schema, &batch).map(Some),
-                Ok(Some(Err(e))) => return Err(said(&e, q)),
+                Ok(Some(Err(e))) => return Err(execution_error(&e, q, self.memory)),
                 Err(_) if !go_on() => return Ok(None),
                 Err(_) => {}
             }

@@ -1,7 +1,7 @@
 //! Errors between us and DataFusion: ours on their way through it, and its own in words for who
 //! asked.
 
-use crate::limits::question_bytes_max;
+use crate::limits::MemoryLimit;
 use crate::tree;
 use datafusion::common::{Column, DataFusionError, SchemaError};
 use wellhead_base::{Code, Error};
@@ -39,6 +39,19 @@ pub fn plain(e: &DataFusionError) -> String {
     text.replace("datafusion.public.", "").replace("'datafusion.", "'").replace('\n', " ")
 }
 
+/// Like [`said`], for an error of a running query.
+pub fn execution_error(e: &DataFusionError, q: &Question, limit: MemoryLimit) -> Error {
+    let DataFusionError::ResourcesExhausted(why) = e.find_root() else { return said(e, q) };
+    if why.contains("disk space") {
+        return Error::new(Code::FAIL, format!("the query cannot spill more to disk: {why}"));
+    }
+    tracing::debug!("{why}");
+    Error::new(
+        Code::FAIL,
+        limit.exceeded(if why.contains("Join") { "a join" } else { "the query" }),
+    )
+}
+
 /// An error in the words of this house, with its place where it has one.
 pub fn said(e: &DataFusionError, q: &Question) -> Error {
     if let Some((name, valid)) = missing(e) {
@@ -58,16 +71,6 @@ pub fn said(e: &DataFusionError, q: &Question) -> Error {
             Some(ours) => ours.clone(),
             None => Error::new(Code::FAIL, inner.to_string()),
         },
-        DataFusionError::ResourcesExhausted(why) => Error::new(
-            Code::FAIL,
-            format!(
-                "the question needs more memory than the {} MB that it may take, half of this \
-                 machine's: ask for fewer columns, filter before a join, or let a query that goes \
-                 on (CREATE TABLE ... AS) prepare it ({})",
-                question_bytes_max() / 1_000_000,
-                why.lines().next().unwrap_or_default()
-            ),
-        ),
         root => {
             let text = root.strip_backtrace();
             if text.contains("unnest() can only be applied") {

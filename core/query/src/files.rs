@@ -4,6 +4,7 @@
 //! are like is found out by `wellhead-files`, which tells their rows that cannot be read. Parquet
 //! is `parquet`'s, what is written `copy`'s.
 
+use crate::batches::{RowWidth, split};
 use crate::errors::external;
 use crate::scan::schema;
 use crate::told::Told;
@@ -84,6 +85,7 @@ impl TableProvider for FileTable {
         let columns: Vec<usize> =
             projection.map_or_else(|| (0..self.schema.fields().len()).collect(), <[usize]>::to_vec);
         let schema = Arc::new(self.schema.project(&columns)?);
+        RowWidth::of(s.config()).report(self.files.row_bytes());
         // A reader keeps the beginning of its file: no more of them at a time than there are
         // threads.
         let each = self.files.files().div_ceil(s.config().target_partitions().max(1)).max(1);
@@ -115,7 +117,8 @@ impl PartitionStream for Lane {
     fn schema(&self) -> &SchemaRef {
         &self.schema
     }
-    fn execute(&self, _: Arc<TaskContext>) -> SendableRecordBatchStream {
+    fn execute(&self, ctx: Arc<TaskContext>) -> SendableRecordBatchStream {
+        let batch_rows = ctx.session_config().batch_size();
         let mut stream = RecordBatchReceiverStreamBuilder::new(self.schema.clone(), 2);
         let (tx, files, columns, schema, told) = (
             stream.tx(),
@@ -133,10 +136,8 @@ impl PartitionStream for Lane {
                     // A LIMIT may end the query with this batch.
                     report_progress(&told, &part.reader, &mut reported);
                     // The same columns with what engines are told of them, as that a text is JSON.
-                    if tx
-                        .blocking_send(batch.with_schema(schema.clone()).map_err(Into::into))
-                        .is_err()
-                    {
+                    let batch = batch.with_schema(schema.clone())?;
+                    if split(batch, batch_rows).any(|part| tx.blocking_send(part).is_err()) {
                         return Ok(());
                     }
                 }

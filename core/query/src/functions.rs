@@ -6,6 +6,8 @@
 //! CASE and the logic between conditions, which mean the same in both, and all that streams have
 //! not. Does not own: what the functions do.
 
+pub mod chain;
+
 use crate::columns::{exact_type, is_date, type_of_field, whole};
 use crate::errors::external;
 use crate::scan::normal;
@@ -160,11 +162,7 @@ impl ScalarUDFImpl for Ours {
         Ok(Arc::new(crate::scan::arrow_field(&Field::new(self.name, ty))))
     }
     fn invoke_with_args(&self, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        let constants: Vec<Option<&ScalarValue>> = args
-            .args
-            .iter()
-            .map(|a| if let ColumnarValue::Scalar(s) = a { Some(s) } else { None })
-            .collect();
+        let constants = constants(&args.args);
         let p = self.prepare(&args.arg_fields, &constants)?;
         let fixed = constants.iter().all(Option::is_some);
         let rows = if fixed { 1 } else { args.number_rows };
@@ -189,6 +187,24 @@ impl ScalarUDFImpl for Ours {
             ColumnarValue::Array(array)
         })
     }
+}
+
+fn constants(args: &[ColumnarValue]) -> Vec<Option<&ScalarValue>> {
+    args.iter().map(|a| if let ColumnarValue::Scalar(s) = a { Some(s) } else { None }).collect()
+}
+
+/// The streams function of an arithmetic operator or of `||`.
+fn arithmetic(op: &B) -> Option<&'static str> {
+    Some(match op {
+        B::Plus => "+",
+        B::Minus => "-",
+        B::Multiply => "*",
+        B::Divide => "/",
+        B::Modulo => "%",
+        B::DuckIntegerDivide | B::MyIntegerDivide => "div",
+        B::StringConcat => "||",
+        _ => return None,
+    })
 }
 
 /// Operators and types as the streams engine has them.
@@ -300,13 +316,7 @@ impl ExprPlanner for Meaning {
         }
         let list = matches!(left, Some(Type::List(_))) || matches!(right, Some(Type::List(_)));
         let name = match &e.op {
-            B::Plus => "+",
-            B::Minus => "-",
-            B::Multiply => "*",
-            B::Divide => "/",
-            B::Modulo => "%",
-            B::DuckIntegerDivide | B::MyIntegerDivide => "div",
-            B::StringConcat if !list => "||",
+            B::StringConcat if list => return Ok(PlannerResult::Original(e)),
             B::Arrow => return Ok(PlannerResult::Planned(look(e.left, &e.right, "json_get")?)),
             B::LongArrow => {
                 return Ok(PlannerResult::Planned(look(e.left, &e.right, "json_value")?));
@@ -317,7 +327,10 @@ impl ExprPlanner for Meaning {
             B::LtEq if json => "<=",
             B::Gt if json => ">",
             B::GtEq if json => ">=",
-            _ => return Ok(PlannerResult::Original(e)),
+            op => match arithmetic(op) {
+                Some(name) => name,
+                None => return Ok(PlannerResult::Original(e)),
+            },
         };
         Ok(PlannerResult::Planned(call(name, vec![e.left, e.right])))
     }

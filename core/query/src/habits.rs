@@ -74,6 +74,7 @@ impl Look for Habits {
             );
             return ControlFlow::Break(Error::invalid_arg(why));
         }
+        balance_unions(&mut q.body);
         let fetch = q
             .fetch
             .take_if(|f| !f.with_ties && !f.percent)
@@ -219,8 +220,8 @@ fn copy_option(option: CopyLegacyOption) -> Result<CopyOption> {
         }
         other => {
             return Err(Error::invalid_arg(format!(
-                "{other} is not supported in COPY: its options are FORMAT, HEADER, DELIMITER and \
-                 NULL, in parentheses"
+                "{other} is not supported in COPY: its options are FORMAT, HEADER, DELIMITER, \
+                 NULL and ESCAPE_FORMULAS, in parentheses"
             )));
         }
     })
@@ -275,19 +276,49 @@ fn balance(e: &mut Expr) {
         rest = *left;
     }
     parts.push(rest);
+    *e = balanced(parts, |left, right| binary(left, op.clone(), right));
+}
+
+/// The same for a chain of UNION, or of UNION ALL.
+fn balance_unions(body: &mut SetExpr) {
+    let SetExpr::SetOperation { op: op @ SetOperator::Union, set_quantifier, .. } = *body else {
+        return;
+    };
+    let (mut parts, mut first) = (Vec::new(), &*body);
+    while let SetExpr::SetOperation { op: SetOperator::Union, set_quantifier: q, left, right } =
+        first
+        && *q == set_quantifier
+    {
+        parts.push(&**right);
+        first = left;
+    }
+    parts.push(first);
+    if parts.len() > CHAIN {
+        *body =
+            balanced(parts.into_iter().cloned().collect(), |left, right| SetExpr::SetOperation {
+                op,
+                set_quantifier,
+                left: Box::new(left),
+                right: Box::new(right),
+            });
+    }
+}
+
+/// Joins operands, which are given from right to left, into a tree of logarithmic depth.
+fn balanced<T>(mut parts: Vec<T>, join: impl Fn(T, T) -> T) -> T {
     parts.reverse();
     while parts.len() > 1 {
         let mut pairs = parts.into_iter();
         parts = std::iter::from_fn(|| {
             let left = pairs.next()?;
             Some(match pairs.next() {
-                Some(right) => binary(left, op.clone(), right),
+                Some(right) => join(left, right),
                 None => left,
             })
         })
         .collect();
     }
-    *e = parts.remove(0);
+    parts.remove(0)
 }
 
 #[cfg(test)]

@@ -17,6 +17,8 @@ use wellhead_streams::plan::Source;
 const SLACK: usize = 100_000;
 /// Rows of a batch that goes out.
 const BATCH: usize = 8192;
+/// Bounds the slack and the batches where rows are wide.
+const BATCH_BYTES: usize = 8 << 20;
 
 /// Rows of several batches, which may have no column: then their number is all there is.
 fn picked(batches: &[RecordBatch], rows: &[(usize, usize)]) -> Result<RecordBatch> {
@@ -70,7 +72,7 @@ impl Latest {
         self.rows += decoded.batch.num_rows();
         self.bytes += decoded.batch.get_array_memory_size();
         self.batches.push(decoded.batch);
-        if self.rows > 2 * self.at.len() + SLACK {
+        if self.rows > 2 * self.at.len() + SLACK.min(self.rows_per_batch()) {
             let mut places: Vec<&mut (usize, usize)> = self.at.values_mut().collect();
             places.sort_unstable();
             let pick: Vec<(usize, usize)> = places.iter().map(|p| **p).collect();
@@ -82,17 +84,21 @@ impl Latest {
         }
         Ok(())
     }
+    fn rows_per_batch(&self) -> usize {
+        BATCH_BYTES.div_ceil((self.bytes / self.rows.max(1)).max(1))
+    }
     /// About how many bytes it holds.
     pub fn bytes(&self) -> usize {
         self.bytes + self.key_bytes + 72 * self.at.len()
     }
     /// The rows that hold, in the order in which they were written.
     pub fn finish(self) -> impl Iterator<Item = Result<RecordBatch>> {
+        let rows = BATCH.min(self.rows_per_batch());
         let mut places: Vec<(usize, usize)> = self.at.into_values().collect();
         places.sort_unstable();
         let mut from = 0;
         std::iter::from_fn(move || {
-            let pick = &places[from..places.len().min(from + BATCH)];
+            let pick = &places[from..places.len().min(from + rows)];
             from += pick.len();
             (!pick.is_empty()).then(|| picked(&self.batches, pick))
         })

@@ -9,6 +9,8 @@
 //! optimizer may do). Files are `parquet`'s or `files`', and `copy` writes them.
 
 #[cfg(feature = "sql")]
+mod batches;
+#[cfg(feature = "sql")]
 mod columns;
 #[cfg(feature = "sql")]
 mod copy;
@@ -21,6 +23,8 @@ mod errors;
 mod files;
 #[cfg(feature = "sql")]
 mod functions;
+#[cfg(feature = "sql")]
+mod generators;
 mod habits;
 #[cfg(feature = "sql")]
 mod json_order;

@@ -6,7 +6,7 @@
 
 use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::common::{NullEquality, Result};
-use datafusion::logical_expr::{JoinType, LogicalPlan};
+use datafusion::logical_expr::{Expr, JoinType, LogicalPlan, Operator};
 use datafusion::optimizer::optimizer::ApplyOrder;
 use datafusion::optimizer::{Optimizer, OptimizerConfig, OptimizerRule};
 use std::sync::Arc;
@@ -27,7 +27,50 @@ pub fn all() -> Vec<Rule> {
             _ => rule,
         }
     };
-    Optimizer::new().rules.into_iter().map(careful).collect()
+    Optimizer::new().rules.into_iter().map(careful).chain([Arc::new(LongInLists) as Rule]).collect()
+}
+
+/// Turns a filter's `x IN (long list)` into `x IN (...) IS TRUE`. That selects the same rows and
+/// hides the list from `FilterExec`'s row estimate, which deduplicates it in quadratic time.
+#[derive(Debug)]
+struct LongInLists;
+
+impl LongInLists {
+    const VALUES_MIN: usize = 256;
+
+    fn hide(e: &mut Expr) -> bool {
+        match e {
+            Expr::BinaryExpr(b) if b.op == Operator::And => {
+                let left = Self::hide(&mut b.left);
+                Self::hide(&mut b.right) || left
+            }
+            Expr::InList(test) if !test.negated && test.list.len() >= Self::VALUES_MIN => {
+                *e = std::mem::take(e).is_true();
+                true
+            }
+            _ => false,
+        }
+    }
+}
+
+impl OptimizerRule for LongInLists {
+    fn name(&self) -> &'static str {
+        "long_in_lists"
+    }
+    fn apply_order(&self) -> Option<ApplyOrder> {
+        Some(ApplyOrder::TopDown)
+    }
+    fn rewrite(
+        &self,
+        mut plan: LogicalPlan,
+        _: &dyn OptimizerConfig,
+    ) -> Result<Transformed<LogicalPlan>> {
+        let changed = match &mut plan {
+            LogicalPlan::Filter(filter) => Self::hide(&mut filter.predicate),
+            _ => false,
+        };
+        Ok(Transformed::new_transformed(plan, changed))
+    }
 }
 
 fn by_nulls(plan: &LogicalPlan) -> bool {

@@ -4,6 +4,7 @@
 //! record is parsed, and how many threads read and parse. A stream has all its rows; a table has
 //! the latest row of each key. What is read is what the topic holds when the question is planned.
 
+use crate::batches::{RowWidth, split};
 use crate::decode::{Decoding, Test};
 use crate::errors::external;
 use crate::latest::Latest;
@@ -23,7 +24,7 @@ use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::stream::RecordBatchReceiverStreamBuilder;
 use datafusion::physical_plan::streaming::{PartitionStream, StreamingTableExec};
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use wellhead_client::RecordSet;
 use wellhead_streams::chunk::kernel;
 use wellhead_streams::plan::SourceKind;
@@ -31,6 +32,10 @@ use wellhead_streams::plan::SourceKind;
 /// Batches of a thread that wait for whoever works on them; a reader that is ahead by so many
 /// stands still.
 const WAITING: usize = 2;
+/// A scan of fewer records is not sampled for the width of its rows.
+const SAMPLED_RECORDS_MIN: i64 = 64;
+/// How often the sample polls for records before it gives up.
+const SAMPLE_POLLS: usize = 20;
 
 #[derive(Debug)]
 pub struct TopicTable {
@@ -41,6 +46,7 @@ pub struct TopicTable {
     schema: SchemaRef,
     threads: usize,
     in_order: bool,
+    row_bytes: OnceLock<usize>,
 }
 impl TopicTable {
     /// `pseudo`: `_timestamp`, `_topic`, `_partition` and `_offset` are columns too. `in_order`:
@@ -61,6 +67,7 @@ impl TopicTable {
             told,
             threads,
             in_order,
+            row_bytes: OnceLock::new(),
         }
     }
     /// Whether a filter can be asked before a record's value is parsed.
@@ -239,6 +246,16 @@ impl TableProvider for TopicTable {
         let asked = tokio::task::spawn_blocking(move || cluster.parts(&name, &range)).await;
         let parts = asked.map_err(|e| DataFusionError::External(Box::new(e)))?.map_err(external)?;
         let schema = Arc::new(self.schema.project(&columns)?);
+        if schema.fields().iter().any(|f| !f.data_type().is_primitive())
+            && self.row_bytes.get().is_none()
+        {
+            let (cluster, topic, parts) = (self.cluster.clone(), self.topic.clone(), parts.clone());
+            let sample =
+                tokio::task::spawn_blocking(move || sample_row_bytes(&cluster, &topic, &parts));
+            if let Ok(Some(bytes)) = sample.await {
+                RowWidth::of(session.config()).report(*self.row_bytes.get_or_init(|| bytes));
+            }
+        }
         let lane = |reads: Reads| -> Arc<dyn PartitionStream> {
             Arc::new(Lane {
                 cluster: self.cluster.clone(),
@@ -266,6 +283,18 @@ impl TableProvider for TopicTable {
         };
         Ok(Arc::new(StreamingTableExec::try_new(schema.clone(), lanes, None, None, false, limit)?))
     }
+}
+
+/// The mean size of the first records of the longest partition. Errors are left to the scan.
+fn sample_row_bytes(cluster: &Cluster, topic: &Arc<Topic>, parts: &[Part]) -> Option<usize> {
+    if parts.iter().map(|p| p.end - p.from).sum::<i64>() < SAMPLED_RECORDS_MIN {
+        return None;
+    }
+    let longest = parts.iter().max_by_key(|p| p.end - p.from)?;
+    let mut polls = 0..SAMPLE_POLLS;
+    let set =
+        Reader::open(cluster, topic, &[*longest]).ok()?.next(|| polls.next().is_some()).ok()??;
+    Some(set.keys().chain(set.values()).flatten().map(<[u8]>::len).sum::<usize>() / set.len())
 }
 
 /// What a thread reads.
@@ -355,6 +384,7 @@ impl PartitionStream for Lane {
     fn execute(&self, ctx: Arc<TaskContext>) -> SendableRecordBatchStream {
         let mut stream = RecordBatchReceiverStreamBuilder::new(self.schema.clone(), WAITING);
         let tx = stream.tx();
+        let batch_rows = ctx.session_config().batch_size();
         let (cluster, topic, limit) = (self.cluster.clone(), self.topic.clone(), self.limit);
         let (parts, source) = self.source();
         let decoding =
@@ -365,6 +395,7 @@ impl PartitionStream for Lane {
                 let mut source = source.lock().unwrap_or_else(PoisonError::into_inner);
                 source.next(&cluster, &topic, &parts, || !tx.is_closed())
             };
+            let send = |batch| split(batch, batch_rows).all(|part| tx.blocking_send(part).is_ok());
             if topic.source.kind != SourceKind::Stream {
                 let held =
                     MemoryConsumer::new(format!("the latest rows of {}", topic.source.topic))
@@ -376,7 +407,7 @@ impl PartitionStream for Lane {
                     held.try_resize(latest.bytes())?;
                 }
                 for batch in latest.finish() {
-                    if tx.blocking_send(batch.map_err(external)).is_err() {
+                    if !send(batch.map_err(external)?) {
                         break;
                     }
                 }
@@ -388,7 +419,7 @@ impl PartitionStream for Lane {
             {
                 let batch = decoding.decode(&set).map_err(external)?.batch;
                 rows += batch.num_rows();
-                if batch.num_rows() > 0 && tx.blocking_send(Ok(batch)).is_err() {
+                if !send(batch) {
                     break;
                 }
             }

@@ -56,6 +56,7 @@ pub fn ready(q: &Question, known: &dyn Fn(&str) -> Option<Known>) -> Result<Read
         other => other.clone(),
     };
     habits::settle(&mut tree).map_err(|e| q.place.of(&e))?;
+    crate::limits::check_expansion(&mut tree).map_err(|e| q.place.of(&e))?;
     check_clauses(q, &mut tree, &|_| false, &|_| false)?;
     let mut w = Writer {
         known,

@@ -32,6 +32,8 @@ pub struct Question {
     pub place: Place,
     /// It asks for the columns alone: `DESCRIBE 'orders.csv'`, `DESCRIBE SELECT ...`.
     pub describes: bool,
+    /// COPY writes text so that a spreadsheet does not evaluate it.
+    pub escape_formulas: bool,
     /// Every word of it.
     words: Vec<String>,
     keywords: Keywords,
@@ -129,6 +131,7 @@ pub(super) fn question(t: &mut Text<'_>, tokens: &[TokenWithSpan]) -> Result<Que
         within: streaming.joins.iter().filter_map(|j| Some((j.place, j.within?))).collect(),
         place,
         describes,
+        escape_formulas: streaming.escape_formulas,
         words: tokens.iter().filter_map(word).collect(),
         keywords: streaming.keywords,
     })

@@ -14,6 +14,8 @@ mod column_tests;
 mod display;
 mod lower;
 #[doc(hidden)]
+pub mod memory;
+#[doc(hidden)]
 pub mod names;
 mod options;
 mod parse;

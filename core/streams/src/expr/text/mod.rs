@@ -6,6 +6,7 @@ mod dialect;
 pub(crate) mod nested_type;
 mod read;
 mod source;
+mod unicode;
 
 pub use dialect::Sql;
 pub(crate) use read::{Reader, Tree, like_pattern, type_of};
@@ -13,6 +14,7 @@ pub(crate) use source::Source;
 
 use super::{DEPTH_MAX, Expr};
 use sqlparser::ast;
+use sqlparser::keywords::Keyword;
 use sqlparser::parser::Parser;
 use sqlparser::tokenizer::{Location, Token, TokenWithSpan, Tokenizer};
 use wellhead_base::{Error, Result};
@@ -21,26 +23,60 @@ use wellhead_base::{Error, Result};
 /// is dropped recursively. What stands between commas counts for itself, so that lists and the rows
 /// of an INSERT have any length.
 pub(crate) const WORDS_MAX: usize = 4000;
+/// Set operations nest like operators, and the commas of their select lists do not end the chain.
+const SET_OPERATORS_MAX: usize = 2000;
+const SET_OPERATORS: &[Keyword] =
+    &[Keyword::UNION, Keyword::INTERSECT, Keyword::EXCEPT, Keyword::MINUS];
+const UNION_ADVICE: &str = "list rows with VALUES, or read many files with a pattern ('*.csv')";
 
 pub(crate) fn parser<'a>(text: &'a str, dialect: &'a Sql) -> Result<Parser<'a>> {
     let source = Source(text);
     let tokens = Tokenizer::new(dialect, text).tokenize_with_location();
     let tokens = tokens.map_err(|e| source.parser(e.into(), Location { line: 1, column: 1 }))?;
     if let Some(at) = too_deep(&tokens) {
-        return Err(source.error(
-            at,
-            format!(
-                "an expression has at most {WORDS_MAX} words: write x IN (...) instead of x = 1 OR \
-                 x = 2 OR ..."
-            ),
-        ));
+        let advice = shortening_advice(&tokens[at.saturating_sub(WORDS_MAX)..at]);
+        let why =
+            format!("an expression or a chain of queries has at most {WORDS_MAX} words: {advice}");
+        return Err(source.error(tokens[at].span.start, why));
     }
+    for statement in tokens.split(|t| t.token == Token::SemiColon) {
+        if let Some(t) = keywords(statement, SET_OPERATORS).nth(SET_OPERATORS_MAX) {
+            let why = format!(
+                "a statement has at most {SET_OPERATORS_MAX} UNION, INTERSECT and EXCEPT: \
+                 {UNION_ADVICE}"
+            );
+            return Err(source.error(t.span.start, why));
+        }
+    }
+    let tokens = unicode::fold_escapes(tokens)
+        .map_err(|at| source.error(at, "a backslash in U& quotes needs four hex digits"))?;
     let tokens = nested_type::fold_casts(tokens);
     Ok(Parser::new(dialect).with_recursion_limit(DEPTH_MAX).with_tokens_with_locations(tokens))
 }
 
-/// Where a tree might become deeper than `WORDS_MAX`.
-fn too_deep(tokens: &[TokenWithSpan]) -> Option<Location> {
+fn keywords<'a>(
+    tokens: &'a [TokenWithSpan],
+    any_of: &'a [Keyword],
+) -> impl Iterator<Item = &'a TokenWithSpan> {
+    tokens.iter().filter(|t| matches!(&t.token, Token::Word(w) if any_of.contains(&w.keyword)))
+}
+
+/// Advice that fits what these tokens repeat.
+fn shortening_advice(tokens: &[TokenWithSpan]) -> &'static str {
+    let repeats = |any_of| keywords(tokens, any_of).count() > 20;
+    if repeats(SET_OPERATORS) {
+        UNION_ADVICE
+    } else if repeats(&[Keyword::WHEN]) {
+        "join a lookup table instead of a long CASE"
+    } else if repeats(&[Keyword::OR]) {
+        "write x IN (...) instead of x = 1 OR x = 2 OR ..."
+    } else {
+        "compute parts of it in an earlier query"
+    }
+}
+
+/// The index of the token at which a tree might become deeper than `WORDS_MAX`.
+fn too_deep(tokens: &[TokenWithSpan]) -> Option<usize> {
     /// What is between two brackets.
     #[derive(Default)]
     struct Level {
@@ -58,7 +94,7 @@ fn too_deep(tokens: &[TokenWithSpan]) -> Option<Location> {
     }
     let mut open: Vec<Level> = Vec::new();
     let mut at = Level::default();
-    for t in tokens {
+    for (index, t) in tokens.iter().enumerate() {
         match t.token {
             Token::Whitespace(_) => continue,
             Token::SemiColon => {
@@ -78,7 +114,7 @@ fn too_deep(tokens: &[TokenWithSpan]) -> Option<Location> {
             _ => at.words += 1,
         }
         if at.words + at.within > WORDS_MAX {
-            return Some(t.span.start);
+            return Some(index);
         }
     }
     None

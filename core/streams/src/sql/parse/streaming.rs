@@ -13,7 +13,11 @@ use sqlparser::ast;
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::Parser;
 use sqlparser::tokenizer::{Location, Token, TokenWithSpan};
-use wellhead_base::{Error, Result};
+use wellhead_base::{Code, Error, Result};
+
+/// sqlparser's frames are large. A query that may nest deeper than this gets its own stack.
+const SHALLOW_DEPTH: usize = 70;
+const PARSER_STACK_BYTES: usize = 64 << 20;
 
 const EMIT_MODES: [(&str, Emit); 3] =
     [("FINAL", Emit::Final), ("CHANGES", Emit::Changes), ("EVERY", Emit::Every)];
@@ -23,6 +27,8 @@ const NO_EMIT_MODE: &str = "EMIT must be followed by FINAL, CHANGES or EVERY";
 #[derive(Default)]
 pub struct Streaming {
     pub emit: Option<Emit>,
+    /// The option `ESCAPE_FORMULAS` of COPY.
+    pub escape_formulas: bool,
     /// Every JOIN, in the order of the text.
     pub joins: Vec<JoinBounds>,
     /// The outermost query's window. Its time column is in the tree.
@@ -91,23 +97,61 @@ impl Text<'_> {
             pass.step()?;
         }
         pass.flush_window();
-        let Pass { standard, found, level, .. } = pass;
-        let p =
-            Parser::new(&Sql).with_recursion_limit(depth_max).with_tokens_with_locations(standard);
-        let mut rest = Text { source: self.source, p };
-        let tree = rest.p.parse_statement();
-        let tree = rest.parsed(tree)?;
-        if rest.at_end() {
-            return Ok((tree, found));
+        let Pass { mut standard, mut found, level, .. } = pass;
+        found.escape_formulas = take_copy_flag(&mut standard, "ESCAPE_FORMULAS");
+        let may_be_deep = standard.len().min(depth_max) > SHALLOW_DEPTH;
+        let source = self.source;
+        let parse = move || {
+            let p = Parser::new(&Sql)
+                .with_recursion_limit(depth_max)
+                .with_tokens_with_locations(standard);
+            let mut rest = Text { source, p };
+            let tree = rest.p.parse_statement();
+            let tree = rest.parsed(tree)?;
+            if rest.at_end() {
+                return Ok((tree, found));
+            }
+            Err(rest.unexpected(if rest.sees("EMIT") {
+                NO_EMIT_MODE
+            } else if level.clause == Clause::Select {
+                "FROM is wanted here"
+            } else {
+                "the statement ends before this"
+            }))
+        };
+        if !may_be_deep {
+            return parse();
         }
-        Err(rest.unexpected(if rest.sees("EMIT") {
-            NO_EMIT_MODE
-        } else if level.clause == Clause::Select {
-            "FROM is wanted here"
-        } else {
-            "the statement ends before this"
-        }))
+        std::thread::scope(|scope| {
+            let thread = std::thread::Builder::new()
+                .stack_size(PARSER_STACK_BYTES)
+                .spawn_scoped(scope, parse);
+            let thread = thread.map_err(|e| {
+                Error::new(Code::CRIT_SYS_RESOURCE, format!("cannot start the SQL parser: {e}"))
+            })?;
+            thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+        })
     }
+}
+
+/// Removes `name [TRUE | FALSE]`, which sqlparser does not know, from the options of a COPY.
+fn take_copy_flag(tokens: &mut Vec<TokenWithSpan>, name: &str) -> bool {
+    let is = |at: usize, word| tokens.get(at).is_some_and(|t| is_word(&t.token, word));
+    if !is(0, "COPY") || tokens.last().is_none_or(|t| t.token != Token::RParen) {
+        return false;
+    }
+    let Some(open) = tokens.iter().rposition(|t| t.token == Token::LParen) else { return false };
+    let Some(at) = (open..tokens.len()).find(|at| is(*at, name)) else { return false };
+    let enabled = !is(at + 1, "FALSE");
+    let end = at + 1 + usize::from(!enabled || is(at + 1, "TRUE"));
+    let option = match (&tokens[at - 1].token, &tokens[end].token) {
+        (Token::LParen, Token::RParen) => at - 1..=end,
+        (Token::LParen, Token::Comma) => at..=end,
+        (Token::Comma, Token::Comma | Token::RParen) => at - 1..=end - 1,
+        _ => return false,
+    };
+    tokens.drain(option);
+    enabled
 }
 
 impl Pass<'_, '_> {

@@ -1,0 +1,142 @@
+//! The memory limit of one-off queries, and the sizes that follow from it. The built-in engine and
+//! the Python package both use it.
+
+use std::path::Path;
+use wellhead_base::{Error, Result};
+
+const VARIABLE: &str = "WELLHEAD_SQL_MEMORY_LIMIT";
+/// Assumed where /proc does not exist.
+const UNKNOWN_MACHINE_BYTES: usize = 4_000_000_000;
+const LIMIT_BYTES_MIN: usize = 16_000_000;
+/// The share of the limit that each parallel partition needs in order to sort and merge.
+const PARTITION_BYTES_MIN: usize = 128 << 20;
+const BATCH_BYTES_MAX: usize = 8 << 20;
+const BATCH_ROWS_MAX: usize = 8_192;
+
+/// What the sorts, groups, joins and tables of a query may hold in memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct MemoryLimit(usize);
+
+impl MemoryLimit {
+    pub fn new(bytes: usize) -> Result<MemoryLimit> {
+        if bytes < LIMIT_BYTES_MIN {
+            let least = LIMIT_BYTES_MIN / 1_000_000;
+            return Err(Error::invalid_arg(format!(
+                "a memory limit of {bytes} bytes is below the minimum of {least}MB"
+            )));
+        }
+        Ok(MemoryLimit(bytes))
+    }
+
+    /// Parses a size such as `500MB` or `1.5GiB`. `512m` is binary, as in Docker and Java.
+    pub fn parse(text: &str) -> Result<MemoryLimit> {
+        let invalid = || {
+            Error::invalid_arg(format!(
+                "the memory limit {text:?} is not a size such as 500MB or 2GiB"
+            ))
+        };
+        let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
+        let unit = unit.trim().to_ascii_lowercase();
+        let power = (1..).zip("kmgt".chars()).find_map(|(n, c)| Some((n, unit.strip_prefix(c)?)));
+        let factor = match power {
+            Some((n, "b")) => 1000f64.powi(n),
+            Some((n, "" | "i" | "ib")) => 1024f64.powi(n),
+            None if unit.is_empty() || unit == "b" => 1.0,
+            _ => return Err(invalid()),
+        };
+        let number = number.trim().parse::<f64>().ok().filter(|n| *n >= 0.0).ok_or_else(invalid)?;
+        MemoryLimit::new((number * factor) as usize)
+    }
+
+    /// `WELLHEAD_SQL_MEMORY_LIMIT`, or else part of what the process may use.
+    pub fn detect() -> Result<MemoryLimit> {
+        match std::env::var(VARIABLE) {
+            Ok(text) if !text.is_empty() => MemoryLimit::parse(&text)
+                .map_err(|e| Error::invalid_arg(format!("{VARIABLE}: {}", e.message()))),
+            _ => Ok(MemoryLimit::of_system(Path::new("/"))),
+        }
+    }
+
+    /// The default according to `proc` and `sys` below `root`.
+    pub fn of_system(root: &Path) -> MemoryLimit {
+        let machine = number(&root.join("proc/meminfo"), "MemTotal:")
+            .map_or(UNKNOWN_MACHINE_BYTES, |kib| kib.saturating_mul(1024));
+        // A spilling sort takes about 1.5 times its limit, and exceeding a cgroup kills the
+        // process. Rlimits also count stacks and allocator arenas that are never touched.
+        let limits = [cgroup_bytes(root).map(|n| n / 3), rlimit_bytes(root).map(|n| n / 4)];
+        MemoryLimit(limits.into_iter().flatten().fold(machine / 2, usize::min).max(LIMIT_BYTES_MIN))
+    }
+
+    pub fn bytes(self) -> usize {
+        self.0
+    }
+
+    /// The parallelism of a query. A small container on a large host cannot use every core.
+    pub fn partitions(self) -> usize {
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        (self.0 / PARTITION_BYTES_MIN).clamp(1, cores)
+    }
+
+    /// DataFusion's settings for input rows of this size. Its own bounds count rows.
+    pub fn settings(self, row_bytes: usize) -> [(&'static str, usize); 4] {
+        let share = self.0 / self.partitions();
+        let rows = |bytes: usize, most: usize| (bytes / row_bytes.max(1)).clamp(1, most);
+        [
+            ("datafusion.execution.target_partitions", self.partitions()),
+            (
+                "datafusion.execution.batch_size",
+                rows(BATCH_BYTES_MAX.min(share / 64), BATCH_ROWS_MAX),
+            ),
+            ("datafusion.execution.sort_spill_reservation_bytes", (share / 8).min(10 << 20)),
+            ("datafusion.execution.parquet.max_row_group_size", rows(self.0 / 8, 1 << 20)),
+        ]
+    }
+
+    /// The error for `what`, which does not fit.
+    pub fn exceeded(self, what: &str) -> String {
+        format!(
+            "{what} needs more than the memory limit of {} MB: select fewer rows or columns, or \
+             raise the limit with --memory-limit or {VARIABLE}",
+            self.0 / 1_000_000
+        )
+    }
+}
+
+/// The lowest memory limit of the process's cgroup (v1 or v2) and its ancestors.
+pub fn cgroup_bytes(root: &Path) -> Option<usize> {
+    let memberships = std::fs::read_to_string(root.join("proc/self/cgroup")).ok()?;
+    let limit = |line: &str| {
+        let (controllers, path) = line.split_once(':')?.1.split_once(':')?;
+        let files: &[&str] = match controllers {
+            "" => &["memory.max", "memory.high"],
+            _ if controllers.split(',').any(|c| c == "memory") => &["memory.limit_in_bytes"],
+            _ => return None,
+        };
+        let mount = &root.join("sys/fs/cgroup").join(controllers);
+        // A container may see its own cgroup at the mount point, which is the last ancestor.
+        let groups = Path::new(path.trim_start_matches('/')).ancestors();
+        groups
+            .flat_map(|g| files.iter().filter_map(move |f| number(&mount.join(g).join(f), "")))
+            .min()
+    };
+    memberships.lines().filter_map(limit).min()
+}
+
+/// The address space that `RLIMIT_DATA` and `RLIMIT_AS` still leave.
+pub fn rlimit_bytes(root: &Path) -> Option<usize> {
+    let left = |(limit, used)| {
+        let limit = number(&root.join("proc/self/limits"), limit)?;
+        let used_kib = number(&root.join("proc/self/status"), used).unwrap_or(0);
+        Some(limit.saturating_sub(used_kib.saturating_mul(1024)))
+    };
+    [("Max data size", "VmData:"), ("Max address space", "VmSize:")]
+        .into_iter()
+        .filter_map(left)
+        .min()
+}
+
+/// The number after `label` in a file. None for "max" and "unlimited".
+fn number(file: &Path, label: &str) -> Option<usize> {
+    let text = std::fs::read_to_string(file).ok()?;
+    text.lines().find_map(|line| line.strip_prefix(label))?.split_whitespace().next()?.parse().ok()
+}
