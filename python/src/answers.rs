@@ -22,6 +22,7 @@ use wellhead::streams::sql::{Catalog, Question};
 use wellhead::streams::{Field, Schema, Type};
 use wellhead_base::{Code, Error, Result};
 use wellhead_cli::{Answers, Engine};
+use wellhead_query::limits::MemoryLimit;
 use wellhead_query::tree;
 
 /// How often whoever waits for rows looks whether they are still wanted.
@@ -34,6 +35,7 @@ pub fn offer() {
             Ok(engine) => Ok(Some(Box::new(Beside {
                 engine: engine.unbind(),
                 client: client.to_vec(),
+                memory: None,
                 timeout,
             }) as Box<dyn Engine>)),
             Err(e) if e.is_instance_of::<PyModuleNotFoundError>(py) => Ok(None),
@@ -52,6 +54,7 @@ struct Beside {
     engine: Py<PyModule>,
     client: Vec<(String, String)>,
     timeout: Duration,
+    memory: Option<MemoryLimit>,
 }
 
 /// What Python said of a question.
@@ -93,13 +96,23 @@ impl Beside {
                 }
             }
         }
-        let args = (placed(q), sources, self.client.clone(), self.timeout.as_secs_f64());
+        let args = (
+            placed(q),
+            sources,
+            self.client.clone(),
+            self.timeout.as_secs_f64(),
+            self.memory.map(MemoryLimit::bytes),
+        );
         let begun = self.engine.bind(py).call_method1("answer", args).and_then(|a| a.extract());
         begun.map_err(|e| said(py, &e, q))
     }
 }
 
 impl Engine for Beside {
+    fn set_memory_limit(&mut self, bytes: usize) -> Result<()> {
+        self.memory = Some(MemoryLimit::new(bytes)?);
+        Ok(())
+    }
     fn explain(&self, q: &Question, catalog: &Catalog) -> Result<String> {
         Python::attach(|py| {
             let (frame, _) = self.begin(py, q, catalog)?;
@@ -129,7 +142,8 @@ impl Engine for Beside {
             .name("wellhead-answer".to_owned())
             .spawn(work)
             .map_err(|e| Error::new(Code::CRIT_SYS_RESOURCE, format!("a thread: {e}")))?;
-        Ok(Box::new(Rows { schema, from, told, question: q }))
+        let memory = self.memory.map_or_else(MemoryLimit::detect, Ok)?;
+        Ok(Box::new(Rows { schema, memory, from, told, question: q }))
     }
 }
 
@@ -158,6 +172,7 @@ fn schema(rows: &RecordBatchStreamReader) -> Result<Arc<Schema>> {
 
 struct Rows<'a> {
     schema: Arc<Schema>,
+    memory: MemoryLimit,
     from: Receiver<std::result::Result<RecordBatch, ArrowError>>,
     told: Py<PyAny>,
     question: &'a Question,
@@ -202,6 +217,9 @@ impl Answers for Rows<'_> {
             match self.from.recv_timeout(LOOK) {
                 Ok(Ok(batch)) if batch.num_rows() == 0 => {}
                 Ok(Ok(batch)) => return self.ours(&batch).map(Some),
+                Ok(Err(e)) if e.to_string().contains("Resources exhausted") => {
+                    return Err(Error::new(Code::FAIL, self.memory.exceeded("the query")));
+                }
                 Ok(Err(e)) => {
                     return Err(self.question.place.of(&Error::invalid_arg(e.to_string())));
                 }

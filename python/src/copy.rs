@@ -7,10 +7,14 @@ use sqlparser::ast::{CopyOption, CopySource, CopyTarget, Statement, Value};
 use std::path::Path;
 use wellhead_base::{Error, Result};
 
+/// A statement and, with `ESCAPE_FORMULAS`, the query whose escaped rows it expects as the table
+/// `wellhead_export`.
+pub type Texts = (String, Option<String>);
+
 /// A statement's text; of another statement than COPY it is the statement's own.
-pub fn text(statement: &Statement) -> Result<String> {
+pub fn text(statement: &Statement, escape_formulas: bool) -> Result<Texts> {
     let Statement::Copy { source, to, target, options, .. } = statement else {
-        return Ok(statement.to_string());
+        return Ok((statement.to_string(), None));
     };
     let CopyTarget::File { filename } = target else {
         return Err(Error::invalid_arg(
@@ -36,7 +40,8 @@ pub fn text(statement: &Statement) -> Result<String> {
             CopyOption::Null(n) => given.push(("null_value", n.clone())),
             other => {
                 return Err(Error::invalid_arg(format!(
-                    "COPY does not know {other}: FORMAT, HEADER, DELIMITER and NULL are there"
+                    "COPY does not know {other}: its options are FORMAT, HEADER, DELIMITER, NULL \
+                     and ESCAPE_FORMULAS"
                 )));
             }
         }
@@ -58,7 +63,10 @@ pub fn text(statement: &Statement) -> Result<String> {
             )));
         }
     };
-    let source = match source {
+    if escape_formulas && stored_as != "CSV" {
+        return Err(Error::invalid_arg("ESCAPE_FORMULAS is an option of csv and tsv"));
+    }
+    let mut source = match source {
         CopySource::Query(q) => format!("({q})"),
         CopySource::Table { table_name, columns } if columns.is_empty() => table_name.to_string(),
         CopySource::Table { .. } => {
@@ -69,5 +77,7 @@ pub fn text(statement: &Statement) -> Result<String> {
         given.iter().map(|(name, value)| format!("'format.{name}' {}", quoted(value))).collect();
     let options =
         if given.is_empty() { String::new() } else { format!(" OPTIONS ({})", given.join(", ")) };
-    Ok(format!("COPY {source} TO {} STORED AS {stored_as}{options}", quoted(filename)))
+    let unescaped = escape_formulas
+        .then(|| std::mem::replace(&mut source, "(SELECT * FROM wellhead_export)".to_owned()));
+    Ok((format!("COPY {source} TO {} STORED AS {stored_as}{options}", quoted(filename)), unescaped))
 }

@@ -80,6 +80,9 @@ impl Files {
         .collect()
     }
     /// The columns' names.
+    fn row_bytes(&self) -> usize {
+        self.table.row_bytes()
+    }
     fn names(&self) -> Vec<String> {
         self.schema.fields().iter().map(|f| f.name().clone()).collect()
     }

@@ -82,7 +82,7 @@ mod _wellhead {
     use super::producer::Producer;
     #[cfg(feature = "full")]
     #[pymodule_export]
-    use super::sql::{_compute, _panes, _sql_names, _sql_ready};
+    use super::sql::{_compute, _panes, _sql_limits, _sql_names, _sql_ready};
     #[pymodule_export]
     use super::streams::{
         _configure_registry, _parse_expr, _plan_check, _plan_describe, _plan_diff, _plan_sql,

@@ -32,6 +32,7 @@ use wellhead::streams::expr::Bound;
 use wellhead::streams::sql::{Question, Statement as Asked, parse_script};
 use wellhead::streams::{Chunk, Expr, Field, Schema, Type};
 use wellhead_base::Error;
+use wellhead_query::limits::{MemoryLimit, check_literal_ranges};
 use wellhead_query::panes::{self, Pane};
 use wellhead_query::tree::{self, Ready};
 use wellhead_query::walk::{Each, Look, walk, walk_expr, walk_items};
@@ -140,6 +141,17 @@ impl Look for Hints {
     }
 }
 
+/// The memory limit in bytes, and DataFusion's settings for it and for rows of `row_bytes`.
+#[pyfunction]
+pub fn _sql_limits(
+    limit: Option<&str>,
+    row_bytes: usize,
+) -> PyResult<(usize, Vec<(&'static str, usize)>)> {
+    let limit =
+        limit.map_or_else(MemoryLimit::detect, MemoryLimit::parse).map_err(|e| raise(&e))?;
+    Ok((limit.bytes(), limit.settings(row_bytes).to_vec()))
+}
+
 /// A topic's columns, also those of every record; and, where it is a table, its key's.
 type Topic = (Columns, Option<Vec<String>>);
 
@@ -153,7 +165,8 @@ pub fn _sql_ready(
     text: &str,
     topics: HashMap<String, Topic>,
     others: HashMap<String, Columns>,
-) -> PyResult<(String, Vec<Computed>, bool, bool, Vec<Windows>)> {
+    memory_bytes: usize,
+) -> PyResult<(copy::Texts, Vec<Computed>, bool, bool, Vec<Windows>)> {
     let q = question(text)?;
     let known = |name: &str| {
         let (_, key) = topics.get(name)?;
@@ -161,6 +174,9 @@ pub fn _sql_ready(
     };
     let Ready { tree: mut statement, pseudo, in_order } =
         tree::ready(&q, &known).map_err(|e| raise(&e))?;
+    MemoryLimit::new(memory_bytes)
+        .and_then(|limit| check_literal_ranges(&mut statement, limit))
+        .map_err(|e| raise(&e))?;
     let tables: HashMap<String, Columns> =
         topics.into_iter().map(|(name, (columns, _))| (name, columns)).chain(others).collect();
     let _ = walk(&mut statement, &mut Plain);
@@ -199,10 +215,10 @@ pub fn _sql_ready(
     );
     writer.tables = tables.into_keys().collect();
     let _ = walk(&mut statement, &mut writer);
-    let text = copy::text(&statement).map_err(|e| raise(&e))?;
+    let (text, unescaped) = copy::text(&statement, q.escape_formulas).map_err(|e| raise(&e))?;
     let text = if q.explains() { format!("EXPLAIN {text}") } else { text };
     Ok((
-        text,
+        (text, unescaped),
         writer.made,
         pseudo,
         in_order,
@@ -524,6 +540,8 @@ impl Writer {
             return Some((ready.ty().clone(), constant(ready.ty(), &ready.eval(&none).ok()?)?));
         }
         let json = serde_json::to_string(&ours).ok()?;
+        // `_compute` must be able to read it back, and serde_json limits the nesting.
+        serde_json::from_str::<Expr>(&json).ok()?;
         let name = match self.made.iter().find(|(_, known, ..)| *known == json) {
             Some((name, ..)) => name.clone(),
             None => {

@@ -328,6 +328,9 @@ pub enum Topic {
     },
     /// Delete topics and their records
     Delete {
+        /// Also delete _schemas, which empties the schema registry
+        #[arg(long)]
+        force: bool,
         #[arg(required = true, value_name = "TOPIC")]
         names: Vec<String>,
     },
@@ -420,6 +423,10 @@ pub struct Sql {
     /// After the statements let the queries that they began run until SIGINT or SIGTERM
     #[arg(short = 'k', long)]
     pub keep_running: bool,
+    /// Memory for the sorts, groups and joins of a one-off query, such as 500MB or 2GiB [default:
+    /// $WELLHEAD_SQL_MEMORY_LIMIT, or part of what the machine or container allows]
+    #[arg(long, value_name = "SIZE")]
+    pub memory_limit: Option<String>,
     /// A broker on this directory inside this process, instead of one at --bootstrap
     #[arg(long, value_name = "DIR", conflicts_with = "bootstrap")]
     pub data: Option<PathBuf>,

@@ -1,4 +1,6 @@
-//! What goes to stdout: lines, tables, JSON.
+//! What goes to stdout: lines, tables, JSON. All but `raw` escape control characters.
+
+pub mod escape;
 
 use crate::fail::Done;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
@@ -18,11 +20,12 @@ impl Out {
         Ok(self.w.write_all(bytes)?)
     }
     pub fn line(&mut self, line: &str) -> Done {
+        let line = if self.json { escape::json(line) } else { escape::text(line) };
         self.raw(line.as_bytes())?;
         self.raw(b"\n")
     }
     pub fn value(&mut self, v: &Value) -> Done {
-        self.line(&v.to_string())
+        self.line(&escape::json(&v.to_string()))
     }
     /// One object for one thing asked for, an array for several.
     pub fn one_or_many(&mut self, mut values: Vec<Value>) -> Done {
@@ -45,17 +48,20 @@ impl Out {
 }
 
 fn table(head: &[&str], rows: &[Vec<String>]) -> Vec<String> {
+    let head: Vec<String> = head.iter().map(|name| escape::cell(name)).collect();
+    let rows: Vec<Vec<String>> =
+        rows.iter().map(|row| row.iter().map(|c| escape::cell(c)).collect()).collect();
     let width = |s: &str| s.chars().count();
     let columns: Vec<(usize, bool)> = (0..head.len())
         .map(|c| {
             let cells = || rows.iter().map(|r| r[c].as_str());
-            let wide = cells().map(width).chain([width(head[c])]).max().unwrap_or(0);
+            let wide = cells().map(width).chain([width(&head[c])]).max().unwrap_or(0);
             let number =
                 |s: &str| s == "-" || (!s.is_empty() && s.bytes().all(|b| b.is_ascii_digit()));
             (wide, !rows.is_empty() && cells().all(number))
         })
         .collect();
-    let line = |cells: Vec<&str>| {
+    let line = |cells: &Vec<String>| {
         let mut out = String::new();
         for (i, (cell, &(wide, right))) in cells.iter().zip(&columns).enumerate() {
             if i > 0 {
@@ -73,9 +79,7 @@ fn table(head: &[&str], rows: &[Vec<String>]) -> Vec<String> {
         out.truncate(out.trim_end().len());
         out
     };
-    std::iter::once(line(head.to_vec()))
-        .chain(rows.iter().map(|r| line(r.iter().map(String::as_str).collect())))
-        .collect()
+    std::iter::once(&head).chain(&rows).map(line).collect()
 }
 
 /// Bytes as JSON: text where they are text, else an object that says so.

@@ -1,5 +1,6 @@
 //! What goes to stderr, for the person: notes, and progress where that is a terminal.
 
+use crate::output::escape;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use std::io::{self, IsTerminal, Write};
 
@@ -9,7 +10,7 @@ pub fn note(line: impl std::fmt::Display) {
 }
 /// As `note`, for what is no trouble.
 pub fn say(line: impl std::fmt::Display) {
-    let _ = writeln!(io::stderr(), "{line}");
+    let _ = writeln!(io::stderr(), "{}", escape::text(&line.to_string()));
 }
 
 /// A bar over `total` records (a spinner where it is not known), on stderr when that is a terminal;

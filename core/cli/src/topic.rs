@@ -37,7 +37,12 @@ pub fn run(global: &Global, command: Topic) -> Done {
         Topic::Alter { name, partitions, replicas, configs, delete_config } => {
             alter(&cluster, &admin, &mut out, &name, (partitions, replicas), configs, delete_config)
         }
-        Topic::Delete { names } => delete(&cluster, &admin, &mut out, &names),
+        Topic::Delete { names, force } => {
+            if !force {
+                names.iter().try_for_each(|name| protect_registry(name))?;
+            }
+            delete(&cluster, &admin, &mut out, &names)
+        }
     }?;
     out.flush()
 }
@@ -391,6 +396,16 @@ fn alter(
     } else {
         out.line(&format!("Changed topic {name}."))
     }
+}
+
+/// Refuses to delete the schema registry's topic.
+pub fn protect_registry(topic: &str) -> Done {
+    if topic != "_schemas" {
+        return Ok(());
+    }
+    let why = "Nothing was deleted: _schemas holds the schema registry, and records that refer to \
+               its schema ids cannot be decoded without it";
+    Err(Failure::new(why).hint("To delete it anyway: wellhead topic delete _schemas --force"))
 }
 
 fn delete(cluster: &Cluster, admin: &Admin, out: &mut Out, names: &[String]) -> Done {

@@ -10,12 +10,13 @@ import json
 from functools import partial
 from typing import Any, Callable, Dict, List, Optional, Set, Tuple, Union
 
+from ._export import escape_formulas
 from ._files import FileTable
 from ._large import datafusion
 from ._large import pyarrow as pa
 from .streams._polars import typed
 from ._table import OF_EVERY_RECORD, TopicTable, declared
-from ._wellhead import _compute, _Frame, _panes, _sql_names, _sql_ready
+from ._wellhead import _compute, _Frame, _panes, _sql_limits, _sql_names, _sql_ready
 
 #: How it reads a statement: as the command does.
 SETTINGS = {
@@ -109,7 +110,9 @@ def _table(rows: Any) -> Any:
     return pa.Table.from_pylist(rows) if isinstance(rows, list) else typed(rows)
 
 
-def ask(statement: str, find: Callable[[str, Columns], Any]) -> datafusion.DataFrame:
+def ask(
+    statement: str, find: Callable[[str, Columns], Any], memory_limit: Union[int, str, None] = None
+) -> datafusion.DataFrame:
     """The answer to a statement, whose rows are made when somebody takes them. `find` gives the
     table of a name, by what the statement says of it: one of ours, or whatever speaks Arrow."""
     found = {name: find(name, given) for name, given in _sql_names(statement)}
@@ -123,12 +126,19 @@ def ask(statement: str, find: Callable[[str, Columns], Any]) -> datafusion.DataF
         else:
             taken = frames.from_pydict(rows) if isinstance(rows, dict) else frames.from_arrow(_table(rows))
             others[name], tables[name] = _typed(taken.schema()), taken
-    text, functions, of_every_record, in_order, windows = _sql_ready(statement, topics, others)
-    config = datafusion.SessionConfig(SETTINGS)
+    row_bytes = max((t.row_bytes for t in found.values() if isinstance(t, FileTable)), default=0)
+    limit = None if memory_limit is None else str(memory_limit)
+    memory_bytes, sizes = _sql_limits(limit, row_bytes)
+    ready = _sql_ready(statement, topics, others, memory_bytes)
+    (text, unescaped), functions, of_every_record, in_order, windows = ready
+    config = datafusion.SessionConfig({**SETTINGS, **{name: str(n) for name, n in sizes}})
+    if unescaped is not None:  # the query becomes a view, whose ORDER BY must stay
+        config = config.set("datafusion.sql_parser.enable_subquery_sort_elimination", "false")
     if in_order:  # rows come as they lie in their topic
         config = config.set("datafusion.optimizer.enable_round_robin_repartition", "false")
     session = datafusion.SessionContext(
-        config.with_default_catalog_and_schema("wellhead", "public")
+        config.with_default_catalog_and_schema("wellhead", "public"),
+        datafusion.RuntimeEnvBuilder().with_fair_spill_pool(memory_bytes),
     )
     for name in topics:
         rows = found[name]
@@ -147,12 +157,18 @@ def ask(statement: str, find: Callable[[str, Columns], Any]) -> datafusion.DataF
         else:
             starts = partial(_starts, lengths)
             session.register_udf(datafusion.udf(starts, [time], lists, "immutable", name))
+    if unescaped is not None:
+        tables["wellhead_export"] = escape_formulas(session.sql(unescaped))
     # What a session would keep is gone with it: CREATE and INSERT are the command's and programs'.
     return session.sql_with_options(text, datafusion.SQLOptions().with_allow_ddl(False))
 
 
 def answer(
-    statement: str, sources: Dict[str, str], client: Columns, timeout: float
+    statement: str,
+    sources: Dict[str, str],
+    client: Columns,
+    timeout: float,
+    memory_limit: Optional[int],
 ) -> Tuple[datafusion.DataFrame, Callable[[], List[str]]]:
     """What the command asks: the answer, and who tells behind its last row what is not in it.
     `sources` are topics as plans have them, by the names of the statement; other names are files.
@@ -171,7 +187,7 @@ def answer(
         left_out = [str(rows) for table in read for rows in table.told()]
         return [line for table in files for line in table.open] + left_out
 
-    return ask(statement, find), told
+    return ask(statement, find, memory_limit), told
 
 
 def plan_of(explained: datafusion.DataFrame) -> str:

@@ -39,6 +39,11 @@ class FileTable:
         """A column for those who need none."""
         return self.columns[0]
 
+    @property
+    def row_bytes(self) -> int:
+        """The estimated size of a decoded row."""
+        return self._files.row_bytes()
+
     def select(self, *columns: str) -> "FileTable":
         """These columns alone."""
         made = FileTable.__new__(FileTable)

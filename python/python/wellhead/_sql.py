@@ -3,7 +3,7 @@
 import difflib
 import glob
 from functools import partial
-from typing import TYPE_CHECKING, Any, Callable, List, Mapping, Optional, Sequence, Tuple
+from typing import TYPE_CHECKING, Any, Callable, List, Mapping, Optional, Sequence, Tuple, Union
 
 from ._broker import Bootstrap
 from ._files import FileTable
@@ -78,6 +78,7 @@ def sql(
     strict: bool = False,
     timeout: float = 30.0,
     config: Optional[Mapping[str, Any]] = None,
+    memory_limit: Union[int, str, None] = None,
     **tables: Any,
 ) -> "datafusion.DataFrame":
     """Asks all of SQL of what topics hold now, as `wellhead sql` does.
@@ -90,8 +91,9 @@ def sql(
     what `wellhead.table` gives, where the columns are declared, and data frames and tables of any
     library that speaks Arrow; or a file's, in apostrophes: `FROM 'orders.csv'`. The answer is
     DataFusion's own: `to_pandas()`, `to_polars()`, `to_pylist()`, `show()`, `write_parquet()` and
-    so on; each of these makes it anew, of what is there then. The other arguments are those of
-    `wellhead.table`.
+    so on; each of these makes it anew, of what is there then. `memory_limit` bounds sorts, groups
+    and joins, in bytes or as "2GB"; the default is $WELLHEAD_SQL_MEMORY_LIMIT, or part of what the
+    machine or container allows. The other arguments are those of `wellhead.table`.
     """
     try:
         from ._engine import ask
@@ -100,4 +102,4 @@ def sql(
             f'sql() asks DataFusion, which is not there ({e}): pip install "wellhead[sql]"'
         ) from e
 
-    return ask(statement, Names(tables, bootstrap, strict, timeout, config).find)
+    return ask(statement, Names(tables, bootstrap, strict, timeout, config).find, memory_limit)

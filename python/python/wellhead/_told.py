@@ -4,6 +4,7 @@ import json
 from dataclasses import dataclass
 from typing import List, Optional
 
+from ._text import printable
 from ._wellhead import KafkaError, KafkaException
 
 #: Rows of these kinds are where the program wanted them.
@@ -27,7 +28,7 @@ class LeftOut:
     text: str
 
     def __str__(self) -> str:
-        return self.text
+        return printable(self.text)
 
 
 def left_out(told: str, strict: bool) -> List[LeftOut]:

@@ -4,6 +4,7 @@ use super::report::Findings;
 use rustix::process::{Resource, getrlimit};
 use std::fs;
 use std::time::SystemTime;
+use wellhead::streams::sql::memory::cgroup_bytes;
 
 /// Below this many files a broker soon has no room for segments and connections.
 const FILES_MIN: u64 = 4_096;
@@ -38,7 +39,8 @@ pub fn check(found: &mut Findings) {
         let line = text.lines().find_map(|l| l.strip_prefix("MemAvailable:"))?;
         line.trim().strip_suffix(" kB")?.trim().parse::<u64>().ok().map(|kb| kb << 10)
     });
-    match available {
+    let limit = cgroup_bytes("/".as_ref()).map_or(u64::MAX, |bytes| bytes as u64);
+    match available.map(|bytes| bytes.min(limit)) {
         Some(bytes) if bytes < MEMORY_MIN => {
             found.warning(
                 "memory",

@@ -16,7 +16,7 @@ pub use records::Shape;
 use crate::connect::Cluster;
 use crate::fail::{Done, Failure, Result};
 use crate::global::Global;
-use crate::output::{Out, grouped};
+use crate::output::{Out, escape, grouped};
 use crate::stop::{self, Stop};
 use crate::tell::{note, say};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
@@ -293,7 +293,7 @@ fn tell(global: &Global, job: &Job, outcome: &Outcome, stop: &Stop) -> Done {
             &json!({ "topic": topic, "created": outcome.made, "files": files, "sql": statement }),
         )?;
     } else if let (Some(s), true) = (&statement, failures.is_empty()) {
-        out.line(s)?;
+        out.line(&escape::sql(s))?;
     }
     out.flush()?;
     if stop.asked() {

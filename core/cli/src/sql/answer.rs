@@ -18,12 +18,17 @@ use std::time::Duration;
 use wellhead::streams::array::ArrayRef;
 use wellhead::streams::plan::Plan;
 use wellhead::streams::run::{Query, Until};
+use wellhead::streams::sql::memory::MemoryLimit;
 use wellhead::streams::sql::{self, Answer, Catalog, Item, Question, Statement};
 use wellhead::streams::{Chunk, Schema};
 use wellhead::{Error, Result};
 
 /// An engine that answers questions.
 pub trait Engine {
+    /// Receives `--memory-limit`, before the first query.
+    fn set_memory_limit(&mut self, _bytes: usize) -> Result<()> {
+        Err(Error::invalid_arg("this SQL engine does not support --memory-limit"))
+    }
     /// What would run, as text.
     fn explain(&self, q: &Question, catalog: &Catalog) -> Result<String>;
     /// Begins to answer. `catalog` says what topics hold.
@@ -50,12 +55,24 @@ pub fn answer_by(maker: Box<Maker>) {
     let _ = MAKER.set(maker);
 }
 
-fn engine(client: &[(String, String)], timeout: Duration) -> Result<Option<Box<dyn Engine>>> {
+fn engine(
+    client: &[(String, String)],
+    timeout: Duration,
+    memory: Option<MemoryLimit>,
+) -> Result<Option<Box<dyn Engine>>> {
     if let Some(made) = MAKER.get() {
-        return made(client, timeout);
+        let mut engine = made(client, timeout)?;
+        if let (Some(engine), Some(memory)) = (&mut engine, memory) {
+            engine.set_memory_limit(memory.bytes())?;
+        }
+        return Ok(engine);
     }
     #[cfg(feature = "sql")]
-    return Ok(Some(Box::new(built_in::DataFusion(wellhead_query::Engine::new(client, timeout)?))));
+    {
+        let bytes = memory.map_or_else(MemoryLimit::detect, Ok)?.bytes();
+        let engine = wellhead_query::Engine::with_memory_limit(client, timeout, bytes)?;
+        Ok(Some(Box::new(built_in::DataFusion(engine))))
+    }
     #[cfg(not(feature = "sql"))]
     Ok(None)
 }
@@ -91,6 +108,7 @@ mod built_in {
 
 /// Answers the questions of a session.
 pub struct Questions {
+    pub memory_limit: Option<MemoryLimit>,
     cluster: Cluster,
     json: bool,
     signals: Signals,
@@ -101,7 +119,7 @@ pub struct Questions {
 
 impl Questions {
     pub fn new(cluster: Cluster, json: bool, signals: Signals) -> Questions {
-        Questions { cluster, json, signals, engine: None }
+        Questions { memory_limit: None, cluster, json, signals, engine: None }
     }
 
     /// A question that ends.
@@ -109,7 +127,7 @@ impl Questions {
         queries.settle(&q.topics(catalog))?;
         if self.engine.is_none() {
             self.engine = Some(
-                engine(&self.cluster.properties(&[]), self.cluster.timeout)
+                engine(&self.cluster.properties(&[]), self.cluster.timeout, self.memory_limit)
                     .map_err(|e| self.cluster.failure(&e))?,
             );
         }
@@ -156,6 +174,9 @@ impl Questions {
             }
             _ => return Err(no_engine().into()),
         };
+        if self.memory_limit.is_some() {
+            note("--memory-limit has no effect without the SQL engine: pip install wellhead[sql]");
+        }
         let aggregates = |i: &Item| matches!(i, Item::Expr { expr, .. } if sql::aggregates(expr));
         let ungrouped = q.group_by.is_empty() && q.items.iter().any(aggregates);
         if q.window.is_some() || !q.joins.is_empty() || ungrouped {

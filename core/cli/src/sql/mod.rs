@@ -27,12 +27,14 @@ use std::io::{IsTerminal, Read, stdin, stdout};
 use std::path::Path;
 use std::time::Duration;
 use wellhead::Broker;
+use wellhead::streams::sql::memory::MemoryLimit;
 
 /// The longest script: it is read whole before the first statement runs, and an input may have no
 /// end.
 const SCRIPT_BYTES_MAX: u64 = 16_000_000;
 
 pub fn run(global: &Global, args: &Sql) -> Done {
+    let memory_limit = args.memory_limit.as_deref().map(MemoryLimit::parse).transpose()?;
     let script = script(args)?;
     let ours =
         ["listeners", "registry.listeners"].map(|name| (name.to_owned(), "127.0.0.1:0".to_owned()));
@@ -48,6 +50,7 @@ pub fn run(global: &Global, args: &Sql) -> Done {
         .or_else(|| embedded.as_ref().and_then(Broker::registry_url));
     let mut session = Session::new(cluster, json, signals.clone(), args.state_dir.clone())?;
     session.catalog.registry = registry;
+    session.questions.memory_limit = memory_limit;
     session.queries.replicas = args.replication_factor.unwrap_or(-1);
     let done = match script {
         None => {

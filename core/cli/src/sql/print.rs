@@ -2,8 +2,9 @@
 //! is held is the few by which the first columns get their widths.
 
 use crate::fail::Done;
-use crate::output::Out;
+use crate::output::{Out, escape};
 use serde_json::Value;
+use std::io::{IsTerminal, stdout};
 use std::sync::Arc;
 use wellhead::Result;
 use wellhead::streams::array::{Array, ArrayRef, AsArray};
@@ -63,7 +64,7 @@ impl Rows {
             let text = |(i, t): (usize, &ArrayRef)| match () {
                 () if gone && i == key => "(deleted)".to_owned(),
                 () if (gone && i > key) || t.is_null(row) => String::new(),
-                () => t.as_string::<i32>().value(row).replace(['\n', '\r', '\t'], " "),
+                () => escape::cell(t.as_string::<i32>().value(row)),
             };
             self.waiting.push(texts.iter().enumerate().map(text).collect());
         }
@@ -81,17 +82,17 @@ impl Rows {
         {
             keys.encode(chunk.key_columns(), &mut gone, &mut gone_ends)?;
         }
+        let terminal = stdout().is_terminal();
         let mut from = 0;
         for (row, end) in ends.into_iter().enumerate() {
             if chunk.op(row) == Op::Delete {
                 let start = row.checked_sub(1).and_then(|r| gone_ends.get(r)).copied().unwrap_or(0);
                 let key = gone_ends.get(row).map_or(&b"{}"[..], |end| &gone[start..*end]);
-                self.out.raw(key.strip_suffix(b"}").unwrap_or(key))?;
-                self.out.raw(if key.len() > 2 {
-                    b",\"_deleted\":true}\n"
-                } else {
-                    b"\"_deleted\":true}\n"
-                })?;
+                let members = String::from_utf8_lossy(key.strip_suffix(b"}").unwrap_or(key));
+                let comma = if key.len() > 2 { "," } else { "" };
+                self.out.line(&format!("{members}{comma}\"_deleted\":true}}"))?;
+            } else if terminal {
+                self.out.line(&String::from_utf8_lossy(&bytes[from..end]))?;
             } else {
                 self.out.raw(&bytes[from..end])?;
                 self.out.raw(b"\n")?;
@@ -124,7 +125,8 @@ impl Rows {
         let width = |s: &str| s.chars().count();
         let rows = std::mem::take(&mut self.waiting);
         if self.widths.is_empty() {
-            let names: Vec<String> = self.schema.fields().iter().map(|f| f.name.clone()).collect();
+            let names: Vec<String> =
+                self.schema.fields().iter().map(|f| escape::cell(&f.name)).collect();
             self.widths = names
                 .iter()
                 .enumerate()

@@ -186,6 +186,7 @@ impl Queries {
         // A statement that is wrong replaces nothing.
         let mut plan = Plan::default();
         catalog.clone().execute(&mut plan, &Statement::Replace(Box::new(s.clone())))?;
+        crate::topic::protect_registry(&sink(&plan))?;
         self.end_made(name, &sink(&plan))?;
         catalog.forget(name);
         self.begin(catalog, s, Former::Replaced)

@@ -24,7 +24,7 @@ pub struct Session {
     admin: Admin,
     pub catalog: Catalog,
     pub queries: Queries,
-    questions: Questions,
+    pub questions: Questions,
     json: bool,
     /// Nothing is said of what was done, as nobody looks.
     pub quiet: bool,
@@ -174,6 +174,9 @@ impl Session {
         let Answer::Done(line) = next.execute(&mut Plan::default(), &drop)? else { return Ok(()) };
         if let Some(e) = &entry {
             let topic = e.sink.as_ref().map(|s| s.topic.clone()).unwrap_or_default();
+            if delete_topic {
+                crate::topic::protect_registry(&topic)?;
+            }
             self.queries.end_made(&e.name, &topic)?;
             if delete_topic && !topic.is_empty() {
                 for (_, outcome) in self

@@ -3,6 +3,7 @@
 from html import escape
 from typing import Any, Dict, Iterator, List, Sequence, Tuple
 
+from .._text import table_lines
 from .._told import LeftOut
 from ..streams._frame import _cell
 
@@ -67,11 +68,7 @@ class Answer:
         return [self.said, *map(str, self.told)]
 
     def __repr__(self) -> str:
-        cells = self._cells()
-        widths = [max(map(len, [n, *(r[i] for r in cells)])) for i, n in enumerate(self.columns)]
-        lines = [self.columns, ["-" * w for w in widths], *cells]
-        rows = ["  ".join(v.ljust(w) for v, w in zip(line, widths)).rstrip() for line in lines]
-        return "\n".join(rows + self._foot())
+        return "\n".join(table_lines(self.columns, self._cells()) + self._foot())
 
     def _repr_html_(self) -> str:
         return html(self.columns, self._cells(), self._foot())

@@ -6,6 +6,7 @@ import json as _json
 from typing import Any, Dict, Iterator, List, Optional, Tuple
 
 from .. import _large
+from .._text import printable, table_lines
 from .._wellhead import _Frame
 from ._polars import typed
 from ._times import datetime_of_ms, is_moment, moment_ms
@@ -141,7 +142,8 @@ class Frame:
         return self._native.__arrow_c_schema__()
 
     def __repr__(self) -> str:
-        return f"<Frame of {len(self)} rows: {', '.join(f'{n} {t}' for n, t in self.schema.items())}>"
+        columns = ", ".join(f"{n} {t}" for n, t in self.schema.items())
+        return printable(f"<Frame of {len(self)} rows: {columns}>")
 
     def __str__(self) -> str:
         return self.text()
@@ -150,8 +152,7 @@ class Frame:
         """The first rows as a table of text."""
         names = self.column_names
         cells = [[_cell(v) for v in row] for row in self.slice(0, rows).rows()]
-        widths = [max([len(n)] + [len(r[i]) for r in cells]) for i, n in enumerate(names)]
-        lines = ["  ".join(v.ljust(w) for v, w in zip(line, widths)).rstrip() for line in [names, ["-" * w for w in widths]] + cells]
+        lines = table_lines(names, cells)
         if len(self) > rows:
             lines.append(f"... {len(self)} rows")
         return "\n".join(lines)
