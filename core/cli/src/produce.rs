@@ -406,6 +406,8 @@ fn not_delivered(cluster: &Cluster, producer: &Producer, topic: &str, tally: &Ta
                 .metadata(Some(topic), ASKED_WHY)
                 .err()
                 .filter(|e| e.code != Code::TIMED_OUT)
+                // The bootstrap address may work while an advertised one fails TLS.
+                .or_else(|| tally.refusal.clone())
                 .unwrap_or(why);
             cluster.topic_failure(&admin, topic, &why)
         }

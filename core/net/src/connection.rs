@@ -41,6 +41,8 @@ const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 
 /// How a broker answers plain text where it speaks TLS.
 const TLS_ALERT: [u8; 2] = [0x15, 0x03];
+/// After a failed write, the reader has this long to report the cause.
+const ALERT_WAIT: Duration = Duration::from_secs(1);
 
 /// Which addresses of a name are used (`broker.address.family`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -92,6 +94,8 @@ struct Shared {
     /// Calls under way, by correlation id. Locked for a map operation only.
     pending: Mutex<HashMap<i32, Reply>>,
     closed: AtomicBool,
+    /// In TLS 1.3, a client certificate may be rejected before the first call is made.
+    tls_error: std::sync::OnceLock<NetError>,
     /// Told when `closed` is set.
     ended: Notify,
 }
@@ -99,6 +103,9 @@ struct Shared {
 impl Shared {
     /// Ends every call under way. Later calls are refused before they are queued.
     fn fail(&self, why: &NetError) {
+        if matches!(why, NetError::Tls(_)) {
+            self.tls_error.get_or_init(|| why.clone());
+        }
         self.closed.store(true, Ordering::Release);
         self.ended.notify_waiters();
         let mut calls: Vec<(i32, Reply)> =
@@ -247,7 +254,7 @@ impl Connection {
         whole: bool,
     ) -> Connection {
         let shared = Arc::new(Shared::default());
-        let (outbox, inbox) = mpsc::channel(QUEUE_MAX);
+        let (outbox, mut inbox) = mpsc::channel(QUEUE_MAX);
         let (s, t) = (shared.clone(), shared.clone());
         let (max, stall) = (options.response_bytes_max, options.stall);
         let reader = tokio::spawn(async move {
@@ -257,7 +264,11 @@ impl Connection {
         });
         let writer = tokio::spawn(async move {
             let write = &mut { write };
-            if let Err(e) = write_loop(&mut write.io, inbox, whole).await {
+            if let Err(e) = write_loop(&mut write.io, &mut inbox, whole).await {
+                if whole {
+                    // The reader fails too, and may have a TLS alert that gives the cause.
+                    tokio::time::sleep(ALERT_WAIT).await;
+                }
                 t.fail(&NetError::io(&e));
             }
         });
@@ -323,7 +334,9 @@ impl Connection {
         {
             let mut pending = self.0.shared.pending.lock();
             if self.0.shared.closed.load(Ordering::Acquire) {
-                return Response(Err(Some(NetError::Closed)));
+                return Response(Err(Some(
+                    self.0.shared.tls_error.get().cloned().unwrap_or(NetError::Closed),
+                )));
             }
             // Queued under the lock, so that the reader cannot see an answer before its call is
             // known and `fail` misses none.
@@ -578,7 +591,7 @@ async fn read_loop(
 
 async fn write_loop(
     write: &mut (impl AsyncWrite + Unpin),
-    mut inbox: mpsc::Receiver<Vec<Bytes>>,
+    inbox: &mut mpsc::Receiver<Vec<Bytes>>,
     whole: bool,
 ) -> io::Result<()> {
     /// Requests that are ready together go out in one call.

@@ -83,6 +83,8 @@ pub struct Peer {
     pub local: Endpoint,
     /// The number of the listener, as `listen_tcp_as` was told.
     pub listener: usize,
+    /// When the connection was accepted, before any TLS handshake.
+    pub accepted: std::time::Instant,
     /// The subject of the certificate that the client has shown.
     pub subject: Option<String>,
     /// When that certificate expires, in seconds since the epoch.
@@ -126,6 +128,7 @@ impl Peer {
             remote,
             local,
             listener,
+            accepted: std::time::Instant::now(),
             subject: None,
             certificate_expires_s: None,
             key_of_nodes: false,

@@ -67,6 +67,7 @@ async fn serve_tcp(
     place: Place,
 ) {
     let Ok(local) = stream.local_addr() else { return };
+    let accepted = std::time::Instant::now();
     let _ = stream.set_nodelay(true);
     let local = SocketAddr::new(local.ip().to_canonical(), local.port());
     let opened = tokio::select! {
@@ -81,6 +82,7 @@ async fn serve_tcp(
     };
     let id = shared.next_id.fetch_add(1, Ordering::Relaxed);
     let mut peer = Peer::new(id, Endpoint::Tcp(remote), Endpoint::Tcp(local), listener);
+    peer.accepted = accepted;
     (peer.subject, peer.key_of_nodes) = (shown.subject, shown.key_of_nodes);
     peer.certificate_expires_s = wire.certificate_expires_s();
     let peer = Arc::new(peer);

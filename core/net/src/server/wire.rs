@@ -133,8 +133,8 @@ impl Wire {
     }
 }
 
-/// Who spoke plain text still sends, and a socket that is closed over it takes our alert along, by
-/// which he learns what is wrong.
+/// Closes after a failed handshake. The client may still be sending, and closing a socket with
+/// unread input resets the connection, which discards the alert that explains the failure.
 #[cfg(feature = "tls")]
 async fn part(mut socket: Socket) {
     let _ = socket.shutdown().await;
@@ -163,7 +163,13 @@ async fn shake(
     let of_node = start.client_hello().server_name() == Some(tls::NODES);
     let of_nodes = if of_node { service.tls_of_nodes().await } else { None };
     let key_of_nodes = of_nodes.is_some();
-    let stream = start.into_stream(of_nodes.unwrap_or(tls).0).await?;
+    let stream = match start.into_stream(of_nodes.unwrap_or(tls).0).into_fallible().await {
+        Ok(stream) => stream,
+        Err((e, socket)) => {
+            part(socket).await;
+            return Err(e);
+        }
+    };
     let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
     let subject = certificate.filter(|_| !key_of_nodes).and_then(|c| tls::subject(c));
     Ok((Wire::Tls { stream: Box::new(stream), ended: false }, Shown { subject, key_of_nodes }))

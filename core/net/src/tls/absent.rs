@@ -36,6 +36,9 @@ impl Client {
     }
 }
 impl Nodes {
+    pub fn accepting(_: &[u8], _: Option<&[u8]>) -> Result<Nodes, String> {
+        Err(WHY.into())
+    }
     pub fn of(_: &[u8]) -> Result<Nodes, String> {
         Err(WHY.into())
     }
@@ -73,4 +76,19 @@ pub fn issue(_: &[String], _: &str) -> Result<Made, String> {
 }
 pub fn make(_: &[String]) -> Result<Made, String> {
     Err(WHY.into())
+}
+pub fn is_valid_name(_: &str) -> bool {
+    true
+}
+pub fn names(_: &[u8]) -> Vec<String> {
+    Vec::new()
+}
+pub fn issued_by(_: &str, _: &str) -> bool {
+    false
+}
+pub fn seal(_: &[u8; 32], _: &[u8]) -> Result<Vec<u8>, String> {
+    Err(WHY.into())
+}
+pub fn unseal(_: &[u8; 32], _: &[u8]) -> Option<Vec<u8>> {
+    None
 }

@@ -1,15 +1,15 @@
 //! Keys and certificates as people have them: PEM in one file or several, with or without a
 //! password, and PKCS#12. A keystore of Java's own kind (JKS) is recognized and not read.
 
-use super::provider;
+use super::{encrypted_key, provider};
 use p12_keystore::Pkcs12Archive;
-use pkcs8::EncryptedPrivateKeyInfoRef;
 use std::fmt::{self, Write};
 use std::time::{SystemTime, UNIX_EPOCH};
 use tokio_rustls::rustls::pki_types::pem::{PemObject, SectionKind};
 use tokio_rustls::rustls::pki_types::{
     CertificateDer, CertificateRevocationListDer, PrivateKeyDer, PrivatePkcs8KeyDer,
 };
+use x509_parser::asn1_rs::{Any, FromDer, Oid};
 
 /// A private key with the certificates that go with it, its own first.
 pub struct Identity {
@@ -41,9 +41,9 @@ fn is_pem(bytes: &[u8]) -> bool {
 }
 
 fn read(bytes: &[u8], password: Option<&str>) -> Result<Found, String> {
-    if bytes.starts_with(&[0xfe, 0xed, 0xfe, 0xed]) {
+    if bytes.starts_with(&[0xfe, 0xed, 0xfe, 0xed]) || bytes.starts_with(&[0xce; 4]) {
         return Err(
-            "it is a keystore of Java's own kind (JKS). Convert it: keytool -importkeystore \
+            "JKS and JCEKS keystores are not supported. Convert it: keytool -importkeystore \
              -srckeystore OLD.jks -destkeystore NEW.p12 -deststoretype PKCS12"
                 .into(),
         );
@@ -80,6 +80,11 @@ const NO_BASE64: &str = "it is no whole PEM: a section of it is no base64";
 fn pem(bytes: &[u8], password: Option<&str>) -> Result<Found, String> {
     let mut found = Found::default();
     let text = sections(bytes)?;
+    if text.contains("-----BEGIN PKCS7-----") && !text.contains("CERTIFICATE-----") {
+        return Err(
+            "PKCS#7 is not supported. Convert it: openssl pkcs7 -print_certs -in OLD.p7b".into()
+        );
+    }
     if text.contains("Proc-Type: 4,ENCRYPTED") {
         return Err("its key is encrypted as OpenSSL did it long ago. Convert it, and put the \
                     certificates of the old file behind it: openssl pkcs8 -topk8 -in OLD.pem -out \
@@ -98,12 +103,16 @@ fn pem(bytes: &[u8], password: Option<&str>) -> Result<Found, String> {
         let password = password
             .filter(|p| !p.is_empty())
             .ok_or("its key is encrypted, and no password was given (ssl.key.password)")?;
-        let info = EncryptedPrivateKeyInfoRef::try_from(&der[..])
-            .map_err(|e| format!("its encrypted key cannot be read: {e}"))?;
-        let key = info
-            .decrypt(password)
-            .map_err(|_| "its key cannot be decrypted: the password is wrong (ssl.key.password)")?;
-        found.key = Some(PrivatePkcs8KeyDer::from(key.as_bytes().to_vec()).into());
+        found.key = Some(PrivatePkcs8KeyDer::from(encrypted_key::decrypt(&der, password)?).into());
+    }
+    for section in text.split("-----BEGIN TRUSTED CERTIFICATE-----\n").skip(1) {
+        let body = section.lines().next().unwrap_or_default();
+        let der = data_encoding::BASE64.decode(body.as_bytes()).map_err(|_| NO_BASE64)?;
+        let (settings, _) =
+            Any::from_der(&der).map_err(|_| "a trusted certificate is malformed")?;
+        if trusted_for_tls(settings) == Some(true) {
+            found.certificates.push(der[..der.len() - settings.len()].to_vec().into());
+        }
     }
     for section in <(SectionKind, Vec<u8>)>::pem_slice_iter(text.as_bytes()) {
         let (kind, der) = section.map_err(|_| NO_BASE64)?;
@@ -118,16 +127,41 @@ fn pem(bytes: &[u8], password: Option<&str>) -> Result<Found, String> {
     Ok(found)
 }
 
+/// Reads the trust settings that follow an OpenSSL `TRUSTED CERTIFICATE`. None if malformed.
+fn trusted_for_tls(settings: &[u8]) -> Option<bool> {
+    /// serverAuth, clientAuth and anyExtendedKeyUsage.
+    const TLS: [&str; 3] = ["1.3.6.1.5.5.7.3.1", "1.3.6.1.5.5.7.3.2", "2.5.29.37.0"];
+    const TRUSTED_USES: u8 = 0x30;
+    const REJECTED_USES: u8 = 0xa0;
+    let mut fields =
+        if settings.is_empty() { settings } else { Any::from_der(settings).ok()?.1.data };
+    while let Some(&tag @ (TRUSTED_USES | REJECTED_USES)) = fields.first() {
+        let (rest, field) = Any::from_der(fields).ok()?;
+        let (mut uses, mut has_tls) = (field.data, false);
+        while !uses.is_empty() {
+            let (rest, oid) = Oid::from_der(uses).ok()?;
+            has_tls |= TLS.contains(&oid.to_id_string().as_str());
+            uses = rest;
+        }
+        if has_tls != (tag == TRUSTED_USES) {
+            return Some(false);
+        }
+        fields = rest;
+    }
+    Some(true)
+}
+
 /// PKCS#12, or one certificate in DER.
 fn binary(bytes: &[u8], password: Option<&str>) -> Result<Found, String> {
     if x509_parser::parse_x509_certificate(bytes).is_ok_and(|(rest, _)| rest.is_empty()) {
         return Ok(Found { certificates: vec![bytes.to_vec().into()], key: None });
     }
-    let archive = Pkcs12Archive::from_pkcs12(bytes, password.unwrap_or_default()).map_err(|e| {
-        let asked =
-            if password.is_some() { "the password may be wrong" } else { "it may need a password" };
-        format!("it is neither PEM nor a PKCS#12 keystore that can be opened ({asked}): {e}")
-    })?;
+    let archive = Pkcs12Archive::from_pkcs12(bytes, password.unwrap_or_default()).map_err(|_| {
+let asked = if password.is_some() { "the password may be wrong" } else { "it may need a password" };
+format!("it is neither PEM nor a PKCS#12 keystore that can be opened ({asked}). To convert a \
+             keystore: openssl pkcs12 -legacy -in OLD.p12 -out NEW.pem; a DER key: openssl pkey \
+             -inform DER -in OLD.der -out NEW.pem")
+})?;
     let key = archive.keys.first();
     let own = key.and_then(|k| k.local_key_id.as_ref()).map(|id| id.0.clone());
     let mut certificates = archive.certs;
@@ -214,15 +248,26 @@ pub fn authorities(
     password: Option<&str>,
 ) -> Result<Vec<CertificateDer<'static>>, String> {
     let found = read(bytes, password)?.certificates;
-    if found.is_empty() { Err("there is no certificate in it".into()) } else { Ok(found) }
+    if found.is_empty() {
+        Err("it has no certificate that is trusted for TLS".into())
+    } else {
+        Ok(found)
+    }
 }
 
-/// Lists of certificates that their authorities have taken back.
+/// Reads certificate revocation lists, in PEM or DER.
 pub fn revoked(bytes: &[u8]) -> Result<Vec<CertificateRevocationListDer<'static>>, String> {
-    if !is_pem(bytes) {
-        return Ok(vec![bytes.to_vec().into()]);
+    let crls: Vec<_> = if is_pem(bytes) {
+        CertificateRevocationListDer::pem_slice_iter(sections(bytes)?.as_bytes())
+            .collect::<Result<_, _>>()
+            .map_err(|_| NO_BASE64)?
+    } else {
+        vec![bytes.to_vec().into()]
+    };
+    if crls.is_empty() || crls.iter().any(|crl| x509_parser::parse_x509_crl(crl).is_err()) {
+        return Err(
+            "it is not a CRL in PEM or DER: check it with openssl crl -text -in FILE".into()
+        );
     }
-    CertificateRevocationListDer::pem_slice_iter(sections(bytes)?.as_bytes())
-        .collect::<Result<_, _>>()
-        .map_err(|_| NO_BASE64.to_owned())
+    Ok(crls)
 }

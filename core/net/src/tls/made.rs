@@ -1,14 +1,15 @@
 //! Certificates for those who have none: an authority of the broker's own, which clients are told
 //! to trust, and one that it has signed.
 
+use super::{verify, x509};
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     KeyUsagePurpose, PublicKeyData, date_time_ymd,
 };
+use std::net::IpAddr;
 use std::time::{SystemTime, UNIX_EPOCH};
-use tokio_rustls::rustls::client::verify_server_name;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer, ServerName};
-use tokio_rustls::rustls::server::ParsedCertificate;
+use x509_parser::extensions::GeneralName;
 
 /// For so many years they are good.
 const YEARS: i32 = 10;
@@ -36,8 +37,37 @@ pub fn authority_key() -> Result<String, String> {
 pub fn covers(certificate: &[u8], host: &str) -> bool {
     let certificate = CertificateDer::from(certificate);
     let Ok(name) = ServerName::try_from(host) else { return false };
-    ParsedCertificate::try_from(&certificate).is_ok_and(|c| verify_server_name(&c, &name).is_ok())
-        || super::old::named(&certificate, &name)
+    verify::alternative_name_matches(&certificate, &name)
+        || x509::parse(&certificate).is_some_and(|c| x509::common_name_matches(&c, &name))
+}
+
+/// Whether a certificate can have this host name, wildcard name or IP address.
+pub fn is_valid_name(name: &str) -> bool {
+    ServerName::try_from(name.strip_prefix("*.").unwrap_or(name)).is_ok()
+}
+
+/// The host names and IP addresses in a certificate's subject alternative names.
+pub fn names(certificate: &[u8]) -> Vec<String> {
+    let Some(certificate) = x509::parse(certificate) else { return Vec::new() };
+    let text = |name: &GeneralName<'_>| match *name {
+        GeneralName::DNSName(name) => Some(name.to_owned()),
+        GeneralName::IPAddress(&[a, b, c, d]) => Some(IpAddr::from([a, b, c, d]).to_string()),
+        GeneralName::IPAddress(v6) => {
+            Some(IpAddr::from(<[u8; 16]>::try_from(v6).ok()?).to_string())
+        }
+        _ => None,
+    };
+    let names = certificate.subject_alternative_name().ok().flatten();
+    names.iter().flat_map(|n| &n.value.general_names).filter_map(text).collect()
+}
+
+/// Whether a certificate in `bundle` has signed the first one in `certificate`. Both are PEM.
+pub fn issued_by(certificate: &str, bundle: &str) -> bool {
+    let read = |pem: &str| super::authorities(pem.as_bytes(), None).unwrap_or_default();
+    let (chain, bundle) = (read(certificate), read(bundle));
+    chain.first().and_then(|leaf| x509::parse(leaf)).is_some_and(|leaf| {
+        bundle.iter().filter_map(|ca| x509::parse(ca)).any(|ca| x509::signed_by(&leaf, &ca))
+    })
 }
 
 /// Issues a certificate for these names and addresses. The authority's subject follows from its

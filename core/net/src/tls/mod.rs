@@ -9,25 +9,35 @@
 #[cfg(not(feature = "tls"))]
 mod absent;
 #[cfg(feature = "tls")]
+mod ciphers;
+#[cfg(feature = "tls")]
 mod crypto;
+#[cfg(feature = "tls")]
+mod encrypted_key;
 #[cfg(feature = "tls")]
 mod https;
 #[cfg(feature = "tls")]
 mod keys;
 #[cfg(feature = "tls")]
+mod legacy;
+#[cfg(feature = "tls")]
 mod made;
 #[cfg(feature = "tls")]
 mod nodes;
 #[cfg(feature = "tls")]
-mod old;
+mod seal;
 #[cfg(feature = "tls")]
 mod sides;
 #[cfg(feature = "tls")]
 mod subject;
 #[cfg(feature = "tls")]
+mod unsupported;
+#[cfg(feature = "tls")]
 mod verify;
 #[cfg(feature = "tls")]
 mod words;
+#[cfg(feature = "tls")]
+mod x509;
 
 #[cfg(all(test, feature = "tls"))]
 mod tests;
@@ -44,8 +54,9 @@ pub(crate) use {
 pub use {
     https::accept,
     keys::{Identity, authorities, identity, out_of_time, own_certificate, revoked},
-    made::{Made, authority_key, covers, issue, make},
+    made::{Made, authority_key, covers, is_valid_name, issue, issued_by, make, names},
     nodes::{NODES, Nodes},
+    seal::{seal, unseal},
     sides::{Certificate, Client, Revocations, Server},
     subject::subject,
 };

@@ -6,7 +6,7 @@
 //! of a client's certificate does not hold for it.
 
 use super::made::of_key;
-use super::verify::Anybody;
+use super::verify::handshake_signatures;
 use super::{Client, Server, provider};
 use hmac::{Hmac, Mac};
 use sha2::Sha256;
@@ -37,13 +37,18 @@ pub struct Nodes {
 
 impl Nodes {
     pub fn of(secret: &[u8]) -> Result<Nodes, String> {
-        let seed = Hmac::<Sha256>::new_from_slice(secret)
-            .expect("a key of any length will do")
-            .chain_update(b"wellhead tls 1")
-            .finalize();
-        let key = PrivatePkcs8KeyDer::from([&ED25519[..], &seed.into_bytes()].concat());
+        Self::accepting(secret, None)
+    }
+
+    /// Presents the key of `secret`, and also accepts that of `alternate` during a rotation.
+    pub fn accepting(secret: &[u8], alternate: Option<&[u8]>) -> Result<Nodes, String> {
+        let key = derive_key(secret);
         let (certificate, public) = of_key(&key, NODES)?;
-        let verifier = Arc::new(OfNode { public, signatures: Anybody(provider()) });
+        let mut accepted = vec![public];
+        if let Some(alternate) = alternate {
+            accepted.push(of_key(&derive_key(alternate), NODES)?.1);
+        }
+        let verifier = Arc::new(OfNode { accepted });
         let said = |e: Error| format!("TLS between nodes: {e}");
         let server = ServerConfig::builder_with_provider(provider())
             .with_protocol_versions(&[&version::TLS13])
@@ -67,18 +72,23 @@ impl Nodes {
     }
 }
 
-/// Believes the one key. Clocks are not looked at.
+fn derive_key(secret: &[u8]) -> PrivatePkcs8KeyDer<'static> {
+    let mac = Hmac::<Sha256>::new_from_slice(secret).expect("a key of any length will do");
+    let seed = mac.chain_update(b"wellhead tls 1").finalize().into_bytes();
+    [&ED25519[..], &seed].concat().into()
+}
+
+/// Accepts these public keys, and ignores validity periods.
 #[derive(Debug)]
 struct OfNode {
-    public: Vec<u8>,
-    signatures: Anybody,
+    accepted: Vec<Vec<u8>>,
 }
 
 impl OfNode {
     fn has_key(&self, certificate: &CertificateDer<'_>) -> Result<(), Error> {
         let (_, read) = x509_parser::parse_x509_certificate(certificate)
             .map_err(|_| CertificateError::BadEncoding)?;
-        if *read.public_key().subject_public_key.data != *self.public {
+        if !self.accepted.iter().any(|key| **key == *read.public_key().subject_public_key.data) {
             return Err(CertificateError::ApplicationVerificationFailure.into());
         }
         Ok(())
@@ -96,25 +106,7 @@ impl ServerCertVerifier for OfNode {
     ) -> Result<ServerCertVerified, Error> {
         self.has_key(end_entity).map(|()| ServerCertVerified::assertion())
     }
-    fn verify_tls12_signature(
-        &self,
-        m: &[u8],
-        c: &CertificateDer<'_>,
-        s: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.signatures.verify_tls12_signature(m, c, s)
-    }
-    fn verify_tls13_signature(
-        &self,
-        m: &[u8],
-        c: &CertificateDer<'_>,
-        s: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.signatures.verify_tls13_signature(m, c, s)
-    }
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.signatures.supported_verify_schemes()
-    }
+    handshake_signatures!();
 }
 
 impl ClientCertVerifier for OfNode {
@@ -129,23 +121,5 @@ impl ClientCertVerifier for OfNode {
     ) -> Result<ClientCertVerified, Error> {
         self.has_key(end_entity).map(|()| ClientCertVerified::assertion())
     }
-    fn verify_tls12_signature(
-        &self,
-        m: &[u8],
-        c: &CertificateDer<'_>,
-        s: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.signatures.verify_tls12_signature(m, c, s)
-    }
-    fn verify_tls13_signature(
-        &self,
-        m: &[u8],
-        c: &CertificateDer<'_>,
-        s: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.signatures.verify_tls13_signature(m, c, s)
-    }
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.signatures.supported_verify_schemes()
-    }
+    handshake_signatures!();
 }

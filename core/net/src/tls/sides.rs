@@ -1,17 +1,19 @@
 //! Both sides of a connection, as rustls wants them set up.
 
-use super::verify::{self, Anybody, Asked, Known};
-use super::{Choice, ClientAuth, ClientSettings, Identity, ServerSettings, old, provider};
+use super::legacy::Role;
+use super::unsupported::{self, KEY_TYPES};
+use super::verify::{ClientVerifier, NoVerification, ServerVerifier, TrustStore};
+use super::{
+    Choice, ClientAuth, ClientSettings, Identity, ServerSettings, ciphers, provider, x509,
+};
 use std::fmt;
 use std::sync::{Arc, OnceLock};
 use tokio_rustls::rustls::client::WantsClientCert;
 use tokio_rustls::rustls::crypto::CryptoProvider;
 use tokio_rustls::rustls::pki_types::{CertificateDer, CertificateRevocationListDer};
-use tokio_rustls::rustls::server::WebPkiClientVerifier;
 use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio_rustls::rustls::{
-    ClientConfig, ConfigBuilder, Error, InconsistentKeys, ServerConfig, SupportedProtocolVersion,
-    version,
+    ClientConfig, ConfigBuilder, ServerConfig, SupportedProtocolVersion, version,
 };
 
 pub type Certificate = CertificateDer<'static>;
@@ -39,39 +41,14 @@ impl fmt::Debug for Client {
     }
 }
 
-/// A cipher's name without what Java, OpenSSL and rustls write differently.
-fn bare(cipher: &str) -> String {
-    let name = cipher.trim().to_ascii_uppercase().replace(['-', '_'], "");
-    let name = name.strip_prefix("TLS13").or_else(|| name.strip_prefix("TLS")).unwrap_or(&name);
-    name.replace("WITH", "")
-}
-
 impl Choice {
-    fn provider(&self) -> Result<Arc<CryptoProvider>, String> {
+    fn provider(&self, role: Role) -> Result<Arc<CryptoProvider>, String> {
         let all = provider();
         if self.ciphers.is_empty() {
             return Ok(all);
         }
-        let wanted: Vec<String> = self.ciphers.iter().map(|c| bare(c)).collect();
-        let mut own = (*all).clone();
-        // OpenSSL leaves out the hash of some.
-        own.cipher_suites.retain(|s| {
-            let name = bare(&format!("{:?}", s.suite()));
-            wanted.iter().any(|w| name == *w || name.strip_suffix("SHA256") == Some(w))
-        });
-        if own.cipher_suites.is_empty() {
-            let known: Vec<String> = all
-                .cipher_suites
-                .iter()
-                .map(|s| format!("{:?}", s.suite()).replace("TLS13_", "TLS_"))
-                .collect();
-            return Err(format!(
-                "none of these ciphers is served: {}; there are {}",
-                self.ciphers.join(", "),
-                known.join(", ")
-            ));
-        }
-        Ok(Arc::new(own))
+        let cipher_suites = ciphers::select(&self.ciphers, &all.cipher_suites, role)?;
+        Ok(Arc::new(CryptoProvider { cipher_suites, ..(*all).clone() }))
     }
     fn versions(&self) -> Result<Vec<&'static SupportedProtocolVersion>, String> {
         let mut all = Vec::new();
@@ -105,7 +82,7 @@ fn of_this_machine() -> Result<Vec<CertificateDer<'static>>, String> {
         for e in &found.errors {
             tracing::debug!("certificates of this machine: {e}");
         }
-        found.certs
+        found.certs.into_iter().filter(|c| x509::parse(c).is_some()).collect()
     });
     if found.is_empty() {
         return Err("this machine has no certificates of authorities (package ca-certificates): \
@@ -117,51 +94,40 @@ fn of_this_machine() -> Result<Vec<CertificateDer<'static>>, String> {
 
 /// A certificate with the key that it is for.
 fn shown(Identity { chain, key }: &Identity) -> Result<Arc<SingleCertAndKey>, String> {
-    let key = provider()
-        .key_provider
-        .load_private_key(key.clone_key())
-        .map_err(|e| format!("the private key is of no use here: {e}"))?;
-    let own = CertifiedKey::new(chain.clone(), key);
-    match own.keys_match() {
-        Ok(()) | Err(Error::InconsistentKeys(InconsistentKeys::Unknown)) => {}
-        Err(Error::InvalidCertificate(_)) if old::keyed(&own) => {}
-        Err(Error::InconsistentKeys(_)) => {
-            return Err(
-                "this key and this certificate do not go together: none of the certificates is for \
-                 the key"
-                    .into(),
-            );
+    let leaf =
+        chain.first().and_then(|c| x509::parse(c)).ok_or("the certificate is not valid X.509")?;
+    let key = provider().key_provider.load_private_key(key.clone_key()).map_err(|_| {
+        let large = unsupported::rsa_bits(&leaf).filter(|bits| ![2048, 3072, 4096].contains(bits));
+        match unsupported::key_type(&leaf).or(large.map(|bits| format!("RSA with {bits} bits"))) {
+            Some(name) => format!("unsupported key type, {name}: {KEY_TYPES}"),
+            None => format!(
+                "the private key is damaged or has an unsupported encoding. Convert an EC key with \
+                 openssl ec -conv_form uncompressed -param_enc named_curve, or {KEY_TYPES}"
+            ),
         }
-        Err(e) => return Err(format!("this key and this certificate do not go together: {e}")),
+    })?;
+    if key.public_key().is_some_and(|public| public.as_ref() != leaf.public_key().raw) {
+        return Err(
+            "this key and this certificate do not go together: none of the certificates is \
+                    for the key"
+                .into(),
+        );
     }
-    Ok(Arc::new(own.into()))
+    Ok(Arc::new(CertifiedKey::new(chain.clone(), key).into()))
 }
 
 impl Server {
     pub fn new(settings: &ServerSettings) -> Result<Server, String> {
-        let provider = settings.choice.provider()?;
-        let builder = ServerConfig::builder_with_provider(provider.clone())
+        let provider = settings.choice.provider(Role::Server)?;
+        let builder = ServerConfig::builder_with_provider(provider)
             .with_protocol_versions(&settings.choice.versions()?)
             .map_err(|e| format!("these ciphers and versions of TLS do not go together: {e}"))?;
         let builder = match settings.client_auth {
             ClientAuth::None => builder.with_no_client_auth(),
-            asked => {
-                let verifier = WebPkiClientVerifier::builder_with_provider(
-                    verify::store(&settings.authorities)?,
-                    provider.clone(),
-                );
-                let verifier = if asked == ClientAuth::Requested {
-                    verifier.allow_unauthenticated()
-                } else {
-                    verifier
-                };
-                let verifier = verifier.build().map_err(|e| e.to_string())?;
-                builder.with_client_cert_verifier(Arc::new(Asked {
-                    verifier,
-                    known: Known(settings.authorities.clone()),
-                    provider,
-                }))
-            }
+            mode => builder.with_client_cert_verifier(Arc::new(ClientVerifier {
+                trusted: TrustStore::new(settings.authorities.clone())?,
+                required: mode == ClientAuth::Required,
+            })),
         };
         Ok(Server(Arc::new(builder.with_cert_resolver(shown(&settings.identity)?))))
     }
@@ -169,15 +135,19 @@ impl Server {
 
 impl Client {
     pub fn new(settings: &ClientSettings) -> Result<Client, String> {
-        let provider = settings.choice.provider()?;
-        let builder = ClientConfig::builder_with_provider(provider.clone())
+        let provider = settings.choice.provider(Role::Client)?;
+        let builder = ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(&settings.choice.versions()?)
             .map_err(|e| format!("these ciphers and versions of TLS do not go together: {e}"))?;
         let builder: ConfigBuilder<ClientConfig, WantsClientCert> = if settings.believes_anybody {
-            builder.dangerous().with_custom_certificate_verifier(Arc::new(Anybody(provider)))
+            builder.dangerous().with_custom_certificate_verifier(Arc::new(NoVerification))
         } else {
             let authorities = settings.authorities.clone().map_or_else(of_this_machine, Ok)?;
-            let verifier = verify::brokers(authorities, settings, provider)?;
+            let verifier = ServerVerifier {
+                trusted: TrustStore::new(authorities)?,
+                crls: settings.revoked.clone(),
+                any_name: settings.any_name,
+            };
             builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier))
         };
         let config = match &settings.identity {

@@ -1,6 +1,8 @@
 //! The subject of a certificate as Java writes it (RFC 2253), since Kafka's principals are that
 //! text.
 
+use super::x509::der;
+use x509_parser::asn1_rs::{Any, Tag};
 use x509_parser::x509::AttributeTypeAndValue;
 
 /// Java's names of attributes; others are told by their number.
@@ -26,26 +28,67 @@ pub fn subject(certificate: &[u8]) -> Option<String> {
 }
 
 fn attribute(a: &AttributeTypeAndValue<'_>) -> String {
-    let number = a.attr_type().to_id_string();
-    match (NAMES.iter().find(|(n, _)| *n == number), a.as_str()) {
-        (Some((_, name)), Ok(value)) => format!("{name}={}", escaped(value)),
-        _ => {
-            // As hexadecimal DER.
-            let data = a.attr_value().data;
-            let (tag, length) = (a.attr_value().tag().0, data.len().min(0x7f));
-            format!("{number}=#{tag:02x}{length:02x}{}", data_encoding::HEXLOWER.encode(data))
+    let (oid, value) = (a.attr_type().to_id_string(), a.attr_value());
+    let keyword = NAMES.iter().find(|(n, _)| *n == oid).map(|(_, keyword)| *keyword);
+    if let Some((keyword, text)) = keyword.zip(text(value)) {
+        return format!("{keyword}={}", escaped(&text));
+    }
+    let tag = value.tag().0 as u8 | u8::from(value.header.is_constructed()) << 5;
+    format!(
+        "{}=#{}",
+        keyword.unwrap_or(&oid),
+        data_encoding::HEXLOWER.encode(&der(tag, value.data))
+    )
+}
+
+fn text(value: &Any<'_>) -> Option<String> {
+    match value.tag() {
+        Tag::Utf8String | Tag::PrintableString | Tag::Ia5String | Tag::GeneralString => {
+            String::from_utf8(value.data.to_vec()).ok()
         }
+        Tag::T61String => Some(value.data.iter().copied().map(char::from).collect()),
+        Tag::BmpString => {
+            let (units, []) = value.data.as_chunks::<2>() else { return None };
+            char::decode_utf16(units.iter().copied().map(u16::from_be_bytes))
+                .map(Result::ok)
+                .collect()
+        }
+        _ => None,
     }
 }
 
 fn escaped(value: &str) -> String {
+    const BLANK: [char; 2] = [' ', '\r'];
+    let inner =
+        value.len() - value.trim_start_matches(BLANK).len()..value.trim_end_matches(BLANK).len();
     let mut out = String::with_capacity(value.len());
     for (i, c) in value.char_indices() {
-        let at_an_end = c == ' ' && (i == 0 || i + 1 == value.len()) || c == '#' && i == 0;
-        if at_an_end || matches!(c, ',' | '+' | '"' | '\\' | '<' | '>' | ';') {
-            out.push('\\');
+        match c {
+            '\0' => out.push_str("\\00"),
+            c if !inner.contains(&i) || ",=+<>#;\"\\".contains(c) => out.extend(['\\', c]),
+            c => out.push(c),
         }
-        out.push(c);
     }
     out
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use x509_parser::oid_registry::OID_X509_COMMON_NAME;
+
+    #[test]
+    fn attributes_are_spelled_as_by_x500_principal() {
+        let spell = |tag, data: &[u8]| {
+            attribute(&AttributeTypeAndValue::new(
+                OID_X509_COMMON_NAME,
+                Any::from_tag_and_data(tag, data),
+            ))
+        };
+        assert_eq!(spell(Tag::Utf8String, b"  a=b #c,\0  "), r"CN=\ \ a\=b \#c\,\00\ \ ");
+        // Java 17 misreads these two types as UTF-8, which can give two subjects the same name.
+        assert_eq!(spell(Tag::T61String, b"J\xf6rg"), "CN=Jörg");
+        assert_eq!(spell(Tag::BmpString, b"\0J\0\xf6"), "CN=Jö");
+        assert_eq!(spell(Tag::OctetString, &[1; 200]), format!("CN=#0481c8{}", "01".repeat(200)));
+    }
 }

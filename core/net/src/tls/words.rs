@@ -1,5 +1,6 @@
 //! Why a handshake failed, for people: one sentence on each side that names the cause.
 
+use super::unsupported::{PIN, Rejection};
 use std::io;
 use tokio_rustls::rustls::{AlertDescription as Alert, CertificateError as Bad, Error};
 
@@ -17,8 +18,28 @@ fn certificate(bad: &Bad) -> String {
             "is not valid yet, or this machine's clock is wrong".into()
         }
         Bad::Revoked => "was revoked".into(),
-        bad => format!("is not accepted: {bad}"),
+        Bad::InvalidPurpose | Bad::InvalidPurposeContext { .. } => {
+            "has the wrong extendedKeyUsage: a broker needs serverAuth, a client clientAuth".into()
+        }
+        Bad::UnsupportedSignatureAlgorithmContext { .. }
+        | Bad::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => format!(
+            "has an unsupported signature algorithm or RSA-PSS salt length. Have it signed with \
+             SHA-256 (for PSS, with -sigopt rsa_pss_saltlen:digest), {PIN}"
+        ),
+        Bad::Other(other) if other.0.is::<Rejection>() => format!("is rejected: {}", other.0),
+        Bad::Other(other) => violation(&other.0.to_string()),
+        bad => violation(&format!("{bad:?}")),
     }
+}
+
+/// Spells out the name of one of webpki's errors, such as `UnsupportedCriticalExtension`.
+fn violation(error: &str) -> String {
+    let mut words = String::new();
+    for c in error.chars().take_while(char::is_ascii_alphanumeric) {
+        words.extend(c.is_ascii_uppercase().then_some(' '));
+        words.push(c.to_ascii_lowercase());
+    }
+    format!("is rejected:{words}. Inspect its chain with openssl x509 -text, and have it reissued")
 }
 
 /// At whoever asks something by https.
@@ -26,7 +47,8 @@ pub(super) fn failed_by_https(e: &io::Error) -> String {
     match inner(e) {
         Some(Error::InvalidCertificate(Bad::UnknownIssuer | Bad::BadSignature)) => {
             "its certificate is signed by nobody who is trusted here: SSL_CERT_FILE names the file \
-             of an authority (where tokens are fetched, https.ca.location does, too)"
+             of a CA, as do https.ca.location for tokens and schema.registry.ssl.ca.location for a \
+             schema registry"
                 .into()
         }
         Some(Error::InvalidCertificate(
@@ -55,8 +77,8 @@ pub(crate) fn failed_at_client(e: &io::Error) -> String {
                 "is for other names than the one in bootstrap.servers or advertised.listeners \
                  (ssl.endpoint.identification.algorithm=none allows that)",
             ),
-            Bad::ApplicationVerificationFailure => "TLS: it does not know the cluster's secret: \
-                                                    somebody else may listen there"
+            Bad::ApplicationVerificationFailure => "TLS: it has another cluster secret. After a \
+                                                    rotation, use the new token (docs/tls.md)"
                 .into(),
             bad => broker(&certificate(bad)),
         },
@@ -71,13 +93,15 @@ pub(crate) fn failed_at_client(e: &io::Error) -> String {
             | Alert::BadCertificate
             | Alert::CertificateUnknown
             | Alert::CertificateRevoked
+            | Alert::DecryptError
             | Alert::UnsupportedCertificate => {
                 format!("TLS: the broker does not accept this client's certificate ({alert:?})")
             }
             Alert::HandshakeFailure | Alert::ProtocolVersion | Alert::InsufficientSecurity => {
                 format!(
-                    "TLS: the broker and this client have no version or cipher in common \
-                     ({alert:?})"
+                    "TLS: the broker refuses the handshake ({alert:?}): there is no version or \
+                     cipher in common, it requires a client certificate, or its key type is \
+                     unsupported (P-521, RSA-PSS, Ed448, DSA; see docs/tls.md)"
                 )
             }
             alert => format!("TLS: the broker refuses the handshake ({alert:?})"),
@@ -113,14 +137,15 @@ fn refused(e: &io::Error) -> String {
                                            client needs security.protocol=SSL or SASL_SSL"
             .into(),
         Some(Error::NoCertificatesPresented) => "it shows no certificate, and \
-                                                 ssl.client.auth=required"
+                                                 ssl.client.auth=required (a client withholds one \
+                                                 with an untrusted CA or an unsupported key type)"
             .into(),
         Some(Error::InvalidCertificate(bad)) => match bad {
             Bad::Expired | Bad::ExpiredContext { .. } => "its certificate has expired".into(),
             Bad::UnknownIssuer | Bad::BadSignature => "its certificate is signed by nobody whom \
                                                        ssl.truststore.location names"
                 .into(),
-            bad => format!("its certificate is not accepted: {bad}"),
+            bad => format!("its certificate {}", certificate(bad)),
         },
         Some(Error::AlertReceived(
             Alert::UnknownCA | Alert::BadCertificate | Alert::CertificateUnknown,
