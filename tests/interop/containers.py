@@ -46,6 +46,7 @@ class Network(Namespace):
             skip("deployment files: their tests need root, for network namespaces")
         super().__init__(unshare)
         self.home, self.containers, self.client_args = home, [], []
+        self.query_timeout = "3"
         self.publish([])
         (home / "nsswitch.conf").write_text("hosts: files\n")
         for name in ("hosts", "nsswitch.conf"):
@@ -66,7 +67,7 @@ class Network(Namespace):
 
     def query(self, servers, line):
         """The command's JSON output; empty while the cluster does not answer."""
-        args = [*self.client_args, "--json", "--timeout", "3", *line.split()]
+        args = [*self.client_args, "--json", "--timeout", self.query_timeout, *line.split()]
         done = self.run(WELLHEAD, "-b", servers, *args)
         return json.loads(done.stdout or "{}")
 
@@ -89,6 +90,7 @@ class Container(Namespace):
         self.env = ENVIRONMENT | {key: self.mounted(value) for key, value in env.items()}
         self.log = network.home / f"{name}.log"
         self.log.touch()
+        self.program = WELLHEAD
         number = len(network.containers)
         network.ip(f"link add v{number} type veth peer name eth0 netns {self.holder.pid}")
         network.ip(f"link set v{number} master br0 up")
@@ -109,7 +111,7 @@ class Container(Namespace):
 
     def start(self):
         with open(self.log, "a") as log:
-            command = [*self.enter, WELLHEAD, *self.args]
+            command = [*self.enter, self.program, *self.args]
             self.process = subprocess.Popen(command, env=self.env, stdout=log, stderr=log)
 
     def kill(self):

@@ -47,12 +47,12 @@ def test_the_owner_of_a_directory_knows_all_nodes_whatever_their_certificates(tm
         assert at(last, "consume", "t", "-e", cwd=tmp_path) == "one\n" * 3
         assert "leads its metadata" in at(last, "cluster", "status", cwd=tmp_path)
 
-        # Who trusts one node alone is told that, and not that the others are down.
+        # One node's CA file is valid for all nodes.
         ours = ["security.protocol=sasl_ssl", f"ssl.ca.location={last.data}/tls-authority.pem"]
         ours += ["sasl.mechanism=SCRAM-SHA-512", "sasl.username=user0", "sasl.password=a password"]
         command = [WELLHEAD, "cluster", "status", "-b", last.address, *(f"-X{p}" for p in ours)]
         told = subprocess.run(command, capture_output=True, text=True, timeout=180)
-        assert told.returncode == 0 or "certificate" in told.stderr, told
+        assert told.returncode == 0, told
         assert "Too few" not in told.stderr
 
 

@@ -136,9 +136,8 @@ def test_wildcard_listeners_with_tls_survive_restarts_and_new_addresses(network,
     nodes = [Container(network, n, args.split(), env, {"/data": network.home / n}) for n in "abc"]
     network.publish(nodes)
     start(nodes)
-    # Clients keep the authorities of the first start.
-    trusted = network.home / "authorities.pem"
-    trusted.write_text("".join((network.home / n / "tls-authority.pem").read_text() for n in "abc"))
+    # Clients keep the CA of the first start.
+    trusted = shutil.copy(network.home / "c/tls-authority.pem", network.home)
     network.client_args = ["-X", "security.protocol=ssl", "-X", f"ssl.ca.location={trusted}"]
     fill(network, f"{nodes[0].address}:9092", "--replication-factor 3")
     for first_number in (1, 11):

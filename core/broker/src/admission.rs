@@ -6,7 +6,8 @@ use crate::cluster::join::{
     Applicant, JoinRequest, JoinResponse, Moved, addresses, copy_refusal, find_running,
     inter_broker, member, shared_settings,
 };
-use crate::cluster::{Cluster, possible, voters};
+use crate::cluster::{Cluster, ca, possible, rotation, voters};
+use crate::contact::hello::Me;
 use crate::contact::links::Place;
 use crate::listeners::Spot;
 use crate::node::{Node, ReservedId};
@@ -46,8 +47,17 @@ impl Node {
 
     async fn answer(self: &Arc<Self>, peer: &Peer, request: JoinRequest) -> Result<JoinResponse> {
         let incarnation = self.incarnation.to_string();
+        if rotation::is_revoked(self, peer) {
+            return Ok(JoinResponse::wait(rotation::REVOKED));
+        }
         match request {
             JoinRequest::Identify => Ok(JoinResponse::Running { incarnation }),
+            JoinRequest::GetCa { create } => self.blocking.in_place(|| ca::answer(self, create)),
+            JoinRequest::RotationStatus => self.rotation_status().await,
+            JoinRequest::Rotate { phase, secret } => {
+                self.blocking.in_place(|| rotation::apply(&self.membership, phase, &secret))?;
+                self.rotation_status().await
+            }
             // Its own address is in its seed list. That connection may be over loopback, so it
             // says nothing about the host of a wildcard listener.
             JoinRequest::Admit(applicant)
@@ -73,6 +83,21 @@ impl Node {
                 Ok(JoinResponse::Assigned { cluster: self.dirs.cluster_id().to_owned(), node })
             }
         }
+    }
+
+    async fn rotation_status(self: &Arc<Self>) -> Result<JoinResponse> {
+        let entry = |m: &Member| {
+            (m.node_id, Place::of_member(m).addresses.iter().filter_map(spot).collect())
+        };
+        let members = match self.cluster() {
+            _ if self.membership.starting() => {
+                return Ok(JoinResponse::wait("it is still starting"));
+            }
+            Some(cluster) => cluster.quorum.status().members().map(entry).collect(),
+            None => Vec::new(),
+        };
+        let under_way = Me::of(self).await?.is_some_and(|me| me.alternate.is_some());
+        Ok(JoinResponse::Rotation { node: self.node_id(), under_way, members })
     }
 
     async fn cluster_for(self: &Arc<Self>, peer: &Peer) -> Result<Arc<Cluster>> {

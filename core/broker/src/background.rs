@@ -314,8 +314,12 @@ async fn keep_fresh(node: Weak<Node>) {
         let looking = node.clone();
         let _ = node
             .spawn_blocking(move || {
+                let dir = Path::new(looking.home());
+                if let Err(e) = crate::cluster::certificate::refresh(&looking, dir) {
+                    tracing::warn!("cannot reissue the certificate: {e}");
+                }
                 looking.config.renew_certificates(&looking.metadata.image());
-                owner::tell(Path::new(looking.home()), &looking);
+                owner::publish(dir, &looking);
                 for (door, listener) in looking.config.doors.iter().zip(&looking.config.listeners) {
                     if let Some(b) = &door.bearer {
                         b.renew(&listener.text);

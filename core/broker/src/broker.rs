@@ -2,16 +2,20 @@
 //! and closes it in order. Owns: the order of start and stop, the listeners. Does not own: what is
 //! served (`node`, `api`).
 
+mod exposure;
+
 use crate::admin;
 use crate::blocking::Blocking;
+use crate::cluster::certificate::{self, Ca, Certificate};
 use crate::cluster::join::{self, block_on};
+use crate::cluster::rotation;
 use crate::config::Config;
 use crate::contact::address_file;
 use crate::contact::hello::Me;
 use crate::dial::Sockets;
 use crate::listeners::Spot;
 use crate::listeners::bind::{listen, listen_error};
-use crate::login::owner::{self, Access, Certificate};
+use crate::login::owner::{self, Access};
 use crate::node::{Node, NodeService};
 use crate::open::Env;
 use crate::registry;
@@ -132,6 +136,8 @@ impl Broker {
         node.start_probation();
         let opened = (|| {
             node.config.authorizer.audit.start(&node.clock)?;
+            certificate::refresh(&node, dir)?;
+            warn_about_security(&node);
             let name = canonical(dir);
             server.listen_in_process(in_process::listen(&name)?);
             let (mut listening, mut spots) = (Vec::new(), Vec::new());
@@ -142,7 +148,6 @@ impl Broker {
             }
             let (here, home) = (node.clone(), name.clone());
             block_on(&runtime, async move { here.listens(&home, spots).await })?;
-            owner::tell(dir, &node);
             // A member of our quorum records its addresses once it is admitted with them.
             if node.cluster().is_none_or(|c| c.quorum.kafkas()) {
                 address_file::write(&node);
@@ -187,7 +192,8 @@ impl Broker {
         tasks.extend(answering);
         let (registries, answering): (Vec<_>, Vec<_>) = registries.into_iter().unzip();
         tasks.extend(answering);
-        let registry = registries.first().copied();
+        let registry = registries.first().map(|at| *node.registry_address.get_or_init(|| *at));
+        owner::publish(dir, &node);
         let running = Arc::new(Mutex::new(Some(Running { server, controller_server, tasks })));
         // It ends with the node, which it does not own.
         let (tell, failed) = watch::channel(None);
@@ -196,6 +202,8 @@ impl Broker {
             Broker { node, name, listening, admin, registry, running, failed, born: Birth::now() };
         if broker.node.config.joins.is_some() {
             broker.join(&runtime);
+            // It has a new certificate now.
+            owner::publish(dir, &broker.node);
         }
         Ok(broker)
     }
@@ -252,11 +260,48 @@ impl Broker {
     /// What a client's configuration takes to reach the node in `dir` as its owner; None where it
     /// asks for nothing.
     pub fn owner_access(dir: &Path) -> Result<Option<Access>> {
-        owner::access(dir)
+        owner::access(dir, None)
+    }
+    /// [`Self::owner_access`] for the listener that advertises `port`.
+    pub fn owner_access_at(dir: &Path, port: u16) -> Result<Option<Access>> {
+        owner::access(dir, Some(port))
+    }
+    /// [`Self::owner_access`] for the node's schema registry; None unless `url` is its address.
+    pub fn owner_registry_access(dir: &Path, url: &str) -> Result<Option<Access>> {
+        owner::registry_access(dir, url)
     }
     /// Where the node in `dir` has a certificate for these names; it is issued if there is none.
+    /// A node that joins a cluster should use [`Self::cluster_certificate`].
     pub fn certificate(dir: &Path, names: &[String]) -> Result<Certificate> {
-        owner::certificate(dir, names)
+        if certificate::needs_ca(dir) {
+            Ca::install(dir, None)?;
+        }
+        certificate::prepare(dir, names)
+    }
+    /// Like [`Self::certificate`], but signed by the cluster's CA. Both files are complete once the
+    /// node has opened with `identity` as its `ssl.keystore.location`. It adds advertised hosts.
+    pub fn cluster_certificate(dir: &Path, names: &[String]) -> Result<Certificate> {
+        if let Some(name) = names.iter().find(|name| !wellhead_net::tls::is_valid_name(name)) {
+            return Err(Error::invalid_arg(format!("\"{name}\" is not a host name or IP address")));
+        }
+        let machine = rustix::system::uname().nodename().to_string_lossy().into_owned();
+        let own = [&machine, "localhost", "127.0.0.1", "::1"].map(String::from);
+        certificate::prepare(dir, &[names, &own].concat())
+    }
+    /// Writes a new CA into `dir`, as a replacement for that of a cluster.
+    pub fn new_cluster_ca(dir: &Path) -> Result<()> {
+        let exists =
+            || Error::invalid_arg(format!("{} has a CA: choose a new directory", dir.display()));
+        Ca::install(dir, None)?.then_some(()).ok_or_else(exists)
+    }
+    /// Replaces the secret of the running cluster that the node in `dir` belongs to, on all nodes
+    /// but those in `skip`. Returns the new token and the nodes that have it. Blocks.
+    pub fn rotate_cluster_secret(dir: &Path, skip: &[i32]) -> Result<(String, Vec<i32>)> {
+        block_on(&runtime()?, rotation::coordinator::rotate(dir.to_owned(), skip.to_vec()))
+    }
+    /// The warnings about unauthenticated listeners that a node with these properties logs.
+    pub fn listener_warnings(properties: &[(String, String)]) -> Result<Vec<String>> {
+        Ok(exposure::unauthenticated(&Config::read(properties.iter().map(|(k, v)| (k, v)))?))
     }
 
     /// What a client's configuration takes as `bootstrap.servers`: the first TCP address, or the
@@ -273,6 +318,10 @@ impl Broker {
     /// The TCP addresses that it listens on, with their ports.
     pub fn listen_addrs(&self) -> &[SocketAddr] {
         &self.listening
+    }
+    /// The port that each listener advertises, in the order of `listeners`.
+    pub fn advertised_ports(&self) -> Vec<u16> {
+        self.node.spots().iter().map(|spot| spot.port).collect()
     }
     /// Where /metrics, /healthz and /readyz are answered, if `wellhead.admin.listener` says so.
     pub fn admin_addr(&self) -> Option<SocketAddr> {
@@ -353,11 +402,24 @@ fn serve_controller_listeners(node: &Arc<Node>) -> Result<Option<Server>> {
         return Ok(None);
     }
     let (asked, answering) = (node.clone(), node.clone());
-    let Some(me) = block_on(&node.runtime, async move { Me::of(&asked).await })? else {
-        return Ok(None);
+    let me = move || match asked.cluster() {
+        Some(cluster) => Some(cluster.links.me()),
+        None => Me::load(&asked).ok()?,
     };
+    if me().is_none() {
+        return Ok(None);
+    }
     let handler = move |peer, request| answering.join(peer, request);
     Ok(Some(join::serve_joins(me, listeners, &node.runtime, handler)?.0))
+}
+
+fn warn_about_security(node: &Node) {
+    for warning in
+        [exposure::unauthenticated(&node.config), exposure::uncertified(&node.config)].concat()
+    {
+        tracing::warn!("{warning}");
+    }
+    rotation::warn_if_unfinished(node);
 }
 
 fn seed() -> Result<u64> {

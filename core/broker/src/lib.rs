@@ -49,8 +49,9 @@ mod waiters;
 
 pub use blocking::Blocking;
 pub use broker::Broker;
+pub use cluster::certificate::Certificate;
 pub use identity::DATA_FORMAT;
-pub use login::owner::{Access as OwnerAccess, Certificate};
+pub use login::owner::Access as OwnerAccess;
 pub use node::Node;
 pub use open::Env;
 pub use wellhead_log::raise_open_files_limit;

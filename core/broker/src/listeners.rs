@@ -8,8 +8,9 @@
 
 pub(crate) mod bind;
 
+use crate::dial::interfaces::{ipv4_addresses, ipv6_addresses};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use wellhead_base::{Error, Result};
 
@@ -30,6 +31,10 @@ impl Protocol {
     ];
     fn find(name: &str) -> Option<Protocol> {
         Self::ALL.into_iter().find(|(n, _)| *n == name).map(|(_, p)| p)
+    }
+    /// As in `security.protocol`.
+    pub fn name(self) -> &'static str {
+        Self::ALL[self.id().unsigned_abs() as usize].0
     }
     /// Kafka's number of it.
     pub fn id(self) -> i16 {
@@ -76,6 +81,39 @@ impl Listener {
             }
         };
         entry.open(Protocol { tls, ..usual }, None)
+    }
+
+    /// Every host that [`Self::endpoint`] can return, all of which a certificate has to cover.
+    pub fn advertised_hosts(&self) -> Vec<String> {
+        let mut hosts: Vec<String> =
+            self.local_ips().map(|ip| self.endpoint((ip, 0).into()).0).collect();
+        hosts.dedup();
+        hosts
+    }
+
+    /// The configured host and the IP addresses that the listener accepts connections on.
+    pub(crate) fn bound_hosts(&self) -> Vec<String> {
+        let name = Entry::read("listeners", &self.text).ok().and_then(|e| e.advertised().host);
+        name.into_iter().chain(self.local_ips().map(|ip| ip.to_string())).collect()
+    }
+
+    fn local_ips(&self) -> impl Iterator<Item = IpAddr> {
+        let mut ips = BTreeSet::new();
+        for ip in self.addresses.iter().map(SocketAddr::ip) {
+            if !ip.is_unspecified() {
+                ips.insert(ip);
+                continue;
+            }
+            let v6 = if ip.is_ipv6() { ipv6_addresses() } else { Vec::new() };
+            ips.extend(ipv4_addresses().iter().chain(&v6).filter_map(|a| a.parse::<IpAddr>().ok()));
+            ips.insert([127, 0, 0, 1].into());
+        }
+        ips.into_iter()
+    }
+
+    /// Whether other hosts can connect.
+    pub fn is_exposed(&self) -> bool {
+        self.addresses.iter().any(|a| !a.ip().to_canonical().is_loopback())
     }
 
     /// Where a client that connected to `local` finds this node.

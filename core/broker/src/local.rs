@@ -55,6 +55,10 @@ pub struct Local {
     home: OnceLock<String>,
     /// Where other nodes find it.
     spots: Mutex<Vec<Spot>>,
+    /// The bound address of the first schema registry listener.
+    pub(crate) registry_address: OnceLock<std::net::SocketAddr>,
+    /// When this process last stopped accepting an old cluster secret.
+    pub(crate) secret_retired: OnceLock<Mutex<std::time::Instant>>,
 }
 
 /// What replica repair and the scrub have done since the start.
@@ -102,6 +106,8 @@ impl Local {
             failure: watch::Sender::new(None),
             home: OnceLock::new(),
             spots: Mutex::default(),
+            registry_address: OnceLock::new(),
+            secret_retired: OnceLock::new(),
         }
     }
 

@@ -28,7 +28,13 @@ fn first() -> (tempfile::TempDir, Broker, Me) {
     let dir = tempfile::tempdir().expect("a directory");
     let secret = secret::make(dir.path()).expect("a secret");
     let broker = open(dir.path(), "127.0.0.1:0");
-    let me = Me { secret, cluster: broker.cluster_id(), node: 7, directory: TopicId([7; 16]) };
+    let me = Me {
+        secret,
+        alternate: None,
+        cluster: broker.cluster_id(),
+        node: 7,
+        directory: TopicId([7; 16]),
+    };
     (dir, broker, me)
 }
 

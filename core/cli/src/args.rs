@@ -96,6 +96,9 @@ pub struct Serve {
     /// Encrypt connections; a certificate is made if there is none
     #[arg(long)]
     pub tls: bool,
+    /// Add a host name or IP address to the generated certificate; may be repeated
+    #[arg(long, value_name = "NAME", requires = "tls")]
+    pub tls_name: Vec<String>,
     /// Clients have to log in; `wellhead user add` makes users
     #[arg(long)]
     pub login: bool,
@@ -194,6 +197,12 @@ pub struct Grant {
 pub enum Cluster {
     /// Print the token with which other nodes join the one that has its data here
     Token(token::Token),
+    /// Generate a CA to replace that of a cluster (docs/tls.md)
+    NewCa {
+        /// A new directory for tls-authority.pem and tls-authority.key
+        #[arg(value_name = "DIR")]
+        dir: PathBuf,
+    },
     /// Recover a cluster from a surviving node after a majority was lost, or from a copy
     Recover(recover::Recover),
     /// Show the nodes, and what would be lost if one more of them died
@@ -255,6 +264,7 @@ impl Doctor {
             listen: None,
             join: None,
             tls: false,
+            tls_name: Vec::new(),
             login: false,
             admin: None,
             registry: None,

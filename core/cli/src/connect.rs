@@ -18,6 +18,8 @@ pub struct Cluster {
     /// The properties of the schema registry's client.
     registry: Vec<(String, String)>,
     pub timeout: Duration,
+    /// No credentials were given, so those of a local data directory's owner apply.
+    may_be_owner: bool,
     /// What was last heard when something was not answered, and when.
     heard: Arc<Mutex<Option<(Heard, Instant)>>>,
 }
@@ -56,12 +58,12 @@ pub fn says_who(properties: &[(String, String)]) -> bool {
 
 /// How the owner of a directory reaches its node, if that is the one at this address.
 fn as_owner(dir: &Path, bootstrap: &str) -> Option<Vec<(String, String)>> {
-    let access = Broker::owner_access(dir).ok()??;
     let bare = bootstrap.split_once("://").map_or(bootstrap, |(_, a)| a);
     let (host, port) = bare.rsplit_once(':').unwrap_or((bare, "9092"));
     let host = host.trim_start_matches('[').trim_end_matches(']');
+    let access = Broker::owner_access_at(dir, port.parse().ok()?).ok()??;
     let here = is_loopback(host) || access.host.as_deref() == Some(host);
-    (here && port.parse() == Ok(access.port)).then_some(access.properties)
+    here.then_some(access.properties)
 }
 
 /// What -X says of the schema registry: it is no property of a client.
@@ -94,13 +96,12 @@ impl Cluster {
         let given = global.property.iter().filter(|(k, _)| !ours.contains(&k.as_str())).cloned();
         let (registry, mut properties): (Vec<_>, Vec<_>) =
             given.partition(|(k, _)| registry::is_property(k));
-        if !says_who(&properties)
-            && let Some(owner) = as_owner(Path::new(DATA), &bootstrap)
-        {
+        let may_be_owner = !says_who(&properties);
+        if may_be_owner && let Some(owner) = as_owner(Path::new(DATA), &bootstrap) {
             properties.extend(owner);
         }
         let timeout = Duration::from_secs(global.timeout);
-        Self { bootstrap, properties, registry, timeout, heard: Arc::default() }
+        Self { bootstrap, properties, registry, timeout, may_be_owner, heard: Arc::default() }
     }
 
     /// The same with other properties.
@@ -122,7 +123,14 @@ impl Cluster {
     }
 
     fn configure_registry(&self, url: &str) -> Done {
-        Ok(registry::configure(url, &[&self.properties[..], &self.registry].concat())?)
+        let mut properties = [&self.properties[..], &self.registry].concat();
+        if self.may_be_owner
+            && self.registry.iter().all(|(k, _)| k == REGISTRY)
+            && let Ok(Some(owner)) = Broker::owner_registry_access(Path::new(DATA), url)
+        {
+            properties = owner.properties;
+        }
+        Ok(registry::configure(url, &properties)?)
     }
 
     /// A client's properties: ours first, then what -X says.

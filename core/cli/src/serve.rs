@@ -1,9 +1,8 @@
 //! `wellhead serve`: a node until SIGTERM or SIGINT, or until its disk fails.
 
 mod environment;
-mod names;
+mod security;
 
-use crate::address::{host, is_loopback};
 use crate::args::Serve;
 use crate::connect::DATA;
 use crate::fail::{Done, Failure, Result};
@@ -24,7 +23,6 @@ pub fn run(args: &Serve) -> Done {
     let listens = broker.bootstrap_servers();
     let others: Vec<String> =
         broker.listen_addrs().iter().skip(1).map(|a| format!(", {a}")).collect();
-    let open = plan.open_to_others();
     let data = std::fs::canonicalize(&plan.data).unwrap_or_else(|_| plan.data.clone());
     let mut out = output::Out::stdout(false);
     // Whoever started this may have closed its end; a server goes on.
@@ -35,14 +33,10 @@ pub fn run(args: &Serve) -> Done {
         data.display(),
         plan.durability
     ));
-    for line in &plan.clients_need {
-        let _ = out.line(line);
-    }
-    if let Some(l) = open {
-        tracing::warn!(
-            "{l} can be reached by others, who may read, write and delete everything: add --tls \
-             --login (`wellhead doctor` explains it)"
-        );
+    if args.tls || args.login {
+        for line in security::client_settings(&broker, plan.ca_file.as_deref()) {
+            let _ = out.line(&line);
+        }
     }
     if let Some(admin) = broker.admin_addr() {
         let _ = out.line(&format!("http://{admin}/metrics is answered, /healthz and /readyz too"));
@@ -110,37 +104,8 @@ pub struct Plan {
     durability: String,
     /// It has no data yet, and is to ask a cluster who it is.
     joins: bool,
-    /// What --tls and --login ask of clients, for people.
-    clients_need: Vec<String>,
-}
-
-impl Plan {
-    /// A listener that other machines reach, and where nobody says who he is.
-    fn open_to_others(&self) -> Option<&str> {
-        let plain = |l: &&str| {
-            l.split_once("://").is_none_or(|(name, _)| name.eq_ignore_ascii_case("PLAINTEXT"))
-        };
-        self.listen
-            .split(',')
-            .map(str::trim)
-            .find(|l| !l.is_empty() && plain(l) && !is_loopback(host(l)))
-    }
-}
-
-/// The same listeners, the plain ones with this protocol.
-fn speaking(listen: &str, protocol: &str) -> String {
-    let one = |l: &str| match l.split_once("://") {
-        Some((name, _)) if !name.eq_ignore_ascii_case("PLAINTEXT") => l.to_owned(),
-        Some((_, rest)) => format!("{protocol}://{rest}"),
-        None => format!("{protocol}://{l}"),
-    };
-    listen
-        .split(',')
-        .map(str::trim)
-        .filter(|l| !l.is_empty())
-        .map(one)
-        .collect::<Vec<_>>()
-        .join(",")
+    /// The CA file for clients, if the certificate is generated.
+    ca_file: Option<PathBuf>,
 }
 
 /// Combines the sources of settings. Arguments override -c, then come `KAFKA_*` and the file.
@@ -170,17 +135,18 @@ pub fn plan(args: &Serve) -> Result<Plan> {
         Some(l) => l.clone(),
         None => last(&properties, &["listeners"]).unwrap_or_else(|| "127.0.0.1:9092".to_owned()),
     };
-    let (listen, clients_need) = protect(args, &data, listen, &mut properties)?;
+    let listen = security::apply_flags(args, listen, &mut properties)?;
     properties.retain(|(k, _)| k != "listeners");
     properties.push(("listeners".to_owned(), listen.clone()));
     let joins = join(args, &data, &mut properties)?;
+    let ca_file = security::provide_certificate(args, &data, &mut properties)?;
     properties.extend(args.admin.iter().map(|a| ("wellhead.admin.listener".to_owned(), a.clone())));
     properties.extend(args.registry.iter().map(|r| ("registry.listeners".to_owned(), r.clone())));
     let name = "wellhead.durability";
     let durability = last(&properties, &[name])
         .or_else(|| props::find(broker::TABLE, name).map(|p| p.default.to_owned()))
         .unwrap_or_default();
-    Ok(Plan { data, listen, properties, durability, joins, clients_need })
+    Ok(Plan { data, listen, properties, durability, joins, ca_file })
 }
 
 /// The last value that one of these names was given, and that is not empty.
@@ -213,51 +179,6 @@ fn data(args: &Serve, properties: &mut Vec<(String, String)>, of_file: usize) ->
         }
         None => dirs.next().unwrap_or_else(|| PathBuf::from(DATA)),
     }
-}
-
-/// The listeners as --tls and --login want them, and what their clients need. A certificate is made
-/// where none is named.
-fn protect(
-    args: &Serve,
-    data: &Path,
-    listen: String,
-    properties: &mut Vec<(String, String)>,
-) -> Result<(String, Vec<String>)> {
-    let protocol = match (args.login, args.tls) {
-        (false, false) => return Ok((listen, Vec::new())),
-        (false, true) => "SSL",
-        (true, false) => "SASL_PLAINTEXT",
-        (true, true) => "SASL_SSL",
-    };
-    let mut authority = None;
-    if args.tls && last(properties, &["ssl.keystore.location", "ssl.keystore.key"]).is_none() {
-        let made = Broker::certificate(
-            data,
-            &names::for_certificate(
-                &listen,
-                last(properties, &["advertised.listeners"]).as_deref(),
-            ),
-        )?;
-        properties.push(("ssl.keystore.location".to_owned(), made.identity.display().to_string()));
-        authority = Some(std::fs::canonicalize(&made.authority).unwrap_or(made.authority));
-    }
-    Ok((speaking(&listen, protocol), clients_need(protocol, authority.as_deref())))
-}
-
-/// What a client needs to know of a node that was started with --tls or --login.
-fn clients_need(protocol: &str, authority: Option<&Path>) -> Vec<String> {
-    let mut lines = vec![format!("clients need security.protocol={protocol}")];
-    if let Some(path) = authority {
-        lines.push(format!("  ssl.ca.location={} (copy the file to them)", path.display()));
-    }
-    if protocol.starts_with("SASL") {
-        lines.push(
-            "  sasl.mechanism=SCRAM-SHA-512, sasl.username and sasl.password (`wellhead user add \
-             NAME` makes users)"
-                .to_owned(),
-        );
-    }
-    lines
 }
 
 /// Adds what a node joins a cluster with. Whether it has no data yet, and is to ask that cluster
@@ -368,6 +289,7 @@ mod tests {
             listen: None,
             join: None,
             tls: false,
+            tls_name: Vec::new(),
             login: false,
             admin: None,
             registry: None,
@@ -408,17 +330,16 @@ mod tests {
             ..args()
         })
         .unwrap();
-        assert_eq!((p.listen.as_str(), p.open_to_others()), ("SASL_SSL://0.0.0.0:9092", None));
-        assert!(
-            dir.path().join("d/tls.pem").exists()
-                && p.clients_need.join(" ").contains("ssl.ca.location=/")
-        );
+        assert_eq!(p.listen, "SASL_SSL://0.0.0.0:9092");
+        assert!(Broker::listener_warnings(&p.properties).unwrap().is_empty());
+        assert!(dir.path().join("d/tls.pem").exists() && p.ca_file.unwrap().is_absolute());
         let p = plan(&Serve { data: data.clone(), login: true, ..args() }).unwrap();
         assert_eq!(get(&p, "listeners"), ["SASL_PLAINTEXT://127.0.0.1:9092"]);
         let p =
             plan(&Serve { data, listen: Some("127.0.0.1:1,PLAINTEXT://:9092".into()), ..args() })
                 .unwrap();
-        assert_eq!(p.open_to_others(), Some("PLAINTEXT://:9092"));
+        let warnings = Broker::listener_warnings(&p.properties).unwrap();
+        assert!(matches!(&warnings[..], [only] if only.contains("PLAINTEXT://:9092")));
     }
 
     #[test]

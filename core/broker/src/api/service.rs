@@ -2,6 +2,7 @@
 //! connection is before it has said anything.
 
 use super::{dispatch, refuse_large};
+use crate::cluster::rotation;
 use crate::contact::hello::Me;
 use crate::login::session;
 use crate::meters::metered;
@@ -16,6 +17,9 @@ use wellhead_net::{Admission, Answer, Endpoint, Peer, Service, tls};
 
 impl Service for NodeService {
     fn call(&self, peer: &Arc<Peer>, request: BytesMut) -> Answer {
+        if rotation::is_revoked(&self.0, peer) {
+            return Answer::Close(rotation::REVOKED.into());
+        }
         // The key is the frame's first two bytes; dispatch looks whether it is one.
         let key = request.first_chunk().map_or(-1, |b| i16::from_be_bytes(*b));
         let begun_us = self.0.clock.mono_us();

@@ -116,7 +116,7 @@ pub fn rejoin(
     let token = Token::parse(token).map_err(Error::invalid_arg)?;
     let preview = StoppedMember::open(dir, properties, false)?;
     let secret = secret_file::read(&*preview.disk, preview.root()).ok().flatten();
-    let known = secret.is_some_and(|secret| secret.to_text() == token.secret.to_text());
+    let known = secret.is_some_and(|secret| token.secret.rotations_since(&secret).is_some());
     if token.cluster.is_empty() || known && !preview.disk.exists(&preview.root().join(STAGING)) {
         return Err(Error::invalid_arg(format!(
             "{} has this token already, or the token names no cluster: use the one that `wellhead \

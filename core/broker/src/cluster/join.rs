@@ -11,7 +11,7 @@ mod probe;
 mod seed_server;
 
 pub(super) use admit::{belongs, take_part};
-use concurrent::Concurrent;
+pub(super) use concurrent::Concurrent;
 pub(crate) use messages::{
     Applicant, JoinRequest, JoinResponse, Moved, addresses, inter_broker, member, shared_settings,
 };

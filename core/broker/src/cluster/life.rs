@@ -46,6 +46,8 @@ pub(super) async fn live(cluster: Weak<Cluster>) {
                     join::take_part(&local, &cluster).await?;
                 }
                 if cluster.epoch() < 0 {
+                    // Registration advertises this node to clients.
+                    super::ca::certify(&local, &cluster).await?;
                     cluster.set_epoch(register(&cluster).await?);
                     local
                         .blocking

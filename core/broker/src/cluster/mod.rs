@@ -13,6 +13,8 @@
 //! [`Cluster`] derefs to its [`Contact`].
 
 pub(crate) mod ask;
+pub(crate) mod ca;
+pub(crate) mod certificate;
 pub mod controller;
 pub mod internal;
 pub(crate) mod join;
@@ -24,6 +26,7 @@ mod presence;
 mod repair;
 mod roles;
 mod room;
+pub(crate) mod rotation;
 mod touch;
 mod voter;
 pub(crate) mod voters;

@@ -12,9 +12,12 @@
 
 use super::Contact;
 use super::error::LinkError;
-use super::secret::{Party, Secret, Side};
+use super::secret::{Party, Secret, Side, Token};
+use super::secret_file;
+use crate::local::Local;
 use bytes::Bytes;
-use wellhead_base::{Result, TopicId};
+use data_encoding::BASE64;
+use wellhead_base::{Error, Result, TopicId};
 use wellhead_net::{Connection, NetError, tls};
 use wellhead_wire::headers::{decode_response, encode_request};
 use wellhead_wire::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
@@ -38,6 +41,8 @@ const PROOF_BYTES: usize = 32;
 #[derive(Debug, Clone)]
 pub struct Me {
     pub secret: Secret,
+    /// Also accepted from peers, while the secret is being rotated.
+    pub alternate: Option<Secret>,
     /// The cluster's id.
     pub cluster: String,
     /// -1: it wants to join and has no id yet.
@@ -47,9 +52,46 @@ pub struct Me {
 }
 
 impl Me {
+    /// Reads the node's secrets; None if it has none. Blocks on the disk.
+    pub(crate) fn load(local: &Local) -> Result<Option<Me>> {
+        let (disk, dir) = (&**local.metadata.disk(), local.dirs.metadata().0.path());
+        let Some(secret) = secret_file::read(disk, dir)? else { return Ok(None) };
+        Ok(Some(Me {
+            alternate: secret_file::alternate(disk, dir, &secret)?,
+            secret,
+            cluster: local.dirs.cluster_id().to_owned(),
+            node: local.node_id(),
+            directory: local.directory_id,
+        }))
+    }
+
+    /// The holder of a token, which is not a node.
+    pub(crate) fn guest(token: Token) -> Me {
+        let Token { secret, cluster } = token;
+        Me { secret, alternate: None, cluster, node: -1, directory: TopicId::ZERO }
+    }
+
+    pub(crate) fn accepted(&self) -> impl Iterator<Item = &Secret> {
+        std::iter::once(&self.secret).chain(&self.alternate)
+    }
+
+    /// Encrypts `text` for the other nodes.
+    pub(crate) fn seal(&self, purpose: &str, text: &str) -> Result<String> {
+        let sealed = tls::seal(&self.secret.key(purpose), text.as_bytes());
+        Ok(BASE64.encode(&sealed.map_err(Error::invalid_arg)?))
+    }
+
+    pub(crate) fn unseal(&self, purpose: &str, sealed: &str) -> Result<String> {
+        let sealed = BASE64.decode(sealed.as_bytes()).unwrap_or_default();
+        self.accepted()
+            .find_map(|secret| String::from_utf8(tls::unseal(&secret.key(purpose), &sealed)?).ok())
+            .ok_or_else(|| Error::invalid_arg("the message was encrypted with another secret"))
+    }
+
     /// Both sides of TLS between nodes. Made anew for each connection, which is quick, and rare.
     pub fn tls(&self) -> Result<tls::Nodes, String> {
-        tls::Nodes::of(&self.secret.key(TLS_KEY))
+        let alternate = self.alternate.as_ref().map(|secret| secret.key(TLS_KEY));
+        tls::Nodes::accepting(&self.secret.key(TLS_KEY), alternate.as_ref().map(|key| &key[..]))
     }
 
     fn party(&self, nonce: [u8; 32]) -> Party {
@@ -145,15 +187,16 @@ pub fn answer(me: &Me, nonce: [u8; 32], said: &[u8]) -> Result<(Bytes, Option<Pr
     let Some(proof) = words.proof else {
         return Ok((Words { party: answering, proof: None, cluster: &me.cluster }.write(), None));
     };
-    if !me.secret.proven(proof, &me.cluster, Side::Asking, &asking, &answering) {
+    let proven = |s: &&Secret| s.proven(proof, &me.cluster, Side::Asking, &asking, &answering);
+    let Some(secret) = me.accepted().find(proven) else {
         return Err(
             "this node has another secret than the cluster: take a new token from `wellhead \
              cluster token`, or copy the file cluster.secret from another node into its data \
              directory"
                 .into(),
         );
-    }
-    let proof = me.secret.prove(&me.cluster, Side::Answering, &asking, &answering);
+    };
+    let proof = secret.prove(&me.cluster, Side::Answering, &asking, &answering);
     let mine = Words { party: answering, proof: Some(&proof), cluster: &me.cluster }.write();
     Ok((mine, Some(Proven { node: asking.node, directory: asking.directory })))
 }
@@ -304,6 +347,7 @@ mod tests {
     fn me(node: i32, secret: u8, cluster: &str) -> Me {
         Me {
             secret: Secret::new([secret; 32]),
+            alternate: None,
             cluster: cluster.into(),
             node,
             directory: TopicId([node as u8; 16]),

@@ -26,7 +26,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
-use wellhead_base::{Code, Error, Result, TopicId};
+use wellhead_base::{Code, Error, Result};
 use wellhead_net::{Address, Connection, NetError, Response};
 use wellhead_quorum::Member;
 use wellhead_state::image::Broker;
@@ -130,7 +130,7 @@ pub enum Lane {
 
 /// See the module.
 pub struct Links {
-    me: Arc<Me>,
+    me: Mutex<Me>,
     dial: Arc<dyn Dial>,
     /// Who cannot prove anything.
     kafka: KafkaNodes,
@@ -171,10 +171,7 @@ impl Links {
     /// Of a node that has the cluster's secret. Blocks on the disk.
     pub fn new(local: &Local) -> Result<Links> {
         let dir = local.dirs.metadata().0.path();
-        let none = || secret_file::missing(dir);
-        let secret = secret_file::read(&**local.metadata.disk(), dir)?.ok_or_else(none)?;
-        let cluster = local.dirs.cluster_id().to_owned();
-        let me = Me { secret, cluster, node: local.node_id(), directory: local.directory_id };
+        let me = Me::load(local)?.ok_or_else(|| secret_file::missing(dir))?;
         Ok(Links { kafka: local.config.kafka.clone(), ..Links::over(me, local.dial.clone()) })
     }
 
@@ -184,6 +181,7 @@ impl Links {
         let secret = Secret::new(hello::nonce().map_err(|why| Error::new(Code::FAIL, why))?);
         let me = Me {
             secret,
+            alternate: None,
             cluster: local.dirs.cluster_id().to_owned(),
             node: local.node_id(),
             directory: local.directory_id,
@@ -194,7 +192,7 @@ impl Links {
     /// Of one that has no cluster yet, to ask Apache Kafka's controllers for it.
     pub fn to_kafka() -> Result<Links> {
         let secret = Secret::new(hello::nonce().map_err(|why| Error::new(Code::FAIL, why))?);
-        let me = Me { secret, cluster: String::new(), node: -1, directory: TopicId::ZERO };
+        let me = Me::guest(Token { secret, cluster: String::new() });
         Ok(Links { under_kafka: true, ..Links::of(me) })
     }
 
@@ -205,7 +203,7 @@ impl Links {
     /// The same on another network.
     pub fn over(me: Me, dial: Arc<dyn Dial>) -> Links {
         Links {
-            me: Arc::new(me),
+            me: Mutex::new(me),
             dial,
             kafka: KafkaNodes::default(),
             under_kafka: false,
@@ -222,18 +220,29 @@ impl Links {
     /// Links that prove the secret without claiming a node id, which the cluster may still
     /// associate with another directory. Good for [`Self::join`] and [`Self::probe`].
     pub(crate) fn as_guest(&self) -> Links {
-        Links::over(Me { node: -1, ..Me::clone(&self.me) }, self.dial.clone())
+        Links::over(Me { node: -1, ..self.me() }, self.dial.clone())
     }
 
     /// The authenticated identity of the process at `address`.
     pub(crate) async fn probe(&self, address: &Address) -> Result<Proven, LinkError> {
-        let line = connect(&*self.dial, &self.me, std::slice::from_ref(address), Expected::Any);
+        let me = self.me();
+        let line = connect(&*self.dial, &me, std::slice::from_ref(address), Expected::Any);
         Ok(line.await?.peer.expect("only Kafka's brokers skip the handshake"))
     }
 
     /// This node, as the others know it.
-    pub fn me(&self) -> &Me {
-        &self.me
+    pub fn me(&self) -> Me {
+        self.me.lock().clone()
+    }
+
+    /// New connections use these secrets.
+    pub(crate) fn set_me(&self, me: Me) {
+        *self.me.lock() = me;
+    }
+
+    /// Later requests use new connections. Those in flight finish.
+    pub(crate) fn reconnect(&self) {
+        self.slots.lock().clear();
     }
 
     /// One request and its answer. Several on one lane reach the other side in the order in which
@@ -347,7 +356,7 @@ impl Links {
         let (tell, made) = watch::channel(None);
         let line = Waiting { made, turn: Arc::default() };
         slots.insert((to.node, lane), Slot { addresses: to.addresses.clone(), line: line.clone() });
-        let (me, dial, to) = (self.me.clone(), self.dial.clone(), to.clone());
+        let (me, dial, to) = (self.me(), self.dial.clone(), to.clone());
         let expected = if self.under_kafka || self.kafka.has(to.node) {
             Expected::Kafka
         } else {
@@ -364,12 +373,7 @@ impl Links {
 
     /// Of who has a token and is no node yet: good for [`Self::join`] alone.
     pub fn of_newcomer(token: &Token) -> Links {
-        Links::of(Me {
-            secret: token.secret.clone(),
-            cluster: token.cluster.clone(),
-            node: -1,
-            directory: TopicId::ZERO,
-        })
+        Links::of(Me::guest(token.clone()))
     }
 
     /// Whether somebody listens at one of these addresses.
@@ -400,7 +404,7 @@ impl Links {
                 JOIN_WITHIN.as_secs()
             ))
         };
-        let line = timeout_at(until, connect(&*self.dial, &self.me, addresses, Expected::Any))
+        let line = timeout_at(until, connect(&*self.dial, &self.me(), addresses, Expected::Any))
             .await
             .map_err(|_| late())??;
         let frame = our_frame(Kind::Join, line.next_id.fetch_add(1, Ordering::Relaxed), &request);

@@ -10,7 +10,9 @@ use std::fmt;
 use std::sync::LazyLock;
 use wellhead_base::TopicId;
 
-/// The cluster's secret.
+/// The cluster's secret. A rotation keeps its first six bytes, increments the next two and draws
+/// the other 24 anew. So a node can tell offline whether a token is older or newer than its own
+/// secret, or unrelated, as after a recovery.
 #[derive(Clone)]
 pub struct Secret([u8; 32]);
 
@@ -43,6 +45,22 @@ impl Secret {
     /// Of 32 bytes from the operating system's generator.
     pub fn new(random: [u8; 32]) -> Secret {
         Secret(random)
+    }
+
+    /// The secret that replaces this one in a rotation.
+    pub(crate) fn successor(&self, mut random: [u8; 32]) -> Secret {
+        random[..6].copy_from_slice(&self.0[..6]);
+        random[6..8].copy_from_slice(&self.generation().wrapping_add(1).to_be_bytes());
+        Secret(random)
+    }
+
+    /// The number of rotations from `other` to this secret; None if they are unrelated.
+    pub(crate) fn rotations_since(&self, other: &Secret) -> Option<i16> {
+        (self.0[..6] == other.0[..6]).then(|| self.generation().wrapping_sub(other.generation()))
+    }
+
+    fn generation(&self) -> i16 {
+        i16::from_be_bytes([self.0[6], self.0[7]])
     }
 
     /// What its file says.
@@ -96,6 +114,12 @@ impl Secret {
         }
         mac.update(cluster.as_bytes());
         mac
+    }
+}
+
+impl PartialEq for Secret {
+    fn eq(&self, other: &Secret) -> bool {
+        wellhead_auth::same(&self.0, &other.0)
     }
 }
 

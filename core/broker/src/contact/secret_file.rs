@@ -13,6 +13,7 @@ use wellhead_log::real_disk;
 
 /// The file's name.
 pub const NAME: &str = "cluster.secret";
+const ROTATION: &str = "cluster.secret.rotation";
 const OWNER_ALONE: u32 = 0o600;
 const TEXT_BYTES_MAX: u64 = 4096;
 
@@ -66,7 +67,7 @@ pub fn make(dir: &Path) -> Result<Secret> {
     getrandom::fill(&mut random).map_err(|e| {
         Error::new(Code::FAIL, format!("the operating system gives no random bytes: {e}"))
     })?;
-    write(dir, &Secret::new(random), false)?;
+    write(dir, NAME, &Secret::new(random).to_text(), false)?;
     // Another process may have been quicker: what is there counts.
     read(&*disk, dir)?
         .ok_or_else(|| Error::new(Code::FS, format!("{} is gone again", dir.join(NAME).display())))
@@ -79,22 +80,55 @@ pub fn token(dir: &Path, cluster: &str) -> Result<Token> {
 
 /// Notes the secret that a token brought, in place of any other. Blocks on the disk.
 pub fn keep(dir: &Path, token: &Token) -> Result<()> {
-    write(dir, &token.secret, true)
+    write(dir, NAME, &token.secret.to_text(), true)
+}
+
+/// The other secret that the node accepts during a rotation. Blocks on the disk.
+pub(crate) fn alternate(disk: &dyn Disk, dir: &Path, current: &Secret) -> Result<Option<Secret>> {
+    let path = dir.join(ROTATION);
+    if !disk.exists(&path) {
+        return Ok(None);
+    }
+    let text = content(disk, &path).map_err(|e| failed("read", &path, &e))?;
+    let pair: Vec<Secret> = text.lines().filter_map(Secret::from_text).collect();
+    // A file without the current secret is obsolete, for example after a recovery.
+    Ok(pair.iter().find(|secret| *secret != current && pair.contains(current)).cloned())
+}
+
+/// Records both secrets, so that replacing the current one later is a single rename.
+pub(crate) fn begin_rotation(dir: &Path, old: &Secret, new: &Secret) -> Result<()> {
+    write(dir, ROTATION, &(old.to_text() + &new.to_text()), true)
+}
+
+pub(crate) fn end_rotation(dir: &Path) -> Result<()> {
+    let path = dir.join(ROTATION);
+    match fs::remove_file(&path).and_then(|()| fs::File::open(dir)?.sync_all()) {
+        Err(e) if e.kind() != io::ErrorKind::NotFound => Err(failed("remove", &path, &e)),
+        _ => Ok(()),
+    }
 }
 
 /// Whole and durable, or not at all.
-fn write(dir: &Path, secret: &Secret, replace: bool) -> Result<()> {
-    let path = dir.join(NAME);
+fn write(dir: &Path, name: &str, text: &str, replace: bool) -> Result<()> {
+    write_with_mode(dir, name, text, replace, OWNER_ALONE)
+}
+
+/// Atomically and durably replaces another file of keys or certificates in the data directory.
+pub(crate) fn replace(dir: &Path, name: &str, text: &str, mode: u32) -> Result<()> {
+    write_with_mode(dir, name, text, true, mode)
+}
+
+fn write_with_mode(dir: &Path, name: &str, text: &str, replace: bool, mode: u32) -> Result<()> {
+    let path = dir.join(name);
     // One for each who writes at the same time.
     static WRITERS: AtomicU32 = AtomicU32::new(0);
     let writer = format!("{}-{}", std::process::id(), WRITERS.fetch_add(1, Ordering::Relaxed));
-    let new = dir.join(format!("{NAME}.{writer}.tmp"));
+    let new = dir.join(format!("{name}.{writer}.tmp"));
     let written = (|| {
         let _ = fs::remove_file(&new);
-        let mut file =
-            OpenOptions::new().write(true).create_new(true).mode(OWNER_ALONE).open(&new)?;
+        let mut file = OpenOptions::new().write(true).create_new(true).mode(mode).open(&new)?;
         inherit_owner(&file, dir)?;
-        file.write_all(secret.to_text().as_bytes())?;
+        file.write_all(text.as_bytes())?;
         file.sync_all()?;
         if replace {
             fs::rename(&new, &path)?;

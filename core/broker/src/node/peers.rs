@@ -5,7 +5,6 @@
 use super::Node;
 use crate::cluster::Cluster;
 use crate::contact::hello::Me;
-use crate::contact::secret_file;
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
 use wellhead_net::Peer;
@@ -57,18 +56,10 @@ impl Me {
     /// on its directory.
     pub async fn of(node: &Arc<Node>) -> Result<Option<Me>> {
         if let Some(cluster) = node.cluster() {
-            return Ok(Some(cluster.links.me().clone()));
+            return Ok(Some(cluster.links.me()));
         }
-        let dir = node.dirs.metadata().0.path().to_owned();
-        let disk = node.metadata.disk().clone();
-        let secret = node.spawn_blocking(move || secret_file::read(&*disk, &dir)).await;
-        let secret = secret.unwrap_or_else(|e| Err(Error::new(Code::FAIL, e.to_string())))?;
-        let cluster = node.metadata.image().cluster_id().to_owned();
-        Ok(secret.map(|secret| Me {
-            secret,
-            cluster,
-            node: node.node_id(),
-            directory: node.directory_id,
-        }))
+        let loading = node.clone();
+        let me = node.spawn_blocking(move || Me::load(&loading)).await;
+        me.unwrap_or_else(|e| Err(Error::new(Code::FAIL, e.to_string())))
     }
 }

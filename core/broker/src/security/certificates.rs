@@ -6,6 +6,7 @@ use super::files::{Named, modified, read_file};
 use crate::listeners::Listener;
 use parking_lot::RwLock;
 use std::collections::BTreeMap;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 use wellhead_auth::Secret;
@@ -39,7 +40,8 @@ pub(super) struct Encryption {
     now: RwLock<Shown>,
 }
 
-type Times = Vec<(PathBuf, Option<SystemTime>)>;
+/// With the inode, since a file can be replaced within one tick of the clock.
+type Times = Vec<(Option<u64>, Option<SystemTime>)>;
 
 /// What new connections get, and what it was made of.
 struct Shown {
@@ -71,7 +73,9 @@ fn times(all: &Given) -> Times {
     let files = ["ssl.keystore.location", "ssl.truststore.location"]
         .into_iter()
         .filter_map(|name| all.get(name));
-    files.map(|f| (PathBuf::from(&f.0), modified(Path::new(&f.0)))).collect()
+    files
+        .map(|f| (std::fs::metadata(&f.0).ok().map(|m| m.ino()), modified(Path::new(&f.0))))
+        .collect()
 }
 
 fn client_auth(all: &Given) -> ClientAuth {
@@ -139,6 +143,13 @@ fn server(all: &Given) -> Named<(tls::Server, Vec<u8>, Option<String>)> {
         choice,
     });
     Ok((server.map_err(|e| ("ssl.keystore.location", e))?, own, concern))
+}
+
+impl super::Door {
+    /// `ssl.client.auth=required`.
+    pub(crate) fn requires_certificate(&self) -> bool {
+        self.tls.as_ref().is_some_and(|tls| client_auth(&tls.given) == ClientAuth::Required)
+    }
 }
 
 impl Encryption {

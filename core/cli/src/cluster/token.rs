@@ -9,11 +9,23 @@ use serde_json::json;
 use std::path::PathBuf;
 use wellhead::Broker;
 
-pub fn run(out: &mut Out, Token { data, new }: Token) -> Done {
+pub fn run(out: &mut Out, Token { data, new, rotate, skip }: Token) -> Done {
+    let data = data.unwrap_or_else(|| PathBuf::from(DATA));
+    if rotate {
+        let (token, nodes) = Broker::rotate_cluster_secret(&data, &skip)?;
+        note(format!(
+            "Rotated the secret on nodes {nodes:?}. Put the new token into the configuration of \
+             every node; only skipped nodes need a restart."
+        ));
+        return if out.json {
+            out.value(&json!({ "token": token, "nodes": nodes }))
+        } else {
+            out.line(&token)
+        };
+    }
     let (token, machines, seeds) = if new {
         (Broker::new_cluster_token()?, "every machine", "HOST1:9092,HOST2:9092,HOST3:9092")
     } else {
-        let data = data.unwrap_or_else(|| PathBuf::from(DATA));
         (Broker::cluster_token(&data)?, "the other machine", "THIS-HOST:9092")
     };
     note(format!(

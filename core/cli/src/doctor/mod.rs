@@ -34,7 +34,7 @@ pub fn run(global: &Global, args: &Doctor) -> Done {
                 .find(|(k, v)| k == name && !v.is_empty())
                 .map(|(_, v)| v.as_str())
         };
-        network::listeners(&mut found, &plan.listen, of("advertised.listeners"));
+        network::listeners(&mut found, &plan.listen, of("advertised.listeners"), &plan.properties);
     }
     network::cluster(&mut found, global);
     found.say(global)?;

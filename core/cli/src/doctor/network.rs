@@ -10,26 +10,25 @@ use std::time::{Duration, Instant};
 use wellhead::admin::{ConfigResource, ResourceType};
 use wellhead::{Admin, Code, Error, Metadata};
 
-pub fn listeners(found: &mut Findings, listeners: &str, advertised: Option<&str>) {
+pub fn listeners(
+    found: &mut Findings,
+    listeners: &str,
+    advertised: Option<&str>,
+    properties: &[(String, String)],
+) {
     let open = listeners.split(',').map(str::trim).find(|l| !is_loopback(host(l)));
-    let protocol = |l: &str| {
-        l.split_once("://").map_or_else(String::new, |(name, _)| name.to_ascii_uppercase())
-    };
-    match open {
-        Some(l) if protocol(l).contains("SASL") || protocol(l).contains("SSL") => {
-            found.ok(
-                "listeners",
-                format!("{l} is reached from other machines, and speaks {}", protocol(l)),
-            );
+    match wellhead::Broker::listener_warnings(properties) {
+        Ok(warnings) if warnings.is_empty() => {
+            let who =
+                if open.is_some() { "other hosts must authenticate" } else { "this machine alone" };
+            found.ok("listeners", format!("{listeners}: {who}"));
         }
-        Some(l) => found.warning(
-            "listeners",
-            format!("{l} is reached from other machines"),
-            "Whoever reaches the port may read, write and delete everything, and see what others \
-             send. `wellhead serve --tls --login` encrypts connections and asks for a user; else a \
-             firewall or a private network must keep others out.",
-        ),
-        None => found.ok("listeners", format!("{listeners}: this machine alone")),
+        Ok(warnings) => {
+            for warning in warnings {
+                found.warning("listeners", warning, "See docs/tls.md.");
+            }
+        }
+        Err(e) => found.warning("listeners", e.to_string(), "Correct this to have them checked."),
     }
     for a in advertised.into_iter().flat_map(|a| a.split(',')).map(str::trim) {
         if is_anywhere(host(a)) {
@@ -242,7 +241,7 @@ mod tests {
     fn addresses_that_no_client_reaches_are_told() {
         let said = |l: &str, a: Option<&str>| {
             let mut found = Findings::default();
-            listeners(&mut found, l, a);
+            listeners(&mut found, l, a, &[("listeners".to_owned(), l.to_owned())]);
             (found.levels("listeners"), found.levels("advertised.listeners"))
         };
         use Level::{Ok, Problem, Warning};

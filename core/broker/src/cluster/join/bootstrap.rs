@@ -90,7 +90,8 @@ impl Bootstrap {
     }
 
     pub async fn run(self) -> Result<Role> {
-        let me = Me { directory: self.incarnation, ..self.links.me().clone() };
+        let me = Me { directory: self.incarnation, ..self.links.me() };
+        let me = move || Some(me.clone());
         let ballot = self.ballot.clone();
         let (server, cluster_exists) =
             serve_joins(me, &self.listeners, &Handle::current(), move |_, _| {

@@ -1,6 +1,7 @@
 //! The join protocol. Its messages are JSON: they are rare, and nodes of different releases read
 //! them. Names on the wire never change, and new fields have defaults.
 
+use crate::cluster::rotation::Phase;
 use crate::config::Config;
 use crate::contact::links::{LinkError, Links, address, marked};
 use crate::listeners::Spot;
@@ -29,6 +30,12 @@ pub(crate) enum JoinRequest {
     Admit(Applicant),
     /// Asks which process answers here.
     Identify,
+    /// Asks for the cluster CA. With `create`, a node that has none generates it.
+    GetCa { create: bool },
+    /// Asks for the members, and whether a rotation of the secret is under way.
+    RotationStatus,
+    /// One phase of a rotation. The new `secret` is encrypted.
+    Rotate { phase: Phase, secret: String },
 }
 
 /// A node that listens and asks to be a member of the quorum.
@@ -90,6 +97,10 @@ pub(crate) enum JoinResponse {
     /// The answer of an empty node to any request. `node` is None until it has found itself in its
     /// seed list, and `vote` until all of its seeds have answered that they are empty.
     Empty { node: Option<i32>, vote: Option<Candidate> },
+    /// The CA's key and certificate, encrypted; None if the node has none.
+    Ca { sealed: Option<(String, String)> },
+    /// The answer to `RotationStatus` and `Rotate`.
+    Rotation { node: i32, under_way: bool, members: Vec<(i32, Vec<Spot>)> },
 }
 
 impl JoinRequest {

@@ -44,7 +44,7 @@ pub(crate) fn prepare(dir: &Path, config: &mut Config, runtime: &Handle) -> Resu
     if !config.kafka_controllers.is_empty() {
         return kafka::joins::prepare(&place, &meta, &*disk, config, runtime);
     }
-    let token = configured_token(config)?;
+    let token = configured_token(config)?.map(|t| reconcile(&place, &meta, t)).transpose()?;
     // Opening the directory explains that it has lost its identity.
     if meta.is_empty() && begun(&*disk, &place) {
         return Ok(());
@@ -140,6 +140,31 @@ fn configured_token(config: &Config) -> Result<Option<Token>> {
         .map_err(|e| e.to_string())
         .and_then(|text| Token::parse(&text).map(Some))
         .map_err(|why| Error::invalid_arg(format!("cannot use the token file {path}: {why}")))
+}
+
+/// Of a configured token and a stored secret that are rotations apart, the newer one applies.
+fn reconcile(place: &Path, meta: &MetaProperties, token: Token) -> Result<Token> {
+    let stored = secret_file::read(&*real_disk(), place).ok().flatten();
+    let Some(stored) = stored.filter(|_| meta.get("cluster.id") == Some(&token.cluster)) else {
+        return Ok(token);
+    };
+    match token.secret.rotations_since(&stored) {
+        Some(..=-1) => {
+            tracing::warn!(
+                "the configured token is from before a rotation of the cluster secret. Replace it \
+                 with the output of `wellhead cluster token`, or this node cannot rejoin after \
+                 losing its disk"
+            );
+            return Ok(Token { secret: stored, ..token });
+        }
+        Some(1..) => {
+            secret_file::keep(place, &token)?;
+            secret_file::end_rotation(place)?;
+            tracing::info!("this node missed a rotation and takes the new secret from its token");
+        }
+        _ => {}
+    }
+    Ok(token)
 }
 
 /// A node without a token runs alone, which must be what its configuration asks for.
@@ -244,7 +269,8 @@ fn has_own_secret(place: &Path) -> bool {
 
 fn is_retired(place: &Path, secret: &Secret) -> bool {
     let read = |n| fs::read_to_string(place.join(format!("cluster.secret.retired-{n}"))).ok();
-    (1..u32::MAX).map_while(read).any(|text| text == secret.to_text())
+    let mut retired = (1..u32::MAX).map_while(read).filter_map(|text| Secret::from_text(&text));
+    retired.any(|retired| secret.rotations_since(&retired).is_some())
 }
 
 /// A standalone node with the token's cluster id, which the other seeds have yet to join.
@@ -264,7 +290,7 @@ fn prepare_empty(place: &Path, config: &mut Config, token: &Token, runtime: &Han
         Error::new(Code::FS, format!("cannot make the data directory {}: {e}", place.display()))
     };
     let role = block_on(runtime, Bootstrap::new(config, token, random_id()?).run())?;
-    fs::create_dir_all(place).map_err(failed)?;
+    real_disk().create_dir_all(place).map_err(failed)?;
     secret_file::keep(place, token)?;
     match role {
         Role::Joiner(id) => (config.node_id, config.joins) = (id, Some(token.cluster.clone())),

@@ -25,14 +25,14 @@ const IDLE_MAX: Duration = Duration::from_secs(60);
 /// Answers join requests on `listeners` until the server is stopped or dropped. The flag is set
 /// once a member of the cluster has authenticated.
 pub(crate) fn serve_joins(
-    me: Me,
+    me: impl Fn() -> Option<Me> + Send + Sync + 'static,
     listeners: &[Listener],
     runtime: &Handle,
     handler: impl Fn(Arc<Peer>, Bytes) -> BoxFuture<'static, Bytes> + Send + Sync + 'static,
 ) -> Result<(Server, Arc<AtomicBool>)> {
     let member_called = Arc::new(AtomicBool::new(false));
     let service = SeedService {
-        me,
+        me: Box::new(me),
         tls: listeners.iter().map(|l| l.protocol.tls).collect(),
         member_called: member_called.clone(),
         handler,
@@ -51,7 +51,8 @@ pub(crate) fn serve_joins(
 }
 
 struct SeedService<H> {
-    me: Me,
+    /// Called for each use, since the secret can be rotated.
+    me: Box<dyn Fn() -> Option<Me> + Send + Sync>,
     /// By listener number.
     tls: Vec<bool>,
     member_called: Arc<AtomicBool>,
@@ -63,7 +64,7 @@ where
     H: Fn(Arc<Peer>, Bytes) -> BoxFuture<'static, Bytes> + Send + Sync + 'static,
 {
     fn call(&self, peer: &Arc<Peer>, request: BytesMut) -> Answer {
-        let why = if self.me.node < 0 {
+        let why = if (self.me)().is_none_or(|me| me.node < 0) {
             "this node serves no clients until it has joined its cluster"
         } else {
             "a controller listener serves joining nodes only"
@@ -71,10 +72,10 @@ where
         self.answer(peer, &request.freeze()).unwrap_or(Answer::Close(why.into()))
     }
     fn tls(&self, listener: usize) -> Option<tls::Server> {
-        self.tls.get(listener)?.then(|| self.me.tls())?.ok().map(|t| t.server)
+        self.tls.get(listener)?.then(&self.me)??.tls().ok().map(|t| t.server)
     }
     fn tls_of_nodes(&self) -> BoxFuture<'static, Option<tls::Server>> {
-        Box::pin(std::future::ready(self.me.tls().ok().map(|t| t.server)))
+        Box::pin(std::future::ready((self.me)().and_then(|me| me.tls().ok()).map(|t| t.server)))
     }
 }
 
@@ -118,7 +119,8 @@ impl<H: Fn(Arc<Peer>, Bytes) -> BoxFuture<'static, Bytes>> SeedService<H> {
     }
 
     fn authenticate(&self, peer: &Peer, nonce: [u8; 32], bytes: &[u8]) -> SaslAuthenticateResponse {
-        match hello::answer(&self.me, nonce, bytes) {
+        let me = (self.me)().ok_or_else(|| hello::NO_SECRET.to_owned());
+        match me.and_then(|me| hello::answer(&me, nonce, bytes)) {
             Ok((auth_bytes, proven)) => {
                 if let Some(caller) = proven {
                     peer.guest.get_or_init(|| caller.directory);

@@ -1,0 +1,79 @@
+//! Start-up warnings about listeners: those that other hosts can use without authentication, and
+//! those whose certificate does not cover what they advertise.
+
+use crate::config::{Config, Listener};
+use crate::security::Door;
+use std::net::IpAddr;
+use wellhead_net::tls;
+
+/// One warning per listener, Kafka or HTTP.
+pub(super) fn unauthenticated(config: &Config) -> Vec<String> {
+    const OPEN: &str = "can be reached from other hosts without authentication";
+    let mut warnings = Vec::new();
+    for (listener, door) in config.listeners.iter().zip(&config.doors) {
+        if listener.is_exposed() && !door.sasl && !door.requires_certificate() {
+            let remedy = match listener.name.as_deref() {
+                _ if listener.protocol.tls => "use SASL_SSL (--login) or ssl.client.auth=required",
+                None | Some("PLAINTEXT") => "add --tls --login",
+                Some(_) => "map it to SASL_SSL in listener.security.protocol.map",
+            };
+            warnings.push(format!(
+                "listener {} {OPEN}. Unless ACLs restrict User:ANONYMOUS, anybody can read, write \
+                 and delete everything: {remedy}",
+                listener.text
+            ));
+        }
+    }
+    // HTTPS has the settings of the first TLS listener.
+    let mutual_tls = config
+        .doors
+        .iter()
+        .find(|door| door.tls().is_some())
+        .is_some_and(Door::requires_certificate);
+    let is_open = |l: &&Listener| l.is_exposed() && !(l.protocol.tls && mutual_tls);
+    for listener in config.registry.iter().filter(is_open) {
+        let at = &listener.text;
+        if !listener.protocol.sasl {
+            warnings.push(format!(
+                "the schema registry at {at} {OPEN}. Unless ACLs restrict User:ANONYMOUS, anybody \
+                 can change and delete schemas: add --tls --login"
+            ));
+        } else if !listener.protocol.tls {
+            warnings.push(format!(
+                "the schema registry at {at} receives passwords from other hosts unencrypted: add \
+                 --tls, and use https"
+            ));
+        }
+    }
+    warnings.extend(config.admin.iter().filter(is_open).map(|listener| {
+        format!(
+            "the admin listener {} {OPEN}. It is read-only, but shows the names of topics and \
+             groups: bind it to loopback or restrict it with a firewall",
+            listener.text
+        )
+    }));
+    warnings
+}
+
+/// For certificates that the node cannot reissue.
+pub(super) fn uncertified(config: &Config) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for (listener, door) in config.listeners.iter().zip(&config.doors) {
+        let Some(certificate) = door.certificate() else { continue };
+        let mut missing = listener.advertised_hosts();
+        if missing.len() > 1 && listener.is_exposed() {
+            missing.retain(|host| !host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback()));
+        }
+        missing.retain(|host| !tls::covers(&certificate, host));
+        if !missing.is_empty() {
+            warnings.push(format!(
+                "the certificate of listener {} does not cover the advertised address {}, so \
+                 clients reject it. Set advertised.listeners to a name in the certificate, or \
+                 replace the certificate (docs/tls.md)",
+                listener.text,
+                missing.join(", ")
+            ));
+        }
+    }
+    warnings
+}
