@@ -55,6 +55,10 @@ pub struct Local {
     home: OnceLock<String>,
     /// Where other nodes find it.
     spots: Mutex<Vec<Spot>>,
+    /// The bound address of the first schema registry listener.
+    pub(crate) registry_address: OnceLock<std::net::SocketAddr>,
+    /// When this process last stopped accepting an old cluster secret.
+    pub(crate) secret_retired: OnceLock<Mutex<std::time::Instant>>,
 }
 
 /// What replica repair and the scrub have done since the start.
@@ -102,6 +106,8 @@ impl Local {
             failure: watch::Sender::new(None),
             home: OnceLock::new(),
             spots: Mutex::default(),
+            registry_address: OnceLock::new(),
+            secret_retired: OnceLock::new(),
         }
     }
 
@@ -250,6 +256,7 @@ impl Local {
 
     /// Takes on the settings that these records, which are in the image by now, have changed.
     pub(crate) fn reconfigure(&self, records: &[Record]) {
+        self.config.authorizer.records_applied(&self.metadata.image());
         for said in remarks(records) {
             tracing::warn!("{said}");
         }

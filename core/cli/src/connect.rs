@@ -6,6 +6,7 @@ use crate::global::Global;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
+use wellhead::streams::registry;
 use wellhead::{Admin, Broker, Code, Error};
 use wellhead_base::props;
 
@@ -14,9 +15,11 @@ use wellhead_base::props;
 pub struct Cluster {
     pub bootstrap: String,
     properties: Vec<(String, String)>,
-    /// The schema registry that -X names.
-    registry: Option<String>,
+    /// The properties of the schema registry's client.
+    registry: Vec<(String, String)>,
     pub timeout: Duration,
+    /// No credentials were given, so those of a local data directory's owner apply.
+    may_be_owner: bool,
     /// What was last heard when something was not answered, and when.
     heard: Arc<Mutex<Option<(Heard, Instant)>>>,
 }
@@ -55,12 +58,12 @@ pub fn says_who(properties: &[(String, String)]) -> bool {
 
 /// How the owner of a directory reaches its node, if that is the one at this address.
 fn as_owner(dir: &Path, bootstrap: &str) -> Option<Vec<(String, String)>> {
-    let access = Broker::owner_access(dir).ok()??;
     let bare = bootstrap.split_once("://").map_or(bootstrap, |(_, a)| a);
     let (host, port) = bare.rsplit_once(':').unwrap_or((bare, "9092"));
     let host = host.trim_start_matches('[').trim_end_matches(']');
+    let access = Broker::owner_access_at(dir, port.parse().ok()?).ok()??;
     let here = is_loopback(host) || access.host.as_deref() == Some(host);
-    (here && port.parse() == Ok(access.port)).then_some(access.properties)
+    here.then_some(access.properties)
 }
 
 /// What -X says of the schema registry: it is no property of a client.
@@ -89,19 +92,16 @@ impl Cluster {
         Self::at(bootstrap, global)
     }
     pub fn at(bootstrap: String, global: &Global) -> Self {
-        let ours = ["bootstrap.servers", "metadata.broker.list", REGISTRY];
-        let properties =
-            global.property.iter().filter(|(k, _)| !ours.contains(&k.as_str())).cloned().collect();
-        let registry =
-            global.property.iter().rev().find(|(k, _)| k == REGISTRY).map(|(_, v)| v.clone());
-        let mut properties: Vec<_> = properties;
-        if !says_who(&properties)
-            && let Some(owner) = as_owner(Path::new(DATA), &bootstrap)
-        {
+        let ours = ["bootstrap.servers", "metadata.broker.list"];
+        let given = global.property.iter().filter(|(k, _)| !ours.contains(&k.as_str())).cloned();
+        let (registry, mut properties): (Vec<_>, Vec<_>) =
+            given.partition(|(k, _)| registry::is_property(k));
+        let may_be_owner = !says_who(&properties);
+        if may_be_owner && let Some(owner) = as_owner(Path::new(DATA), &bootstrap) {
             properties.extend(owner);
         }
         let timeout = Duration::from_secs(global.timeout);
-        Self { bootstrap, properties, registry, timeout, heard: Arc::default() }
+        Self { bootstrap, properties, registry, timeout, may_be_owner, heard: Arc::default() }
     }
 
     /// The same with other properties.
@@ -110,10 +110,27 @@ impl Cluster {
         self
     }
 
-    /// The schema registry that a command was given, or that the environment names.
-    pub fn registry(&self, given: Option<&String>) -> Option<String> {
+    /// The URL of the schema registry, from a flag, a property or the environment. Requests to it
+    /// use this command's credentials from now on.
+    pub fn registry(&self, given: Option<&String>) -> Result<Option<String>> {
+        let property = self.registry.iter().rev().find(|(k, _)| k == REGISTRY).map(|(_, v)| v);
         let env = || std::env::var("WELLHEAD_REGISTRY").ok().filter(|s| !s.is_empty());
-        given.or(self.registry.as_ref()).cloned().or_else(env)
+        let url = given.or(property).cloned().or_else(env);
+        if let Some(url) = &url {
+            self.configure_registry(url)?;
+        }
+        Ok(url)
+    }
+
+    fn configure_registry(&self, url: &str) -> Done {
+        let mut properties = [&self.properties[..], &self.registry].concat();
+        if self.may_be_owner
+            && self.registry.iter().all(|(k, _)| k == REGISTRY)
+            && let Ok(Some(owner)) = Broker::owner_registry_access(Path::new(DATA), url)
+        {
+            properties = owner.properties;
+        }
+        Ok(registry::configure(url, &properties)?)
     }
 
     /// A client's properties: ours first, then what -X says.

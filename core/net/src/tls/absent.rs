@@ -3,7 +3,6 @@
 
 use super::{ClientSettings, ServerSettings};
 use std::convert::Infallible;
-use std::net::TcpStream;
 
 const WHY: &str =
     "this program was compiled without TLS: the feature `tls` of the crate wellhead has it";
@@ -37,6 +36,9 @@ impl Client {
     }
 }
 impl Nodes {
+    pub fn accepting(_: &[u8], _: Option<&[u8]>) -> Result<Nodes, String> {
+        Err(WHY.into())
+    }
     pub fn of(_: &[u8]) -> Result<Nodes, String> {
         Err(WHY.into())
     }
@@ -47,12 +49,6 @@ pub async fn accept(
     _: tokio::net::TcpStream,
 ) -> Result<(tokio::net::TcpStream, Option<String>), String> {
     match server.0 {}
-}
-pub(crate) fn over(_: TcpStream, _: &str, _: Option<&Client>) -> Result<TcpStream, String> {
-    Err(WHY.into())
-}
-pub(crate) fn told(e: &std::io::Error) -> String {
-    e.to_string()
 }
 pub fn identity(_: &[u8], _: Option<&[u8]>, _: Option<&str>) -> Result<Identity, String> {
     Err(WHY.into())
@@ -80,4 +76,19 @@ pub fn issue(_: &[String], _: &str) -> Result<Made, String> {
 }
 pub fn make(_: &[String]) -> Result<Made, String> {
     Err(WHY.into())
+}
+pub fn is_valid_name(_: &str) -> bool {
+    true
+}
+pub fn names(_: &[u8]) -> Vec<String> {
+    Vec::new()
+}
+pub fn issued_by(_: &str, _: &str) -> bool {
+    false
+}
+pub fn seal(_: &[u8; 32], _: &[u8]) -> Result<Vec<u8>, String> {
+    Err(WHY.into())
+}
+pub fn unseal(_: &[u8; 32], _: &[u8]) -> Option<Vec<u8>> {
+    None
 }
