@@ -125,6 +125,10 @@ def kafka(kafka_node, jvm):
     return kafka_node
 
 
+def pytest_configure(config):
+    config.addinivalue_line("markers", "upgrade: needs the last release, which takes long to build")
+
+
 def pytest_unconfigure(config):
     """The closing line: how many passed and failed."""
     reporter = config.pluginmanager.get_plugin("terminalreporter")

@@ -13,7 +13,7 @@ from functools import partial
 from pathlib import Path
 
 import pytest
-from conftest import REPO, WELLHEAD, Server, skip, until
+from conftest import REPO, WELLHEAD, Server, until
 from containers import Container, Network
 from test_deployment import assert_replicated, fill
 
@@ -143,10 +143,9 @@ def test_a_plaintext_cluster_that_enables_tls_agrees_on_a_ca(network: Network) -
     assert_replicated(network, "b:9092")
 
 
+@pytest.mark.upgrade
 def test_a_rolling_upgrade_keeps_certificates_until_the_ca_is_replaced(network: Network) -> None:
     released = REPO / "build/released/wellhead"
-    if not released.exists():
-        skip("TLS upgrade: tests/compat/build-release has not run")
     a = host(network, "a", "--listen 192.0.2.1:9092 --tls")
     a.program = released
     start(a)

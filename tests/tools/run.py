@@ -124,10 +124,15 @@ SUITES: dict[str, Callable[[], list[Job]]] = {
     "go": go,
     "compat": lambda: pytest("compat", 1, "tests/compat", "-m", "not (cluster or upgrade)"),
     "compat-cluster": lambda: pytest("compat of clusters", 1, "tests/compat", "-m", "cluster"),
-    "upgrade": lambda: pytest("rolling upgrade", 1, "tests/compat", "-m", "upgrade"),
+    "upgrade": lambda: [
+        *pytest("rolling upgrade", 1, "tests/compat", "-m", "upgrade"),
+        *pytest("TLS upgrade", 1, "tests/interop/test_tls_cluster.py", "-m", "upgrade"),
+    ],
     "sources": lambda: pytest("package sources", 1, "tests/packages", "-m", "sources"),
     "packages": lambda: pytest("packages", 1, "tests/packages"),
-    "interop": lambda: pytest("interop", 3, "tests/interop/" + os.environ.get("ONLY", "")),
+    "interop": lambda: pytest(
+        "interop", 3, "tests/interop/" + os.environ.get("ONLY", ""), "-m", "not upgrade"
+    ),
     "faults": faults,
     "sim": simulations,
     # With its build, whose last crates would leave a core idle if they were compiled beforehand.
