@@ -28,7 +28,14 @@ pub struct Terms {
 impl Default for Terms {
     fn default() -> Self {
         let text = str::to_owned;
-        Self { audience: vec![], issuer: None, skew_s: 30, subject_claim: text("sub"), scope_claim: text("scope"), scope: vec![] }
+        Self {
+            audience: vec![],
+            issuer: None,
+            skew_s: 30,
+            subject_claim: text("sub"),
+            scope_claim: text("scope"),
+            scope: vec![],
+        }
     }
 }
 
@@ -48,12 +55,16 @@ fn base64(text: &str) -> Option<Vec<u8>> {
 /// Parses a token without verifying it.
 fn parse_token(token: &str) -> Result<TokenData<Value>, String> {
     match jsonwebtoken::dangerous::insecure_decode(token.replace('=', "")) {
-        Ok(parsed) if parsed.header.crit.is_some() => Err("the token needs header extensions (crit), which are not supported".into()),
+        Ok(parsed) if parsed.header.crit.is_some() => {
+            Err("the token needs header extensions (crit), which are not supported".into())
+        }
         Ok(parsed) if parsed.header.alg.family() != AlgorithmFamily::Hmac => Ok(parsed),
         _ if token.ends_with('.') => Err("the token has no signature".into()),
-        _ if token.split('.').count() != 3 => Err("the token is not a signed JWT: turn off opaque \
+        _ if token.split('.').count() != 3 => {
+            Err("the token is not a signed JWT: turn off opaque \
             or encrypted access tokens at the identity provider"
-            .into()),
+                .into())
+        }
         _ => Err("the token is malformed or uses an unsupported algorithm (ES512, HS*): have the \
             identity provider sign with RS*, PS*, ES256, ES384 or EdDSA"
             .into()),
@@ -72,9 +83,13 @@ fn check_audience(claim: &Value, expected: &[String]) -> Result<(), String> {
     let accepted = |name: &String| name == ANY_AUDIENCE || found.contains(&name.as_str());
     match expected {
         [] if claim.is_null() => Ok(()),
-        [] => Err(format!("the token is for {claim}, but sasl.oauthbearer.expected.audience is not set")),
+        [] => Err(format!(
+            "the token is for {claim}, but sasl.oauthbearer.expected.audience is not set"
+        )),
         _ if expected.iter().any(accepted) => Ok(()),
-        _ => Err(format!("the token is not for {}: its audience is {claim}", expected.join(" or "))),
+        _ => {
+            Err(format!("the token is not for {}: its audience is {claim}", expected.join(" or ")))
+        }
     }
 }
 
@@ -104,12 +119,15 @@ pub fn check(token: &Secret, keys: &Keys, terms: &Terms, now_s: i64) -> Result<B
         return Err(format!("the token is not of the issuer {issuer}"));
     }
     check_audience(&claims["aud"], &terms.audience)?;
-    let scope: Vec<_> = strings(&claims[&terms.scope_claim]).into_iter().flat_map(str::split_whitespace).collect();
+    let scope: Vec<_> =
+        strings(&claims[&terms.scope_claim]).into_iter().flat_map(str::split_whitespace).collect();
     if let Some(lacking) = terms.scope.iter().find(|s| !scope.contains(&s.as_str())) {
         return Err(format!("the token lacks the scope {lacking}"));
     }
-    let subject = claims.get(&terms.subject_claim).and_then(Value::as_str).filter(|s| !s.is_empty());
-    let subject = subject.ok_or_else(|| format!("the token does not say whose it is ({})", terms.subject_claim))?;
+    let subject =
+        claims.get(&terms.subject_claim).and_then(Value::as_str).filter(|s| !s.is_empty());
+    let subject = subject
+        .ok_or_else(|| format!("the token does not say whose it is ({})", terms.subject_claim))?;
     Ok(Bearer { subject: subject.to_owned(), expires_s })
 }
 
@@ -130,8 +148,13 @@ mod tests {
     impl Provider {
         fn new() -> Provider {
             let random = SystemRandom::new();
-            let key = EcdsaKeyPair::generate_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, &random).unwrap();
-            Provider(EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, key.as_ref(), &random).unwrap(), random)
+            let key =
+                EcdsaKeyPair::generate_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, &random).unwrap();
+            Provider(
+                EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, key.as_ref(), &random)
+                    .unwrap(),
+                random,
+            )
         }
         fn keys(&self) -> Keys {
             let point = self.0.public_key().as_ref();
@@ -153,8 +176,12 @@ mod tests {
         let provider = Provider::new();
         let accepts = |expected: &[&str], aud: Value| {
             let claims = json!({ "sub": "ann", "exp": 1000, "aud": aud });
-            let terms = Terms { audience: expected.iter().map(|&a| a.into()).collect(), ..Terms::default() };
-            check(&provider.sign(json!({ "alg": "ES256" }), claims), &provider.keys(), &terms, 950).is_ok()
+            let terms = Terms {
+                audience: expected.iter().map(|&a| a.into()).collect(),
+                ..Terms::default()
+            };
+            check(&provider.sign(json!({ "alg": "ES256" }), claims), &provider.keys(), &terms, 950)
+                .is_ok()
         };
         assert!(accepts(&[], Value::Null) && accepts(&["*"], json!("payroll")));
         assert!(accepts(&["my app"], json!("my app")));
@@ -196,7 +223,12 @@ mod tests {
     fn a_token_counts_when_all_of_it_is_right() {
         let provider = Provider::new();
         let keys = provider.keys();
-        let terms = Terms { audience: vec!["a".into()], issuer: Some("i".into()), scope: vec!["read".into()], ..Terms::default() };
+        let terms = Terms {
+            audience: vec!["a".into()],
+            issuer: Some("i".into()),
+            scope: vec!["read".into()],
+            ..Terms::default()
+        };
         let claims = json!({
             "sub": "ann", "exp": 1000, "iat": 900, "iss": "i", "aud": ["b", "a"],
             "scope": "write read"
@@ -208,8 +240,14 @@ mod tests {
             check(&provider.sign(es256.clone(), claims), &keys, &terms, 950).unwrap_err()
         };
         let token = provider.sign(es256.clone(), claims.clone());
-        assert_eq!(check(&token, &keys, &terms, 950), Ok(Bearer { subject: "ann".into(), expires_s: 1000 }));
-        assert_eq!(read(&write(&token.0, &[("logicalCluster".into(), "lkc".into())])).unwrap(), token);
+        assert_eq!(
+            check(&token, &keys, &terms, 950),
+            Ok(Bearer { subject: "ann".into(), expires_s: 1000 })
+        );
+        assert_eq!(
+            read(&write(&token.0, &[("logicalCluster".into(), "lkc".into())])).unwrap(),
+            token
+        );
         for (name, value, part) in [
             ("exp", 900.into(), "expired"),
             ("exp", Value::Null, "until when"),
@@ -234,7 +272,12 @@ mod tests {
         for bad in ["", "a.b.c", &format!("{signed}."), &format!("{signed}.AAAA"), signed] {
             assert!(check(&Secret(bad.into()), &keys, &terms, 950).is_err(), "{bad}");
         }
-        for bad in [&b""[..], b"n,,\x01\x01", b"n,,\x01auth=Basic x\x01\x01", b"p=x,,\x01auth=Bearer x\x01\x01"] {
+        for bad in [
+            &b""[..],
+            b"n,,\x01\x01",
+            b"n,,\x01auth=Basic x\x01\x01",
+            b"p=x,,\x01auth=Bearer x\x01\x01",
+        ] {
             assert!(read(bad).is_err(), "{bad:?}");
         }
     }

@@ -11,7 +11,6 @@ pub mod ids;
 pub mod limits;
 pub mod lock;
 pub mod loggers;
-pub mod md5;
 pub mod meter;
 pub mod process;
 pub mod properties;

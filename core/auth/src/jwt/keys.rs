@@ -1,7 +1,7 @@
 //! An identity provider's signing keys (JWKS), and signature verification.
 //!
 //! `jsonwebtoken` parses the keys and `ring` verifies signatures. The library's own verification
-//! needs a second cryptography stack or a process-wide provider, which is the host program's choice.
+//! needs a second cryptography stack or a process-wide provider, which a library must not set.
 
 use super::{base64, parse_token};
 use crate::Secret;
@@ -22,7 +22,9 @@ impl Key {
     /// None for an unsupported type or size, or a key that is not for signatures.
     fn from_jwk(jwk: &Jwk) -> Option<Key> {
         // Providers add leading zeros to numbers, and drop them from coordinates.
-        let number = |text: &str| -> Option<Vec<u8>> { Some(base64(text)?.into_iter().skip_while(|b| *b == 0).collect()) };
+        let number = |text: &str| -> Option<Vec<u8>> {
+            Some(base64(text)?.into_iter().skip_while(|b| *b == 0).collect())
+        };
         if jwk.common.public_key_use.as_ref().is_some_and(|u| *u != PublicKeyUse::Signature) {
             return None;
         }
@@ -33,8 +35,12 @@ impl Key {
             }
             AlgorithmParameters::EllipticCurve(key) => {
                 let (algorithm, verifier, size) = match key.curve {
-                    EllipticCurve::P256 => (Algorithm::ES256, &signature::ECDSA_P256_SHA256_FIXED, 32usize),
-                    EllipticCurve::P384 => (Algorithm::ES384, &signature::ECDSA_P384_SHA384_FIXED, 48),
+                    EllipticCurve::P256 => {
+                        (Algorithm::ES256, &signature::ECDSA_P256_SHA256_FIXED, 32usize)
+                    }
+                    EllipticCurve::P384 => {
+                        (Algorithm::ES384, &signature::ECDSA_P384_SHA384_FIXED, 48)
+                    }
                     _ => return None,
                 };
                 let mut point = vec![4];
@@ -53,7 +59,10 @@ impl Key {
 
     fn verifies(&self, algorithm: Algorithm, message: &[u8], signature: &[u8]) -> bool {
         match self {
-            Key::Curve(own, verifier, point) => *own == algorithm && UnparsedPublicKey::new(*verifier, point).verify(message, signature).is_ok(),
+            Key::Curve(own, verifier, point) => {
+                *own == algorithm
+                    && UnparsedPublicKey::new(*verifier, point).verify(message, signature).is_ok()
+            }
             Key::Rsa(key) => {
                 let scheme = match algorithm {
                     Algorithm::RS256 => &signature::RSA_PKCS1_2048_8192_SHA256,
@@ -76,7 +85,8 @@ pub struct Keys(Vec<(Option<String>, Option<Key>)>);
 
 impl Keys {
     pub fn parse(text: &[u8]) -> Result<Keys, String> {
-        let document: Value = serde_json::from_slice(text).map_err(|e| format!("the JWKS is not JSON: {e}"))?;
+        let document: Value =
+            serde_json::from_slice(text).map_err(|e| format!("the JWKS is not JSON: {e}"))?;
         let list = document["keys"].as_array().ok_or_else(|| match &document["jwks_uri"] {
             Value::Null => "the document is not a JWKS: it has no list `keys`".to_owned(),
             uri => format!("this is the provider's discovery document: use its jwks_uri, {uri}"),
@@ -102,9 +112,12 @@ impl Keys {
     pub(super) fn verify(&self, token: &str, header: &Header) -> Result<(), String> {
         let (message, signature) = token.rsplit_once('.').unwrap_or_default();
         let signature = base64(signature).ok_or("the token's signature is not base64")?;
-        let matches = |id: &Option<String>| header.kid.is_none() || id.is_none() || *id == header.kid;
-        let keys: Vec<_> = self.0.iter().filter(|(id, _)| matches(id)).map(|(_, k)| k.as_ref()).collect();
-        if keys.iter().flatten().any(|key| key.verifies(header.alg, message.as_bytes(), &signature)) {
+        let matches =
+            |id: &Option<String>| header.kid.is_none() || id.is_none() || *id == header.kid;
+        let keys: Vec<_> =
+            self.0.iter().filter(|(id, _)| matches(id)).map(|(_, k)| k.as_ref()).collect();
+        if keys.iter().flatten().any(|key| key.verifies(header.alg, message.as_bytes(), &signature))
+        {
             Ok(())
         } else if keys.is_empty() {
             Err("the token is signed with a key that the identity provider does not name".into())
