@@ -64,3 +64,8 @@ def test_the_sql_table_on_a_terminal_has_no_escape_codes(tmp_path: Path) -> None
 def test_a_sum_of_many_terms() -> None:
     total = " + ".join(["n"] * 80)
     assert wellhead.sql(f"SELECT {total} AS s FROM t", t={"n": [2]}).to_pylist() == [{"s": 160}]
+
+
+def test_a_table_may_be_named_memory_limit(broker):
+    rows = wellhead.sql("SELECT n FROM memory_limit", bootstrap=broker, memory_limit={"n": [7]})
+    assert rows.to_pylist() == [{"n": 7}]

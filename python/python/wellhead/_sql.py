@@ -102,4 +102,8 @@ def sql(
             f'sql() asks DataFusion, which is not there ({e}): pip install "wellhead[sql]"'
         ) from e
 
+    given: object = memory_limit
+    if given is not None and not isinstance(given, (int, float, str)):
+        # In 0.2.0 this keyword could name a table, and it still can.
+        tables["memory_limit"], memory_limit = given, None
     return ask(statement, Names(tables, bootstrap, strict, timeout, config).find, memory_limit)
