@@ -10,7 +10,6 @@ from joserfc import jwt
 from joserfc.jwk import RSAKey
 from test_tokens import Provider
 
-import wellhead
 from wellhead.streams import App
 
 
@@ -98,7 +97,7 @@ def test_the_broker_password_is_not_sent_unless_inherited(site):
 def test_python(site):
     conf = {**site.ann, "basic.auth.user.info": "ann:secret"}
     assert site.load("sales", conf).returncode == 0
-    with pytest.raises(wellhead.KafkaException, match=r"need schema\.registry\.url"):
+    with pytest.raises(ValueError, match=r"need schema\.registry\.url"):
         App("totals", site.node.address, conf)
     app = App("totals", site.node.address, conf, schema_registry_url=site.url)
     total = app.sql("""CREATE STREAM sales WITH (format = 'registry');
