@@ -25,7 +25,7 @@ use sqlparser::ast::{
     FunctionArgumentList, FunctionArguments, Ident, ObjectName, SelectItem, Statement, TableAlias,
     TableFactor,
 };
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use wellhead::streams::expr::Bound;
@@ -159,13 +159,14 @@ type Topic = (Columns, Option<Vec<String>>);
 /// whether it reads the columns that every record has, whether its rows come as they lie in their
 /// topic, and the windows that it asks for (`_panes`). `topics` are by the names of FROM, and so
 /// are the columns of `others`: files and tables of other libraries. A column whose type streams do
-/// not have is left to the other engine.
+/// not have is left to the other engine. `scalars` names that engine's scalar functions.
 #[pyfunction]
 pub fn _sql_ready(
     text: &str,
     topics: HashMap<String, Topic>,
     others: HashMap<String, Columns>,
     memory_bytes: usize,
+    scalars: HashSet<String>,
 ) -> PyResult<(copy::Texts, Vec<Computed>, bool, bool, Vec<Windows>)> {
     let q = question(text)?;
     let known = |name: &str| {
@@ -174,6 +175,8 @@ pub fn _sql_ready(
     };
     let Ready { tree: mut statement, pseudo, in_order } =
         tree::ready(&q, &known).map_err(|e| raise(&e))?;
+    tree::check_clauses(&q, &mut statement, &|f| scalars.contains(f), &|t| topics.contains_key(t))
+        .map_err(|e| raise(&e))?;
     MemoryLimit::new(memory_bytes)
         .and_then(|limit| check_literal_ranges(&mut statement, limit))
         .map_err(|e| raise(&e))?;
@@ -202,6 +205,7 @@ pub fn _sql_ready(
             writer.know(column.clone(), &ty, ast::Expr::Identifier(quoted(column)));
         }
     }
+    writer.find_json_aliases(&mut statement);
     // Outside of what a SELECT reads for itself such a name may be that of an expression and not
     // the column's.
     writer.whole = writer.known.clone();
@@ -443,6 +447,8 @@ struct Writer {
     whole: Known,
     tables: Vec<String>,
     made: Vec<Computed>,
+    /// Aliases of json expressions, which an outer query sees as text.
+    json_aliases: HashSet<String>,
     /// What is grouped by, and the name by which it stands within other expressions: it is one
     /// value there.
     groups: Vec<(ast::Expr, String)>,
@@ -669,6 +675,7 @@ impl Look for Writer {
     }
     fn pre_visit_expr(&mut self, e: &mut ast::Expr) -> ControlFlow<Error> {
         self.aggregate_json_by_value(e);
+        self.compare_json_aliases(e);
         // A path into a column of JSON; `of.column` is none.
         let path = match &*e {
             ast::Expr::CompoundIdentifier(parts) => {

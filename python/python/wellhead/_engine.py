@@ -129,7 +129,7 @@ def ask(
     row_bytes = max((t.row_bytes for t in found.values() if isinstance(t, FileTable)), default=0)
     limit = None if memory_limit is None else str(memory_limit)
     memory_bytes, sizes = _sql_limits(limit, row_bytes)
-    ready = _sql_ready(statement, topics, others, memory_bytes)
+    ready = _sql_ready(statement, topics, others, memory_bytes, set(frames.udfs()))
     (text, unescaped), functions, of_every_record, in_order, windows = ready
     config = datafusion.SessionConfig({**SETTINGS, **{name: str(n) for name, n in sizes}})
     if unescaped is not None:  # the query becomes a view, whose ORDER BY must stay

@@ -661,6 +661,7 @@ def _sql_ready(
     topics: Mapping[str, Tuple[_Columns, Optional[List[str]]]],
     others: Mapping[str, _Columns],
     memory_bytes: int,
+    scalars: set[str],
 ) -> Tuple[Tuple[str, Optional[str]], List[_Computed], bool, bool, List[_Windows]]: ...
 def _panes(lengths: Tuple[int, int, int], times: _Frame) -> _Frame: ...
 

@@ -1,20 +1,87 @@
 //! Sorts and aggregates json by value in an engine that sees it as text.
 //!
 //! The statement is rewritten before it is planned, so this covers expressions over the columns of
-//! tables and files, but not the output of a subquery.
+//! tables and files, and their aliases in outer queries.
 
 use super::{Writer, call, cast, dotted, sql_type};
 use sqlparser::ast::{
     BinaryOperator, Expr, FunctionArg, FunctionArgExpr, FunctionArgumentClause, FunctionArguments,
-    OrderByExpr, OrderByKind, Query, SelectItem, SetExpr, Value, WindowType,
+    OrderByExpr, OrderByKind, Query, Select, SelectItem, SetExpr, Statement, Value, WindowType,
 };
+use std::ops::ControlFlow;
 use wellhead::streams::Type;
 use wellhead::streams::expr::json_order::argument_type;
+use wellhead_base::Error;
+use wellhead_query::walk::{Look, walk};
 
 /// Separates a sort key from its value. It is a Unicode noncharacter.
 const SEPARATOR: &str = "\u{fdd0}";
 
+/// The aliased select items of a statement.
+struct Aliases(Vec<(String, Expr)>);
+
+impl Look for Aliases {
+    fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<Error> {
+        for item in &select.projection {
+            if let SelectItem::ExprWithAlias { expr, alias } = item {
+                self.0.push((alias.value.clone(), expr.clone()));
+            }
+        }
+        ControlFlow::Continue(())
+    }
+}
+
+/// The name of a column, without its table.
+fn column_name(e: &Expr) -> Option<&String> {
+    match e {
+        Expr::Identifier(name) => Some(&name.value),
+        Expr::CompoundIdentifier(parts) if parts.len() == 2 => Some(&parts[1].value),
+        _ => None,
+    }
+}
+
 impl Writer {
+    /// Finds the aliases that stand for json everywhere in the statement.
+    pub(super) fn find_json_aliases(&mut self, statement: &mut Statement) {
+        let mut aliases = Aliases(Vec::new());
+        let _ = walk(statement, &mut aliases);
+        let mut others = Vec::new();
+        for (alias, expr) in aliases.0 {
+            let value = extreme_of(&expr).unwrap_or(&expr);
+            match self.type_of(value) {
+                Some(Type::Json) if !self.known.contains_key(&alias) => {
+                    self.json_aliases.insert(alias);
+                }
+                None if column_name(value) == Some(&alias) => {}
+                _ => others.push(alias),
+            }
+        }
+        self.json_aliases.retain(|alias| !others.contains(alias));
+    }
+
+    fn is_json_alias(&mut self, e: &Expr) -> bool {
+        column_name(e).is_some_and(|name| self.json_aliases.contains(name))
+            && self.type_of(e).is_none()
+    }
+
+    pub(super) fn compare_json_aliases(&mut self, e: &mut Expr) {
+        use BinaryOperator::{Gt, GtEq, Lt, LtEq};
+        if let Expr::BinaryOp { left, op: Lt | LtEq | Gt | GtEq, right } = e
+            && self.is_json_alias(left)
+            && self.is_json_alias(right)
+        {
+            (**left, **right) = (self.sort_key(left), self.sort_key(right));
+        }
+    }
+
+    fn sort_key(&mut self, json: &Expr) -> Expr {
+        if self.is_json_alias(json) {
+            self.sort_key_of_text(json.clone())
+        } else {
+            call("json_sort_key", vec![json.clone()])
+        }
+    }
+
     pub(super) fn order_json_by_value(&mut self, query: &mut Query) {
         let Some(OrderByKind::Expressions(keys)) = query.order_by.as_mut().map(|o| &mut o.kind)
         else {
@@ -67,7 +134,7 @@ impl Writer {
                 op: BinaryOperator::StringConcat,
                 right: Box::new(b),
             };
-            let key = call("json_sort_key", vec![arg.clone()]);
+            let key = self.sort_key(arg);
             *arg = concat(concat(key, separator.clone()), Expr::Nested(Box::new(arg.clone())));
             let last = Expr::value(Value::Number("-1".to_owned(), false));
             *e = call("split_part", vec![e.clone(), separator, last]);
@@ -76,8 +143,10 @@ impl Writer {
     }
 
     fn by_sort_keys(&mut self, keys: &mut [OrderByExpr]) {
-        for key in keys.iter_mut().filter(|key| self.is_json(&key.expr)) {
-            key.expr = call("json_sort_key", vec![key.expr.clone()]);
+        for key in keys {
+            if self.is_json(&key.expr) {
+                key.expr = self.sort_key(&key.expr);
+            }
         }
     }
 
@@ -94,8 +163,12 @@ impl Writer {
     }
 
     fn is_json(&mut self, e: &Expr) -> bool {
+        self.is_json_alias(e) || self.type_of(e) == Some(Type::Json)
+    }
+
+    fn type_of(&mut self, e: &Expr) -> Option<Type> {
         let registered = self.made.len();
-        let found = self.typed(e).is_some_and(|(ty, _)| ty == Type::Json);
+        let found = self.typed(e).map(|(ty, _)| ty);
         self.made.truncate(registered);
         found
     }
