@@ -94,6 +94,12 @@ func (a *answers[K, V]) join(key K) (q *question[V], own bool) {
 		return q, false
 	}
 	q = &question[V]{done: make(chan struct{})}
+	// Another goroutine's request may have completed between the caller's cache miss and this lock.
+	if value, ok := a.get(key); ok {
+		q.value = value
+		close(q.done)
+		return q, false
+	}
 	a.under[key] = q
 	return q, true
 }

@@ -161,6 +161,22 @@ func TestCallsAndAnswers(t *testing.T) {
 	}
 }
 
+func TestRequestThatCompletesAfterACacheMissIsNotRepeated(t *testing.T) {
+	responses, err := newAnswers[string, int](0, 0)
+	must(t, err)
+	first, _ := responses.join("key")
+	_, cached := responses.get("key")
+	equal(t, cached, false)
+	first.value = 3
+	responses.settle("key", first)
+	second, mustFetch := responses.join("key")
+	if mustFetch {
+		t.Fatal("the request would be sent again")
+	}
+	<-second.done
+	equal(t, second.value, 3)
+}
+
 func TestWhatDoesNotChangeIsAskedOnce(t *testing.T) {
 	url, asked := answering(t, 200, `{"id":3,"version":1,"schema":"\"int\""}`)
 	c := clientOf(t, NewConfig(url))
