@@ -20,7 +20,17 @@ fn files(dir: &Path, endings: &[&str]) -> Vec<(PathBuf, String)> {
         for e in fs::read_dir(&d).into_iter().flatten().flatten() {
             let (p, name) = (e.path(), e.file_name().to_string_lossy().into_owned());
             if p.is_dir() {
-                if !matches!(name.as_str(), "target" | ".git" | "build" | "vectors" | "schema" | "node_modules" | "__pycache__" | ".venv") {
+                if !matches!(
+                    name.as_str(),
+                    "target"
+                        | ".git"
+                        | "build"
+                        | "vectors"
+                        | "schema"
+                        | "node_modules"
+                        | "__pycache__"
+                        | ".venv"
+                ) {
                     open.push(p);
                 }
             } else if endings.iter().any(|x| name.ends_with(x))
@@ -45,7 +55,10 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("core/quorum", &["base", "record", "log"]),
     ("core/net", &["base", "auth"]),
     ("core/registry", &["base"]),
-    ("core/broker", &["base", "auth", "record", "wire", "log", "state", "quorum", "net", "registry"]),
+    (
+        "core/broker",
+        &["base", "auth", "record", "wire", "log", "state", "quorum", "net", "registry"],
+    ),
     ("core/client", &["base", "auth", "record", "wire", "net"]),
     ("core/streams", &["base", "record", "client", "net", "registry"]),
     ("core/files", &["base", "streams"]),
@@ -153,7 +166,12 @@ fn floor_offences(path: &str, text: &str) -> Vec<String> {
 }
 
 /// Files in which `unsafe` may stand, by the end of their path: the one map, the calls at a fork, a signal, and a fuzz target that calls what C calls.
-const FENCES: &[&str] = &["core/log/src/map.rs", "core/net/src/fork.rs", "core/net/src/hung_up.rs", "tests/fuzz/fuzz_targets/c_abi_sequence.rs"];
+const FENCES: &[&str] = &[
+    "core/log/src/map.rs",
+    "core/net/src/fork.rs",
+    "core/net/src/hung_up.rs",
+    "tests/fuzz/fuzz_targets/c_abi_sequence.rs",
+];
 /// Folders of which every file may (the extern "C" border itself).
 const FENCED_FOLDERS: &[&str] = &["ffi/src/", "ffi/tests/"];
 
@@ -162,17 +180,22 @@ fn unsafe_offences(path: &str, text: &str) -> Vec<String> {
     if path == "tests/tidy.rs" {
         return out; // It names what it looks for.
     }
-    let fenced = FENCES.iter().any(|f| path.ends_with(f)) || FENCED_FOLDERS.iter().any(|f| path.starts_with(f));
+    let fenced = FENCES.iter().any(|f| path.ends_with(f))
+        || FENCED_FOLDERS.iter().any(|f| path.starts_with(f));
     let lines: Vec<&str> = text.lines().collect();
     for (i, line) in lines.iter().enumerate() {
         let code = line.split("//").next().unwrap_or("");
-        let uses = code.contains("unsafe {") || code.contains("unsafe impl") || (code.contains("unsafe fn") && !code.contains("extern"));
+        let uses = code.contains("unsafe {")
+            || code.contains("unsafe impl")
+            || (code.contains("unsafe fn") && !code.contains("extern"));
         if !uses {
             continue;
         }
         if !fenced {
             out.push(format!("{path}:{}: unsafe outside the fences", i + 1));
-        } else if code.contains("unsafe {") && !lines[i.saturating_sub(8)..=i].iter().any(|l| l.contains("SAFETY:")) {
+        } else if code.contains("unsafe {")
+            && !lines[i.saturating_sub(8)..=i].iter().any(|l| l.contains("SAFETY:"))
+        {
             out.push(format!("{path}:{}: unsafe without // SAFETY:", i + 1));
         }
     }
@@ -213,12 +236,18 @@ fn tests_named(path: &str, text: &str) -> Result<Vec<String>, Vec<String>> {
         if !line.split("//").next().unwrap_or("").contains("unsafe {") {
             continue;
         }
-        let comment: String =
-            lines[i.saturating_sub(8)..=i].iter().filter_map(|l| l.trim_start().strip_prefix("//")).fold(String::new(), |a, l| a + l);
-        let named = comment.rsplit_once("(tested:").and_then(|(_, rest)| rest.split_once(')')).map(|(list, _)| list);
+        let comment: String = lines[i.saturating_sub(8)..=i]
+            .iter()
+            .filter_map(|l| l.trim_start().strip_prefix("//"))
+            .fold(String::new(), |a, l| a + l);
+        let named = comment
+            .rsplit_once("(tested:")
+            .and_then(|(_, rest)| rest.split_once(')'))
+            .map(|(list, _)| list);
         match named {
             Some(list) => names.extend(list.split(',').map(|n| n.trim().to_owned())),
-            None => bad.push(format!("{path}:{}: the SAFETY comment names no test: (tested: ...)", i + 1)),
+            None => bad
+                .push(format!("{path}:{}: the SAFETY comment names no test: (tested: ...)", i + 1)),
         }
     }
     if bad.is_empty() { Ok(names) } else { Err(bad) }
@@ -241,7 +270,11 @@ const ENV_RIM: &[&str] = &[
 ];
 
 fn env_offences(path: &str, text: &str) -> Vec<String> {
-    if ENV_RIM.iter().any(|r| path.starts_with(r)) || path.contains("/tests/") || path.contains("/benches/") || path.starts_with("tests/") {
+    if ENV_RIM.iter().any(|r| path.starts_with(r))
+        || path.contains("/tests/")
+        || path.contains("/benches/")
+        || path.starts_with("tests/")
+    {
         return Vec::new();
     }
     let code = text.split("#[cfg(test)]").next().unwrap_or("");
@@ -249,7 +282,9 @@ fn env_offences(path: &str, text: &str) -> Vec<String> {
         .enumerate()
         .filter(|(_, l)| {
             let l = l.split("//").next().unwrap_or("");
-            ["SystemTime::now", "Instant::now", "getrandom::", "thread_rng", "rand::random"].iter().any(|w| l.contains(w))
+            ["SystemTime::now", "Instant::now", "getrandom::", "thread_rng", "rand::random"]
+                .iter()
+                .any(|w| l.contains(w))
         })
         .map(|(i, _)| format!("{path}:{}: time or randomness outside the Env seam", i + 1))
         .collect()
@@ -258,9 +293,14 @@ fn env_offences(path: &str, text: &str) -> Vec<String> {
 const LINES_MAX: usize = 1_000;
 
 fn length_offences(path: &str, text: &str) -> Vec<String> {
-    let generated = text.lines().take(5).any(|l| l.contains("generated") || l.contains("Generated"));
+    let generated =
+        text.lines().take(5).any(|l| l.contains("generated") || l.contains("Generated"));
     let lines = text.lines().count();
-    if lines > LINES_MAX && !generated { vec![format!("{path}: {lines} lines; redraw the room (the aim is below 800)")] } else { Vec::new() }
+    if lines > LINES_MAX && !generated {
+        vec![format!("{path}: {lines} lines; redraw the room (the aim is below 800)")]
+    } else {
+        Vec::new()
+    }
 }
 
 fn todo_offences(path: &str, text: &str) -> Vec<String> {
@@ -269,7 +309,9 @@ fn todo_offences(path: &str, text: &str) -> Vec<String> {
     }
     text.lines()
         .enumerate()
-        .filter(|(_, l)| l.contains("todo!(") || l.contains("unimplemented!(") || l.contains("dbg!("))
+        .filter(|(_, l)| {
+            l.contains("todo!(") || l.contains("unimplemented!(") || l.contains("dbg!(")
+        })
         .map(|(i, _)| format!("{path}:{}: a stub", i + 1))
         .collect()
 }
@@ -289,7 +331,11 @@ fn check(rule: impl Fn(&str, &str) -> Vec<String>, folders: &[&str]) {
     for folder in folders {
         for (path, text) in files(&root.join(folder), &[".rs"]) {
             seen += 1;
-            let rel = path.strip_prefix(&root).expect("found below the root").to_string_lossy().into_owned();
+            let rel = path
+                .strip_prefix(&root)
+                .expect("found below the root")
+                .to_string_lossy()
+                .into_owned();
             bad.extend(rule(&rel, &text));
         }
     }
@@ -305,13 +351,17 @@ fn arrows_run_only_upward() {
     let table: BTreeMap<_, _> = ARROWS.iter().copied().collect();
     let mut bad = Vec::new();
     for (room, allowed) in &table {
-        let manifest = fs::read_to_string(root.join(room).join("Cargo.toml")).unwrap_or_else(|e| panic!("{room}: {e}"));
+        let manifest = fs::read_to_string(root.join(room).join("Cargo.toml"))
+            .unwrap_or_else(|e| panic!("{room}: {e}"));
         bad.extend(bad_arrows(room, &manifest, allowed));
     }
     for e in fs::read_dir(root.join("core")).expect("core/ is there").flatten() {
         if e.path().join("Cargo.toml").exists() {
             let room = format!("core/{}", e.file_name().to_string_lossy());
-            assert!(table.contains_key(room.as_str()), "{room} has no row in ARROWS and in docs/ARCHITECTURE.md");
+            assert!(
+                table.contains_key(room.as_str()),
+                "{room} has no row in ARROWS and in docs/ARCHITECTURE.md"
+            );
         }
     }
     assert!(bad.is_empty(), "\n{}", bad.join("\n"));
@@ -334,7 +384,8 @@ fn unsafe_blocks_are_counted_and_each_has_its_test() {
     let rust: Vec<_> = ALL.iter().flat_map(|f| files(&root.join(f), &[".rs"])).collect();
     let mut bad = Vec::new();
     for (path, text) in &rust {
-        let rel = path.strip_prefix(&root).expect("found below the root").to_string_lossy().into_owned();
+        let rel =
+            path.strip_prefix(&root).expect("found below the root").to_string_lossy().into_owned();
         if rel == "tests/tidy.rs" {
             continue; // It names what it looks for.
         }
@@ -343,7 +394,12 @@ fn unsafe_blocks_are_counted_and_each_has_its_test() {
             bad.push(format!("{rel}: {count} blocks of unsafe, and UNSAFE_BLOCKS says {allowed}"));
         }
         match tests_named(&rel, text) {
-            Ok(names) => bad.extend(names.into_iter().filter(|n| !test_exists(&root, &rust, n)).map(|n| format!("{rel}: there is no test {n}"))),
+            Ok(names) => bad.extend(
+                names
+                    .into_iter()
+                    .filter(|n| !test_exists(&root, &rust, n))
+                    .map(|n| format!("{rel}: there is no test {n}")),
+            ),
             Err(why) => bad.extend(why),
         }
     }
@@ -355,7 +411,10 @@ fn test_exists(root: &Path, rust: &[(PathBuf, String)], name: &str) -> bool {
     if Path::new(name).extension().is_some_and(|e| e == "c") {
         return root.join("ffi/tests/c").join(name).exists();
     }
-    rust.iter().any(|(_, text)| text.contains(&format!("#[test]\nfn {name}(")) || text.contains(&format!("#[test]\n    fn {name}(")))
+    rust.iter().any(|(_, text)| {
+        text.contains(&format!("#[test]\nfn {name}("))
+            || text.contains(&format!("#[test]\n    fn {name}("))
+    })
 }
 
 #[test]
@@ -381,16 +440,38 @@ fn modules_say_what_they_own() {
 #[test]
 fn every_dependency_says_why() {
     let manifest = fs::read_to_string(root().join("Cargo.toml")).expect("the root manifest");
-    let section = manifest.split("[workspace.dependencies]").nth(1).and_then(|s| s.split("\n[workspace.lints").next()).expect("the section is there");
-    let bad: Vec<_> =
-        section.lines().filter(|l| l.contains('=') && !l.starts_with('#') && !l.starts_with("wellhead") && !l.contains(" # ")).collect();
+    let section = manifest
+        .split("[workspace.dependencies]")
+        .nth(1)
+        .and_then(|s| s.split("\n[workspace.lints").next())
+        .expect("the section is there");
+    let bad: Vec<_> = section
+        .lines()
+        .filter(|l| {
+            l.contains('=')
+                && !l.starts_with('#')
+                && !l.starts_with("wellhead")
+                && !l.contains(" # ")
+        })
+        .collect();
     assert!(bad.is_empty(), "no sentence says why: {bad:?}");
 }
 
 /// Who may ask for the simulated disk and the deliberate bugs, which must not reach what others build. (tests/fuzz is a workspace of its own.)
 const TEST_FEATURES: &[(&str, &[&str])] = &[
-    ("\"bugs\"", &["tests/sim/Cargo.toml", "tests/quorum/Cargo.toml", "tests/cluster-sim/Cargo.toml"]),
-    ("\"sim\"", &["tests/sim/Cargo.toml", "tests/quorum/Cargo.toml", "tests/cluster-sim/Cargo.toml", "tests/fuzz/Cargo.toml"]),
+    (
+        "\"bugs\"",
+        &["tests/sim/Cargo.toml", "tests/quorum/Cargo.toml", "tests/cluster-sim/Cargo.toml"],
+    ),
+    (
+        "\"sim\"",
+        &[
+            "tests/sim/Cargo.toml",
+            "tests/quorum/Cargo.toml",
+            "tests/cluster-sim/Cargo.toml",
+            "tests/fuzz/Cargo.toml",
+        ],
+    ),
 ];
 
 fn feature_offences(path: &str, manifest: &str) -> Vec<String> {
@@ -401,7 +482,11 @@ fn feature_offences(path: &str, manifest: &str) -> Vec<String> {
             out.push(format!("{path}: asks for the feature {feature}"));
         }
     }
-    let defaults = manifest.split("default-members").nth(1).filter(|_| path == "Cargo.toml").unwrap_or_default();
+    let defaults = manifest
+        .split("default-members")
+        .nth(1)
+        .filter(|_| path == "Cargo.toml")
+        .unwrap_or_default();
     for simulation in ["tests/sim", "tests/quorum", "tests/cluster-sim"] {
         if defaults.contains(simulation) {
             out.push(format!("Cargo.toml: {simulation} is a default member"));
@@ -417,7 +502,10 @@ fn test_features_reach_no_other_build() {
     let mut seen = 0;
     for (path, text) in files(&root, &["Cargo.toml"]) {
         seen += 1;
-        bad.extend(feature_offences(&path.strip_prefix(&root).expect("found below the root").to_string_lossy(), &text));
+        bad.extend(feature_offences(
+            &path.strip_prefix(&root).expect("found below the root").to_string_lossy(),
+            &text,
+        ));
     }
     assert!(seen > 10, "only {seen} manifests were looked at");
     assert!(bad.is_empty(), "\n{}", bad.join("\n"));
@@ -425,21 +513,42 @@ fn test_features_reach_no_other_build() {
 
 #[test]
 fn rules_can_fail() {
-    assert_eq!(feature_offences("core/cli/Cargo.toml", "wellhead-base = { workspace = true, features = [\"bugs\"] }").len(), 1);
+    assert_eq!(
+        feature_offences(
+            "core/cli/Cargo.toml",
+            "wellhead-base = { workspace = true, features = [\"bugs\"] }"
+        )
+        .len(),
+        1
+    );
     assert_eq!(feature_offences("Cargo.toml", "default-members = [\n \"tests/sim\"]").len(), 1);
-    assert_eq!(bad_arrows("core/base", "[dependencies]\nwellhead-log.workspace = true\n", &[]).len(), 1);
-    assert!(bad_arrows("core/base", "[dev-dependencies]\nwellhead-log.workspace = true\n", &[]).is_empty());
+    assert_eq!(
+        bad_arrows("core/base", "[dependencies]\nwellhead-log.workspace = true\n", &[]).len(),
+        1
+    );
+    assert!(
+        bad_arrows("core/base", "[dev-dependencies]\nwellhead-log.workspace = true\n", &[])
+            .is_empty()
+    );
     let floors = |file: &str, text| floor_offences(&format!("core/broker/src/{file}"), text).len();
     assert_eq!(floors("login/mod.rs", "use crate::api::Body;\nuse crate::node::Node;"), 1);
     assert_eq!(floors("security/mod.rs", "use crate::node::Node;\nuse crate::Node;"), 2);
     assert_eq!(floors("new.rs", ""), 1);
     assert_eq!(unsafe_offences("core/log/src/x.rs", "fn a() { unsafe { b() } }").len(), 1);
     assert_eq!(unsafe_offences("core/log/src/map.rs", "fn a() { unsafe { b() } }").len(), 1);
-    assert!(unsafe_offences("core/log/src/map.rs", "// SAFETY: fine\nfn a() { unsafe { b() } }").is_empty());
+    assert!(
+        unsafe_offences("core/log/src/map.rs", "// SAFETY: fine\nfn a() { unsafe { b() } }")
+            .is_empty()
+    );
     assert_eq!(unsafe_blocks("// unsafe { }\nfn a() { unsafe { b() } }"), 1);
     assert!(tests_named("x.rs", "// SAFETY: fine\nunsafe { b() }").is_err());
-    assert_eq!(tests_named("x.rs", "// SAFETY: fine (tested:\n// a, b.c)\nunsafe { b() }").unwrap(), ["a", "b.c"]);
-    assert!(!test_exists(&root(), &[], "no-such-program.c") && test_exists(&root(), &[], "table.c"));
+    assert_eq!(
+        tests_named("x.rs", "// SAFETY: fine (tested:\n// a, b.c)\nunsafe { b() }").unwrap(),
+        ["a", "b.c"]
+    );
+    assert!(
+        !test_exists(&root(), &[], "no-such-program.c") && test_exists(&root(), &[], "table.c")
+    );
     assert_eq!(env_offences("core/log/src/x.rs", "let t = Instant::now();").len(), 1);
     assert_eq!(length_offences("x.rs", &"\n".repeat(LINES_MAX + 1)).len(), 1);
     assert_eq!(todo_offences("x.rs", concat!("todo", "!()")).len(), 1);

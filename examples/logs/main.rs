@@ -108,7 +108,9 @@ fn follow(bootstrap: &str, topic: &str, once: bool, paths: &[&str]) -> Anyhow<()
     };
     for (name, outcome) in admin.create_topics(&[new], Duration::from_secs(10), false)? {
         match outcome {
-            Err(e) if e.code != Code::TOPIC_ALREADY_EXISTS => return Err(format!("{name}: {e}").into()),
+            Err(e) if e.code != Code::TOPIC_ALREADY_EXISTS => {
+                return Err(format!("{name}: {e}").into());
+            }
             _ => {}
         }
     }
@@ -132,7 +134,11 @@ fn follow(bootstrap: &str, topic: &str, once: bool, paths: &[&str]) -> Anyhow<()
             reports(&producer, Duration::ZERO)?;
             let total: u64 = lines.values().sum();
             println!("{total} lines of {} files", lines.len());
-            return if left == 0 { Ok(()) } else { Err(format!("{left} lines were not delivered").into()) };
+            return if left == 0 {
+                Ok(())
+            } else {
+                Err(format!("{left} lines were not delivered").into())
+            };
         }
         if !any {
             std::thread::sleep(LOOK_AGAIN);
@@ -163,7 +169,9 @@ fn tail(bootstrap: &str, topic: &str, limit: u64) -> Anyhow<()> {
                     }
                 }
                 // Nobody has followed a file into the topic yet: it is asked for every second.
-                Event::Error(e) if e.code == Code::UNKNOWN_TOPIC_OR_PART => eprintln!("logs: waiting for the topic {topic}"),
+                Event::Error(e) if e.code == Code::UNKNOWN_TOPIC_OR_PART => {
+                    eprintln!("logs: waiting for the topic {topic}")
+                }
                 Event::Error(e) => return Err(e.into()),
                 _ => {}
             }
@@ -187,31 +195,47 @@ fn rates(bootstrap: &str, topic: &str, limit: u64) -> Anyhow<()> {
         .agg(&[count("lines"), sum("errors", "bad")]);
     let rates = per_minute.with([("rate", "errors / lines")]);
     rates.filter("lines >= 10 AND rate > 0.5").to("log-alerts");
-    let app = App::start(&b.plan()?, Functions::default(), Config::new(format!("{topic}-rates"), bootstrap))?;
+    let app = App::start(
+        &b.plan()?,
+        Functions::default(),
+        Config::new(format!("{topic}-rates"), bootstrap),
+    )?;
     app.wait_running(Duration::from_secs(60))?;
     loop {
         let counted = app.metrics(Duration::from_secs(10))?.counters;
         if counted.records_in >= limit || limit == u64::MAX {
             let table = app.table(per_minute.node(), Duration::from_secs(10))?;
             let files = table.column("file")?.as_string::<i32>();
-            let numbers = |name: &str| Ok::<_, Box<dyn Error>>(table.column(name)?.as_primitive::<Int64Type>().clone());
+            let numbers = |name: &str| {
+                Ok::<_, Box<dyn Error>>(table.column(name)?.as_primitive::<Int64Type>().clone())
+            };
             let (lines, errors) = (numbers("lines")?, numbers("errors")?);
             for i in 0..table.len() {
                 println!("{:6} of {:6} lines  {}", errors.value(i), lines.value(i), files.value(i));
             }
             let total = |a: &dyn Fn(usize) -> i64| (0..table.len()).map(a).sum::<i64>();
-            println!("{} lines, {} errors, {} no text", total(&|i| lines.value(i)), total(&|i| errors.value(i)), counted.dead);
+            println!(
+                "{} lines, {} errors, {} no text",
+                total(&|i| lines.value(i)),
+                total(&|i| errors.value(i)),
+                counted.dead
+            );
         }
         if counted.records_in >= limit {
             return Ok(app.stop(Duration::from_secs(60))?);
         }
-        std::thread::sleep(if limit == u64::MAX { Duration::from_secs(1) } else { Duration::from_millis(20) });
+        std::thread::sleep(if limit == u64::MAX {
+            Duration::from_secs(1)
+        } else {
+            Duration::from_millis(20)
+        });
     }
 }
 
 fn run(args: &[&str]) -> Anyhow<()> {
     let (verb, rest) = args.split_first().ok_or(USAGE)?;
-    let (mut bootstrap, mut topic, mut once, mut limit, mut names) = ("localhost:9092", "logs", false, u64::MAX, Vec::new());
+    let (mut bootstrap, mut topic, mut once, mut limit, mut names) =
+        ("localhost:9092", "logs", false, u64::MAX, Vec::new());
     let mut rest = rest.iter();
     while let Some(arg) = rest.next() {
         match *arg {
@@ -227,7 +251,10 @@ fn run(args: &[&str]) -> Anyhow<()> {
         ("tail", []) => tail(bootstrap, topic, limit),
         ("rates", []) => rates(bootstrap, topic, limit),
         ("broker", [dir]) => {
-            let broker = Broker::open(Path::new(dir), &[("listeners".to_owned(), "PLAINTEXT://127.0.0.1:0".to_owned())])?;
+            let broker = Broker::open(
+                Path::new(dir),
+                &[("listeners".to_owned(), "PLAINTEXT://127.0.0.1:0".to_owned())],
+            )?;
             println!("embedded broker on {}", broker.bootstrap_servers());
             loop {
                 std::thread::park();
@@ -241,7 +268,9 @@ fn main() {
     let args: Vec<String> = std::env::args().skip(1).collect();
     if let Err(e) = run(&args.iter().map(String::as_str).collect::<Vec<_>>()) {
         // A reader that went away (head, less) is no mistake.
-        if e.downcast_ref::<std::io::Error>().is_some_and(|e| e.kind() == std::io::ErrorKind::BrokenPipe) {
+        if e.downcast_ref::<std::io::Error>()
+            .is_some_and(|e| e.kind() == std::io::ErrorKind::BrokenPipe)
+        {
             return;
         }
         eprintln!("logs: {e}");

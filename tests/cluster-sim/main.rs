@@ -12,10 +12,8 @@ mod offsets;
 mod plan;
 mod producer;
 mod reader;
-#[rustfmt::skip] // formatted with its own crate
 #[path = "../quorum/seeds.rs"]
 mod seeds;
-#[rustfmt::skip] // formatted with its own crate
 #[path = "../sim/trace.rs"]
 mod trace;
 mod world;

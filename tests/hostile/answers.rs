@@ -12,7 +12,9 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 use wellhead_base::env::Rng;
 use wellhead_client::admin::{ConfigResource, NewTopic, OffsetSpec, ResourceType};
-use wellhead_client::{Admin, Code, Consumer, Error, Event, Producer, ProducerRecord, TopicPartition};
+use wellhead_client::{
+    Admin, Code, Consumer, Error, Event, Producer, ProducerRecord, TopicPartition,
+};
 
 /// Until a client works again; a busy machine is not a failure.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -50,7 +52,10 @@ type Use = fn(&Proxy) -> Result<(), Error>;
 
 fn produce(proxy: &Proxy) -> Result<(), Error> {
     let at = proxy.address();
-    let p = Producer::new(pairs(&at, &[("message.timeout.ms", "2000"), ("request.timeout.ms", "1000"), ("linger.ms", "0")]))?;
+    let p = Producer::new(pairs(
+        &at,
+        &[("message.timeout.ms", "2000"), ("request.timeout.ms", "1000"), ("linger.ms", "0")],
+    ))?;
     for v in [&b"one"[..], b"two"] {
         p.send(&ProducerRecord::to("abc").partition(0).value(v))?;
     }
@@ -98,7 +103,10 @@ fn read_one(c: &Consumer, proxy: &Proxy) -> Result<(), Error> {
                 Event::Records(set) => {
                     for r in set.iter() {
                         let v = r.value.unwrap_or_default();
-                        assert!([&b"one"[..], b"two", b"zero"].contains(&v), "a record that nobody wrote: {v:?}");
+                        assert!(
+                            [&b"one"[..], b"two", b"zero"].contains(&v),
+                            "a record that nobody wrote: {v:?}"
+                        );
                     }
                     return Ok(());
                 }
@@ -109,13 +117,18 @@ fn read_one(c: &Consumer, proxy: &Proxy) -> Result<(), Error> {
         if let Some(e) = c.fatal_error() {
             return Err(e);
         }
-        if let Some(e) = last.take_if(|e| proxy.words().starts_with("API 18 ") && e.code == Code::UNSUPPORTED_FEATURE) {
+        if let Some(e) = last.take_if(|e| {
+            proxy.words().starts_with("API 18 ") && e.code == Code::UNSUPPORTED_FEATURE
+        }) {
             // The broker said that it cannot do what a consumer needs, which is believed for as long as the connection lasts.
             return Err(e);
         }
         if c.assignment().iter().any(|p| *p != TopicPartition::new("abc", 0)) {
             // The group gave it a partition that there is not. It waits for that one to come, as it was told.
-            return Err(Error::new(Code::UNKNOWN_PARTITION, format!("assigned {:?}", c.assignment())));
+            return Err(Error::new(
+                Code::UNKNOWN_PARTITION,
+                format!("assigned {:?}", c.assignment()),
+            ));
         }
         let assigns = ["API 11 ", "API 14 "].iter().any(|api| proxy.words().starts_with(api));
         if assigns && c.assignment().is_empty() && began.elapsed() > 2 * CALL {
@@ -143,13 +156,25 @@ fn administer(proxy: &Proxy) -> Result<(), Error> {
         }
     };
     let tp = TopicPartition::new("abc", 0);
-    let topic = NewTopic { name: next("topic"), partitions: 2, replication: 1, assignment: vec![], configs: vec![] };
+    let topic = NewTopic {
+        name: next("topic"),
+        partitions: 2,
+        replication: 1,
+        assignment: vec![],
+        configs: vec![],
+    };
     note(a.create_topics(std::slice::from_ref(&topic), CALL, false).map(drop));
     note(a.create_partitions(&[(&topic.name, 3, vec![])], CALL, false).map(drop));
     note(a.delete_topics(&[&topic.name], CALL).map(drop));
     note(a.describe_cluster(CALL).map(drop));
     note(a.describe_topics(&["abc"], CALL).map(drop));
-    note(a.describe_configs(&[ConfigResource { kind: ResourceType::Topic, name: "abc".into() }], CALL).map(drop));
+    note(
+        a.describe_configs(
+            &[ConfigResource { kind: ResourceType::Topic, name: "abc".into() }],
+            CALL,
+        )
+        .map(drop),
+    );
     note(a.list_groups(&[], &[], CALL).map(drop));
     note(a.describe_groups(&["no-group"], CALL).map(drop));
     note(a.list_group_offsets("no-group", None, false, CALL).map(drop));
@@ -171,9 +196,16 @@ fn lane(all: &Arc<Vec<Message>>, stop: &Arc<AtomicBool>) -> (Proxy, std::thread:
     let proxy = Proxy::start(all);
     let behind = proxy.behind();
     let a = Admin::new([("bootstrap.servers", behind.as_str())]).expect("an admin");
-    let topic = NewTopic { name: "abc".into(), partitions: 1, replication: 1, assignment: vec![], configs: vec![] };
+    let topic = NewTopic {
+        name: "abc".into(),
+        partitions: 1,
+        replication: 1,
+        assignment: vec![],
+        configs: vec![],
+    };
     a.create_topics(&[topic], PATIENCE, false).expect("an answer").remove(0).1.expect("a topic");
-    let p = Producer::new([("bootstrap.servers", behind.as_str()), ("linger.ms", "0")]).expect("a producer");
+    let p = Producer::new([("bootstrap.servers", behind.as_str()), ("linger.ms", "0")])
+        .expect("a producer");
     p.set_reports(false);
     p.send(&ProducerRecord::to("abc").partition(0).value(b"zero")).expect("room");
     assert_eq!(p.flush(PATIENCE), 0);
@@ -192,14 +224,19 @@ fn lane(all: &Arc<Vec<Message>>, stop: &Arc<AtomicBool>) -> (Proxy, std::thread:
 fn cases(proxy: &Proxy, all: &[Message]) -> Vec<Case> {
     let mut out = Vec::new();
     let mut done = BTreeSet::<i16>::new();
-    for (what, run) in [("produce", produce as Use), ("consume", consume), ("administer", administer)] {
+    for (what, run) in
+        [("produce", produce as Use), ("consume", consume), ("administer", administer)]
+    {
         let before = proxy.seen();
         run(proxy).unwrap_or_else(|e| panic!("{what} with an honest broker: {e}"));
         for (key, (version, body)) in proxy.seen() {
             if before.get(&key) == Some(&(version, body.clone())) || !done.insert(key) {
                 continue;
             }
-            let m = all.iter().find(|m| m.kind == "response" && m.api_key == key).expect("a definition");
+            let m = all
+                .iter()
+                .find(|m| m.kind == "response" && m.api_key == key)
+                .expect("a definition");
             let places = places(m, version, &body);
             assert!(!places.is_empty(), "{} v{version} cannot be walked", m.name);
             let mut add = |wrong| out.push(Case { what, run, key, wrong });
@@ -229,7 +266,11 @@ fn told(proxy: &Proxy, case: &Case) -> (bool, Option<Error>) {
         let until = Instant::now() + PATIENCE;
         // A new client of a broker that is honest again, at once.
         while let Err(again) = (case.run)(proxy) {
-            assert!(Instant::now() < until, "{} after \"{what}\": {e}; and still, with an honest broker: {again}", case.what);
+            assert!(
+                Instant::now() < until,
+                "{} after \"{what}\": {e}; and still, with an honest broker: {again}",
+                case.what
+            );
         }
     }
     (told > 0, first.err())
@@ -239,8 +280,10 @@ fn told(proxy: &Proxy, case: &Case) -> (bool, Option<Error>) {
 #[test]
 fn a_lying_broker_gets_errors_and_an_honest_one_works_again() {
     let alone = alone();
-    let every: usize = std::env::var("WELLHEAD_HOSTILE").ok().and_then(|s| s.parse().ok()).unwrap_or(10);
-    let seed: u64 = std::env::var("WELLHEAD_SEED").ok().and_then(|s| s.parse().ok()).unwrap_or(20_261_128);
+    let every: usize =
+        std::env::var("WELLHEAD_HOSTILE").ok().and_then(|s| s.parse().ok()).unwrap_or(10);
+    let seed: u64 =
+        std::env::var("WELLHEAD_SEED").ok().and_then(|s| s.parse().ok()).unwrap_or(20_261_128);
     println!("WELLHEAD_SEED={seed} WELLHEAD_HOSTILE={every}");
     let all = Arc::new(definitions());
     let stop = Arc::new(AtomicBool::new(false));
@@ -265,7 +308,13 @@ fn a_lying_broker_gets_errors_and_an_honest_one_works_again() {
                     applied.fetch_add(usize::from(told), Ordering::SeqCst);
                     failed.fetch_add(usize::from(error.is_some()), Ordering::SeqCst);
                     if began.elapsed() > Duration::from_secs(3) {
-                        println!("{:?}: {} API {} {:?}: {error:?}", began.elapsed(), case.what, case.key, case.wrong);
+                        println!(
+                            "{:?}: {} API {} {:?}: {error:?}",
+                            began.elapsed(),
+                            case.what,
+                            case.key,
+                            case.wrong
+                        );
                     }
                 }
             });
@@ -279,8 +328,15 @@ fn a_lying_broker_gets_errors_and_an_honest_one_works_again() {
         drop(proxy);
     }
     let (applied, failed) = (applied.into_inner(), failed.into_inner());
-    println!("{} of {count} lies, {applied} told, {failed} gave an error, {peak} bytes at most", cases.len());
+    println!(
+        "{} of {count} lies, {applied} told, {failed} gave an error, {peak} bytes at most",
+        cases.len()
+    );
     assert_eq!(alone.panics(), 0);
-    assert!(applied * 10 > cases.len() * 7 && failed > 0, "{applied} of {} lies were told, {failed} gave an error", cases.len());
+    assert!(
+        applied * 10 > cases.len() * 7 && failed > 0,
+        "{applied} of {} lies were told, {failed} gave an error",
+        cases.len()
+    );
     assert!(peak < MEMORY_MAX, "{peak} bytes");
 }

@@ -9,7 +9,10 @@ use wellhead_broker::Broker;
 use wellhead_client::admin::NewTopic;
 use wellhead_client::{Admin, Consumer, Event, TopicPartition};
 use wellhead_net::in_process;
-use wellhead_record::{BatchBuilder, BatchRef, BuilderOptions, Codec, HEADER_LEN, LEVEL_DEFAULT, NO_HEADERS, compress, patch};
+use wellhead_record::{
+    BatchBuilder, BatchRef, BuilderOptions, Codec, HEADER_LEN, LEVEL_DEFAULT, NO_HEADERS, compress,
+    patch,
+};
 use wellhead_wire::headers::{decode_response, encode_request};
 use wellhead_wire::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use wellhead_wire::messages::{ProduceRequest, ProduceResponse};
@@ -58,12 +61,30 @@ fn claims() -> Vec<(&'static str, Vec<u8>)> {
     vec![
         ("a zstd window of 2^31", with_body(Codec::Zstd, &zstd_window(31))),
         ("a zstd window of 2^27", with_body(Codec::Zstd, &zstd_window(27))),
-        ("a zstd content of 2^60", with_body(Codec::Zstd, &[0x28, 0xb5, 0x2f, 0xfd, 0xe0, 0, 0, 0, 0, 0, 0, 0, 0x10, 1, 0, 0])),
+        (
+            "a zstd content of 2^60",
+            with_body(
+                Codec::Zstd,
+                &[0x28, 0xb5, 0x2f, 0xfd, 0xe0, 0, 0, 0, 0, 0, 0, 0, 0x10, 1, 0, 0],
+            ),
+        ),
         ("a snappy block of 4 GiB", with_body(Codec::Snappy, &[0xff, 0xff, 0xff, 0xff, 0x0f, 0])),
-        ("an lz4 frame of 2^60 bytes", with_body(Codec::Lz4, &[4, 0x22, 0x4d, 0x18, 0x68, 0x40, 0, 0, 0, 0, 0, 0, 0, 0x10, 0xd3, 0, 0, 0, 0])),
+        (
+            "an lz4 frame of 2^60 bytes",
+            with_body(
+                Codec::Lz4,
+                &[4, 0x22, 0x4d, 0x18, 0x68, 0x40, 0, 0, 0, 0, 0, 0, 0, 0x10, 0xd3, 0, 0, 0, 0],
+            ),
+        ),
         ("two billion records", with_header(i32::MAX, &[0x0c, 0, 0, 0, 1, 0, 0])),
-        ("two billion headers", with_header(1, &[0x14, 0, 0, 0, 0x01, 0, 0xfe, 0xff, 0xff, 0xff, 0x0f])),
-        ("a value of two billion bytes", with_header(1, &[0x16, 0, 0, 0, 0x01, 0xfe, 0xff, 0xff, 0xff, 0x0f, 0])),
+        (
+            "two billion headers",
+            with_header(1, &[0x14, 0, 0, 0, 0x01, 0, 0xfe, 0xff, 0xff, 0xff, 0x0f]),
+        ),
+        (
+            "a value of two billion bytes",
+            with_header(1, &[0x16, 0, 0, 0, 0x01, 0xfe, 0xff, 0xff, 0xff, 0x0f, 0]),
+        ),
     ]
 }
 
@@ -84,7 +105,10 @@ impl Node {
             partitions: 1,
             replication: 1,
             assignment: vec![],
-            configs: vec![(key.into(), value.into()), ("max.message.bytes".into(), "50000000".into())],
+            configs: vec![
+                (key.into(), value.into()),
+                ("max.message.bytes".into(), "50000000".into()),
+            ],
         };
         let topics = [
             topic("opened-compacted", "cleanup.policy", "compact"),
@@ -103,18 +127,28 @@ impl Node {
     /// The error code of the broker's answer.
     fn produce(&self, topic: &str, records: &[u8]) -> i16 {
         let partition = PartitionProduceData { index: 0, records: Some(records.to_vec().into()) };
-        let topic_data = vec![TopicProduceData { name: topic.into(), partition_data: vec![partition], ..Default::default() }];
-        let request = ProduceRequest { acks: -1, timeout_ms: 30_000, topic_data, ..Default::default() };
+        let topic_data = vec![TopicProduceData {
+            name: topic.into(),
+            partition_data: vec![partition],
+            ..Default::default()
+        }];
+        let request =
+            ProduceRequest { acks: -1, timeout_ms: 30_000, topic_data, ..Default::default() };
         let frame = encode_request(&request, 9, 7, Some("bomber")).expect("a request");
         let name = self.broker.embedded_address();
         let name = name.strip_prefix("embedded:").expect("an embedded name");
         let bytes = wellhead_net::runtime().expect("the runtime").block_on(async {
             let mut c = in_process::connect(name).expect("a connection");
             c.requests.send(frame).await.expect("sent");
-            let answer = tokio::time::timeout(PATIENCE, c.responses.recv()).await.expect("an answer in time").expect("an answer");
+            let answer = tokio::time::timeout(PATIENCE, c.responses.recv())
+                .await
+                .expect("an answer in time")
+                .expect("an answer");
             answer.into_bytes().expect("bytes")
         });
-        decode_response::<ProduceResponse>(&bytes, 9).expect("a readable answer").1.responses[0].partition_responses[0].error_code
+        decode_response::<ProduceResponse>(&bytes, 9).expect("a readable answer").1.responses[0]
+            .partition_responses[0]
+            .error_code
     }
 
     /// The node anew, with `batch` at offset 1 of these topics.
@@ -132,7 +166,8 @@ impl Node {
         patch::set_leader_epoch(&mut stored, 0);
         for topic in topics {
             let path = dir.path().join(format!("{topic}-0/00000000000000000000.log"));
-            let mut file = std::fs::OpenOptions::new().append(true).open(path).expect("the topic's segment");
+            let mut file =
+                std::fs::OpenOptions::new().append(true).open(path).expect("the topic's segment");
             std::io::Write::write_all(&mut file, &stored).expect("written");
         }
         Node { broker: Broker::open(dir.path(), &[]).expect("an open broker"), dir }
@@ -144,7 +179,11 @@ impl Node {
     }
     fn consume_from(&self, topic: &str, offset: i64) -> Result<usize, wellhead_client::Error> {
         let at = self.broker.embedded_address();
-        let pairs = [("bootstrap.servers", at.as_str()), ("fetch.message.max.bytes", "60000000"), ("fetch.max.bytes", "60000000")];
+        let pairs = [
+            ("bootstrap.servers", at.as_str()),
+            ("fetch.message.max.bytes", "60000000"),
+            ("fetch.max.bytes", "60000000"),
+        ];
         let c = Consumer::new(pairs).expect("a consumer");
         c.assign(&[TopicPartition::new(topic, 0).at(offset)]).expect("assigned");
         let until = Instant::now() + PATIENCE;
@@ -186,7 +225,11 @@ fn a_broker_opens_no_bomb_and_a_consumer_neither() {
             assert_ne!(code, 0, "{codec:?} to {topic}");
             // The request and its copy, and a buffer that doubles up to the bound.
             let may = 3 * produced_batch_bytes_max(bomb.len()) + 4 * bomb.len() + (1 << 20);
-            assert!(peak <= may, "{codec:?} to {topic}: {} bytes took {peak} of memory, {may} are allowed", bomb.len());
+            assert!(
+                peak <= may,
+                "{codec:?} to {topic}: {} bytes took {peak} of memory, {may} are allowed",
+                bomb.len()
+            );
         }
     }
     // What is only passed on is looked through in pieces.
@@ -213,7 +256,10 @@ fn claims_are_not_believed_by_a_broker_or_a_consumer() {
         let node = Node::start();
         for topic in ["opened-compacted", "opened-uncompressed", "opened-times"] {
             let (code, peak) = peak_of(|| node.produce(topic, &batch));
-            assert!(code != 0 && peak < 2 << 20, "{what} to {topic}: code {code}, {peak} bytes of memory");
+            assert!(
+                code != 0 && peak < 2 << 20,
+                "{what} to {topic}: code {code}, {peak} bytes of memory"
+            );
         }
         if node.produce("not-opened", &batch) == 0 {
             let (read, peak) = peak_of(|| node.consume("not-opened"));
@@ -227,7 +273,8 @@ fn claims_are_not_believed_by_a_broker_or_a_consumer() {
 fn many_small_bombs_in_one_answer_are_opened_one_by_one() {
     let _alone = alone();
     let node = Node::start();
-    let mut plain = BatchBuilder::new(BuilderOptions { codec: Codec::Zstd, ..BuilderOptions::default() });
+    let mut plain =
+        BatchBuilder::new(BuilderOptions { codec: Codec::Zstd, ..BuilderOptions::default() });
     plain.append(1, None, Some(&vec![0; 12 << 20]), NO_HEADERS).expect("room");
     let batch = plain.finish().expect("a batch");
     for _ in 0..20 {

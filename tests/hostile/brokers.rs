@@ -11,7 +11,9 @@ use wellhead_base::limits::CLUSTER_BROKERS_MAX;
 use wellhead_client::{Admin, Code, Producer, ProducerRecord};
 use wellhead_wire::headers::encode_response;
 use wellhead_wire::messages::api_versions_response::ApiVersion;
-use wellhead_wire::messages::metadata_response::{MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic};
+use wellhead_wire::messages::metadata_response::{
+    MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
+};
 use wellhead_wire::messages::{ApiVersionsResponse, MetadataResponse};
 use wellhead_wire::{APIS, Reader, RequestHeader};
 
@@ -57,13 +59,24 @@ async fn serve(mut c: TcpStream, port: u16, script: &Script) -> std::io::Result<
         let len = c.read_i32().await?;
         let mut request = vec![0; len as usize];
         c.read_exact(&mut request).await?;
-        let h = RequestHeader::decode(&mut Reader::from_slice(&request)).expect("our own client's header");
+        let h = RequestHeader::decode(&mut Reader::from_slice(&request))
+            .expect("our own client's header");
         let (answer, piece) = match script(&h, port) {
             Some(scripted) => scripted,
             None if h.api_key == 18 => {
-                let api_keys = APIS.iter().map(|a| ApiVersion { api_key: a.key as i16, min_version: a.min, max_version: a.max }).collect();
+                let api_keys = APIS
+                    .iter()
+                    .map(|a| ApiVersion {
+                        api_key: a.key as i16,
+                        min_version: a.min,
+                        max_version: a.max,
+                    })
+                    .collect();
                 let r = ApiVersionsResponse { api_keys, ..Default::default() };
-                (encode_response(&r, h.api_version, h.correlation_id).expect("encoded").to_vec(), usize::MAX)
+                (
+                    encode_response(&r, h.api_version, h.correlation_id).expect("encoded").to_vec(),
+                    usize::MAX,
+                )
             }
             None => continue,
         };
@@ -79,17 +92,46 @@ async fn serve(mut c: TcpStream, port: u16, script: &Script) -> std::io::Result<
 
 fn metadata(brokers: usize) -> Script {
     Arc::new(move |h, port| {
-        let broker = |i| MetadataResponseBroker { node_id: i, host: "127.0.0.1".into(), port: i32::from(port), ..Default::default() };
-        let partition = |i: i32| MetadataResponsePartition { partition_index: i, leader_id: i, leader_epoch: 1, ..Default::default() };
-        let topic = MetadataResponseTopic { name: Some("t".into()), partitions: (0..20).map(partition).collect(), ..Default::default() };
-        let r = MetadataResponse { brokers: (0..brokers as i32).map(broker).collect(), controller_id: 3, topics: vec![topic], ..Default::default() };
-        (h.api_key == 3).then(|| (encode_response(&r, h.api_version, h.correlation_id).expect("encoded").to_vec(), usize::MAX))
+        let broker = |i| MetadataResponseBroker {
+            node_id: i,
+            host: "127.0.0.1".into(),
+            port: i32::from(port),
+            ..Default::default()
+        };
+        let partition = |i: i32| MetadataResponsePartition {
+            partition_index: i,
+            leader_id: i,
+            leader_epoch: 1,
+            ..Default::default()
+        };
+        let topic = MetadataResponseTopic {
+            name: Some("t".into()),
+            partitions: (0..20).map(partition).collect(),
+            ..Default::default()
+        };
+        let r = MetadataResponse {
+            brokers: (0..brokers as i32).map(broker).collect(),
+            controller_id: 3,
+            topics: vec![topic],
+            ..Default::default()
+        };
+        (h.api_key == 3).then(|| {
+            (
+                encode_response(&r, h.api_version, h.correlation_id).expect("encoded").to_vec(),
+                usize::MAX,
+            )
+        })
     })
 }
 
 fn admin(fake: &Fake) -> Admin {
     let at = fake.address();
-    Admin::new([("bootstrap.servers", at.as_str()), ("socket.timeout.ms", "3000"), ("retry.backoff.ms", "10")]).expect("an admin")
+    Admin::new([
+        ("bootstrap.servers", at.as_str()),
+        ("socket.timeout.ms", "3000"),
+        ("retry.backoff.ms", "10"),
+    ])
+    .expect("an admin")
 }
 
 #[test]
@@ -106,7 +148,10 @@ fn a_cluster_of_a_million_brokers_is_not_believed() {
     assert!(peak < 700 << 20, "{peak} bytes");
     drop(a);
     let fake = Fake::start(metadata(CLUSTER_BROKERS_MAX));
-    assert_eq!(admin(&fake).metadata(None, PATIENCE).expect("as many as are believed").brokers.len(), CLUSTER_BROKERS_MAX);
+    assert_eq!(
+        admin(&fake).metadata(None, PATIENCE).expect("as many as are believed").brokers.len(),
+        CLUSTER_BROKERS_MAX
+    );
 }
 
 /// Every leader has the address of the broker that was asked, which knows of no records: the producer's time is up and that is all.
@@ -115,7 +160,12 @@ fn leaders_that_lead_back_to_the_same_broker_take_few_connections() {
     let alone = alone();
     let fake = Fake::start(metadata(1_000));
     let at = fake.address();
-    let pairs = [("bootstrap.servers", at.as_str()), ("message.timeout.ms", "1500"), ("retry.backoff.ms", "10"), ("enable.idempotence", "false")];
+    let pairs = [
+        ("bootstrap.servers", at.as_str()),
+        ("message.timeout.ms", "1500"),
+        ("retry.backoff.ms", "10"),
+        ("enable.idempotence", "false"),
+    ];
     let p = Producer::new(pairs).expect("a producer");
     for i in 0..20 {
         p.send(&ProducerRecord::to("t").partition(i).value(b"v")).expect("room");
@@ -133,8 +183,13 @@ fn leaders_that_lead_back_to_the_same_broker_take_few_connections() {
 fn an_answer_that_drips_is_given_up_in_time() {
     let _alone = alone();
     let fake = Fake::start(Arc::new(|h, _| {
-        let r = MetadataResponse { brokers: (0..1_000).map(|_| MetadataResponseBroker::default()).collect(), ..Default::default() };
-        (h.api_key == 3).then(|| (encode_response(&r, h.api_version, h.correlation_id).expect("encoded").to_vec(), 1))
+        let r = MetadataResponse {
+            brokers: (0..1_000).map(|_| MetadataResponseBroker::default()).collect(),
+            ..Default::default()
+        };
+        (h.api_key == 3).then(|| {
+            (encode_response(&r, h.api_version, h.correlation_id).expect("encoded").to_vec(), 1)
+        })
     }));
     let a = admin(&fake);
     let e = a.metadata(None, Duration::from_secs(2)).expect_err("it never comes whole");

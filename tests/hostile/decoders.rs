@@ -22,19 +22,31 @@ impl Run for Decode<'_> {
     fn message<M: Message + FromJson>(&mut self) {
         let v = self.version;
         let (outcome, whole) = peak(|| {
-            let mut r = if self.request { Reader::new(self.body).of_request() } else { Reader::new(self.body) };
+            let mut r = if self.request {
+                Reader::new(self.body).of_request()
+            } else {
+                Reader::new(self.body)
+            };
             M::decode(&mut r, v).map(|_| r.remaining())
         });
         self.outcome = outcome;
         let ((), view) = peak(|| {
             let r = &mut Reader::new(self.body);
             match M::NAME {
-                "ProduceRequest" => drop(views::ProduceRequestView::parse(r, v).map(|p| p.topics().flat_map(|t| t.partitions()).count())),
-                "FetchRequest" => drop(views::FetchRequestView::parse(r, v).map(|p| p.topics().flat_map(|t| t.partitions()).count())),
-                "FetchResponse" => drop(
-                    views::FetchResponseView::parse(r, v)
-                        .map(|p| p.topics().flat_map(|t| t.partitions()).map(|p| p.aborted().count()).sum::<usize>()),
+                "ProduceRequest" => drop(
+                    views::ProduceRequestView::parse(r, v)
+                        .map(|p| p.topics().flat_map(|t| t.partitions()).count()),
                 ),
+                "FetchRequest" => drop(
+                    views::FetchRequestView::parse(r, v)
+                        .map(|p| p.topics().flat_map(|t| t.partitions()).count()),
+                ),
+                "FetchResponse" => drop(views::FetchResponseView::parse(r, v).map(|p| {
+                    p.topics()
+                        .flat_map(|t| t.partitions())
+                        .map(|p| p.aborted().count())
+                        .sum::<usize>()
+                })),
                 _ => {}
             }
         });
@@ -45,12 +57,21 @@ impl Run for Decode<'_> {
 fn decode(name: &str, version: i16, body: Vec<u8>, what: &str) -> Result<usize, DecodeError> {
     let body = Bytes::from(body);
     let request = name.ends_with("Request");
-    let mut run = Decode { body: &body, version, request, outcome: Err(DecodeError::Null), peak: 0 };
+    let mut run =
+        Decode { body: &body, version, request, outcome: Err(DecodeError::Null), peak: 0 };
     assert!(with_message(name, &mut run), "no message {name}");
     // A broker is believed a little more than anybody who connects to one: its answers are long by nature.
-    let may = if request { allowed(body.len()) } else { (ARRAY_BYTES_FACTOR + 2) * body.len() + ARRAY_BYTES_FLOOR + (64 << 10) };
+    let may = if request {
+        allowed(body.len())
+    } else {
+        (ARRAY_BYTES_FACTOR + 2) * body.len() + ARRAY_BYTES_FLOOR + (64 << 10)
+    };
     let took = run.peak + body.len();
-    assert!(took <= may, "{name} v{version}, {what}: {} bytes took {took} of memory, {may} are allowed", body.len());
+    assert!(
+        took <= may,
+        "{name} v{version}, {what}: {} bytes took {took} of memory, {may} are allowed",
+        body.len()
+    );
     run.outcome
 }
 
@@ -61,7 +82,12 @@ fn every_place_of_every_message_in_every_version() {
     for m in definitions().iter().filter(|m| m.kind == "request" || m.kind == "response") {
         for version in m.valid.lo..=m.valid.hi {
             let body = build(m, version, &|_, _| None);
-            assert_eq!(decode(&m.name, version, body.clone(), "right"), Ok(0), "the test's premise: {} v{version}", m.name);
+            assert_eq!(
+                decode(&m.name, version, body.clone(), "right"),
+                Ok(0),
+                "the test's premise: {} v{version}",
+                m.name
+            );
             let (places, end) = marks(m, version, &body).expect("what was built can be walked");
             assert_eq!(end, body.len());
             for place in &places {
@@ -76,7 +102,12 @@ fn every_place_of_every_message_in_every_version() {
                 cut += 1;
             }
             let longer = [&body[..], &[0xff; 100]].concat();
-            assert_eq!(decode(&m.name, version, longer, "with bytes behind it"), Ok(100), "{} v{version}", m.name);
+            assert_eq!(
+                decode(&m.name, version, longer, "with bytes behind it"),
+                Ok(100),
+                "{} v{version}",
+                m.name
+            );
         }
     }
     println!("{lied} lies of which {refused} were refused, {cut} cuts");
@@ -109,7 +140,9 @@ fn many_of_the_smallest_elements_of_every_array() {
                         match f.ty {
                             _ if !below => None,
                             Type::Array(_) => Some(Content::Count(0)),
-                            Type::String | Type::Bytes | Type::Records => Some(Content::Text(Vec::new())),
+                            Type::String | Type::Bytes | Type::Records => {
+                                Some(Content::Text(Vec::new()))
+                            }
                             _ => None,
                         }
                     })
@@ -119,7 +152,8 @@ fn many_of_the_smallest_elements_of_every_array() {
                     continue; // Not an array.
                 }
                 let body = of(FRAME / (two - one));
-                read += usize::from(decode(&m.name, version, body, &format!("many {path}")).is_ok());
+                read +=
+                    usize::from(decode(&m.name, version, body, &format!("many {path}")).is_ok());
                 arrays += 1;
             }
         }

@@ -17,8 +17,13 @@ const PATIENCE: Duration = Duration::from_secs(20);
 const RECORDS: i64 = 40;
 
 fn open(dir: &Path) -> Result<Broker, wellhead_client::Error> {
-    let properties = [("offsets.topic.num.partitions", "1"), ("log.segment.bytes", "1000"), ("log.index.interval.bytes", "100")];
-    let properties: Vec<_> = properties.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect();
+    let properties = [
+        ("offsets.topic.num.partitions", "1"),
+        ("log.segment.bytes", "1000"),
+        ("log.index.interval.bytes", "100"),
+    ];
+    let properties: Vec<_> =
+        properties.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect();
     Broker::open(dir, &properties)
 }
 
@@ -38,10 +43,18 @@ fn filled(dir: &Path) {
         assignment: vec![],
         configs: vec![("cleanup.policy".into(), policy.into())],
     };
-    for made in admin.create_topics(&[topic("plain", "delete"), topic("kept", "compact")], PATIENCE, false).expect("an answer") {
+    for made in admin
+        .create_topics(&[topic("plain", "delete"), topic("kept", "compact")], PATIENCE, false)
+        .expect("an answer")
+    {
         made.1.expect("a topic");
     }
-    let p = Producer::new([("bootstrap.servers", at.as_str()), ("enable.idempotence", "true"), ("linger.ms", "0")]).expect("a producer");
+    let p = Producer::new([
+        ("bootstrap.servers", at.as_str()),
+        ("enable.idempotence", "true"),
+        ("linger.ms", "0"),
+    ])
+    .expect("a producer");
     p.set_reports(false);
     for topic in ["plain", "kept"] {
         for i in 0..RECORDS {
@@ -50,10 +63,20 @@ fn filled(dir: &Path) {
             assert_eq!(p.flush(PATIENCE), 0);
         }
     }
-    let c = Consumer::new([("bootstrap.servers", at.as_str()), ("group.id", "g"), ("auto.offset.reset", "earliest")]).expect("a consumer");
+    let c = Consumer::new([
+        ("bootstrap.servers", at.as_str()),
+        ("group.id", "g"),
+        ("auto.offset.reset", "earliest"),
+    ])
+    .expect("a consumer");
     c.subscribe(&["plain"]).expect("subscribed");
     let until = Instant::now() + PATIENCE;
-    while !c.poll(1000, Duration::from_millis(200)).expect("polled").iter().any(|e| matches!(e, Event::Records(_))) {
+    while !c
+        .poll(1000, Duration::from_millis(200))
+        .expect("polled")
+        .iter()
+        .any(|e| matches!(e, Event::Records(_)))
+    {
         assert!(Instant::now() < until, "no record came");
     }
     c.commit(None, PATIENCE).expect("committed");
@@ -83,7 +106,12 @@ fn check(broker: &Broker, topic: &str, story: &str) -> Result<i64, String> {
             match e {
                 Event::Records(set) => {
                     for r in set.iter() {
-                        assert_eq!(r.value, Some(&value(topic, r.offset)[..]), "{topic} at {}", r.offset);
+                        assert_eq!(
+                            r.value,
+                            Some(&value(topic, r.offset)[..]),
+                            "{topic} at {}",
+                            r.offset
+                        );
                         read += 1;
                     }
                 }
@@ -123,7 +151,8 @@ fn copy(from: &Path, to: &Path) {
     }
 }
 
-const DAMAGES: [&str; 9] = ["empty", "garbage", "cut", "longer", "ones", "huge", "a link", "a pipe", "a directory"];
+const DAMAGES: [&str; 9] =
+    ["empty", "garbage", "cut", "longer", "ones", "huge", "a link", "a pipe", "a directory"];
 
 fn damage(what: &str, path: &Path, victim: &Path, rng: &mut Rng) {
     let bytes = fs::read(path).expect("readable");
@@ -135,12 +164,21 @@ fn damage(what: &str, path: &Path, victim: &Path, rng: &mut Rng) {
         "longer" => fs::write(path, [&bytes[..], &random(rng, 100)].concat()).expect("written"),
         "ones" => fs::write(path, vec![0xff; bytes.len().max(50)]).expect("written"),
         // A hole: it takes no room on the disk and says that it is a terabyte.
-        "huge" => fs::OpenOptions::new().write(true).open(path).and_then(|f| f.set_len(1 << 40)).expect("made longer"),
+        "huge" => fs::OpenOptions::new()
+            .write(true)
+            .open(path)
+            .and_then(|f| f.set_len(1 << 40))
+            .expect("made longer"),
         _ => {
             fs::remove_file(path).expect("removed");
             match what {
                 "a link" => symlink(victim, path).expect("linked"),
-                "a pipe" => rustix::fs::mkfifoat(rustix::fs::CWD, path, rustix::fs::Mode::RUSR | rustix::fs::Mode::WUSR).expect("a pipe"),
+                "a pipe" => rustix::fs::mkfifoat(
+                    rustix::fs::CWD,
+                    path,
+                    rustix::fs::Mode::RUSR | rustix::fs::Mode::WUSR,
+                )
+                .expect("a pipe"),
                 _ => fs::create_dir(path).expect("a directory"),
             }
         }
@@ -150,7 +188,8 @@ fn damage(what: &str, path: &Path, victim: &Path, rng: &mut Rng) {
 #[test]
 fn whatever_was_done_to_a_file_the_truth_or_a_clear_error_comes() {
     let alone = alone();
-    let seed: u64 = std::env::var("WELLHEAD_SEED").ok().and_then(|s| s.parse().ok()).unwrap_or(20_261_128);
+    let seed: u64 =
+        std::env::var("WELLHEAD_SEED").ok().and_then(|s| s.parse().ok()).unwrap_or(20_261_128);
     println!("WELLHEAD_SEED={seed}");
     let mut rng = Rng::seeded(seed);
     let root = directory();
@@ -161,8 +200,11 @@ fn whatever_was_done_to_a_file_the_truth_or_a_clear_error_comes() {
     fs::write(&victim, &secret).expect("written");
     let all: Vec<PathBuf> = below(&original).into_iter().filter(|p| p.is_file()).collect();
     // Of segments the first, one in the middle and the last, with all that belongs to them.
-    let bases: BTreeSet<&str> =
-        all.iter().filter(|p| p.parent().is_some_and(|d| d.ends_with("plain-0"))).filter_map(|p| p.file_stem()?.to_str()).collect();
+    let bases: BTreeSet<&str> = all
+        .iter()
+        .filter(|p| p.parent().is_some_and(|d| d.ends_with("plain-0")))
+        .filter_map(|p| p.file_stem()?.to_str())
+        .collect();
     assert!(bases.len() > 3, "several segments: {bases:?}");
     let files: Vec<&PathBuf> = all
         .iter()
@@ -170,8 +212,14 @@ fn whatever_was_done_to_a_file_the_truth_or_a_clear_error_comes() {
             let dir = p.parent().expect("a directory");
             let base = p.file_stem().and_then(|s| s.to_str()).unwrap_or_default();
             let numbered = base.len() == 20 && base.bytes().all(|b| b.is_ascii_digit());
-            let of = all.iter().filter(|o| o.parent() == Some(dir) && o.extension() == p.extension()).collect::<Vec<_>>();
-            !numbered || of.first() == Some(p) || of.last() == Some(p) || of.get(of.len() / 2) == Some(p)
+            let of = all
+                .iter()
+                .filter(|o| o.parent() == Some(dir) && o.extension() == p.extension())
+                .collect::<Vec<_>>();
+            !numbered
+                || of.first() == Some(p)
+                || of.last() == Some(p)
+                || of.get(of.len() / 2) == Some(p)
         })
         .collect();
     assert!(files.len() > 20, "{files:?}");
@@ -187,16 +235,25 @@ fn whatever_was_done_to_a_file_the_truth_or_a_clear_error_comes() {
             if unclean {
                 let _ = fs::remove_file(dir.join(".kafka_cleanshutdown"));
             }
-            let story = format!("{} {what}, {}", name.display(), if unclean { "unclean" } else { "clean" });
+            let story =
+                format!("{} {what}, {}", name.display(), if unclean { "unclean" } else { "clean" });
             let before = MEMORY.current_usage();
             MEMORY.reset_peak_usage();
             match open(&dir) {
                 Err(e) => {
                     told += 1;
                     // It says where to look.
-                    let parent = name.parent().and_then(|p| p.file_name()).unwrap_or(name.as_os_str()).to_string_lossy().into_owned();
+                    let parent = name
+                        .parent()
+                        .and_then(|p| p.file_name())
+                        .unwrap_or(name.as_os_str())
+                        .to_string_lossy()
+                        .into_owned();
                     let file = name.file_name().unwrap_or_default().to_string_lossy().into_owned();
-                    assert!(e.message().contains(&file) || e.message().contains(&parent), "{story}: {e}");
+                    assert!(
+                        e.message().contains(&file) || e.message().contains(&parent),
+                        "{story}: {e}"
+                    );
                 }
                 Ok(broker) => {
                     let mut good = true;
@@ -228,7 +285,10 @@ fn whatever_was_done_to_a_file_the_truth_or_a_clear_error_comes() {
             fs::remove_dir_all(&dir).expect("removed");
         }
     }
-    println!("{} files: {whole} times all records came, {told} times something was said; the most memory {worst:?}", files.len());
+    println!(
+        "{} files: {whole} times all records came, {told} times something was said; the most memory {worst:?}",
+        files.len()
+    );
     assert!(whole > 50 && told > 20, "{whole} {told}");
 }
 
@@ -255,7 +315,13 @@ fn a_partition_that_is_a_link_is_put_aside_and_names_with_paths_in_them_are_refu
     let broker = open(&dir).expect("opened");
     let at = broker.embedded_address();
     let admin = Admin::new([("bootstrap.servers", at.as_str())]).expect("an admin");
-    let first = NewTopic { name: "first".into(), partitions: 1, replication: 1, assignment: vec![], configs: vec![] };
+    let first = NewTopic {
+        name: "first".into(),
+        partitions: 1,
+        replication: 1,
+        assignment: vec![],
+        configs: vec![],
+    };
     admin.create_topics(&[first], PATIENCE, false).expect("answered");
     drop(admin);
     broker.close().expect("closed");
@@ -265,26 +331,48 @@ fn a_partition_that_is_a_link_is_put_aside_and_names_with_paths_in_them_are_refu
     // The directory itself may be reached through a link.
     let broker = open(&link).expect("opened");
     let at = broker.embedded_address();
-    let pairs = [("bootstrap.servers", at.as_str()), ("message.timeout.ms", "3000"), ("linger.ms", "0")];
+    let pairs =
+        [("bootstrap.servers", at.as_str()), ("message.timeout.ms", "3000"), ("linger.ms", "0")];
     let p = Producer::new(pairs).expect("a producer");
     for topic in ["linked", "fine"] {
         p.send(&ProducerRecord::to(topic).partition(0).value(b"x")).expect("room");
     }
     assert_eq!(p.flush(PATIENCE), 0);
     let reports = p.poll_reports(10, Duration::ZERO);
-    let of = |topic: &str| reports.iter().find(|r| &*r.topic == topic).expect("a report").error.as_ref().map(|e| e.code);
+    let of = |topic: &str| {
+        reports
+            .iter()
+            .find(|r| &*r.topic == topic)
+            .expect("a report")
+            .error
+            .as_ref()
+            .map(|e| e.code)
+    };
     assert_eq!((of("fine"), of("linked")), (None, None), "{reports:?}");
-    assert_eq!(fs::read_dir(&elsewhere).expect("there").count(), 0, "nothing is written through the link");
+    assert_eq!(
+        fs::read_dir(&elsewhere).expect("there").count(),
+        0,
+        "nothing is written through the link"
+    );
     let made = fs::symlink_metadata(dir.join("linked-0")).expect("there");
     assert!(made.is_dir() && !made.is_symlink(), "the partition has a directory of its own");
-    let aside = fs::read_dir(&dir).expect("there").flatten().any(|e| e.path().is_symlink() && e.file_name().to_string_lossy().ends_with("-stray"));
+    let aside = fs::read_dir(&dir)
+        .expect("there")
+        .flatten()
+        .any(|e| e.path().is_symlink() && e.file_name().to_string_lossy().ends_with("-stray"));
     assert!(aside, "the link was not removed");
 
     let admin = Admin::new([("bootstrap.servers", at.as_str())]).expect("an admin");
     let before = below(&dir);
     let long = "x".repeat(250);
     for name in ["..", ".", "a/b", "../x", "a\0b", "/etc", "x\n", "é", long.as_str(), ""] {
-        let topic = NewTopic { name: name.into(), partitions: 1, replication: 1, assignment: vec![], configs: vec![] };
+        let topic = NewTopic {
+            name: name.into(),
+            partitions: 1,
+            replication: 1,
+            assignment: vec![],
+            configs: vec![],
+        };
         let e = admin.create_topics(&[topic], PATIENCE, false).map(|mut made| made.remove(0).1);
         let code = match e {
             Ok(Err(e)) | Err(e) => e.code,
@@ -292,7 +380,10 @@ fn a_partition_that_is_a_link_is_put_aside_and_names_with_paths_in_them_are_refu
         };
         assert!([Code::TOPIC_EXCEPTION, Code::INVALID_ARG].contains(&code), "{name:?}: {code}");
     }
-    let strange: Vec<_> = below(&dir).into_iter().filter(|p| !before.contains(p) && !p.to_string_lossy().contains("__cluster_metadata-0")).collect();
+    let strange: Vec<_> = below(&dir)
+        .into_iter()
+        .filter(|p| !before.contains(p) && !p.to_string_lossy().contains("__cluster_metadata-0"))
+        .collect();
     assert!(strange.is_empty(), "{strange:?}");
     drop((p, admin));
     broker.close().expect("closed");

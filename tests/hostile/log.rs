@@ -25,7 +25,8 @@ pub fn capture() -> Capture {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
         let subscriber = tracing_subscriber::fmt().with_ansi(false).with_writer(|| Writer).finish();
-        tracing::subscriber::set_global_default(subscriber).expect("the only subscriber of this process");
+        tracing::subscriber::set_global_default(subscriber)
+            .expect("the only subscriber of this process");
     });
     // Room for what comes, so that its growth is not counted as the tested code's memory.
     let text = Arc::new(Mutex::new(Vec::with_capacity(16 << 20)));

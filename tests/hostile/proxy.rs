@@ -148,8 +148,18 @@ async fn frame(from: &mut (impl AsyncReadExt + Unpin)) -> std::io::Result<Vec<u8
     Ok(out)
 }
 
-async fn pass(mut client: TcpStream, mut server: TcpStream, state: &Mutex<State>, definitions: &[Message]) -> std::io::Result<()> {
-    let _ = (client.set_nodelay(true), server.set_nodelay(true), client.set_zero_linger(), server.set_zero_linger());
+async fn pass(
+    mut client: TcpStream,
+    mut server: TcpStream,
+    state: &Mutex<State>,
+    definitions: &[Message],
+) -> std::io::Result<()> {
+    let _ = (
+        client.set_nodelay(true),
+        server.set_nodelay(true),
+        client.set_zero_linger(),
+        server.set_zero_linger(),
+    );
     let asked = Mutex::new(HashMap::<i32, (i16, i16)>::new());
     let (mut client_read, mut client_write) = client.split();
     let (mut server_read, mut server_write) = server.split();
@@ -185,7 +195,13 @@ async fn pass(mut client: TcpStream, mut server: TcpStream, state: &Mutex<State>
 }
 
 /// What goes out instead of an answer, its length field included; nothing ends the connection. None: the answer as it is.
-fn changed(state: &Mutex<State>, definitions: &[Message], key: i16, version: i16, answer: &[u8]) -> Option<Vec<u8>> {
+fn changed(
+    state: &Mutex<State>,
+    definitions: &[Message],
+    key: i16,
+    version: i16,
+    answer: &[u8],
+) -> Option<Vec<u8>> {
     let head = 4 + response_header_version(key, version) as usize;
     let mut s = state.lock();
     let Some(plan) = s.plan.clone().filter(|p| p.key == key && s.told < p.times) else {
@@ -197,19 +213,26 @@ fn changed(state: &Mutex<State>, definitions: &[Message], key: i16, version: i16
         Wrong::Place(place, lie) => {
             let m = definitions.iter().find(|m| m.kind == "response" && m.api_key == key)?;
             let body = &answer[head..];
-            let lie = walk::lies(body, places(m, version, body).get(place)?).into_iter().nth(lie)?;
+            let lie =
+                walk::lies(body, places(m, version, body).get(place)?).into_iter().nth(lie)?;
             (lie.what, with_length([&answer[..head], &lie.bytes].concat()))
         }
-        Wrong::Cut(n) if n < answer.len() => (format!("cut at {n}"), with_length(answer[..n].to_vec())),
+        Wrong::Cut(n) if n < answer.len() => {
+            (format!("cut at {n}"), with_length(answer[..n].to_vec()))
+        }
         Wrong::Flip(at, by) if at < answer.len() => {
             let mut b = answer.to_vec();
             b[at] ^= by;
             (format!("byte {at} changed by {by:#x}"), with_length(b))
         }
         Wrong::Cut(_) | Wrong::Flip(..) => return None,
-        Wrong::Correlation => ("another correlation id".into(), with_length([&[0x55; 4], &answer[4..]].concat())),
+        Wrong::Correlation => {
+            ("another correlation id".into(), with_length([&[0x55; 4], &answer[4..]].concat()))
+        }
         Wrong::Length(n) => (format!("a length of {n}"), n.to_be_bytes().to_vec()),
-        Wrong::Twice => ("twice".into(), [with_length(answer.to_vec()), with_length(answer.to_vec())].concat()),
+        Wrong::Twice => {
+            ("twice".into(), [with_length(answer.to_vec()), with_length(answer.to_vec())].concat())
+        }
         Wrong::Longer => ("bytes behind it".into(), with_length([answer, &[0xff; 64]].concat())),
         Wrong::Hangup => ("the connection ends".into(), Vec::new()),
     };

@@ -21,7 +21,8 @@ use wellhead_record::{BatchBuilder, BuilderOptions, NO_HEADERS};
 use wellhead_wire::headers::{encode_request, encode_request_header};
 use wellhead_wire::messages::join_group_request::JoinGroupRequestProtocol;
 use wellhead_wire::messages::{
-    ApiVersionsRequest, ApiVersionsResponse, CreateTopicsRequest, CreateTopicsResponse, JoinGroupRequest, create_topics_request,
+    ApiVersionsRequest, ApiVersionsResponse, CreateTopicsRequest, CreateTopicsResponse,
+    JoinGroupRequest, create_topics_request,
 };
 use wellhead_wire::{Request, Writer};
 
@@ -55,11 +56,17 @@ fn node() -> Node {
         ("group.min.session.timeout.ms", "1"),
         ("group.max.session.timeout.ms", "1000"),
     ];
-    let properties: Vec<_> = properties.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect();
+    let properties: Vec<_> =
+        properties.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect();
     let broker = Broker::open(dir.path(), &properties).expect("an open broker");
     let mut node = Node { broker, _dir: dir, topic: TopicId::ZERO };
     let create = CreateTopicsRequest {
-        topics: vec![create_topics_request::CreatableTopic { name: "abc".into(), num_partitions: 2, replication_factor: 1, ..Default::default() }],
+        topics: vec![create_topics_request::CreatableTopic {
+            name: "abc".into(),
+            num_partitions: 2,
+            replication_factor: 1,
+            ..Default::default()
+        }],
         timeout_ms: 10_000,
         ..Default::default()
     };
@@ -75,7 +82,11 @@ fn runtime() -> tokio::runtime::Handle {
 
 impl Node {
     fn name(&self) -> String {
-        self.broker.embedded_address().strip_prefix("embedded:").expect("an embedded name").to_owned()
+        self.broker
+            .embedded_address()
+            .strip_prefix("embedded:")
+            .expect("an embedded name")
+            .to_owned()
     }
 
     fn ask<R: Request>(&self, request: &R, version: i16) -> R::Response {
@@ -83,10 +94,15 @@ impl Node {
         let bytes = runtime().block_on(async {
             let mut c = in_process::connect(&self.name()).expect("a connection");
             c.requests.send(frame).await.expect("sent");
-            let answer = tokio::time::timeout(PATIENCE, c.responses.recv()).await.expect("an answer in time").expect("an answer");
+            let answer = tokio::time::timeout(PATIENCE, c.responses.recv())
+                .await
+                .expect("an answer in time")
+                .expect("an answer");
             answer.into_bytes().expect("bytes")
         });
-        wellhead_wire::headers::decode_response::<R::Response>(&bytes, version).expect("a readable answer").1
+        wellhead_wire::headers::decode_response::<R::Response>(&bytes, version)
+            .expect("a readable answer")
+            .1
     }
 
     fn healthy(&self) {
@@ -138,7 +154,11 @@ async fn all<F: Future<Output = Outcome> + Unpin>(mut futures: Vec<F>) -> Vec<Ou
                 *d = Some(outcome);
             }
         }
-        if done.iter().all(Option::is_some) { Poll::Ready(done.iter().copied().flatten().collect()) } else { Poll::Pending }
+        if done.iter().all(Option::is_some) {
+            Poll::Ready(done.iter().copied().flatten().collect())
+        } else {
+            Poll::Pending
+        }
     })
     .await
 }
@@ -162,8 +182,8 @@ fn sensible(topic: TopicId) -> impl Fn(&str, &Field) -> Option<Content> {
                 // A member that a dead connection leaves behind is waited for as long.
                 "SessionTimeoutMs" => 20,
                 n if n.ends_with("Ms") => 1,
-                "PartitionIndex" | "Partition" | "PartitionIndexes" | "Partitions" | "PartitionIds" | "Index" | "SessionId" | "KeyType"
-                | "IsolationLevel" => 0,
+                "PartitionIndex" | "Partition" | "PartitionIndexes" | "Partitions"
+                | "PartitionIds" | "Index" | "SessionId" | "KeyType" | "IsolationLevel" => 0,
                 "ReplicaId"
                 | "SessionEpoch"
                 | "CurrentLeaderEpoch"
@@ -202,8 +222,14 @@ fn served(node: &Node, all: &[Message]) -> Vec<(Message, i16)> {
     let versions: ApiVersionsResponse = node.ask(&ApiVersionsRequest::default(), 2);
     let mut out = Vec::new();
     for api in versions.api_keys {
-        let m = all.iter().find(|m| m.kind == "request" && m.api_key == api.api_key).expect("a definition");
-        out.extend((api.min_version.max(m.valid.lo)..=api.max_version.min(m.valid.hi)).map(|v| (m.clone(), v)));
+        let m = all
+            .iter()
+            .find(|m| m.kind == "request" && m.api_key == api.api_key)
+            .expect("a definition");
+        out.extend(
+            (api.min_version.max(m.valid.lo)..=api.max_version.min(m.valid.hi))
+                .map(|v| (m.clone(), v)),
+        );
     }
     assert!(out.len() > 60, "{} requests are served", out.len());
     out
@@ -225,7 +251,8 @@ fn every_lie_is_answered_or_ends_its_connection() {
     // Everything once as it should be, so that what is made once is there.
     let rt = runtime();
     for (m, version) in &requests {
-        let frame = [header(m.api_key, *version), build(m, *version, &sensible(node.topic))].concat();
+        let frame =
+            [header(m.api_key, *version), build(m, *version, &sensible(node.topic))].concat();
         let outcome = rt.block_on(node.send(frame.into(), PATIENCE));
         assert_ne!(outcome, Outcome::Waits, "{} v{version}", m.name);
     }
@@ -238,7 +265,11 @@ fn every_lie_is_answered_or_ends_its_connection() {
         for place in &places {
             // Lies about lengths are the decoder's affair, which has seen them all; here they and the integers go on behind it.
             for lie in lies(&body, place) {
-                frames.push((lie.what, [&head[..], &lie.bytes].concat(), place.kind == Kind::Int && asks_to_wait(&place.path)));
+                frames.push((
+                    lie.what,
+                    [&head[..], &lie.bytes].concat(),
+                    place.kind == Kind::Int && asks_to_wait(&place.path),
+                ));
             }
         }
         for n in 0..body.len() {
@@ -256,11 +287,16 @@ fn every_lie_is_answered_or_ends_its_connection() {
             let outcomes = rt.block_on(async {
                 let mut under_way = Vec::new();
                 for (i, (_, frame, may_wait)) in some.iter().enumerate() {
-                    let (node, frame, wait) = (&node, frame.clone(), if *may_wait { SHORT } else { PATIENCE });
+                    let (node, frame, wait) =
+                        (&node, frame.clone(), if *may_wait { SHORT } else { PATIENCE });
                     let by_tcp = (n + i) % 8 == 0;
                     under_way.push(Box::pin(async move {
                         if by_tcp {
-                            node.send_tcp([&(frame.len() as i32).to_be_bytes()[..], &frame].concat(), wait).await
+                            node.send_tcp(
+                                [&(frame.len() as i32).to_be_bytes()[..], &frame].concat(),
+                                wait,
+                            )
+                            .await
                         } else {
                             node.send(frame.into(), wait).await
                         }
@@ -270,10 +306,19 @@ fn every_lie_is_answered_or_ends_its_connection() {
             });
             let peak = MEMORY.peak_usage().saturating_sub(before);
             for ((what, _, may_wait), outcome) in some.iter().zip(outcomes) {
-                assert!(*may_wait || outcome != Outcome::Waits, "{} v{version}, {what}: no answer", m.name);
+                assert!(
+                    *may_wait || outcome != Outcome::Waits,
+                    "{} v{version}, {what}: no answer",
+                    m.name
+                );
                 *count.entry(outcome).or_default() += 1;
             }
-            assert!(peak <= allowed(bytes), "{} v{version}, {} and what follows: {bytes} bytes took {peak} of memory", m.name, some[0].0);
+            assert!(
+                peak <= allowed(bytes),
+                "{} v{version}, {} and what follows: {bytes} bytes took {peak} of memory",
+                m.name,
+                some[0].0
+            );
             if peak > worst.0 {
                 worst = (peak, format!("{} v{version}, {} and what follows", m.name, some[0].0));
             }
@@ -286,10 +331,19 @@ fn every_lie_is_answered_or_ends_its_connection() {
     drop(node);
     let said = logged.text();
     let closed = said.lines().filter(|l| l.contains("connection closed")).count();
-    let left_out: usize = said.lines().filter_map(|l| l.split("left_out=").nth(1)?.split(' ').next()?.parse::<usize>().ok()).sum();
-    assert!(closed > 0 && closed + left_out <= count[&Outcome::Closed], "{closed} lines and {left_out} left out of {}", count[&Outcome::Closed]);
+    let left_out: usize = said
+        .lines()
+        .filter_map(|l| l.split("left_out=").nth(1)?.split(' ').next()?.parse::<usize>().ok())
+        .sum();
     assert!(
-        said.lines().filter(|l| l.contains("connection closed")).all(|l| l.contains("peer=127.0.0.1:") || l.contains("peer=embedded:")),
+        closed > 0 && closed + left_out <= count[&Outcome::Closed],
+        "{closed} lines and {left_out} left out of {}",
+        count[&Outcome::Closed]
+    );
+    assert!(
+        said.lines()
+            .filter(|l| l.contains("connection closed"))
+            .all(|l| l.contains("peer=127.0.0.1:") || l.contains("peer=embedded:")),
         "{said}"
     );
 }
@@ -302,7 +356,11 @@ fn wrong_keys_versions_and_sizes() {
     for key in [-1, 4, 7, 93, 1000, i16::MIN, i16::MAX] {
         for version in [-1, 0, 1, i16::MIN, i16::MAX] {
             let frame = [header(key, version), vec![0; 50]].concat();
-            assert_eq!(rt.block_on(node.send(frame.into(), PATIENCE)), Outcome::Closed, "API {key} v{version}");
+            assert_eq!(
+                rt.block_on(node.send(frame.into(), PATIENCE)),
+                Outcome::Closed,
+                "API {key} v{version}"
+            );
         }
     }
     for (m, _) in served(&node, &definitions()) {
@@ -317,7 +375,12 @@ fn wrong_keys_versions_and_sizes() {
     for size in [i32::MIN, -2, -1, 0, 1, 7, 104_857_601, i32::MAX, 0x1603_0100, 352_518_912] {
         let began = Instant::now();
         let bytes = [&size.to_be_bytes()[..], &[0; 100]].concat();
-        assert_eq!(rt.block_on(node.send_tcp(bytes, PATIENCE)), Outcome::Closed, "size {size} after {:?}", began.elapsed());
+        assert_eq!(
+            rt.block_on(node.send_tcp(bytes, PATIENCE)),
+            Outcome::Closed,
+            "size {size} after {:?}",
+            began.elapsed()
+        );
     }
     // The largest size that is accepted, and hardly any of it: nothing is allocated for what did not come.
     let before = MEMORY.current_usage();
@@ -325,7 +388,8 @@ fn wrong_keys_versions_and_sizes() {
     let mut held = Vec::new();
     for _ in 0..20 {
         held.push(rt.block_on(async {
-            let mut c = TcpStream::connect(node.broker.listen_addrs()[0]).await.expect("a connection");
+            let mut c =
+                TcpStream::connect(node.broker.listen_addrs()[0]).await.expect("a connection");
             c.write_all(&104_857_600i32.to_be_bytes()).await.expect("written");
             c.write_all(&[0; 5_000]).await.expect("written");
             c
@@ -336,7 +400,10 @@ fn wrong_keys_versions_and_sizes() {
     }
     node.healthy();
     let peak = MEMORY.peak_usage().saturating_sub(before);
-    assert!(peak < 20 * 200 * 1024, "20 connections that claim 100 MiB each and sent 5 kB took {peak}");
+    assert!(
+        peak < 20 * 200 * 1024,
+        "20 connections that claim 100 MiB each and sent 5 kB took {peak}"
+    );
 }
 
 /// Large frames of the smallest elements: what a handler makes of each element counts too.
@@ -351,7 +418,12 @@ fn many_small_elements_through_the_handlers() {
     for (m, version) in served(&node, &all).into_iter().rev() {
         let sensible = sensible(node.topic);
         let base = build(&m, version, &sensible);
-        let mut paths: Vec<_> = marks(&m, version, &base).expect("what was built can be walked").0.into_iter().map(|p| p.path).collect();
+        let mut paths: Vec<_> = marks(&m, version, &base)
+            .expect("what was built can be walked")
+            .0
+            .into_iter()
+            .map(|p| p.path)
+            .collect();
         paths.dedup();
         for path in paths {
             let of = |count: usize| {
@@ -362,7 +434,9 @@ fn many_small_elements_through_the_handlers() {
                     let below = p.starts_with(&path) && p[path.len()..].starts_with('.');
                     match f.ty {
                         Type::Array(_) if below => Some(Content::Count(0)),
-                        Type::String | Type::Bytes | Type::Records if below => Some(Content::Text(Vec::new())),
+                        Type::String | Type::Bytes | Type::Records if below => {
+                            Some(Content::Text(Vec::new()))
+                        }
                         _ => sensible(p, f),
                     }
                 })
@@ -388,7 +462,11 @@ fn many_small_elements_through_the_handlers() {
             // request takes, it takes each time.
             let within = std::iter::repeat_with(measure).take(2).find(|(peak, _)| *peak <= may);
             let (peak, took) = within.unwrap_or_else(measure);
-            assert!(peak <= may, "{} v{version}, {elements} of {path}: {len} bytes took {peak} of memory, {may} are allowed", m.name);
+            assert!(
+                peak <= may,
+                "{} v{version}, {elements} of {path}: {len} bytes took {peak} of memory, {may} are allowed",
+                m.name
+            );
             let w = worst.entry(path).or_insert((0, 0, Duration::ZERO));
             if peak > w.0 {
                 *w = (peak, version, took);
@@ -409,7 +487,8 @@ fn members_of_groups_keep_little_memory() {
     let _alone = alone();
     let node = node();
     let join = |bytes: usize| {
-        let protocol = JoinGroupRequestProtocol { name: "range".into(), metadata: vec![0; bytes].into() };
+        let protocol =
+            JoinGroupRequestProtocol { name: "range".into(), metadata: vec![0; bytes].into() };
         let request = JoinGroupRequest {
             group_id: "abc".into(),
             session_timeout_ms: 1_000,

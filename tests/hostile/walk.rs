@@ -155,7 +155,8 @@ impl Build<'_> {
 
 /// The places of a body that is right; None when it is not one of `m` in `version`. Also where it ends.
 pub fn marks(m: &Message, version: i16, body: &[u8]) -> Option<(Vec<Mark>, usize)> {
-    let mut w = Walk { m, version, flexible: version >= m.flexible_from, body, at: 0, marks: Vec::new() };
+    let mut w =
+        Walk { m, version, flexible: version >= m.flexible_from, body, at: 0, marks: Vec::new() };
     w.structure(&m.structs[0], &m.name)?;
     Some((w.marks, w.at))
 }
@@ -223,7 +224,9 @@ impl Walk<'_> {
             let tag = self.uvarint(Kind::Tag, path)?;
             let size = self.uvarint(Kind::TagSize, path)? as usize;
             let end = self.at.checked_add(size).filter(|e| *e <= self.body.len())?;
-            if let Some(f) = s.fields.iter().find(|f| f.tagged.has(self.version) && u64::from(f.tag) == tag) {
+            if let Some(f) =
+                s.fields.iter().find(|f| f.tagged.has(self.version) && u64::from(f.tag) == tag)
+            {
                 self.field(f, &format!("{path}.{}", f.name))?;
             }
             self.at = end;
@@ -305,15 +308,35 @@ pub fn lies(body: &[u8], mark: &Mark) -> Vec<Lie> {
             }
         }
         Kind::Long => {
-            for n in [-2, -1, 0, 1, i64::from(i16::MAX), i64::from(i32::MAX), i64::from(i32::MIN), remaining, remaining + 1] {
+            for n in [
+                -2,
+                -1,
+                0,
+                1,
+                i64::from(i16::MAX),
+                i64::from(i32::MAX),
+                i64::from(i32::MIN),
+                remaining,
+                remaining + 1,
+            ] {
                 lie(n.to_string(), &(n as i32).to_be_bytes());
             }
         }
         Kind::Compact | Kind::TagCount | Kind::TagSize => {
             let plus = u64::from(mark.kind == Kind::Compact);
             // What would be -2 and -1 in 32 bits, and the ends.
-            for n in [0, 1, 2, 1 << 15, 1 << 31, (1 << 31) - 1, u64::from(u32::MAX), u64::from(u32::MAX) - 1, remaining as u64, remaining as u64 + 1]
-            {
+            for n in [
+                0,
+                1,
+                2,
+                1 << 15,
+                1 << 31,
+                (1 << 31) - 1,
+                u64::from(u32::MAX),
+                u64::from(u32::MAX) - 1,
+                remaining as u64,
+                remaining as u64 + 1,
+            ] {
                 let mut by = Vec::new();
                 uvarint(&mut by, (n + plus).min(u64::from(u32::MAX)));
                 lie(n.to_string(), &by);
@@ -341,7 +364,10 @@ pub fn lies(body: &[u8], mark: &Mark) -> Vec<Lie> {
                     uvarint(&mut many, 100 + tag);
                     many.push(0);
                 });
-                out.push(Lie { what: format!("{} 20,000 unknown tags", mark.path), bytes: [&body[..mark.at], &many].concat() });
+                out.push(Lie {
+                    what: format!("{} 20,000 unknown tags", mark.path),
+                    bytes: [&body[..mark.at], &many].concat(),
+                });
             }
         }
         Kind::Tag => {
@@ -361,8 +387,14 @@ pub fn lies(body: &[u8], mark: &Mark) -> Vec<Lie> {
         Kind::Text => {
             lie("not UTF-8".into(), &vec![0xff; mark.len]);
             lie("cut UTF-8".into(), &[&vec![b'a'; mark.len - 1][..], &[0xe2]].concat());
-            lie("NUL and line ends".into(), &b"\0\n\r\0".iter().copied().cycle().take(mark.len).collect::<Vec<_>>());
-            lie("dots and slashes".into(), &b"../".iter().copied().cycle().take(mark.len).collect::<Vec<_>>());
+            lie(
+                "NUL and line ends".into(),
+                &b"\0\n\r\0".iter().copied().cycle().take(mark.len).collect::<Vec<_>>(),
+            );
+            lie(
+                "dots and slashes".into(),
+                &b"../".iter().copied().cycle().take(mark.len).collect::<Vec<_>>(),
+            );
         }
         Kind::There => {
             for n in [0u8, 2, 0x7f, 0x80, 0xff] {

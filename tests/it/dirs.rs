@@ -40,27 +40,46 @@ fn produce(broker: &Broker, topic: &str, partition: i32, value: &str) {
 /// What a partition holds. Without a consumer, whose group would make a topic of its own.
 fn read(broker: &Broker, topic: &str, partition: i32) -> Vec<String> {
     let partition = broker.node().partition(topic, partition).expect("it is in service");
-    let bytes = partition.log.read(0, 1 << 20, ReadUpTo::HighWatermark, true).expect("a read").to_bytes().expect("its bytes");
+    let bytes = partition
+        .log
+        .read(0, 1 << 20, ReadUpTo::HighWatermark, true)
+        .expect("a read")
+        .to_bytes()
+        .expect("its bytes");
     let mut out = Vec::new();
     for batch in Batches::new(&bytes).map(|b| b.expect("a batch")) {
         batch.verify_crc().expect("whole");
         let mut scratch = Vec::new();
         let records = batch.records(&mut scratch, 1 << 20).expect("records");
-        out.extend(records.map(|r| String::from_utf8_lossy(r.expect("a record").value.unwrap_or_default()).into_owned()));
+        out.extend(records.map(|r| {
+            String::from_utf8_lossy(r.expect("a record").value.unwrap_or_default()).into_owned()
+        }));
     }
     out
 }
 
 /// What DescribeLogDirs says: directory, error, partitions.
 fn described(broker: &Broker) -> Vec<(PathBuf, i16, Vec<String>)> {
-    let Ok(Address::Embedded(name)) = Address::parse(&broker.embedded_address()) else { panic!("an embedded address") };
+    let Ok(Address::Embedded(name)) = Address::parse(&broker.embedded_address()) else {
+        panic!("an embedded address")
+    };
     let mut end = in_process::connect(&name).expect("connecting");
-    end.requests.blocking_send(encode_request(&DescribeLogDirsRequest { topics: None }, 4, 1, None).expect("a request")).expect("sending");
+    end.requests
+        .blocking_send(
+            encode_request(&DescribeLogDirsRequest { topics: None }, 4, 1, None)
+                .expect("a request"),
+        )
+        .expect("sending");
     let frame = end.responses.blocking_recv().expect("an answer").into_bytes().expect("its bytes");
-    let answer: DescribeLogDirsResponse = decode_response::<DescribeLogDirsResponse>(&frame, 4).expect("it can be read").1;
+    let answer: DescribeLogDirsResponse =
+        decode_response::<DescribeLogDirsResponse>(&frame, 4).expect("it can be read").1;
     let one = |r: wellhead_wire::messages::describe_log_dirs_response::DescribeLogDirsResult| {
         let name = |t: &str, p: i32| format!("{t}-{p}");
-        let partitions = r.topics.iter().flat_map(|t| t.partitions.iter().map(|p| name(&t.name, p.partition_index))).collect();
+        let partitions = r
+            .topics
+            .iter()
+            .flat_map(|t| t.partitions.iter().map(|p| name(&t.name, p.partition_index)))
+            .collect();
         (r.log_dir.into(), r.error_code, partitions)
     };
     answer.results.into_iter().map(one).collect()
@@ -82,14 +101,19 @@ fn files(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 fn copy(from: &Path, to: &Path) {
     for (path, bytes) in files(from) {
         let to = to.join(path.strip_prefix(from).expect("it is below"));
-        if path.is_dir() { fs::create_dir_all(to).expect("a directory") } else { fs::write(to, bytes).expect("a copy") }
+        if path.is_dir() {
+            fs::create_dir_all(to).expect("a directory")
+        } else {
+            fs::write(to, bytes).expect("a copy")
+        }
     }
 }
 
 fn set_property(dir: &Path, key: &str, value: Option<&str>) {
     let path = dir.join("meta.properties");
     let text = fs::read_to_string(&path).expect("meta.properties");
-    let mut lines: Vec<String> = text.lines().filter(|l| !l.starts_with(&format!("{key}="))).map(str::to_owned).collect();
+    let mut lines: Vec<String> =
+        text.lines().filter(|l| !l.starts_with(&format!("{key}="))).map(str::to_owned).collect();
     lines.extend(value.map(|v| format!("{key}={v}")));
     fs::write(path, lines.join("\n") + "\n").expect("written");
 }
@@ -110,18 +134,28 @@ fn a_missing_directory_takes_its_own_partitions_out_of_service_and_no_others() {
         produce(&broker, "new", p, &format!("in {p}"));
     }
     let names = |names: &[&str]| names.iter().map(|n| (*n).to_owned()).collect::<Vec<_>>();
-    let whole = vec![(a.clone(), 0, names(&["new-1", "new-3", "old-0"])), (b.clone(), 0, names(&["new-0", "new-2"]))];
+    let whole = vec![
+        (a.clone(), 0, names(&["new-1", "new-3", "old-0"])),
+        (b.clone(), 0, names(&["new-0", "new-2"])),
+    ];
     assert_eq!(described(&broker), whole, "each goes where the fewest are");
     broker.close().expect("a clean stop");
     assert!(b.join("new-0").exists() && !b.join("__cluster_metadata-0").exists());
 
     let here = |broker: &Broker| {
         assert_eq!(read(broker, "old", 0), ["first"]);
-        assert_eq!((read(broker, "new", 1), read(broker, "new", 3)), (names(&["in 1"]), names(&["in 3"])));
+        assert_eq!(
+            (read(broker, "new", 1), read(broker, "new", 3)),
+            (names(&["in 1"]), names(&["in 3"]))
+        );
     };
     let gone = |broker: &Broker| {
         for p in [0, 2] {
-            assert_eq!(broker.node().partition("new", p).err(), Some(Code::KAFKA_STORAGE_ERROR), "new-{p}");
+            assert_eq!(
+                broker.node().partition("new", p).err(),
+                Some(Code::KAFKA_STORAGE_ERROR),
+                "new-{p}"
+            );
         }
     };
     fs::rename(&b, &away).expect("moved away");
@@ -132,7 +166,10 @@ fn a_missing_directory_takes_its_own_partitions_out_of_service_and_no_others() {
             fs::write(&b, "no directory").expect("written");
         }
         let said = Broker::inspect(&a, &of(&both)).expect("it would open").join("\n");
-        assert!(said.contains("more partition(s) are out of service until the directory is back"), "{said}");
+        assert!(
+            said.contains("more partition(s) are out of service until the directory is back"),
+            "{said}"
+        );
         let broker = open(&both);
         here(&broker);
         gone(&broker);
@@ -140,7 +177,10 @@ fn a_missing_directory_takes_its_own_partitions_out_of_service_and_no_others() {
         let name = format!("meanwhile-{something}");
         create(&broker, &name, 1);
         produce(&broker, &name, 0, "x");
-        assert_eq!(described(&broker)[1].1, if something { Code::KAFKA_STORAGE_ERROR.0 } else { 0 });
+        assert_eq!(
+            described(&broker)[1].1,
+            if something { Code::KAFKA_STORAGE_ERROR.0 } else { 0 }
+        );
         broker.close().expect("a clean stop");
     }
     // Left out of log.dirs it is missing as well.
@@ -153,18 +193,36 @@ fn a_missing_directory_takes_its_own_partitions_out_of_service_and_no_others() {
     fs::rename(&away, &b).expect("moved back");
     let broker = open(&[&b, &a]);
     here(&broker);
-    assert_eq!((read(&broker, "new", 0), read(&broker, "new", 2)), (names(&["in 0"]), names(&["in 2"])));
+    assert_eq!(
+        (read(&broker, "new", 0), read(&broker, "new", 2)),
+        (names(&["in 0"]), names(&["in 2"]))
+    );
     broker.close().expect("a clean stop");
 }
 
 /// Each row does something to a directory that was used (and one beside it), which then must not open, with these words.
 #[test]
 fn what_is_refused_is_said_and_left_as_it_was() {
-    type Case = (&'static str, fn(&Path, &Path), &'static [(&'static str, &'static str)], &'static [&'static str]);
+    type Case = (
+        &'static str,
+        fn(&Path, &Path),
+        &'static [(&'static str, &'static str)],
+        &'static [&'static str],
+    );
     let cases: &[Case] = &[
-        ("a later format", |a, _| set_property(a, "wellhead.format", Some("3")), &[], &["format \"3\"", "none later than 2", "or a later one"]),
+        (
+            "a later format",
+            |a, _| set_property(a, "wellhead.format", Some("3")),
+            &[],
+            &["format \"3\"", "none later than 2", "or a later one"],
+        ),
         ("no format", |a, _| set_property(a, "wellhead.format", Some("x")), &[], &["format \"x\""]),
-        ("a later Kafka", |a, _| set_property(a, "version", Some("2")), &[], &["meta.properties of version \"2\""]),
+        (
+            "a later Kafka",
+            |a, _| set_property(a, "version", Some("2")),
+            &[],
+            &["meta.properties of version \"2\""],
+        ),
         ("another node", |_, _| {}, &[("node.id", "7")], &["belongs to node 1", "node.id=1"]),
         (
             "the metadata left out",
@@ -195,7 +253,11 @@ fn what_is_refused_is_said_and_left_as_it_was() {
             "ZooKeeper's",
             |a, _| {
                 fs::remove_dir_all(a.join("__cluster_metadata-0")).unwrap();
-                fs::write(a.join("meta.properties"), "version=0\nbroker.id=1\ncluster.id=4l8n7ZddRcSWaDnUYGoKGg\n").unwrap();
+                fs::write(
+                    a.join("meta.properties"),
+                    "version=0\nbroker.id=1\ncluster.id=4l8n7ZddRcSWaDnUYGoKGg\n",
+                )
+                .unwrap();
             },
             &[],
             &["ZooKeeper", "KRaft"],
@@ -241,14 +303,27 @@ fn what_is_refused_is_said_and_left_as_it_was() {
             let mut all = of(&[&a, &b]);
             all.extend(properties.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())));
             let before = files(root.path());
-            let Err(inspected) = Broker::inspect(&a, &all) else { panic!("{name}: inspect finds nothing") };
+            let Err(inspected) = Broker::inspect(&a, &all) else {
+                panic!("{name}: inspect finds nothing")
+            };
             let Err(refused) = Broker::open(&a, &all) else { panic!("{name}: it opened") };
-            assert_eq!((inspected.code, inspected.message()), (refused.code, refused.message()), "{name}");
+            assert_eq!(
+                (inspected.code, inspected.message()),
+                (refused.code, refused.message()),
+                "{name}"
+            );
             for word in *words {
-                assert!(refused.message().contains(word), "{name}: {word:?} is missing in {refused}");
+                assert!(
+                    refused.message().contains(word),
+                    "{name}: {word:?} is missing in {refused}"
+                );
             }
             let after = files(root.path());
-            let changed: Vec<_> = before.keys().chain(after.keys()).filter(|p| before.get(*p) != after.get(*p)).collect();
+            let changed: Vec<_> = before
+                .keys()
+                .chain(after.keys())
+                .filter(|p| before.get(*p) != after.get(*p))
+                .collect();
             assert!(changed.is_empty(), "{name} (clean: {clean}): {changed:?}");
         }
     }
@@ -257,7 +332,10 @@ fn what_is_refused_is_said_and_left_as_it_was() {
 #[test]
 fn a_directory_without_its_properties_is_served_under_a_new_id() {
     let dir = tempfile::tempdir().expect("a directory");
-    assert!(Broker::inspect(&dir.path().join("none"), &[]).expect("a new one").is_empty() && !dir.path().join("none").exists());
+    assert!(
+        Broker::inspect(&dir.path().join("none"), &[]).expect("a new one").is_empty()
+            && !dir.path().join("none").exists()
+    );
     let broker = open(&[dir.path()]);
     create(&broker, "t", 1);
     produce(&broker, "t", 0, "kept");
@@ -267,7 +345,10 @@ fn a_directory_without_its_properties_is_served_under_a_new_id() {
     assert!(Broker::inspect(dir.path(), &[]).expect("it would open").is_empty());
     fs::remove_file(dir.path().join("meta.properties")).expect("lost");
     let said = Broker::inspect(dir.path(), &[]).expect("it would open");
-    assert!(said.len() == 1 && said[0].contains("meta.properties") && said[0].contains("cluster.id"), "{said:?}");
+    assert!(
+        said.len() == 1 && said[0].contains("meta.properties") && said[0].contains("cluster.id"),
+        "{said:?}"
+    );
     let broker = open(&[dir.path()]);
     assert_eq!(read(&broker, "t", 0), ["kept"]);
     assert_ne!(broker.cluster_id(), id);

@@ -2,7 +2,9 @@
 
 use std::path::Path;
 use std::time::{Duration, Instant};
-use wellhead::{Admin, Broker, Code, Consumer, Event, Producer, ProducerRecord, TopicPartition, admin::NewTopic};
+use wellhead::{
+    Admin, Broker, Code, Consumer, Event, Producer, ProducerRecord, TopicPartition, admin::NewTopic,
+};
 
 pub(crate) const WAIT: Duration = Duration::from_secs(20);
 
@@ -11,15 +13,23 @@ pub(crate) fn open(dir: &Path) -> Broker {
 }
 
 fn pairs<'a>(b: &'a str, group: &'a str) -> [(&'static str, &'a str); 4] {
-    [("bootstrap.servers", b), ("group.id", group), ("auto.offset.reset", "earliest"), ("enable.auto.commit", "false")]
+    [
+        ("bootstrap.servers", b),
+        ("group.id", group),
+        ("auto.offset.reset", "earliest"),
+        ("enable.auto.commit", "false"),
+    ]
 }
 
 /// Produces `n` records with their number as value, and waits until all are acknowledged.
 fn produce(bootstrap: &str, topic: &str, from: u64, n: u64, extra: &[(&str, &str)]) {
-    let p = Producer::new([("bootstrap.servers", bootstrap)].iter().chain(extra).copied()).expect("a producer");
+    let p = Producer::new([("bootstrap.servers", bootstrap)].iter().chain(extra).copied())
+        .expect("a producer");
     for i in from..from + n {
         let value = i.to_string();
-        while let Err(e) = p.send(&ProducerRecord::to(topic).partition(0).value(value.as_bytes()).token(i)) {
+        while let Err(e) =
+            p.send(&ProducerRecord::to(topic).partition(0).value(value.as_bytes()).token(i))
+        {
             assert_eq!(e.code, Code::QUEUE_FULL, "{e}");
             assert!(p.poll_reports(1000, WAIT).iter().all(|r| r.error.is_none()));
         }
@@ -39,7 +49,13 @@ fn read(c: &Consumer, n: usize) -> Vec<(i64, u64)> {
             match e {
                 Event::Records(set) => {
                     for r in set.iter() {
-                        out.push((r.offset, std::str::from_utf8(r.value.expect("a value")).expect("text").parse().expect("a number")));
+                        out.push((
+                            r.offset,
+                            std::str::from_utf8(r.value.expect("a value"))
+                                .expect("text")
+                                .parse()
+                                .expect("a number"),
+                        ));
                     }
                 }
                 Event::Error(e) => panic!("{e}"),
@@ -84,7 +100,13 @@ fn every_codec_and_acks_reads_back_by_replay() {
     for codec in ["none", "gzip", "snappy", "lz4", "zstd"] {
         for acks in ["1", "all"] {
             let idempotent = if acks == "all" { "true" } else { "false" };
-            produce(&b, "codecs", next, 300, &[("compression.type", codec), ("acks", acks), ("enable.idempotence", idempotent)]);
+            produce(
+                &b,
+                "codecs",
+                next,
+                300,
+                &[("compression.type", codec), ("acks", acks), ("enable.idempotence", idempotent)],
+            );
             next += 300;
         }
     }
@@ -100,7 +122,9 @@ fn every_codec_and_acks_reads_back_by_replay() {
 fn a_second_broker_on_the_directory_is_refused() {
     let dir = tempfile::tempdir().expect("a directory");
     let broker = open(dir.path());
-    let Err(second) = Broker::open(dir.path(), &[]) else { panic!("two brokers hold one directory") };
+    let Err(second) = Broker::open(dir.path(), &[]) else {
+        panic!("two brokers hold one directory")
+    };
     assert!(second.to_string().contains(&*dir.path().to_string_lossy()), "{second}");
     broker.close().expect("a clean stop");
     drop(broker);
@@ -112,9 +136,17 @@ fn admin_makes_and_removes_topics() {
     let dir = tempfile::tempdir().expect("a directory");
     let broker = open(dir.path());
     let admin = Admin::new([("bootstrap.servers", broker.bootstrap_servers())]).expect("an admin");
-    let new = |n: &str| NewTopic { name: n.into(), partitions: 3, replication: -1, ..NewTopic::default() };
+    let new = |n: &str| NewTopic {
+        name: n.into(),
+        partitions: 3,
+        replication: -1,
+        ..NewTopic::default()
+    };
     let made = admin.create_topics(&[new("a"), new("bad/name")], WAIT, false).expect("create");
-    assert!(made[0].1.is_ok() && made[1].1.as_ref().is_err_and(|e| e.code == Code::TOPIC_EXCEPTION), "{made:?}");
+    assert!(
+        made[0].1.is_ok() && made[1].1.as_ref().is_err_and(|e| e.code == Code::TOPIC_EXCEPTION),
+        "{made:?}"
+    );
     let again = admin.create_topics(&[new("a")], WAIT, false).expect("create");
     assert!(again[0].1.as_ref().is_err_and(|e| e.code == Code::TOPIC_ALREADY_EXISTS), "{again:?}");
     assert_eq!(admin.describe_topics(&["a"], WAIT).expect("describe")[0].partitions.len(), 3);
@@ -131,20 +163,34 @@ fn a_new_topic_does_not_get_what_an_interrupted_deletion_left() {
     produce(&broker.bootstrap_servers(), "old", 0, 10, &[]);
     broker.close().expect("a clean stop");
     drop(broker);
-    std::fs::rename(dir.path().join("old-0"), dir.path().join("new-0")).expect("left by a deletion");
+    std::fs::rename(dir.path().join("old-0"), dir.path().join("new-0"))
+        .expect("left by a deletion");
     std::fs::remove_file(dir.path().join("new-0/partition.metadata")).expect("lost with the power");
 
     let broker = open(dir.path());
     let admin = Admin::new([("bootstrap.servers", broker.bootstrap_servers())]).expect("an admin");
-    let topic = NewTopic { name: "new".into(), partitions: 1, replication: -1, ..NewTopic::default() };
+    let topic =
+        NewTopic { name: "new".into(), partitions: 1, replication: -1, ..NewTopic::default() };
     for (_, r) in admin.create_topics(&[topic], WAIT, false).expect("create") {
         r.expect("it is created");
     }
     let c = Consumer::new([("bootstrap.servers", broker.bootstrap_servers())]).expect("a consumer");
-    assert_eq!(c.query_watermarks(&TopicPartition::new("new", 0), WAIT).expect("watermarks"), (0, 0));
-    let names: Vec<String> =
-        std::fs::read_dir(dir.path()).expect("the directory").flatten().map(|e| e.file_name().to_string_lossy().into_owned()).collect();
-    assert!(names.iter().any(|n| n.starts_with("new-0.") && n.ends_with("-stray")), "it is kept aside: {names:?}");
+    assert_eq!(
+        c.query_watermarks(&TopicPartition::new("new", 0), WAIT).expect("watermarks"),
+        (0, 0)
+    );
+    let names: Vec<String> = std::fs::read_dir(dir.path())
+        .expect("the directory")
+        .flatten()
+        .map(|e| e.file_name().to_string_lossy().into_owned())
+        .collect();
+    assert!(
+        names.iter().any(|n| n.starts_with("new-0.") && n.ends_with("-stray")),
+        "it is kept aside: {names:?}"
+    );
     produce(&broker.bootstrap_servers(), "new", 0, 3, &[]);
-    assert_eq!(c.query_watermarks(&TopicPartition::new("new", 0), WAIT).expect("watermarks"), (0, 3));
+    assert_eq!(
+        c.query_watermarks(&TopicPartition::new("new", 0), WAIT).expect("watermarks"),
+        (0, 3)
+    );
 }

@@ -7,7 +7,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex};
 use std::thread::JoinHandle;
 use std::time::Instant;
-use wellhead::{Admin, Broker, Code, Consumer, Event, Producer, ProducerRecord, TopicPartition, admin::NewTopic};
+use wellhead::{
+    Admin, Broker, Code, Consumer, Event, Producer, ProducerRecord, TopicPartition, admin::NewTopic,
+};
 use wellhead_net::{Address, in_process};
 use wellhead_wire::Request;
 use wellhead_wire::headers::{decode_response, encode_request};
@@ -37,7 +39,12 @@ impl Board {
         let mut seen = self.seen.lock().expect("the board");
         while !done(&seen) {
             let left = end.saturating_duration_since(Instant::now());
-            assert!(!left.is_zero(), "waiting for {what}: {} records, {:?}", seen.records.len(), seen.assigned);
+            assert!(
+                !left.is_zero(),
+                "waiting for {what}: {} records, {:?}",
+                seen.records.len(),
+                seen.assigned
+            );
             seen = self.changed.wait_timeout(seen, left).expect("the board").0;
         }
     }
@@ -47,9 +54,13 @@ impl Board {
     /// Every partition has exactly one of `members`, and each of them some.
     fn wait_for_share(&self, members: &[&str]) {
         self.wait("a share for each", |s| {
-            let mut all: Vec<i32> = members.iter().flat_map(|m| s.assigned.get(m).cloned().unwrap_or_default()).collect();
+            let mut all: Vec<i32> = members
+                .iter()
+                .flat_map(|m| s.assigned.get(m).cloned().unwrap_or_default())
+                .collect();
             all.sort_unstable();
-            all.iter().copied().eq(0..PARTITIONS) && members.iter().all(|m| s.assigned.get(m).is_some_and(|a| !a.is_empty()))
+            all.iter().copied().eq(0..PARTITIONS)
+                && members.iter().all(|m| s.assigned.get(m).is_some_and(|a| !a.is_empty()))
         });
     }
 }
@@ -72,7 +83,9 @@ impl Member {
                 let mut seen = board.seen.lock().expect("the board");
                 for e in events {
                     match e {
-                        Event::Records(set) => set.iter().for_each(|r| *seen.records.entry((set.partition, r.offset)).or_default() += 1),
+                        Event::Records(set) => set.iter().for_each(|r| {
+                            *seen.records.entry((set.partition, r.offset)).or_default() += 1
+                        }),
                         Event::Error(e) => panic!("{name}: {e}"),
                         _ => {}
                     }
@@ -94,7 +107,11 @@ impl Member {
     }
 }
 
-fn pairs(broker: &Broker, group: &str, more: &[(&'static str, &str)]) -> Vec<(&'static str, String)> {
+fn pairs(
+    broker: &Broker,
+    group: &str,
+    more: &[(&'static str, &str)],
+) -> Vec<(&'static str, String)> {
     let mut out = vec![
         ("bootstrap.servers", broker.bootstrap_servers()),
         ("group.id", group.to_owned()),
@@ -109,7 +126,12 @@ fn pairs(broker: &Broker, group: &str, more: &[(&'static str, &str)]) -> Vec<(&'
 
 fn create(broker: &Broker) -> Admin {
     let admin = Admin::new([("bootstrap.servers", broker.bootstrap_servers())]).expect("an admin");
-    let topic = NewTopic { name: "t".into(), partitions: PARTITIONS, replication: -1, ..NewTopic::default() };
+    let topic = NewTopic {
+        name: "t".into(),
+        partitions: PARTITIONS,
+        replication: -1,
+        ..NewTopic::default()
+    };
     assert!(admin.create_topics(&[topic], WAIT, false).expect("create")[0].1.is_ok());
     admin
 }
@@ -118,7 +140,8 @@ fn create(broker: &Broker) -> Admin {
 fn produce(broker: &Broker, n: usize) {
     let p = Producer::new([("bootstrap.servers", broker.bootstrap_servers())]).expect("a producer");
     for i in 0..n * PARTITIONS as usize {
-        p.send(&ProducerRecord::to("t").partition(i as i32 % PARTITIONS).value(b"x")).expect("send");
+        p.send(&ProducerRecord::to("t").partition(i as i32 % PARTITIONS).value(b"x"))
+            .expect("send");
     }
     assert_eq!(p.flush(WAIT), 0);
     p.close(WAIT);
@@ -131,7 +154,13 @@ fn members_come_and_go_and_every_record_is_read_once() {
         let broker = open(dir.path());
         let admin = create(&broker);
         let board = Arc::new(Board::default());
-        let member = |name| Member::start(name, &board, pairs(&broker, "g", &[("partition.assignment.strategy", strategy)]));
+        let member = |name| {
+            Member::start(
+                name,
+                &board,
+                pairs(&broker, "g", &[("partition.assignment.strategy", strategy)]),
+            )
+        };
         produce(&broker, 100);
         let a = member("a");
         board.wait_for_records(600);
@@ -142,8 +171,12 @@ fn members_come_and_go_and_every_record_is_read_once() {
         board.wait_for_share(&["a", "b", "c"]);
         produce(&broker, 100);
         board.wait_for_records(1800);
-        let described = admin.describe_groups(&["g"], WAIT).expect("describe").remove(0).1.expect("a group");
-        assert_eq!((described.state.as_str(), described.protocol.as_str(), described.members.len()), ("Stable", strategy, 3));
+        let described =
+            admin.describe_groups(&["g"], WAIT).expect("describe").remove(0).1.expect("a group");
+        assert_eq!(
+            (described.state.as_str(), described.protocol.as_str(), described.members.len()),
+            ("Stable", strategy, 3)
+        );
         assert_eq!(described.members.iter().map(|m| m.assignment.len()).sum::<usize>(), 6);
         // The leader goes, the others take over what it had.
         a.leave();
@@ -152,7 +185,8 @@ fn members_come_and_go_and_every_record_is_read_once() {
         board.wait_for_records(2400);
         b.leave();
         c.leave();
-        let twice = board.seen.lock().expect("the board").records.values().filter(|n| **n > 1).count();
+        let twice =
+            board.seen.lock().expect("the board").records.values().filter(|n| **n > 1).count();
         assert_eq!(twice, 0, "{strategy}: {twice} records were read more than once");
         let committed = admin.list_group_offsets("g", None, false, WAIT).expect("offsets");
         assert_eq!(committed.iter().map(|o| o.offset).sum::<i64>(), 2400, "{strategy}");
@@ -165,12 +199,19 @@ fn a_static_member_comes_back_to_what_it_had() {
     let broker = open(dir.path());
     let admin = create(&broker);
     let board = Arc::new(Board::default());
-    let member = |name: &'static str| Member::start(name, &board, pairs(&broker, "g", &[("group.instance.id", name)]));
+    let member = |name: &'static str| {
+        Member::start(name, &board, pairs(&broker, "g", &[("group.instance.id", name)]))
+    };
     let (a, b) = (member("a"), member("b"));
     board.wait_for_share(&["a", "b"]);
     let assignment = |of: &str| {
-        let g = admin.describe_groups(&["g"], WAIT).expect("describe").remove(0).1.expect("a group");
-        let m = g.members.into_iter().find(|m| m.group_instance_id.as_deref() == Some(of)).expect("the member");
+        let g =
+            admin.describe_groups(&["g"], WAIT).expect("describe").remove(0).1.expect("a group");
+        let m = g
+            .members
+            .into_iter()
+            .find(|m| m.group_instance_id.as_deref() == Some(of))
+            .expect("the member");
         (m.member_id, m.assignment)
     };
     let (id, had) = assignment("b");
@@ -196,10 +237,20 @@ fn an_administrator_moves_and_deletes_a_group() {
     let a = Member::start("a", &board, pairs(&broker, "g", &[]));
     board.wait_for_records(300);
     // Nobody moves the offsets of a group that lives.
-    let at = |offset| (0..PARTITIONS).map(|p| TopicPartition::new("t", p).at(offset)).collect::<Vec<_>>();
+    let at = |offset| {
+        (0..PARTITIONS).map(|p| TopicPartition::new("t", p).at(offset)).collect::<Vec<_>>()
+    };
     let refused = admin.alter_group_offsets("g", &at(10), WAIT).expect("alter");
-    assert!(refused.iter().all(|o| o.error.as_ref().is_some_and(|e| e.code == Code::UNKNOWN_MEMBER_ID)), "{refused:?}");
-    assert!(admin.delete_groups(&["g"], WAIT).expect("delete")[0].1.as_ref().is_err_and(|e| e.code == Code::NON_EMPTY_GROUP));
+    assert!(
+        refused.iter().all(|o| o.error.as_ref().is_some_and(|e| e.code == Code::UNKNOWN_MEMBER_ID)),
+        "{refused:?}"
+    );
+    assert!(
+        admin.delete_groups(&["g"], WAIT).expect("delete")[0]
+            .1
+            .as_ref()
+            .is_err_and(|e| e.code == Code::NON_EMPTY_GROUP)
+    );
     a.leave();
     let moved = admin.alter_group_offsets("g", &at(10), WAIT).expect("alter");
     assert!(moved.iter().all(|o| o.error.is_none()), "{moved:?}");
@@ -209,7 +260,10 @@ fn an_administrator_moves_and_deletes_a_group() {
     assert!(board.seen.lock().expect("the board").records.keys().all(|(_, offset)| *offset >= 10));
     a.leave();
     let (groups, errors) = admin.list_groups(&["Empty"], &[], WAIT).expect("list");
-    assert!(errors.is_empty() && groups.len() == 1 && groups[0].group_id == "g", "{groups:?} {errors:?}");
+    assert!(
+        errors.is_empty() && groups.len() == 1 && groups[0].group_id == "g",
+        "{groups:?} {errors:?}"
+    );
     assert!(admin.delete_groups(&["g"], WAIT).expect("delete")[0].1.is_ok());
     assert!(admin.list_groups(&[], &[], WAIT).expect("list").0.is_empty());
 }
@@ -219,12 +273,18 @@ struct Raw(in_process::ClientEnd);
 
 impl Raw {
     fn connect(broker: &Broker) -> Self {
-        let Ok(Address::Embedded(name)) = Address::parse(&broker.embedded_address()) else { panic!("an embedded address") };
+        let Ok(Address::Embedded(name)) = Address::parse(&broker.embedded_address()) else {
+            panic!("an embedded address")
+        };
         Self(in_process::connect(&name).expect("connecting"))
     }
     fn call<R: Request>(&mut self, version: i16, request: &R) -> R::Response {
-        self.0.requests.blocking_send(encode_request(request, version, 1, Some("raw")).expect("a request")).expect("sending");
-        let frame = self.0.responses.blocking_recv().expect("a response").into_bytes().expect("its bytes");
+        self.0
+            .requests
+            .blocking_send(encode_request(request, version, 1, Some("raw")).expect("a request"))
+            .expect("sending");
+        let frame =
+            self.0.responses.blocking_recv().expect("a response").into_bytes().expect("its bytes");
         decode_response::<R::Response>(&frame, version).expect("a response that can be read").1
     }
 }
@@ -233,19 +293,32 @@ impl Raw {
 /// group stood still.
 #[test]
 fn a_member_whose_subscription_cannot_be_read_gets_nothing_and_holds_up_nobody() {
-    let garbage: &[&[u8]] =
-        &[b"", b"\0", b"\xff\xff\xff\xff\xff\xff", &[0, 1, 0x7f, 0xff, 0xff, 0xff], &[0, 1, 0, 0, 0, 1, 0x7f, 0xff, b't'], &[0x55; 4096]];
+    let garbage: &[&[u8]] = &[
+        b"",
+        b"\0",
+        b"\xff\xff\xff\xff\xff\xff",
+        &[0, 1, 0x7f, 0xff, 0xff, 0xff],
+        &[0, 1, 0, 0, 0, 1, 0x7f, 0xff, b't'],
+        &[0x55; 4096],
+    ];
     for strategy in ["range", "roundrobin", "cooperative-sticky"] {
         let dir = tempfile::tempdir().expect("a directory");
         let broker = open(dir.path());
         create(&broker);
         let board = Arc::new(Board::default());
-        let a = Member::start("a", &board, pairs(&broker, "g", &[("partition.assignment.strategy", strategy)]));
+        let a = Member::start(
+            "a",
+            &board,
+            pairs(&broker, "g", &[("partition.assignment.strategy", strategy)]),
+        );
         board.wait_for_share(&["a"]);
         let mut raw = Raw::connect(&broker);
         let mut id = String::new();
         for (i, metadata) in garbage.iter().enumerate() {
-            let protocol = JoinGroupRequestProtocol { name: strategy.into(), metadata: metadata.to_vec().into() };
+            let protocol = JoinGroupRequestProtocol {
+                name: strategy.into(),
+                metadata: metadata.to_vec().into(),
+            };
             let mut join = JoinGroupRequest {
                 group_id: "g".into(),
                 session_timeout_ms: 60_000,
@@ -260,17 +333,38 @@ fn a_member_whose_subscription_cannot_be_read_gets_nothing_and_holds_up_nobody()
             }
             let joined = raw.call(9, &join);
             id.clone_from(&join.member_id);
-            assert!(joined.error_code == 0 && joined.leader != id, "{strategy}, {i}: the reader stays the leader");
+            assert!(
+                joined.error_code == 0 && joined.leader != id,
+                "{strategy}, {i}: the reader stays the leader"
+            );
             let generation_id = joined.generation_id;
-            let sync = SyncGroupRequest { group_id: "g".into(), generation_id, member_id: id.clone(), ..SyncGroupRequest::default() };
-            let synced = raw.call(5, &SyncGroupRequest { protocol_type: Some("consumer".into()), protocol_name: Some(strategy.into()), ..sync });
+            let sync = SyncGroupRequest {
+                group_id: "g".into(),
+                generation_id,
+                member_id: id.clone(),
+                ..SyncGroupRequest::default()
+            };
+            let synced = raw.call(
+                5,
+                &SyncGroupRequest {
+                    protocol_type: Some("consumer".into()),
+                    protocol_name: Some(strategy.into()),
+                    ..sync
+                },
+            );
             assert_eq!(synced.error_code, 0, "{strategy}, {i}");
-            let got = wellhead_client::assignor::decode_assignment(&synced.assignment).expect("an assignment");
+            let got = wellhead_client::assignor::decode_assignment(&synced.assignment)
+                .expect("an assignment");
             assert!(got.is_empty(), "{strategy}, {i}: {got:?}");
             // The others go on, and nobody asks for another round.
             produce(&broker, 10);
             board.wait_for_records((i + 1) * 10 * PARTITIONS as usize);
-            let beat = HeartbeatRequest { group_id: "g".into(), generation_id, member_id: id.clone(), group_instance_id: None };
+            let beat = HeartbeatRequest {
+                group_id: "g".into(),
+                generation_id,
+                member_id: id.clone(),
+                group_instance_id: None,
+            };
             assert_eq!(raw.call(4, &beat).error_code, 0, "{strategy}, {i}: the group is at rest");
         }
         a.leave();

@@ -20,13 +20,20 @@ fn run(bootstrap: &str, group: Option<&str>, want: i64) {
     config.create_sources = true;
     config.client.extend(group.map(|g| ("group.id".to_owned(), g.to_owned())));
     config.client.push(("enable.auto.commit".to_owned(), "true".to_owned()));
-    let app = App::start(&b.plan().expect("a plan"), Functions::default(), config).expect("it starts");
+    let app =
+        App::start(&b.plan().expect("a plan"), Functions::default(), config).expect("it starts");
     app.wait_running(WAIT).expect("it runs");
     app.catch_up(WAIT).expect("it counts");
     let end = Instant::now() + Duration::from_secs(60);
     loop {
         let table = app.table(counts.node(), WAIT).expect("the table");
-        let n = table.column("n").expect("its count").as_primitive::<Int64Type>().values().iter().sum::<i64>();
+        let n = table
+            .column("n")
+            .expect("its count")
+            .as_primitive::<Int64Type>()
+            .values()
+            .iter()
+            .sum::<i64>();
         if n == want {
             break;
         }
@@ -58,8 +65,10 @@ fn what_was_counted_under_another_group_goes_on() {
     let moved = admin.alter_group_offsets(NAMED, &left, WAIT).expect("they are taken");
     assert!(moved.iter().all(|o| o.error.is_none()), "{moved:?}");
     admin.delete_groups(&[APPLICATION], WAIT).expect("an answer")[0].1.as_ref().expect("it goes");
-    let partitions = admin.metadata(Some("in"), WAIT).expect("metadata").topics[0].partitions.len() as i32;
-    let all: Vec<_> = (0..partitions).map(|p| TopicPartition::new("in", p).at(OFFSET_END)).collect();
+    let partitions =
+        admin.metadata(Some("in"), WAIT).expect("metadata").topics[0].partitions.len() as i32;
+    let all: Vec<_> =
+        (0..partitions).map(|p| TopicPartition::new("in", p).at(OFFSET_END)).collect();
     admin.delete_records(&all, WAIT).expect("they go");
 
     run(&bootstrap, Some(NAMED), 60);

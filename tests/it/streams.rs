@@ -15,8 +15,15 @@ use wellhead::{Admin, Broker, Consumer, Event, Producer, ProducerRecord, TopicPa
 
 fn topics(bootstrap: &str, list: &[(&str, i32)]) {
     let admin = Admin::new([("bootstrap.servers", bootstrap)]).expect("an admin");
-    let new: Vec<NewTopic> =
-        list.iter().map(|(n, p)| NewTopic { name: (*n).to_owned(), partitions: *p, replication: -1, ..NewTopic::default() }).collect();
+    let new: Vec<NewTopic> = list
+        .iter()
+        .map(|(n, p)| NewTopic {
+            name: (*n).to_owned(),
+            partitions: *p,
+            replication: -1,
+            ..NewTopic::default()
+        })
+        .collect();
     for (_, r) in admin.create_topics(&new, WAIT, false).expect("create") {
         r.expect("it is created");
     }
@@ -25,7 +32,11 @@ fn topics(bootstrap: &str, list: &[(&str, i32)]) {
 fn produce(bootstrap: &str, topic: &str, records: impl IntoIterator<Item = (i32, String, i64)>) {
     let p = Producer::new([("bootstrap.servers", bootstrap)]).expect("a producer");
     for (partition, value, timestamp_ms) in records {
-        p.send(&ProducerRecord { timestamp_ms, ..ProducerRecord::to(topic).partition(partition).value(value.as_bytes()) }).expect("send");
+        p.send(&ProducerRecord {
+            timestamp_ms,
+            ..ProducerRecord::to(topic).partition(partition).value(value.as_bytes())
+        })
+        .expect("send");
     }
     assert_eq!(p.flush(WAIT), 0);
     assert!(p.poll_reports(usize::MAX, Duration::ZERO).iter().all(|r| r.error.is_none()));
@@ -33,13 +44,19 @@ fn produce(bootstrap: &str, topic: &str, records: impl IntoIterator<Item = (i32,
 
 /// Everything in a topic by now, as text: (key, value), per partition in order.
 fn read_all(bootstrap: &str, topic: &str) -> Vec<(String, String)> {
-    let c =
-        Consumer::new([("bootstrap.servers", bootstrap), ("enable.partition.eof", "true"), ("auto.offset.reset", "earliest")]).expect("a consumer");
+    let c = Consumer::new([
+        ("bootstrap.servers", bootstrap),
+        ("enable.partition.eof", "true"),
+        ("auto.offset.reset", "earliest"),
+    ])
+    .expect("a consumer");
     let m = c.metadata(Some(topic), WAIT).expect("metadata");
     let n = m.topics[0].partitions.len();
-    c.assign(&(0..n as i32).map(|p| TopicPartition::new(topic, p).at(-2)).collect::<Vec<_>>()).expect("assign");
+    c.assign(&(0..n as i32).map(|p| TopicPartition::new(topic, p).at(-2)).collect::<Vec<_>>())
+        .expect("assign");
     let (mut out, mut ends, until) = (Vec::new(), 0, Instant::now() + WAIT);
-    let text = |b: Option<&[u8]>| b.map(|b| String::from_utf8_lossy(b).into_owned()).unwrap_or_default();
+    let text =
+        |b: Option<&[u8]>| b.map(|b| String::from_utf8_lossy(b).into_owned()).unwrap_or_default();
     while ends < n {
         assert!(Instant::now() < until, "the ends of {topic} are not reached");
         for e in c.poll(100_000, Duration::from_millis(100)).expect("poll") {
@@ -70,7 +87,10 @@ fn until(what: &str, mut ok: impl FnMut() -> bool) {
 
 fn words() -> (Plan, usize) {
     let b = Builder::new();
-    let words = b.stream(Source::text("lines")).select([("word", "split(lower(value), ' ')")]).explode("word");
+    let words = b
+        .stream(Source::text("lines"))
+        .select([("word", "split(lower(value), ' ')")])
+        .explode("word");
     let counts = words.group_by(&["word"]).agg(&[count("n")]);
     counts.to("counts");
     (b.plan().expect("a plan"), counts.node())
@@ -91,12 +111,20 @@ fn a_word_count_goes_on_after_a_restart_and_counts_nothing_twice() {
         produce(&bootstrap, "lines", (0..100).map(line));
         let app = App::start(&plan, Functions::default(), config.clone()).expect("it starts");
         app.wait_running(WAIT).expect("it runs");
-        let want: BTreeMap<String, i64> =
-            [("the", 200), ("cat", 100), ("and", 100), ("dog", 100)].into_iter().map(|(w, n)| (w.to_owned(), n * round)).collect();
-        until("every word", || rows(&app.table(node, WAIT).expect("the table"), "word", "n") == want);
+        let want: BTreeMap<String, i64> = [("the", 200), ("cat", 100), ("and", 100), ("dog", 100)]
+            .into_iter()
+            .map(|(w, n)| (w.to_owned(), n * round))
+            .collect();
+        until("every word", || {
+            rows(&app.table(node, WAIT).expect("the table"), "word", "n") == want
+        });
         let m = app.metrics(WAIT).expect("metrics");
         if round > 1 {
-            assert_eq!((m.restored_snapshot, m.restored_changelog), (4, 0), "the state came from the snapshots alone");
+            assert_eq!(
+                (m.restored_snapshot, m.restored_changelog),
+                (4, 0),
+                "the state came from the snapshots alone"
+            );
         }
         app.stop(WAIT).expect("it stops");
     }
@@ -104,7 +132,10 @@ fn a_word_count_goes_on_after_a_restart_and_counts_nothing_twice() {
     config.state_dir = None;
     let app = App::start(&plan, Functions::default(), config).expect("it starts");
     app.wait_running(WAIT).expect("it runs");
-    assert_eq!(rows(&app.table(node, WAIT).expect("the table"), "word", "n").get("the"), Some(&600));
+    assert_eq!(
+        rows(&app.table(node, WAIT).expect("the table"), "word", "n").get("the"),
+        Some(&600)
+    );
     app.stop(WAIT).expect("it stops");
     broker.close().expect("a clean stop");
 }
@@ -120,21 +151,38 @@ fn tasks_are_shared_with_a_second_process_and_come_back() {
     let (plan, node) = words();
     let config = Config { purge_interval_ms: 0, ..Config::new("shared", bootstrap.clone()) };
     let names = ["ant", "bee", "cat", "dog", "eel", "fox", "gnu", "hen"];
-    let lines = |n: i64| (0..n).map(move |i| ((i % 4) as i32, names[(i % 8) as usize].to_owned() + " " + names[((i / 8) % 8) as usize], i + 1));
+    let lines = |n: i64| {
+        (0..n).map(move |i| {
+            (
+                (i % 4) as i32,
+                names[(i % 8) as usize].to_owned() + " " + names[((i / 8) % 8) as usize],
+                i + 1,
+            )
+        })
+    };
     let start = || {
         let app = App::start(&plan, Functions::default(), config.clone()).expect("it starts");
         app.wait_running(WAIT).expect("it runs");
         app
     };
-    let counted =
-        |apps: &[&App]| -> i64 { apps.iter().map(|a| rows(&a.table(node, WAIT).expect("the table"), "word", "n").values().sum::<i64>()).sum() };
+    let counted = |apps: &[&App]| -> i64 {
+        apps.iter()
+            .map(|a| {
+                rows(&a.table(node, WAIT).expect("the table"), "word", "n").values().sum::<i64>()
+            })
+            .sum()
+    };
     let one = start();
     produce(&bootstrap, "lines", lines(400));
     until("the words of the first", || counted(&[&one]) == 800);
     let two = start();
     let tasks = |a: &App| a.metrics(WAIT).expect("metrics").tasks;
     until("tasks of both", || tasks(&one) == 4 && tasks(&two) == 4);
-    let kept = |a: &App| a.metrics(WAIT).map(|m| (m.kept_tasks, m.restored_snapshot + m.restored_changelog)).expect("metrics");
+    let kept = |a: &App| {
+        a.metrics(WAIT)
+            .map(|m| (m.kept_tasks, m.restored_snapshot + m.restored_changelog))
+            .expect("metrics")
+    };
     assert_eq!(kept(&one), (4, 0), "what stays with a process keeps its state");
     let read = |a: &App| a.metrics(WAIT).expect("metrics").counters.records_in;
     let before = read(&one) + read(&two);
@@ -144,12 +192,23 @@ fn tasks_are_shared_with_a_second_process_and_come_back() {
     assert_eq!(read(&one) + read(&two) - before, 400 + 800, "lines and repartitioned words");
     // Rows went through a topic, and once they are committed nothing of them stays there.
     let admin = Admin::new([("bootstrap.servers", bootstrap.as_str())]).expect("an admin");
-    let moves =
-        admin.metadata(None, WAIT).expect("metadata").topics.into_iter().find(|t| t.name.ends_with("-repartition")).expect("a topic of moves");
-    let all: Vec<TopicPartition> = (0..4).map(|p| TopicPartition::new(moves.name.clone(), p)).collect();
+    let moves = admin
+        .metadata(None, WAIT)
+        .expect("metadata")
+        .topics
+        .into_iter()
+        .find(|t| t.name.ends_with("-repartition"))
+        .expect("a topic of moves");
+    let all: Vec<TopicPartition> =
+        (0..4).map(|p| TopicPartition::new(moves.name.clone(), p)).collect();
     let offsets = |which: OffsetSpec| -> Vec<i64> {
         let specs: Vec<_> = all.iter().map(|t| (t.clone(), which)).collect();
-        admin.list_offsets(&specs, false, WAIT).expect("offsets").into_iter().map(|(_, r)| r.expect("an offset").offset).collect()
+        admin
+            .list_offsets(&specs, false, WAIT)
+            .expect("offsets")
+            .into_iter()
+            .map(|(_, r)| r.expect("an offset").offset)
+            .collect()
     };
     until("moved rows are gone", || {
         let ends = offsets(OffsetSpec::Latest);
@@ -158,7 +217,10 @@ fn tasks_are_shared_with_a_second_process_and_come_back() {
     one.stop(WAIT).expect("it stops");
     until("tasks of the second", || tasks(&two) == 8);
     let (stayed, restored) = kept(&two);
-    assert!(stayed == 4 && restored > 0, "{stayed} tasks stayed, {restored} entries came from elsewhere");
+    assert!(
+        stayed == 4 && restored > 0,
+        "{stayed} tasks stayed, {restored} entries came from elsewhere"
+    );
     produce(&bootstrap, "lines", lines(400));
     until("the words of the second", || counted(&[&two]) == 2400);
     let want: BTreeMap<String, i64> = names.iter().map(|n| ((*n).to_owned(), 300)).collect();
@@ -177,26 +239,52 @@ fn a_backlog_of_several_partitions_is_read_as_it_happened() {
     let broker = open(dir.path());
     let bootstrap = broker.bootstrap_servers();
     topics(&bootstrap, &[("backlog", 3)]);
-    let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).expect("after 1970").as_millis() as i64;
+    let now = std::time::SystemTime::now()
+        .duration_since(std::time::UNIX_EPOCH)
+        .expect("after 1970")
+        .as_millis() as i64;
     let begin = now / 10_000 * 10_000 - 1_000_000;
     // One partition after the other, so that the first to be read is far ahead of the last.
     let at = |i: i64| begin + i * 100;
-    produce(&bootstrap, "backlog", (0..3).flat_map(|p| (0..2_000).map(move |i| (p, format!("k{}", i % 10), at(i * 3 + i64::from(p))))));
+    produce(
+        &bootstrap,
+        "backlog",
+        (0..3).flat_map(|p| {
+            (0..2_000).map(move |i| (p, format!("k{}", i % 10), at(i * 3 + i64::from(p))))
+        }),
+    );
     let b = Builder::new();
-    let windows = b.stream(Source::text("backlog")).group_by(&["value"]).window(tumbling(Duration::from_secs(10))).emit(Emit::Final);
+    let windows = b
+        .stream(Source::text("backlog"))
+        .group_by(&["value"])
+        .window(tumbling(Duration::from_secs(10)))
+        .emit(Emit::Final);
     let counts = windows.agg(&[count("n")]);
     counts.to("windows");
     let plan = b.plan().expect("a plan");
     // A query reads the same backlog in its own way.
-    let query = Query::open(&plan, counts.node(), &[("bootstrap.servers".to_owned(), bootstrap.clone())], Until::Now, WAIT).expect("a query");
+    let query = Query::open(
+        &plan,
+        counts.node(),
+        &[("bootstrap.servers".to_owned(), bootstrap.clone())],
+        Until::Now,
+        WAIT,
+    )
+    .expect("a query");
     let answer = query.answer(usize::MAX, || true).expect("an answer").expect("it went on");
     // 600 s of rows in windows of 10 s, 10 keys; the last window is open.
     let n = answer.column("n").expect("the counts").as_primitive::<Int64Type>().clone();
-    assert_eq!((answer.len(), n.iter().flatten().sum::<i64>()), (590, 5_900), "a window that is closed has all of its rows");
+    assert_eq!(
+        (answer.len(), n.iter().flatten().sum::<i64>()),
+        (590, 5_900),
+        "a window that is closed has all of its rows"
+    );
     let config = Config { commit_interval_ms: 20, ..Config::new("backlog", bootstrap.clone()) };
     let app = App::start(&plan, Functions::default(), config).expect("it starts");
     app.wait_running(WAIT).expect("it runs");
-    until("the backlog is read", || app.metrics(WAIT).expect("metrics").counters.records_in == 6_000);
+    until("the backlog is read", || {
+        app.metrics(WAIT).expect("metrics").counters.records_in == 6_000
+    });
     app.commit(WAIT).expect("a commit");
     assert_eq!(app.metrics(WAIT).expect("metrics").counters.late, 0, "nothing is late");
     app.stop(WAIT).expect("it stops");
@@ -209,9 +297,16 @@ const PER_ROUND: i64 = 400;
 
 fn windows_plan() -> Plan {
     let b = Builder::new();
-    let source = |topic: &str| Source::json(topic, &[("k", Type::String), ("v", Type::Int), ("ts", Type::Timestamp)]).time("ts");
+    let source = |topic: &str| {
+        Source::json(topic, &[("k", Type::String), ("v", Type::Int), ("ts", Type::Timestamp)])
+            .time("ts")
+    };
     // One partition, so that rows come in the order of their time and none is late whenever it is read.
-    let windows = b.stream(source("one")).group_by(&["k"]).window(tumbling(Duration::from_secs(1))).grace(Duration::from_millis(500));
+    let windows = b
+        .stream(source("one"))
+        .group_by(&["k"])
+        .window(tumbling(Duration::from_secs(1)))
+        .grace(Duration::from_millis(500));
     windows.emit(Emit::Final).agg(&[count("n"), sum("total", "v")]).to("windows");
     // Two partitions and a key that is not the record's: rows move between tasks.
     b.stream(source("two")).filter("v % 2 = 0").group_by(&["k"]).agg(&[count("n")]).to("evens");
@@ -244,7 +339,9 @@ fn fifty_kills_leave_the_results_of_an_uninterrupted_run() {
     let mut rng = wellhead_base::env::Rng::seeded(seed);
     let dir = tempfile::tempdir().expect("a directory");
     let state = tempfile::tempdir().expect("a directory");
-    let broker = Broker::open(dir.path(), &[("listeners".into(), "PLAINTEXT://127.0.0.1:0".into())]).expect("the broker opens");
+    let broker =
+        Broker::open(dir.path(), &[("listeners".into(), "PLAINTEXT://127.0.0.1:0".into())])
+            .expect("the broker opens");
     let bootstrap = broker.bootstrap_servers();
     topics(&bootstrap, &[("one", 1), ("two", 2)]);
     let start = || {
@@ -270,7 +367,11 @@ fn fifty_kills_leave_the_results_of_an_uninterrupted_run() {
         for i in 0..PER_ROUND {
             let (k, v) = (rng.below(KEYS as u64) as i64, rng.below(100) as i64);
             ts += 1;
-            batch.push((((i / 50) % 2) as i32, format!("{{\"k\":\"k{k}\",\"v\":{v},\"ts\":{ts}}}"), ts));
+            batch.push((
+                ((i / 50) % 2) as i32,
+                format!("{{\"k\":\"k{k}\",\"v\":{v},\"ts\":{ts}}}"),
+                ts,
+            ));
             if v % 2 == 0 {
                 *evens.entry(format!("k{k}")).or_insert(0i64) += 1;
             }
@@ -295,7 +396,10 @@ fn fifty_kills_leave_the_results_of_an_uninterrupted_run() {
         before = now;
         child = start();
     }
-    println!("it committed in {went_on} of {ROUNDS} rounds, up to offset {before} of {}", ROUNDS as i64 * PER_ROUND);
+    println!(
+        "it committed in {went_on} of {ROUNDS} rounds, up to offset {before} of {}",
+        ROUNDS as i64 * PER_ROUND
+    );
     // A row that closes every window.
     let far = ts + 1_000_000;
     produce(&bootstrap, "one", [(0, format!("{{\"k\":\"end\",\"v\":1,\"ts\":{far}}}"), far)]);
@@ -303,14 +407,23 @@ fn fifty_kills_leave_the_results_of_an_uninterrupted_run() {
     // The last record of a key is its result; a final window must be the same every time that it was written.
     let mut last = (BTreeMap::new(), BTreeMap::new());
     let full = || {
-        let evens: BTreeMap<String, i64> = read_all(&bootstrap, "evens").into_iter().map(|(k, v)| (k, json(&v)["n"].as_i64().expect("n"))).collect();
+        let evens: BTreeMap<String, i64> = read_all(&bootstrap, "evens")
+            .into_iter()
+            .map(|(k, v)| (k, json(&v)["n"].as_i64().expect("n")))
+            .collect();
         let mut finals = BTreeMap::new();
         for (_, v) in read_all(&bootstrap, "windows") {
             let v = json(&v);
-            let key = (v["k"].as_str().expect("k").to_owned(), v["window_start"].as_i64().expect("a start"));
+            let key = (
+                v["k"].as_str().expect("k").to_owned(),
+                v["window_start"].as_i64().expect("a start"),
+            );
             let value = (v["n"].as_i64().expect("n"), v["total"].as_i64().expect("total"));
             let before = finals.insert(key.clone(), value);
-            assert!(before.is_none_or(|b| b == value), "two final results for {key:?}: {before:?} and {value:?}");
+            assert!(
+                before.is_none_or(|b| b == value),
+                "two final results for {key:?}: {before:?} and {value:?}"
+            );
         }
         (evens, finals)
     };

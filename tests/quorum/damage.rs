@@ -8,15 +8,22 @@ use wellhead_log::sim::SimDisk;
 pub type Backup = Vec<(PathBuf, Vec<u8>)>;
 
 pub fn back_up(disk: &SimDisk) -> Backup {
-    disk.files().into_iter().filter_map(|path| disk.content(&path).map(|bytes| (path, bytes))).collect()
+    disk.files()
+        .into_iter()
+        .filter_map(|path| disk.content(&path).map(|bytes| (path, bytes)))
+        .collect()
 }
 
 /// Flips a bit in one of the quorum's files, truncates it, or removes it or its folder.
 pub fn corrupt(mut files: Backup, rng: &mut Rng) -> Backup {
-    let matters =
-        |(path, bytes): &(PathBuf, Vec<u8>)| !bytes.is_empty() && path.extension().is_some_and(|e| e == "log" || e == "state" || e == "checkpoint");
+    let matters = |(path, bytes): &(PathBuf, Vec<u8>)| {
+        !bytes.is_empty()
+            && path.extension().is_some_and(|e| e == "log" || e == "state" || e == "checkpoint")
+    };
     let targets: Vec<usize> = (0..files.len()).filter(|i| matters(&files[*i])).collect();
-    let Some(&target) = targets.get(rng.below(targets.len().max(1) as u64) as usize) else { return files };
+    let Some(&target) = targets.get(rng.below(targets.len().max(1) as u64) as usize) else {
+        return files;
+    };
     let (path, at) = (files[target].0.clone(), rng.below(files[target].1.len() as u64) as usize);
     match rng.below(4) {
         0 => files[target].1[at] ^= 1 << rng.below(8),
@@ -66,7 +73,8 @@ mod tests {
 
     /// Three stopped voters: 0 has everything, 1 lags, and 2 has everything and an old backup.
     fn stopped_voters(seed: u64) -> (World, Backup) {
-        let plan = Plan { propose_ms: 400, step_ms: 10, sync_ms: 10, ..Plan::calm(Times::default(), 3) };
+        let plan =
+            Plan { propose_ms: 400, step_ms: 10, sync_ms: 10, ..Plan::calm(Times::default(), 3) };
         let mut world = World::new(seed, plan, Trace::new(false));
         (0..3).for_each(|slot| world.start(slot, slot == 0).unwrap());
         run(&mut world, 3_000);
@@ -86,7 +94,12 @@ mod tests {
         let end = lock(&world.history).end;
         world.machines.iter_mut().for_each(|m| m.down_until = 0);
         run(world, 15_000);
-        assert!(world.machines.iter().all(|m| m.image_at() > end && !m.life.as_ref().unwrap().quorum.repairing()));
+        assert!(
+            world
+                .machines
+                .iter()
+                .all(|m| m.image_at() > end && !m.life.as_ref().unwrap().quorum.repairing())
+        );
     }
 
     #[test]

@@ -64,13 +64,33 @@ fn one(seed: u64, times: Times, voters: usize, how: End) -> Step<i64> {
 
 /// Prints a line for each way; false when a quorum did not come back.
 pub fn measure(from: u64, seeds: u64) -> bool {
-    let kafka = Times { heartbeat_ms: 500, election_ms_min: 1_000, election_ms_max: 2_000, ..Times::default() };
-    let slow = Times { heartbeat_ms: 100, election_ms_min: 500, election_ms_max: 1_000, ..Times::default() };
-    println!("milliseconds without a commit, {seeds} runs each; 1 ms of network, syncs of 1 to 2 ms");
-    println!("| heartbeat, election | voters | the leader is | median | 99% | longest |\n|---|---|---|---|---|---|");
+    let kafka = Times {
+        heartbeat_ms: 500,
+        election_ms_min: 1_000,
+        election_ms_max: 2_000,
+        ..Times::default()
+    };
+    let slow = Times {
+        heartbeat_ms: 100,
+        election_ms_min: 500,
+        election_ms_max: 1_000,
+        ..Times::default()
+    };
+    println!(
+        "milliseconds without a commit, {seeds} runs each; 1 ms of network, syncs of 1 to 2 ms"
+    );
+    println!(
+        "| heartbeat, election | voters | the leader is | median | 99% | longest |\n|---|---|---|---|---|---|"
+    );
     let mut fine = true;
     for times in [Times::default(), slow, kafka] {
-        for (voters, how) in [(3, End::Told), (3, End::Killed), (3, End::Silent), (5, End::Silent), (3, End::Orderly)] {
+        for (voters, how) in [
+            (3, End::Told),
+            (3, End::Killed),
+            (3, End::Silent),
+            (5, End::Silent),
+            (3, End::Orderly),
+        ] {
             let mut all = Vec::new();
             for seed in from..from + seeds {
                 match one(seed, times, voters, how) {
@@ -82,9 +102,17 @@ pub fn measure(from: u64, seeds: u64) -> bool {
                 }
             }
             all.sort_unstable();
-            let at = |percent: usize| all.get(all.len().saturating_sub(1) * percent / 100).copied().unwrap_or(-1);
-            let (heartbeat, min, max) = (times.heartbeat_ms, times.election_ms_min, times.election_ms_max);
-            println!("| {heartbeat}, {min} to {max} | {voters} | {how:?} | {} | {} | {} |", at(50), at(99), at(100));
+            let at = |percent: usize| {
+                all.get(all.len().saturating_sub(1) * percent / 100).copied().unwrap_or(-1)
+            };
+            let (heartbeat, min, max) =
+                (times.heartbeat_ms, times.election_ms_min, times.election_ms_max);
+            println!(
+                "| {heartbeat}, {min} to {max} | {voters} | {how:?} | {} | {} | {} |",
+                at(50),
+                at(99),
+                at(100)
+            );
         }
     }
     fine

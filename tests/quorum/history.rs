@@ -29,7 +29,9 @@ pub type Shared = Arc<Mutex<History>>;
 pub use crate::seeds::lock;
 
 pub fn figure(from: u64, bytes: &[u8]) -> u64 {
-    bytes.iter().fold(from ^ 0xcbf2_9ce4_8422_2325, |h, b| (h ^ u64::from(*b)).wrapping_mul(0x0100_0000_01b3))
+    bytes.iter().fold(from ^ 0xcbf2_9ce4_8422_2325, |h, b| {
+        (h ^ u64::from(*b)).wrapping_mul(0x0100_0000_01b3)
+    })
 }
 
 impl History {
@@ -46,7 +48,9 @@ impl History {
         let (offset, next) = (batch.base_offset(), batch.last_offset() + 1);
         let bytes = figure(0, batch.bytes());
         if *self.batches.entry(offset).or_insert(bytes) != bytes {
-            self.broke(format!("{who} has another batch at offset {offset} than was committed there"));
+            self.broke(format!(
+                "{who} has another batch at offset {offset} than was committed there"
+            ));
         }
         if *self.images.entry(next).or_insert(image) != image {
             self.broke(format!("{who} has another image at offset {next}"));
@@ -69,7 +73,10 @@ impl History {
     pub fn answered(&mut self, value: u64, committed: Committed) {
         self.acknowledged += 1;
         if self.values.get(&value) != Some(&committed.offset) {
-            self.broke(format!("proposal {value} was acknowledged at {} and is not there", committed.offset));
+            self.broke(format!(
+                "proposal {value} was acknowledged at {} and is not there",
+                committed.offset
+            ));
         }
     }
     pub fn refused(&mut self, value: u64) {
@@ -98,9 +105,12 @@ impl History {
 /// The number that a proposal carries, and where the image was that it was decided on.
 fn proposal(batch: &BatchRef<'_>) -> (u64, Option<i64>) {
     let mut scratch = Vec::new();
-    let first = batch.records(&mut scratch, 1 << 20).ok().and_then(|mut r| r.next()).and_then(Result::ok);
+    let first =
+        batch.records(&mut scratch, 1 << 20).ok().and_then(|mut r| r.next()).and_then(Result::ok);
     let value = first.and_then(|r| r.value).unwrap_or_default();
-    let number = |from: usize| value.get(from..from + 8).and_then(|b| b.try_into().ok()).map(u64::from_be_bytes);
+    let number = |from: usize| {
+        value.get(from..from + 8).and_then(|b| b.try_into().ok()).map(u64::from_be_bytes)
+    };
     (number(0).unwrap_or(u64::MAX), number(8).map(|at| at as i64))
 }
 
@@ -114,7 +124,8 @@ pub struct Model {
 
 /// Checks the checksum with which a model's snapshot ends.
 pub fn verify(snapshot: &[u8]) -> Result<(), String> {
-    let intact = snapshot.split_last_chunk().is_some_and(|(bytes, sum)| crc32c(bytes).to_be_bytes() == *sum);
+    let intact =
+        snapshot.split_last_chunk().is_some_and(|(bytes, sum)| crc32c(bytes).to_be_bytes() == *sum);
     if intact { Ok(()) } else { Err("its checksum is wrong".into()) }
 }
 
@@ -128,7 +139,10 @@ impl Image for Model {
         *lock(&self.at) = (offset, image);
         let mut history = lock(&self.history);
         if offset > 0 && history.images.get(&offset) != Some(&image) {
-            history.broke(format!("{} has a snapshot of offset {offset} that nobody had as an image", self.who));
+            history.broke(format!(
+                "{} has a snapshot of offset {offset} that nobody had as an image",
+                self.who
+            ));
         }
         Ok(())
     }
@@ -136,7 +150,11 @@ impl Image for Model {
     fn replay(&self, batch: &BatchRef<'_>) -> Result<(), String> {
         let mut at = lock(&self.at);
         if batch.base_offset() != at.0 {
-            return Err(format!("the image is at {} and gets the batch of {}", at.0, batch.base_offset()));
+            return Err(format!(
+                "the image is at {} and gets the batch of {}",
+                at.0,
+                batch.base_offset()
+            ));
         }
         *at = (batch.last_offset() + 1, figure(at.1, batch.bytes()));
         lock(&self.history).replayed(&self.who, batch, at.1);

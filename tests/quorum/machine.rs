@@ -12,7 +12,9 @@ use tokio::runtime::{Builder, Runtime};
 use wellhead_base::TopicId;
 use wellhead_base::env::{Clock, ManualClock, Rng};
 use wellhead_log::sim::SimDisk;
-use wellhead_log::{AppendInfo, Cleanup, CommitMode, LogConfig, LogDir, LogDirOptions, Origin, PartitionLog};
+use wellhead_log::{
+    AppendInfo, Cleanup, CommitMode, LogConfig, LogDir, LogDirOptions, Origin, PartitionLog,
+};
 use wellhead_quorum::{Address, Blocking, Member, Options, Quorum};
 use wellhead_record::{BatchBuilder, BatchRef, BuilderOptions, NO_HEADERS};
 
@@ -66,7 +68,11 @@ impl Machine {
     pub fn new(slot: usize, rng: &mut Rng) -> Self {
         let mut machine = Self {
             slot,
-            member: Member { node_id: slot as i32 + 1, directory_id: TopicId::ZERO, addresses: Vec::new() },
+            member: Member {
+                node_id: slot as i32 + 1,
+                directory_id: TopicId::ZERO,
+                addresses: Vec::new(),
+            },
             moved: 0,
             disk: SimDisk::new(),
             clock: Arc::new(ManualClock::at(1_000_000)),
@@ -92,15 +98,27 @@ impl Machine {
     pub fn move_on(&mut self) {
         self.moved += 1;
         let host = format!("sim-{}-{}", self.slot, self.moved);
-        self.member.addresses = vec![Address { listener: "CONTROLLER".into(), host, port: self.slot as u16 }];
+        self.member.addresses =
+            vec![Address { listener: "CONTROLLER".into(), host, port: self.slot as u16 }];
     }
     pub fn host(&self) -> &str {
         &self.member.addresses[0].host
     }
 
     /// Starts the process. `begin`: it makes the quorum.
-    pub fn start(&mut self, life: u64, begin: bool, plan: &Plan, history: &Shared, rng: &mut Rng) -> Result<(), String> {
-        let runtime = Builder::new_current_thread().enable_time().start_paused(true).build().map_err(|e| e.to_string())?;
+    pub fn start(
+        &mut self,
+        life: u64,
+        begin: bool,
+        plan: &Plan,
+        history: &Shared,
+        rng: &mut Rng,
+    ) -> Result<(), String> {
+        let runtime = Builder::new_current_thread()
+            .enable_time()
+            .start_paused(true)
+            .build()
+            .map_err(|e| e.to_string())?;
         let options = LogDirOptions {
             commit: CommitMode::Manual,
             journal_key: rng.next_u64() | 1,
@@ -110,7 +128,8 @@ impl Machine {
         };
         let text = |e: &dyn std::fmt::Display| e.to_string();
         let clock: Arc<dyn Clock> = self.clock.clone();
-        let dir = LogDir::open(Path::new("/data"), self.disk.disk(), clock.clone(), options).map_err(|e| text(&e))?;
+        let dir = LogDir::open(Path::new("/data"), self.disk.disk(), clock.clone(), options)
+            .map_err(|e| text(&e))?;
         let config = LogConfig {
             segment_bytes: 4_000,
             segment_ms: i64::MAX,
@@ -118,8 +137,13 @@ impl Machine {
             cleanup: Cleanup { delete: false, compact: false },
             ..LogConfig::default()
         };
-        let open = || dir.partition("__cluster_metadata", 0, TopicId::METADATA, config.clone()).map_err(|e| text(&e));
-        if let Some(damage) = Quorum::check(&self.disk.disk(), &dir, &*open()?, &verify).map_err(|e| text(&e))? {
+        let open = || {
+            dir.partition("__cluster_metadata", 0, TopicId::METADATA, config.clone())
+                .map_err(|e| text(&e))
+        };
+        if let Some(damage) =
+            Quorum::check(&self.disk.disk(), &dir, &*open()?, &verify).map_err(|e| text(&e))?
+        {
             if !self.damaged {
                 return Err(format!("nobody damaged its files, but {damage}"));
             }
@@ -128,7 +152,12 @@ impl Machine {
         }
         let metadata = open()?;
         let who = format!("machine {}", self.slot);
-        let image = Arc::new(Model { who, history: history.clone(), snapshot_bytes: plan.snapshot_bytes, at: Mutex::default() });
+        let image = Arc::new(Model {
+            who,
+            history: history.clone(),
+            snapshot_bytes: plan.snapshot_bytes,
+            at: Mutex::default(),
+        });
         let wire = Arc::new(Wire::new(self.slot, life));
         let o = Options {
             me: self.member.clone(),
@@ -149,21 +178,33 @@ impl Machine {
         let quorum = Arc::new(runtime.block_on(Quorum::open(o)).map_err(|e| text(&e))?);
         let (stuck, failed) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicBool::new(false)));
         let committed = dir.clone();
-        let (is_stuck, has_failed, mut rng, sync_ms) = (stuck.clone(), failed.clone(), Rng::seeded(rng.next_u64()), plan.sync_ms);
+        let (is_stuck, has_failed, mut rng, sync_ms) =
+            (stuck.clone(), failed.clone(), Rng::seeded(rng.next_u64()), plan.sync_ms);
         runtime.spawn(async move {
             loop {
                 tokio::time::sleep(Duration::from_millis(1 + rng.below(sync_ms))).await;
                 if is_stuck.load(Ordering::Relaxed) {
                     continue;
                 }
-                let checkpointed = if rng.below(200) == 0 { committed.checkpoint() } else { Ok(()) };
+                let checkpointed =
+                    if rng.below(200) == 0 { committed.checkpoint() } else { Ok(()) };
                 if committed.commit_now().is_err() || checkpointed.is_err() {
                     has_failed.store(true, Ordering::Relaxed);
                     return;
                 }
             }
         });
-        self.life = Some(Life { quorum, image, dir, metadata, wire, turn: Arc::default(), stuck, failed, runtime });
+        self.life = Some(Life {
+            quorum,
+            image,
+            dir,
+            metadata,
+            wire,
+            turn: Arc::default(),
+            stuck,
+            failed,
+            runtime,
+        });
         Ok(())
     }
 
@@ -215,7 +256,12 @@ impl Machine {
 }
 
 /// What the node had before it made a quorum.
-fn release(metadata: &PartitionLog, image: &Model, records: u64, now_ms: i64) -> Result<(), String> {
+fn release(
+    metadata: &PartitionLog,
+    image: &Model,
+    records: u64,
+    now_ms: i64,
+) -> Result<(), String> {
     use wellhead_quorum::Image;
     for n in 0..records {
         let mut bytes = batch((1 << 40) + n, None, 1, now_ms);

@@ -29,7 +29,11 @@ fn run(seed: u64, print: bool, other_order: bool) -> Run {
         world.other_order = other_order;
         let result = world.run();
         let history = lock(&world.history);
-        let marks = Marks::from([(ACKNOWLEDGED, history.acknowledged), ("repairs", history.repairs), (TERMS, history.terms() as u64)]);
+        let marks = Marks::from([
+            (ACKNOWLEDGED, history.acknowledged),
+            ("repairs", history.repairs),
+            (TERMS, history.terms() as u64),
+        ]);
         Run { result, digest: world.trace.digest(), marks }
     })
 }
@@ -93,7 +97,8 @@ mod tests {
     /// Its heartbeats need no disk, so that the others would follow it for ever.
     #[test]
     fn a_leader_whose_disk_is_stuck_hands_over() {
-        let mut world = World::new(1, Plan::calm(wellhead_quorum::Times::default(), 3), Trace::new(false));
+        let mut world =
+            World::new(1, Plan::calm(wellhead_quorum::Times::default(), 3), Trace::new(false));
         for slot in 0..3 {
             world.start(slot, slot == 0).unwrap();
         }

@@ -41,7 +41,12 @@ pub struct Wire {
 
 impl Wire {
     pub fn new(me: usize, life: u64) -> Self {
-        Self { me, out: Mutex::default(), waiting: Mutex::default(), next: AtomicU64::new(life << 32) }
+        Self {
+            me,
+            out: Mutex::default(),
+            waiting: Mutex::default(),
+            next: AtomicU64::new(life << 32),
+        }
     }
     /// An answer that nobody waits for any more is nothing.
     pub fn answered(&self, id: u64, answer: io::Result<Bytes>) {
@@ -52,7 +57,13 @@ impl Wire {
 }
 
 impl Peers for Wire {
-    fn ask(&self, to: &Member, request: Bytes, _waits: bool, within: Duration) -> BoxFuture<'static, io::Result<Bytes>> {
+    fn ask(
+        &self,
+        to: &Member,
+        request: Bytes,
+        _waits: bool,
+        within: Duration,
+    ) -> BoxFuture<'static, io::Result<Bytes>> {
         let id = self.next.fetch_add(1, Ordering::Relaxed);
         let (sender, answer) = oneshot::channel();
         lock(&self.waiting).insert(id, sender);

@@ -51,7 +51,9 @@ pub struct Plan {
 impl Plan {
     pub fn draw(seed: u64) -> Self {
         let mut rng = Rng::seeded(seed ^ 0x51ca_77e1);
-        let mut rate = |percent: u64, most: u64| if rng.below(100) < percent { 1 + rng.below(most) } else { 0 };
+        let mut rate = |percent: u64, most: u64| {
+            if rng.below(100) < percent { 1 + rng.below(most) } else { 0 }
+        };
         let mut plan = Self {
             faults_ms: 10_000,
             machines: 3,

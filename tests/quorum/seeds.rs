@@ -44,7 +44,11 @@ pub fn run(course: impl FnOnce() -> Run) -> Run {
     PANICS.with(|p| p.borrow_mut().clear());
     let done = catch_unwind(AssertUnwindSafe(course));
     let panics = PANICS.with(|p| std::mem::take(&mut *p.borrow_mut()));
-    let mut run = done.unwrap_or_else(|_| Run { result: Err("a panic".into()), digest: 0, marks: Marks::new() });
+    let mut run = done.unwrap_or_else(|_| Run {
+        result: Err("a panic".into()),
+        digest: 0,
+        marks: Marks::new(),
+    });
     if let Some(first) = panics.first() {
         run.result = Err(format!("a panic: {first}"));
     }
@@ -52,8 +56,19 @@ pub fn run(course: impl FnOnce() -> Run) -> Run {
 }
 
 /// Runs seeds over threads, with `first_only` until one fails. Gives the failures, and what was met.
-pub fn sweep(one: &(dyn Fn(u64) -> Run + Sync), from: u64, seeds: u64, threads: usize, first_only: bool) -> (Vec<(u64, String)>, Marks) {
-    let (next, stop, failed, met) = (AtomicU64::new(from), AtomicBool::new(false), Mutex::new(Vec::new()), Mutex::new(Marks::new()));
+pub fn sweep(
+    one: &(dyn Fn(u64) -> Run + Sync),
+    from: u64,
+    seeds: u64,
+    threads: usize,
+    first_only: bool,
+) -> (Vec<(u64, String)>, Marks) {
+    let (next, stop, failed, met) = (
+        AtomicU64::new(from),
+        AtomicBool::new(false),
+        Mutex::new(Vec::new()),
+        Mutex::new(Marks::new()),
+    );
     std::thread::scope(|scope| {
         for _ in 0..threads {
             scope.spawn(|| {
@@ -63,8 +78,13 @@ pub fn sweep(one: &(dyn Fn(u64) -> Run + Sync), from: u64, seeds: u64, threads: 
                         return;
                     }
                     let mut r = one(seed);
-                    if !first_only && r.result.is_ok() && seed.is_multiple_of(REPEAT) && one(seed).digest != r.digest {
-                        r.result = Err("it does not repeat: two runs of it took different courses".into());
+                    if !first_only
+                        && r.result.is_ok()
+                        && seed.is_multiple_of(REPEAT)
+                        && one(seed).digest != r.digest
+                    {
+                        r.result =
+                            Err("it does not repeat: two runs of it took different courses".into());
                     }
                     for (what, n) in r.marks {
                         *lock(&met).entry(what).or_default() += n;
@@ -87,7 +107,12 @@ pub fn sweep(one: &(dyn Fn(u64) -> Run + Sync), from: u64, seeds: u64, threads: 
 }
 
 /// Looks for each deliberate bug, or for the one of this name. True: all were found.
-pub fn find_bugs(one: &(dyn Fn(u64) -> Run + Sync), all: &[(&str, Bug)], only: Option<&str>, threads: usize) -> bool {
+pub fn find_bugs(
+    one: &(dyn Fn(u64) -> Run + Sync),
+    all: &[(&str, Bug)],
+    only: Option<&str>,
+    threads: usize,
+) -> bool {
     let mut missed = 0;
     for (name, bug) in all.iter().filter(|b| only.is_none_or(|o| o == b.0)) {
         bugs::switch_on(Some(*bug));
@@ -121,15 +146,31 @@ impl Args {
         let mut a = Args { seeds: 100, from: 0, threads: 2, mode: String::new(), bug: None };
         let mut words = std::env::args().skip(1);
         while let Some(word) = words.next() {
-            let mut number = || words.next().and_then(|n| n.parse::<u64>().ok()).ok_or(format!("{word} needs a number"));
+            let mut number = || {
+                words
+                    .next()
+                    .and_then(|n| n.parse::<u64>().ok())
+                    .ok_or(format!("{word} needs a number"))
+            };
             match word.as_str() {
                 "--seeds" => a.seeds = number()?,
                 "--from" => a.from = number()?,
                 "--threads" => a.threads = number()?.max(1) as usize,
-                "--bug" => (a.mode, a.bug) = ("bugs".into(), Some(words.next().ok_or("--bug needs a name")?)),
-                other => match other.strip_prefix("--").filter(|m| ["trace", "bugs"].contains(m) || modes.contains(m)) {
+                "--bug" => {
+                    (a.mode, a.bug) =
+                        ("bugs".into(), Some(words.next().ok_or("--bug needs a name")?))
+                }
+                other => match other
+                    .strip_prefix("--")
+                    .filter(|m| ["trace", "bugs"].contains(m) || modes.contains(m))
+                {
                     Some(mode) => a.mode = mode.into(),
-                    None => return Err(format!("{word}? --seeds N --from SEED --threads N --trace --bugs --bug NAME {}", modes.join(" "))),
+                    None => {
+                        return Err(format!(
+                            "{word}? --seeds N --from SEED --threads N --trace --bugs --bug NAME {}",
+                            modes.join(" ")
+                        ));
+                    }
                 },
             }
         }
@@ -148,6 +189,11 @@ pub fn report(one: &(dyn Fn(u64) -> Run + Sync), a: &Args, who: &str, what: &str
     if let Some((seed, _)) = failed.first() {
         println!("to look at one: {who} --from {seed} --trace");
     }
-    println!("{what}: {} passed, {} failed, {:.0} s", a.seeds - failed.len() as u64, failed.len(), began.elapsed().as_secs_f64());
+    println!(
+        "{what}: {} passed, {} failed, {:.0} s",
+        a.seeds - failed.len() as u64,
+        failed.len(),
+        began.elapsed().as_secs_f64()
+    );
     failed.is_empty()
 }

@@ -110,7 +110,9 @@ impl World {
         let machine = &mut self.machines[slot];
         machine.end(seed);
         machine.down_until = self.now_ms + 1 + self.rng.below(1_000) as i64;
-        self.trace.line(|| format!("{} end {slot}, power {power}: {:x}", self.now_ms, machine.disk.digest()));
+        self.trace.line(|| {
+            format!("{} end {slot}, power {power}: {:x}", self.now_ms, machine.disk.digest())
+        });
     }
 
     // ---- time ----
@@ -176,7 +178,8 @@ impl World {
         match what {
             What::Answer(bytes) => {
                 if bytes[..] == MALFORMED {
-                    lock(&self.history).broke(format!("machine {from} cannot take what machine {to} says"));
+                    lock(&self.history)
+                        .broke(format!("machine {from} cannot take what machine {to} says"));
                 }
                 life.wire.answered(id, Ok(bytes));
             }
@@ -185,7 +188,12 @@ impl World {
                 let (quorum, wire) = (life.quorum.clone(), life.wire.clone());
                 life.runtime.spawn(async move {
                     let answer = quorum.receive(bytes).await;
-                    lock(&wire.out).push(Mail { from: to, to: from, id, what: What::Answer(answer) });
+                    lock(&wire.out).push(Mail {
+                        from: to,
+                        to: from,
+                        id,
+                        what: What::Answer(answer),
+                    });
                 });
             }
         }
@@ -217,13 +225,16 @@ impl World {
 
     /// The machine whose voter leads, of several the one of the latest term.
     pub fn leader(&self) -> Option<usize> {
-        let leads = |m: &Machine| m.life.as_ref().map(|l| l.quorum.status()).filter(|s| s.leads).map(|s| (s.term, m.slot));
+        let leads = |m: &Machine| {
+            m.life.as_ref().map(|l| l.quorum.status()).filter(|s| s.leads).map(|s| (s.term, m.slot))
+        };
         self.machines.iter().filter(|m| m.runs(self.now_ms)).filter_map(leads).max().map(|l| l.1)
     }
 
     /// All others hear that this machine's process has ended.
     pub fn gone(&self, slot: usize) {
-        for life in self.machines.iter().filter(|m| m.slot != slot).filter_map(|m| m.life.as_ref()) {
+        for life in self.machines.iter().filter(|m| m.slot != slot).filter_map(|m| m.life.as_ref())
+        {
             let (quorum, member) = (life.quorum.clone(), self.machines[slot].member.clone());
             life.runtime.spawn(async move { drop(quorum.gone(&member).await) });
         }
@@ -245,9 +256,11 @@ impl World {
         let value = self.values;
         let records = 1 + self.rng.below(3);
         if let Some(life) = &self.machines[to].life {
-            let (quorum, said, now, decides) = (life.quorum.clone(), self.said.clone(), self.now_ms, self.plan.decides);
+            let (quorum, said, now, decides) =
+                (life.quorum.clone(), self.said.clone(), self.now_ms, self.plan.decides);
             let (image, turn) = (life.image.clone(), life.turn.clone());
-            let new = move |at| Batch::new(batch(value, at, records, now).into()).expect("it is a batch");
+            let new =
+                move |at| Batch::new(batch(value, at, records, now).into()).expect("it is a batch");
             life.runtime.spawn(async move {
                 let done = if decides {
                     let _turn = turn.lock().await;
@@ -277,7 +290,9 @@ impl World {
                     match done {
                         Ok(committed) => history.answered(value, committed),
                         Err(Refused::NotLeader(_)) => history.refused(value),
-                        Err(Refused::Invalid(e)) => history.broke(format!("proposal {value} is refused: {e}")),
+                        Err(Refused::Invalid(e)) => {
+                            history.broke(format!("proposal {value} is refused: {e}"))
+                        }
                         Err(_) => {}
                     }
                 }
@@ -292,17 +307,27 @@ impl World {
     /// Whether the leader's voters are those that should vote, on the disks and at the addresses
     /// that they have now, and all others learn.
     fn members_are_right(&self) -> bool {
-        let Some(status) = self.leader().and_then(|l| self.machines[l].life.as_ref()).map(|l| l.quorum.status()) else { return false };
+        let Some(status) =
+            self.leader().and_then(|l| self.machines[l].life.as_ref()).map(|l| l.quorum.status())
+        else {
+            return false;
+        };
         let are = |mut there: Vec<Member>, votes: bool| {
             there.sort_by_key(|m| m.node_id);
-            there.iter().eq(self.machines.iter().filter(|m| self.want.contains(&m.slot) == votes).map(|m| &m.member))
+            there.iter().eq(self
+                .machines
+                .iter()
+                .filter(|m| self.want.contains(&m.slot) == votes)
+                .map(|m| &m.member))
         };
         !status.changing && are(status.voters, true) && are(status.learners, false)
     }
 
     /// Asks the leader for the members that are wanted.
     fn change(&mut self) {
-        if self.changing_since.is_some_and(|since| self.now_ms <= since + CHANGE_MS) || self.members_are_right() {
+        if self.changing_since.is_some_and(|since| self.now_ms <= since + CHANGE_MS)
+            || self.members_are_right()
+        {
             return;
         }
         let Some(leader) = self.leader() else { return };
@@ -318,7 +343,9 @@ impl World {
         };
         life.runtime.spawn(async move {
             // Who gives up must not go on with what was wanted then.
-            if let Ok(done) = tokio::time::timeout(Duration::from_millis(CHANGE_MS as u64), all).await {
+            if let Ok(done) =
+                tokio::time::timeout(Duration::from_millis(CHANGE_MS as u64), all).await
+            {
                 lock(&said).push(Said::Changed(done));
             }
         });
@@ -337,9 +364,12 @@ impl World {
         let step = self.plan.step_ms.div_ceil(2);
         let mut happens = |rate: u64| self.rng.below(1_000_000) < rate * step;
         let p = &self.plan;
-        let (kill, cut, black, crash) = (happens(p.kills), happens(p.power_cuts), happens(p.blackouts), happens(p.crashes));
-        let (pause, isolate, stick) = (happens(p.pauses), happens(p.isolations), happens(p.stuck_disks));
-        let (wipe, change, hand_over, heal) = (happens(p.wipes), happens(p.changes), happens(p.hand_overs), happens(1_000));
+        let (kill, cut, black, crash) =
+            (happens(p.kills), happens(p.power_cuts), happens(p.blackouts), happens(p.crashes));
+        let (pause, isolate, stick) =
+            (happens(p.pauses), happens(p.isolations), happens(p.stuck_disks));
+        let (wipe, change, hand_over, heal) =
+            (happens(p.wipes), happens(p.changes), happens(p.hand_overs), happens(1_000));
         let (moves, leave) = (happens(p.moves), happens(p.changes));
         let slot = match self.leader() {
             // Leaders have most to lose.
@@ -379,7 +409,10 @@ impl World {
                 self.end(slot, true);
             }
         }
-        if (wipe || change || moves || leave) && self.members_are_right() && self.machines.iter().all(|m| m.runs(now)) {
+        if (wipe || change || moves || leave)
+            && self.members_are_right()
+            && self.machines.iter().all(|m| m.runs(now))
+        {
             // Of one or two voters none can be spared: what only it had would be gone.
             let spared = self.want.len() > 2 || !self.want.contains(&slot);
             if wipe && spared {
@@ -405,7 +438,8 @@ impl World {
 
     /// Now and then backs up a machine, restores it, or damages a file. Often all others restart, too.
     fn damage(&mut self) -> bool {
-        let due = self.plan.damages > 0 && self.rng.below(1_000_000) < self.plan.damages * self.plan.step_ms;
+        let due = self.plan.damages > 0
+            && self.rng.below(1_000_000) < self.plan.damages * self.plan.step_ms;
         if !due
             || self.want.len() < 3
             || self.changing_since.is_some()
@@ -414,10 +448,17 @@ impl World {
         {
             return false;
         }
-        let backup = self.backup.take().and_then(|(of, files)| Some((self.machines.iter().position(|m| m.member == of)?, files)));
-        let slot = backup.as_ref().map_or_else(|| self.rng.below(self.machines.len() as u64) as usize, |b| b.0);
+        let backup = self.backup.take().and_then(|(of, files)| {
+            Some((self.machines.iter().position(|m| m.member == of)?, files))
+        });
+        let slot = backup
+            .as_ref()
+            .map_or_else(|| self.rng.below(self.machines.len() as u64) as usize, |b| b.0);
         if backup.is_none() && self.rng.below(2) == 0 {
-            self.backup = Some((self.machines[slot].member.clone(), damage::back_up(&self.machines[slot].disk)));
+            self.backup = Some((
+                self.machines[slot].member.clone(),
+                damage::back_up(&self.machines[slot].disk),
+            ));
             return false;
         }
         let all = self.rng.below(2) == 0;
@@ -427,7 +468,10 @@ impl World {
         }
         let machine = &mut self.machines[slot];
         let what = if backup.is_some() { "restored" } else { "damaged" };
-        let files = backup.map_or_else(|| damage::corrupt(damage::back_up(&machine.disk), &mut self.rng), |b| b.1);
+        let files = backup.map_or_else(
+            || damage::corrupt(damage::back_up(&machine.disk), &mut self.rng),
+            |b| b.1,
+        );
         machine.restore(&files);
         self.net.cut.clear();
         self.healing = Some((slot, lock(&self.history).end));
@@ -438,9 +482,15 @@ impl World {
     /// Has the leader remove a machine from the cluster; it is added again as a learner.
     fn leave(&mut self, slot: usize) {
         let Some(life) = self.leader().and_then(|l| self.machines[l].life.as_ref()) else { return };
-        let (quorum, said, member) = (life.quorum.clone(), self.said.clone(), self.machines[slot].member.clone());
+        let (quorum, said, member) =
+            (life.quorum.clone(), self.said.clone(), self.machines[slot].member.clone());
         life.runtime.spawn(async move {
-            if let Ok(done) = tokio::time::timeout(Duration::from_millis(CHANGE_MS as u64), quorum.remove(&member)).await {
+            if let Ok(done) = tokio::time::timeout(
+                Duration::from_millis(CHANGE_MS as u64),
+                quorum.remove(&member),
+            )
+            .await
+            {
                 lock(&said).push(Said::Changed(done));
             }
         });
@@ -462,21 +512,29 @@ impl World {
         while self.now_ms < until {
             self.step()?;
             let history = lock(&self.history);
-            if quiet_since.is_none() && history.acknowledged > acknowledged && self.members_are_right() {
+            if quiet_since.is_none()
+                && history.acknowledged > acknowledged
+                && self.members_are_right()
+            {
                 // They take proposals again. From here on nobody asks, so that there is an end.
                 (quiet_since, self.propose_at) = (Some(self.now_ms), i64::MAX);
             }
             acknowledged = acknowledged.min(history.acknowledged);
             let end = history.end;
-            if quiet_since.is_some_and(|q| self.now_ms > q + 500) && self.machines.iter().all(|m| m.image_at() == end) {
+            if quiet_since.is_some_and(|q| self.now_ms > q + 500)
+                && self.machines.iter().all(|m| m.image_at() == end)
+            {
                 drop(history);
                 return self.compare();
             }
         }
         let at: Vec<i64> = self.machines.iter().map(Machine::image_at).collect();
-        let status: Vec<_> = self.machines.iter().filter_map(|m| Some(m.life.as_ref()?.quorum.status())).collect();
+        let status: Vec<_> =
+            self.machines.iter().filter_map(|m| Some(m.life.as_ref()?.quorum.status())).collect();
         let end = lock(&self.history).end;
-        Err(format!("the voters are not whole again after {QUIET_MS} ms: the log ends at {end}, images at {at:?}; {status:?}"))
+        Err(format!(
+            "the voters are not whole again after {QUIET_MS} ms: the log ends at {end}, images at {at:?}; {status:?}"
+        ))
     }
 
     /// The files of all machines hold what was committed.
@@ -487,16 +545,24 @@ impl World {
             let offsets = life.metadata.offsets().map_err(|e| e.to_string())?;
             let mut at = offsets.log_start;
             while at < offsets.log_end {
-                let bytes = life.metadata.read(at, 1 << 20, ReadUpTo::LogEnd, true).map_err(|e| e.to_string())?.to_bytes();
+                let bytes = life
+                    .metadata
+                    .read(at, 1 << 20, ReadUpTo::LogEnd, true)
+                    .map_err(|e| e.to_string())?
+                    .to_bytes();
                 for batch in Batches::new(&bytes.map_err(|e| e.to_string())?) {
                     let batch = batch.map_err(|e| e.to_string())?;
                     if batch.base_offset() != at || !lock(&self.history).is(at, batch.bytes()) {
-                        return Err(format!("machine {}: the metadata log has another batch at offset {at}", machine.slot));
+                        return Err(format!(
+                            "machine {}: the metadata log has another batch at offset {at}",
+                            machine.slot
+                        ));
                     }
                     at = batch.last_offset() + 1;
                 }
             }
-            self.trace.line(|| format!("end {}: {offsets:?} {:x}", machine.slot, machine.disk.digest()));
+            self.trace
+                .line(|| format!("end {}: {offsets:?} {:x}", machine.slot, machine.disk.digest()));
         }
         lock(&self.history).broken.take().map_or(Ok(()), Err)
     }

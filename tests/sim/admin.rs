@@ -42,11 +42,17 @@ fn in_trouble(world: &World) -> bool {
 impl Admin {
     /// No producer id is given out twice.
     pub fn producer_id(&mut self, id: i64) -> Step {
-        if self.producer_ids.insert(id) { Ok(()) } else { broken(format!("the producer id {id} was given out twice")) }
+        if self.producer_ids.insert(id) {
+            Ok(())
+        } else {
+            broken(format!("the producer id {id} was given out twice"))
+        }
     }
     /// Nobody knows whether it is there.
     pub fn is_unsure(&self, topic: &str) -> bool {
-        self.topics.get(topic).is_some_and(|t| matches!(t.unsure, Some(Change::Create | Change::Delete)))
+        self.topics
+            .get(topic)
+            .is_some_and(|t| matches!(t.unsure, Some(Change::Create | Change::Delete)))
     }
     /// The topic of this id is certainly not there.
     pub fn is_gone(&self, topic: &str, id: TopicId) -> bool {
@@ -54,8 +60,20 @@ impl Admin {
     }
 
     /// Makes a topic, or finds the one that an attempt before made. None: not this time.
-    pub fn create(&mut self, world: &mut World, name: &str, partitions: i32, configs: &[(String, String)]) -> Step<Option<TopicId>> {
-        let configs = configs.iter().map(|(k, v)| create_topics_request::CreatableTopicConfig { name: k.clone(), value: Some(v.clone()) }).collect();
+    pub fn create(
+        &mut self,
+        world: &mut World,
+        name: &str,
+        partitions: i32,
+        configs: &[(String, String)],
+    ) -> Step<Option<TopicId>> {
+        let configs = configs
+            .iter()
+            .map(|(k, v)| create_topics_request::CreatableTopicConfig {
+                name: k.clone(),
+                value: Some(v.clone()),
+            })
+            .collect();
         let topic = create_topics_request::CreatableTopic {
             name: name.into(),
             num_partitions: partitions,
@@ -66,7 +84,10 @@ impl Admin {
         let t = self.topics.entry(name.to_owned()).or_default();
         t.partitions = partitions;
         t.unsure = Some(Change::Create);
-        let r = world.call(7, &CreateTopicsRequest { topics: vec![topic], timeout_ms: 60_000, validate_only: false })?;
+        let r = world.call(
+            7,
+            &CreateTopicsRequest { topics: vec![topic], timeout_ms: 60_000, validate_only: false },
+        )?;
         match Code(r.topics[0].error_code) {
             Code::NO_ERROR => {
                 let id = r.topics[0].topic_id;
@@ -89,7 +110,11 @@ impl Admin {
     }
 
     /// One command. Gives the topic when a new one was made.
-    pub fn step(&mut self, world: &mut World, marks: &mut Marks) -> Step<Option<(String, TopicId)>> {
+    pub fn step(
+        &mut self,
+        world: &mut World,
+        marks: &mut Marks,
+    ) -> Step<Option<(String, TopicId)>> {
         if self.topics.values().any(|t| t.unsure.is_some()) {
             return Ok(None);
         }
@@ -102,7 +127,8 @@ impl Admin {
             0 | 1 => self.delete(world, name)?,
             2 => self.more_partitions(world, name)?,
             _ => {
-                let all: Vec<String> = self.topics.iter().filter(|t| t.1.id.is_some()).map(|t| t.0.clone()).collect();
+                let all: Vec<String> =
+                    self.topics.iter().filter(|t| t.1.id.is_some()).map(|t| t.0.clone()).collect();
                 let name = all[world.rng.below(all.len() as u64) as usize].clone();
                 self.configure(world, &name)?;
             }
@@ -116,8 +142,14 @@ impl Admin {
 
     fn delete(&mut self, world: &mut World, name: &str) -> Step {
         self.topic(name).unsure = Some(Change::Delete);
-        let topics = vec![delete_topics_request::DeleteTopicState { name: Some(name.to_owned()), topic_id: TopicId::ZERO }];
-        let r = world.call(6, &DeleteTopicsRequest { topics, topic_names: Vec::new(), timeout_ms: 60_000 })?;
+        let topics = vec![delete_topics_request::DeleteTopicState {
+            name: Some(name.to_owned()),
+            topic_id: TopicId::ZERO,
+        }];
+        let r = world.call(
+            6,
+            &DeleteTopicsRequest { topics, topic_names: Vec::new(), timeout_ms: 60_000 },
+        )?;
         match Code(r.responses[0].error_code) {
             Code::NO_ERROR => {
                 world.trace.line(|| format!("topic {name} is gone"));
@@ -133,8 +165,15 @@ impl Admin {
     fn more_partitions(&mut self, world: &mut World, name: &str) -> Step {
         let count = self.topic(name).partitions + 1;
         self.topic(name).unsure = Some(Change::Partitions(count));
-        let topics = vec![create_partitions_request::CreatePartitionsTopic { name: name.to_owned(), count, assignments: None }];
-        let r = world.call(3, &CreatePartitionsRequest { topics, timeout_ms: 60_000, validate_only: false })?;
+        let topics = vec![create_partitions_request::CreatePartitionsTopic {
+            name: name.to_owned(),
+            count,
+            assignments: None,
+        }];
+        let r = world.call(
+            3,
+            &CreatePartitionsRequest { topics, timeout_ms: 60_000, validate_only: false },
+        )?;
         match Code(r.results[0].error_code) {
             Code::NO_ERROR => {
                 let t = self.topic(name);
@@ -150,10 +189,18 @@ impl Admin {
         self.next += 1;
         let value = 1_000_000 + self.next;
         self.topic(name).unsure = Some(Change::Config(value));
-        let configs =
-            vec![incremental_alter_configs_request::AlterableConfig { name: CONFIG.into(), config_operation: 0, value: Some(value.to_string()) }];
-        let resources = vec![incremental_alter_configs_request::AlterConfigsResource { resource_type: 2, resource_name: name.to_owned(), configs }];
-        let r = world.call(1, &IncrementalAlterConfigsRequest { resources, validate_only: false })?;
+        let configs = vec![incremental_alter_configs_request::AlterableConfig {
+            name: CONFIG.into(),
+            config_operation: 0,
+            value: Some(value.to_string()),
+        }];
+        let resources = vec![incremental_alter_configs_request::AlterConfigsResource {
+            resource_type: 2,
+            resource_name: name.to_owned(),
+            configs,
+        }];
+        let r =
+            world.call(1, &IncrementalAlterConfigsRequest { resources, validate_only: false })?;
         match Code(r.responses[0].error_code) {
             Code::NO_ERROR => {
                 let t = self.topic(name);
@@ -170,7 +217,10 @@ impl Admin {
         let r = world.call(12, &MetadataRequest { topics: None, ..Default::default() })?;
         let mut there: BTreeMap<String, (TopicId, i32)> = BTreeMap::new();
         for t in r.topics.iter().filter(|t| !t.is_internal) {
-            there.insert(t.name.clone().unwrap_or_default(), (t.topic_id, t.partitions.len() as i32));
+            there.insert(
+                t.name.clone().unwrap_or_default(),
+                (t.topic_id, t.partitions.len() as i32),
+            );
         }
         if let Some(name) = there.keys().find(|n| !self.topics.contains_key(*n)) {
             return broken(format!("metadata: there is a topic {name} that nobody made"));
@@ -194,27 +244,51 @@ impl Admin {
                 }
                 (_, Some(id), Some((actual, _))) if id == *actual => {}
                 (_, None, None) => {}
-                (_, expected, actual) => return broken(format!("metadata: topic {name} is {actual:?} and was acknowledged as {expected:?}")),
+                (_, expected, actual) => {
+                    return broken(format!(
+                        "metadata: topic {name} is {actual:?} and was acknowledged as {expected:?}"
+                    ));
+                }
             }
             let Some((_, partitions)) = actual else { continue };
             match unsure {
                 Some(Change::Partitions(n)) if *partitions == n => t.partitions = n,
                 _ if *partitions == t.partitions => {}
-                _ => return broken(format!("metadata: topic {name} has {partitions} partitions and was acknowledged with {}", t.partitions)),
+                _ => {
+                    return broken(format!(
+                        "metadata: topic {name} has {partitions} partitions and was acknowledged with {}",
+                        t.partitions
+                    ));
+                }
             }
             let resources = vec![describe_configs_request::DescribeConfigsResource {
                 resource_type: 2,
                 resource_name: name.clone(),
                 configuration_keys: Some(vec![CONFIG.into()]),
             }];
-            let r = world.call(4, &DescribeConfigsRequest { resources, include_synonyms: false, include_documentation: false })?;
+            let r = world.call(
+                4,
+                &DescribeConfigsRequest {
+                    resources,
+                    include_synonyms: false,
+                    include_documentation: false,
+                },
+            )?;
             let c = r.results.first().and_then(|r| r.configs.first());
             // 1: set on the topic; other sources are defaults.
-            let value = c.filter(|c| c.config_source == 1).and_then(|c| c.value.as_ref()).and_then(|v| v.parse::<u64>().ok());
+            let value = c
+                .filter(|c| c.config_source == 1)
+                .and_then(|c| c.value.as_ref())
+                .and_then(|v| v.parse::<u64>().ok());
             match unsure {
                 Some(Change::Config(v)) if value == Some(v) => t.config = Some(v),
                 _ if value == t.config => {}
-                _ => return broken(format!("metadata: {CONFIG} of {name} is {value:?} and was acknowledged as {:?}", t.config)),
+                _ => {
+                    return broken(format!(
+                        "metadata: {CONFIG} of {name} is {value:?} and was acknowledged as {:?}",
+                        t.config
+                    ));
+                }
             }
         }
         Ok(())

@@ -112,7 +112,9 @@ impl Sim {
             Err(Stop::Broken(why)) => Err(why),
             Err(Stop::Crash) => Err("the run ended in a crash that nobody took care of".to_owned()),
         };
-        sim.world.trace.line(|| format!("end {:?} disk {:x}", result.as_ref().err(), sim.world.disk.digest()));
+        sim.world
+            .trace
+            .line(|| format!("end {:?} disk {:x}", result.as_ref().err(), sim.world.disk.digest()));
         let trace = std::mem::take(&mut sim.world.trace);
         (result, trace, sim.marks, plan)
     }
@@ -212,12 +214,21 @@ impl Sim {
             let mut configs = vec![
                 ("segment.bytes".to_owned(), plan.segment_bytes.to_string()),
                 ("index.interval.bytes".to_owned(), plan.index_interval.to_string()),
-                ("wellhead.durability".to_owned(), if durable { "fsync" } else { "page-cache" }.to_owned()),
+                (
+                    "wellhead.durability".to_owned(),
+                    if durable { "fsync" } else { "page-cache" }.to_owned(),
+                ),
             ];
             if compact {
                 configs.push(("cleanup.policy".to_owned(), "compact".to_owned()));
-                configs.push(("min.cleanable.dirty.ratio".to_owned(), if plan.compaction { "0.01" } else { "1.0" }.to_owned()));
-                configs.push(("delete.retention.ms".to_owned(), ["0", "100", "86400000"][self.world.rng.below(3) as usize].to_owned()));
+                configs.push((
+                    "min.cleanable.dirty.ratio".to_owned(),
+                    if plan.compaction { "0.01" } else { "1.0" }.to_owned(),
+                ));
+                configs.push((
+                    "delete.retention.ms".to_owned(),
+                    ["0", "100", "86400000"][self.world.rng.below(3) as usize].to_owned(),
+                ));
             }
             let shrinks = plan.retention && !compact;
             if shrinks {
@@ -237,11 +248,29 @@ impl Sim {
         }
         for n in 0..plan.producers {
             let idempotent = self.world.chance(60);
-            let lanes = (0..self.parts.len()).filter(|p| self.parts[*p].durable || !idempotent).filter(|_| self.world.rng.below(100) < 70);
-            let lanes: Vec<Lane> = lanes.map(|part| Lane { part, next_sequence: 0, next_index: 0, known: false, open: VecDeque::new() }).collect();
-            let acks = if idempotent { -1 } else { [-1, -1, 1, 0][self.world.rng.below(4) as usize] };
+            let lanes = (0..self.parts.len())
+                .filter(|p| self.parts[*p].durable || !idempotent)
+                .filter(|_| self.world.rng.below(100) < 70);
+            let lanes: Vec<Lane> = lanes
+                .map(|part| Lane {
+                    part,
+                    next_sequence: 0,
+                    next_index: 0,
+                    known: false,
+                    open: VecDeque::new(),
+                })
+                .collect();
+            let acks =
+                if idempotent { -1 } else { [-1, -1, 1, 0][self.world.rng.below(4) as usize] };
             let in_flight_max = if acks == 0 { 1 } else { 1 + self.world.rng.below(5) as usize };
-            self.producers.push(Producer { idempotent, acks, id: -1, connection: n % plan.connections, in_flight_max, lanes });
+            self.producers.push(Producer {
+                idempotent,
+                acks,
+                id: -1,
+                connection: n % plan.connections,
+                in_flight_max,
+                lanes,
+            });
         }
         Ok(())
     }
@@ -297,7 +326,8 @@ impl Sim {
     fn disturb(&mut self) -> Step {
         let plan = &self.world.plan;
         let (rate, clean, slow) = (plan.end_rate, plan.clean_ends, plan.slow);
-        let any = plan.eio_reads || plan.eio_writes || plan.eio_syncs || plan.eio_entries || plan.full;
+        let any =
+            plan.eio_reads || plan.eio_writes || plan.eio_syncs || plan.eio_entries || plan.full;
         if self.world.rng.below(1000) < rate {
             match self.world.rng.below(4) {
                 0 if clean && !self.world.tainted => {
@@ -311,7 +341,8 @@ impl Sim {
                 1 => return Err(Stop::Crash),
                 // In the middle of something that changes names.
                 2 => {
-                    let op = [Op::Rename, Op::Remove, Op::Create, Op::SyncDir, Op::SetLen][self.world.rng.below(5) as usize];
+                    let op = [Op::Rename, Op::Remove, Op::Create, Op::SyncDir, Op::SetLen]
+                        [self.world.rng.below(5) as usize];
                     let (nth, then) = (1 + self.world.rng.below(8), self.world.rng.below(3));
                     self.world.disk.power_off_after(op, nth, then);
                 }
@@ -360,7 +391,9 @@ impl Sim {
 
     /// A bit of a partition's log flips. Partitions that are compacted are left alone: what is missing there was perhaps replaced.
     fn rot_a_log(&mut self) {
-        let choices: Vec<usize> = (0..self.parts.len()).filter(|p| self.parts[*p].alive && !self.parts[*p].compact).collect();
+        let choices: Vec<usize> = (0..self.parts.len())
+            .filter(|p| self.parts[*p].alive && !self.parts[*p].compact)
+            .collect();
         if choices.is_empty() {
             return;
         }
@@ -385,8 +418,12 @@ impl Sim {
         for (tag, outcome) in self.world.answers() {
             if let Some((pending, version)) = self.pending.remove(&tag) {
                 match pending {
-                    Pending::Produce(producer, lanes) => self.produced(producer, &lanes, outcome)?,
-                    Pending::Fetch(part, asked, before) => self.fetched(part, asked, before, version, outcome)?,
+                    Pending::Produce(producer, lanes) => {
+                        self.produced(producer, &lanes, outcome)?
+                    }
+                    Pending::Fetch(part, asked, before) => {
+                        self.fetched(part, asked, before, version, outcome)?
+                    }
                 }
             } else {
                 self.groups.answered(&mut self.world, &mut self.marks, tag, outcome)?;
@@ -420,7 +457,9 @@ impl Sim {
     // ---- the rest ----
 
     fn delete_records(&mut self) -> Step {
-        let choices: Vec<usize> = (0..self.parts.len()).filter(|p| self.parts[*p].alive && !self.parts[*p].compact).collect();
+        let choices: Vec<usize> = (0..self.parts.len())
+            .filter(|p| self.parts[*p].alive && !self.parts[*p].compact)
+            .collect();
         if choices.is_empty() {
             return Ok(());
         }
@@ -432,12 +471,18 @@ impl Sim {
         let before = start + self.world.rng.below((high - start) as u64 / 2 + 1) as i64;
         self.parts[part].start_asked = self.parts[part].start_asked.max(before);
         let p = &self.parts[part];
-        let partitions = vec![delete_records_request::DeleteRecordsPartition { partition_index: p.index, offset: before }];
-        let topics = vec![delete_records_request::DeleteRecordsTopic { name: p.topic.clone(), partitions }];
+        let partitions = vec![delete_records_request::DeleteRecordsPartition {
+            partition_index: p.index,
+            offset: before,
+        }];
+        let topics =
+            vec![delete_records_request::DeleteRecordsTopic { name: p.topic.clone(), partitions }];
         let r = self.world.call(2, &DeleteRecordsRequest { topics, timeout_ms: 10_000 })?;
         let r = &r.topics[0].partitions[0];
         match Code(r.error_code) {
-            Code::NO_ERROR if r.low_watermark < before => return broken(format!("DeleteRecords to {before} leaves {}", r.low_watermark)),
+            Code::NO_ERROR if r.low_watermark < before => {
+                return broken(format!("DeleteRecords to {before} leaves {}", r.low_watermark));
+            }
             Code::NO_ERROR => {
                 self.marks.hit("records deleted");
                 let durable = self.parts[part].durable;
@@ -445,7 +490,9 @@ impl Sim {
                 p.start_acked = p.start_acked.max(before);
                 debug_assert!(durable || p.start_acked >= 0);
             }
-            _ if self.world.tainted || self.world.disk.chaos_errors() > 0 || self.parts[part].rotten => {}
+            _ if self.world.tainted
+                || self.world.disk.chaos_errors() > 0
+                || self.parts[part].rotten => {}
             code => return broken(format!("DeleteRecords: {code:?}")),
         }
         Ok(())
@@ -462,13 +509,21 @@ impl Sim {
                 id: -1,
                 connection: 0,
                 in_flight_max: 1,
-                lanes: vec![Lane { part, next_sequence: 0, next_index: 0, known: false, open: VecDeque::new() }],
+                lanes: vec![Lane {
+                    part,
+                    next_sequence: 0,
+                    next_index: 0,
+                    known: false,
+                    open: VecDeque::new(),
+                }],
             });
             debug_assert_eq!(producer + 1, self.producers.len());
         }
         // Topics that are gone, or may be, take their partitions and producers with them.
         for p in 0..self.parts.len() {
-            if self.parts[p].alive && self.admin.is_gone(&self.parts[p].topic, self.parts[p].topic_id) {
+            if self.parts[p].alive
+                && self.admin.is_gone(&self.parts[p].topic, self.parts[p].topic_id)
+            {
                 self.parts[p].alive = false;
             }
         }

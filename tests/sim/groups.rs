@@ -78,7 +78,13 @@ impl GroupsClient {
         member % world.plan.connections
     }
 
-    pub fn step(&mut self, world: &mut World, parts: &[Part], positions: &[i64], marks: &mut Marks) -> Step {
+    pub fn step(
+        &mut self,
+        world: &mut World,
+        parts: &[Part],
+        positions: &[i64],
+        marks: &mut Marks,
+    ) -> Step {
         match world.rng.below(6) {
             0 | 1 => self.commit(world, parts, positions, "solo", String::new(), -1),
             2 if world.chance(30) => self.check(world, parts),
@@ -89,12 +95,22 @@ impl GroupsClient {
         }
     }
 
-    fn commit(&mut self, world: &mut World, parts: &[Part], positions: &[i64], group: &'static str, member: String, generation: i32) -> Step {
+    fn commit(
+        &mut self,
+        world: &mut World,
+        parts: &[Part],
+        positions: &[i64],
+        group: &'static str,
+        member: String,
+        generation: i32,
+    ) -> Step {
         // One at a time in a group, so that a later one never overtakes an earlier one.
         if self.asked.values().any(|a| matches!(a, Ask::Commit(g, ..) if *g == group)) {
             return Ok(());
         }
-        let lasting: Vec<usize> = (0..parts.len()).filter(|p| parts[*p].alive && !parts[*p].topic.starts_with("come")).collect();
+        let lasting: Vec<usize> = (0..parts.len())
+            .filter(|p| parts[*p].alive && !parts[*p].topic.starts_with("come"))
+            .collect();
         let part = lasting[world.rng.below(lasting.len() as u64) as usize];
         let c = self.committed.entry((group, part)).or_default();
         let offset = c.tried.last().map_or(0, |l| l + 1).max(positions[part]);
@@ -105,8 +121,11 @@ impl GroupsClient {
             committed_leader_epoch: -1,
             committed_metadata: Some(offset.to_string()),
         };
-        let topics =
-            vec![offset_commit_request::OffsetCommitRequestTopic { name: parts[part].topic.clone(), topic_id: TopicId::ZERO, partitions: vec![p] }];
+        let topics = vec![offset_commit_request::OffsetCommitRequestTopic {
+            name: parts[part].topic.clone(),
+            topic_id: TopicId::ZERO,
+            partitions: vec![p],
+        }];
         let request = OffsetCommitRequest {
             group_id: group.into(),
             generation_id_or_member_epoch: generation,
@@ -119,14 +138,24 @@ impl GroupsClient {
         Ok(())
     }
 
-    fn member(&mut self, world: &mut World, parts: &[Part], positions: &[i64], marks: &mut Marks, n: usize) -> Step {
+    fn member(
+        &mut self,
+        world: &mut World,
+        parts: &[Part],
+        positions: &[i64],
+        marks: &mut Marks,
+        n: usize,
+    ) -> Step {
         let connection = Self::connection(world, n);
         match self.members[n].clone() {
             Member::Busy => Ok(()),
             Member::Out => self.join(world, n, String::new()),
             Member::Named(id) => self.join(world, n, id),
             Member::Joined(id, generation, leader) => {
-                let one = |m: &str| sync_group_request::SyncGroupRequestAssignment { member_id: m.into(), assignment: Bytes::from_static(b"all") };
+                let one = |m: &str| sync_group_request::SyncGroupRequestAssignment {
+                    member_id: m.into(),
+                    assignment: Bytes::from_static(b"all"),
+                };
                 let request = SyncGroupRequest {
                     group_id: "team".into(),
                     generation_id: generation,
@@ -144,8 +173,16 @@ impl GroupsClient {
             Member::Stable(id, generation) => match world.rng.below(10) {
                 0 => {
                     marks.hit("members left");
-                    let members = vec![leave_group_request::MemberIdentity { member_id: id, group_instance_id: None, reason: None }];
-                    let request = LeaveGroupRequest { group_id: "team".into(), members, ..Default::default() };
+                    let members = vec![leave_group_request::MemberIdentity {
+                        member_id: id,
+                        group_instance_id: None,
+                        reason: None,
+                    }];
+                    let request = LeaveGroupRequest {
+                        group_id: "team".into(),
+                        members,
+                        ..Default::default()
+                    };
                     let tag = world.send(connection, LEAVE, &request)?;
                     self.members[n] = Member::Out;
                     self.asked.insert(tag, Ask::Leave);
@@ -157,8 +194,12 @@ impl GroupsClient {
                     Ok(())
                 }
                 2..=5 => {
-                    let request =
-                        HeartbeatRequest { group_id: "team".into(), generation_id: generation, member_id: id.clone(), group_instance_id: None };
+                    let request = HeartbeatRequest {
+                        group_id: "team".into(),
+                        generation_id: generation,
+                        member_id: id.clone(),
+                        group_instance_id: None,
+                    };
                     let tag = world.send(connection, BEAT, &request)?;
                     self.members[n] = Member::Busy;
                     self.asked.insert(tag, Ask::Beat(n, id, generation));
@@ -177,7 +218,10 @@ impl GroupsClient {
             member_id: id,
             group_instance_id: None,
             protocol_type: "consumer".into(),
-            protocols: vec![join_group_request::JoinGroupRequestProtocol { name: "range".into(), metadata: Bytes::from_static(b"any") }],
+            protocols: vec![join_group_request::JoinGroupRequestProtocol {
+                name: "range".into(),
+                metadata: Bytes::from_static(b"any"),
+            }],
             reason: None,
         };
         let connection = Self::connection(world, n);
@@ -188,16 +232,29 @@ impl GroupsClient {
     }
 
     /// An answer to one of ours, or to nobody's.
-    pub fn answered(&mut self, world: &mut World, marks: &mut Marks, tag: u64, outcome: Outcome) -> Step {
+    pub fn answered(
+        &mut self,
+        world: &mut World,
+        marks: &mut Marks,
+        tag: u64,
+        outcome: Outcome,
+    ) -> Step {
         let Some(ask) = self.asked.remove(&tag) else { return Ok(()) };
         let bytes = match outcome {
             Outcome::Answer(b) => b,
             Outcome::Closed(_) if world.tainted => return Ok(()),
-            Outcome::Closed(why) => return broken(format!("a group request closed its connection: {why}")),
+            Outcome::Closed(why) => {
+                return broken(format!("a group request closed its connection: {why}"));
+            }
         };
         let trouble = world.tainted || world.disk.chaos_errors() > 0;
-        let check =
-            |code: Code, what: &str| if code == Code::NO_ERROR || passing(code) || trouble { Ok(()) } else { broken(format!("{what}: {code:?}")) };
+        let check = |code: Code, what: &str| {
+            if code == Code::NO_ERROR || passing(code) || trouble {
+                Ok(())
+            } else {
+                broken(format!("{what}: {code:?}"))
+            }
+        };
         match ask {
             Ask::Commit(group, part, offset) => {
                 let r = decode::<OffsetCommitRequest>(&bytes, COMMIT)?;
@@ -215,7 +272,11 @@ impl GroupsClient {
                 let code = Code(r.error_code);
                 check(code, "JoinGroup")?;
                 self.members[n] = match code {
-                    Code::NO_ERROR => Member::Joined(r.member_id.clone(), r.generation_id, r.leader == r.member_id),
+                    Code::NO_ERROR => Member::Joined(
+                        r.member_id.clone(),
+                        r.generation_id,
+                        r.leader == r.member_id,
+                    ),
                     Code::MEMBER_ID_REQUIRED => Member::Named(r.member_id),
                     _ => Member::Out,
                 };
@@ -249,7 +310,8 @@ impl GroupsClient {
     /// What is committed has not gone back.
     pub fn check(&mut self, world: &mut World, parts: &[Part]) -> Step {
         for group in ["solo", "team"] {
-            let mine: Vec<usize> = self.committed.keys().filter(|k| k.0 == group).map(|k| k.1).collect();
+            let mine: Vec<usize> =
+                self.committed.keys().filter(|k| k.0 == group).map(|k| k.1).collect();
             if mine.is_empty() {
                 continue;
             }
@@ -261,7 +323,11 @@ impl GroupsClient {
                     ..Default::default()
                 })
                 .collect();
-            let g = offset_fetch_request::OffsetFetchRequestGroup { group_id: group.into(), topics: Some(topics), ..Default::default() };
+            let g = offset_fetch_request::OffsetFetchRequestGroup {
+                group_id: group.into(),
+                topics: Some(topics),
+                ..Default::default()
+            };
             let request = OffsetFetchRequest { groups: vec![g], ..Default::default() };
             let mut told = None;
             for _ in 0..500 {
@@ -279,18 +345,26 @@ impl GroupsClient {
                 }
                 world.tick(5)?;
             }
-            let Some(told) = told else { return broken(format!("the offsets of {group} cannot be fetched")) };
+            let Some(told) = told else {
+                return broken(format!("the offsets of {group} cannot be fetched"));
+            };
             for (p, t) in mine.iter().zip(&told.groups[0].topics) {
                 let c = self.committed.entry((group, *p)).or_default();
                 let got = Some(t.partitions[0].committed_offset).filter(|o| *o >= 0);
                 let name = parts[*p].name();
                 if got < c.known {
-                    return broken(format!("the committed offset of {group} for {name} went back from {:?} to {got:?}", c.known));
+                    return broken(format!(
+                        "the committed offset of {group} for {name} went back from {:?} to {got:?}",
+                        c.known
+                    ));
                 }
                 if let Some(o) = got
-                    && (!c.tried.contains(&o) || t.partitions[0].metadata.as_deref() != Some(&o.to_string()))
+                    && (!c.tried.contains(&o)
+                        || t.partitions[0].metadata.as_deref() != Some(&o.to_string()))
                 {
-                    return broken(format!("{group} never committed {o} for {name}, or with other metadata"));
+                    return broken(format!(
+                        "{group} never committed {o} for {name}, or with other metadata"
+                    ));
                 }
                 c.known = got;
             }

@@ -39,10 +39,20 @@ struct Args {
 }
 
 fn args() -> Result<Args, String> {
-    let mut a = Args { seeds: 100, from: 0, threads: 2, steps: STEPS, trace: false, bugs: false, bug: None };
+    let mut a = Args {
+        seeds: 100,
+        from: 0,
+        threads: 2,
+        steps: STEPS,
+        trace: false,
+        bugs: false,
+        bug: None,
+    };
     let mut words = std::env::args().skip(1);
     while let Some(w) = words.next() {
-        let mut number = || words.next().and_then(|n| n.parse::<u64>().ok()).ok_or(format!("{w} needs a number"));
+        let mut number = || {
+            words.next().and_then(|n| n.parse::<u64>().ok()).ok_or(format!("{w} needs a number"))
+        };
         match w.as_str() {
             "--seeds" => a.seeds = number()?,
             "--from" => a.from = number()?,
@@ -51,7 +61,11 @@ fn args() -> Result<Args, String> {
             "--trace" => a.trace = true,
             "--bugs" => a.bugs = true,
             "--bug" => a.bug = Some(words.next().ok_or("--bug needs a name")?),
-            _ => return Err(format!("{w}? --seeds N --from SEED --threads N --steps N --trace --bugs --bug NAME")),
+            _ => {
+                return Err(format!(
+                    "{w}? --seeds N --from SEED --threads N --steps N --trace --bugs --bug NAME"
+                ));
+            }
         }
     }
     Ok(a)
@@ -62,19 +76,33 @@ thread_local! {
 }
 
 /// One seed to its end: the figure of its trace, what happened, and what was broken.
-fn run(seed: u64, steps: u64, keep_trace: bool) -> (Result<(), String>, trace::Trace, Marks, String) {
+fn run(
+    seed: u64,
+    steps: u64,
+    keep_trace: bool,
+) -> (Result<(), String>, trace::Trace, Marks, String) {
     PANICS.with(|p| p.borrow_mut().clear());
     let done = catch_unwind(AssertUnwindSafe(|| Sim::run(seed, steps, keep_trace)));
     let panics = PANICS.with(|p| std::mem::take(&mut *p.borrow_mut()));
     match done {
-        Ok((Ok(()), trace, marks, plan)) if panics.is_empty() => (Ok(()), trace, marks, plan.describe()),
+        Ok((Ok(()), trace, marks, plan)) if panics.is_empty() => {
+            (Ok(()), trace, marks, plan.describe())
+        }
         Ok((result, trace, marks, plan)) => (
-            Err(panics.first().cloned().map_or_else(|| result.expect_err("else there is a panic"), |p| format!("a panic: {p}"))),
+            Err(panics.first().cloned().map_or_else(
+                || result.expect_err("else there is a panic"),
+                |p| format!("a panic: {p}"),
+            )),
             trace,
             marks,
             plan.describe(),
         ),
-        Err(_) => (Err(format!("a panic: {}", panics.first().map_or("?", |p| p))), trace::Trace::default(), Marks::default(), String::new()),
+        Err(_) => (
+            Err(format!("a panic: {}", panics.first().map_or("?", |p| p))),
+            trace::Trace::default(),
+            Marks::default(),
+            String::new(),
+        ),
     }
 }
 
@@ -84,7 +112,8 @@ fn sweep(a: &Args, from: u64, seeds: u64, first_only: bool) -> (Vec<(u64, String
     let stop = AtomicBool::new(false);
     let failed = Mutex::new(Vec::new());
     let marks = Mutex::new(Marks::default());
-    let busy: Vec<Mutex<Option<(u64, Instant)>>> = (0..a.threads).map(|_| Mutex::new(None)).collect();
+    let busy: Vec<Mutex<Option<(u64, Instant)>>> =
+        (0..a.threads).map(|_| Mutex::new(None)).collect();
     let running = AtomicU64::new(a.threads as u64);
     std::thread::scope(|scope| {
         for slot in &busy {
@@ -101,7 +130,10 @@ fn sweep(a: &Args, from: u64, seeds: u64, first_only: bool) -> (Vec<(u64, String
                     if !first_only && result.is_ok() && seed.is_multiple_of(REPEAT) {
                         let again = run(seed, a.steps, false).1;
                         if again.digest() != trace.digest() {
-                            result = Err("the seed does not repeat: two runs of it took different courses".to_owned());
+                            result = Err(
+                                "the seed does not repeat: two runs of it took different courses"
+                                    .to_owned(),
+                            );
                         }
                     }
                     marks.lock().expect("held shortly").add(&hit);
@@ -148,7 +180,10 @@ fn find_bugs(a: &Args) -> ExitCode {
         let (failed, _) = sweep(a, a.from, BUG_SEEDS, true);
         bugs::switch_on(None);
         match failed.first() {
-            Some((seed, why, _)) => println!("{name}: found at seed {seed} in {:.1} s: {why}", began.elapsed().as_secs_f64()),
+            Some((seed, why, _)) => println!(
+                "{name}: found at seed {seed} in {:.1} s: {why}",
+                began.elapsed().as_secs_f64()
+            ),
             None => {
                 missed += 1;
                 println!("{name}: NOT FOUND in {BUG_SEEDS} seeds");
@@ -179,7 +214,11 @@ fn main() -> ExitCode {
         bugs::switch_on(Some(*bug));
     }
     if a.trace {
-        tracing_subscriber::fmt().without_time().with_max_level(tracing_subscriber::filter::LevelFilter::DEBUG).with_ansi(false).init();
+        tracing_subscriber::fmt()
+            .without_time()
+            .with_max_level(tracing_subscriber::filter::LevelFilter::DEBUG)
+            .with_ansi(false)
+            .init();
         let (result, trace, marks, _) = run(a.from, a.steps, true);
         println!("{marks:?}\ntrace {:016x} {result:?}", trace.digest());
         return if result.is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE };
@@ -201,7 +240,12 @@ fn main() -> ExitCode {
     for (seed, why, plan) in failed.iter().take(20) {
         println!("seed {seed} failed: {why}\n  with {plan}\n  make sim SEEDS=1 FROM={seed}");
     }
-    println!("sim: seeds {} to {}, {:.0} s", a.from, a.from + a.seeds.max(1) - 1, began.elapsed().as_secs_f64());
+    println!(
+        "sim: seeds {} to {}, {:.0} s",
+        a.from,
+        a.from + a.seeds.max(1) - 1,
+        began.elapsed().as_secs_f64()
+    );
     println!("sim: {passed} passed, {} failed", failed.len());
     if failed.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }

@@ -109,7 +109,14 @@ pub struct Part {
 }
 
 impl Part {
-    pub fn new(topic: &str, topic_id: TopicId, index: i32, durable: bool, compact: bool, shrinks: bool) -> Self {
+    pub fn new(
+        topic: &str,
+        topic_id: TopicId,
+        index: i32,
+        durable: bool,
+        compact: bool,
+        shrinks: bool,
+    ) -> Self {
         Self {
             topic: topic.to_owned(),
             topic_id,
@@ -135,7 +142,11 @@ impl Part {
         format!("{}-{}", self.topic, self.index)
     }
     fn known(&self, offset: i64) -> Option<u64> {
-        self.acked.get(&offset).or_else(|| self.seen.get(&offset)).or_else(|| self.appended.get(&offset)).copied()
+        self.acked
+            .get(&offset)
+            .or_else(|| self.seen.get(&offset))
+            .or_else(|| self.appended.get(&offset))
+            .copied()
     }
     /// What is known before something is asked with this tag.
     pub fn before(&self, tag: u64) -> Before {
@@ -155,7 +166,10 @@ impl Part {
             if let Some(other) = self.known(offset)
                 && other != *id
             {
-                return Err(format!("I-ACK {}: offset {offset} is acknowledged for record {id}, and record {other} is there", self.name()));
+                return Err(format!(
+                    "I-ACK {}: offset {offset} is acknowledged for record {id}, and record {other} is there",
+                    self.name()
+                ));
             }
             self.place(*id, offset, sent)?;
             if all {
@@ -171,7 +185,10 @@ impl Part {
         if sent[id as usize].once {
             let at = *self.at.entry(id).or_insert(offset);
             if at != offset {
-                return Err(format!("I-ACK {}: record {id} of an idempotent producer is at {at} and at {offset}", self.name()));
+                return Err(format!(
+                    "I-ACK {}: record {id} of an idempotent producer is at {at} and at {offset}",
+                    self.name()
+                ));
             }
         }
         Ok(())
@@ -181,41 +198,65 @@ impl Part {
     pub fn observe(&mut self, me: usize, page: &Page, sent: &[Sent]) -> Checked {
         let name = self.name();
         if page.log_start < page.before.start {
-            return Err(format!("I-READ {name}: the log begins at {}, and records below {} were deleted", page.log_start, page.before.start));
+            return Err(format!(
+                "I-READ {name}: the log begins at {}, and records below {} were deleted",
+                page.log_start, page.before.start
+            ));
         }
         if !self.shrinks && page.log_start > self.start_asked.max(self.start_acked) {
-            return Err(format!("I-ACK {name}: the log begins at {}, and only records below {} were to go", page.log_start, self.start_asked));
+            return Err(format!(
+                "I-ACK {name}: the log begins at {}, and only records below {} were to go",
+                page.log_start, self.start_asked
+            ));
         }
         if page.high_watermark < page.before.high {
-            return Err(format!("I-READ {name}: the high watermark went back from {} to {}", page.before.high, page.high_watermark));
+            return Err(format!(
+                "I-READ {name}: the high watermark went back from {} to {}",
+                page.before.high, page.high_watermark
+            ));
         }
         self.high = self.high.max(page.high_watermark);
         self.start_seen = self.start_seen.max(page.log_start);
         let mut next = page.asked;
         for r in &page.records {
             let Some(s) = sent.get(r.id as usize).filter(|s| s.part == me) else {
-                return Err(format!("I-READ {name}: offset {} holds record {}, which nobody sent here", r.offset, r.id));
+                return Err(format!(
+                    "I-READ {name}: offset {} holds record {}, which nobody sent here",
+                    r.offset, r.id
+                ));
             };
             if s.ts != r.ts {
-                return Err(format!("I-READ {name}: record {} has the time {} and was sent with {}", r.id, r.ts, s.ts));
+                return Err(format!(
+                    "I-READ {name}: record {} has the time {} and was sent with {}",
+                    r.id, r.ts, s.ts
+                ));
             }
             if let Some(other) = self.known(r.offset)
                 && other != r.id
             {
-                return Err(format!("I-READ {name}: offset {} held record {other} and holds {} now", r.offset, r.id));
+                return Err(format!(
+                    "I-READ {name}: offset {} held record {other} and holds {} now",
+                    r.offset, r.id
+                ));
             }
             if r.offset < page.asked {
                 // The beginning of a batch that reaches into what was asked for.
                 continue;
             }
             if r.offset >= page.high_watermark {
-                return Err(format!("I-READ {name}: offset {} was served above the high watermark {}", r.offset, page.high_watermark));
+                return Err(format!(
+                    "I-READ {name}: offset {} was served above the high watermark {}",
+                    r.offset, page.high_watermark
+                ));
             }
             if r.offset < next || (r.offset > next && !self.compact) {
                 return Err(format!("I-ORD {name}: offset {} came where {next} was due", r.offset));
             }
             if self.gone.get(&r.offset).is_some_and(|tag| *tag <= page.before.tag) {
-                return Err(format!("I-READ {name}: offset {} was compacted away and is there again", r.offset));
+                return Err(format!(
+                    "I-READ {name}: offset {} was compacted away and is there again",
+                    r.offset
+                ));
             }
             next = r.offset + 1;
             self.seen.insert(r.offset, r.id);
@@ -229,7 +270,10 @@ impl Part {
         let name = self.name();
         let (from, to) = (page.log_start, page.high_watermark);
         if !self.compact && page.records.len() as i64 != to - from {
-            return Err(format!("I-ACK {name}: {} records were read between {from} and {to}", page.records.len()));
+            return Err(format!(
+                "I-ACK {name}: {} records were read between {from} and {to}",
+                page.records.len()
+            ));
         }
         let there: BTreeMap<i64, u64> = page.records.iter().map(|r| (r.offset, r.id)).collect();
         let mut newest: HashMap<u64, i64> = HashMap::new();
@@ -245,7 +289,9 @@ impl Part {
         // One whose answer was lost may have been written, have taken its key away and be gone itself.
         let heard: BTreeSet<u64> = known.values().copied().collect();
         if self.compact {
-            for (id, s) in sent.iter().enumerate().filter(|(id, s)| s.part == me && s.value.is_none() && !heard.contains(&(*id as u64))) {
+            for (id, s) in sent.iter().enumerate().filter(|(id, s)| {
+                s.part == me && s.value.is_none() && !heard.contains(&(*id as u64))
+            }) {
                 debug_assert!(id < sent.len());
                 tombstone.extend(s.key.map(|k| (k, i64::MAX)));
             }
@@ -263,18 +309,23 @@ impl Part {
                 continue;
             }
             if offset >= to {
-                return Err(format!("I-ACK {name}: record {id} was acknowledged or read at {offset}, and the log ends at {to}"));
+                return Err(format!(
+                    "I-ACK {name}: record {id} was acknowledged or read at {offset}, and the log ends at {to}"
+                ));
             }
             if there.contains_key(&offset) {
                 continue;
             }
             let replaced = self.compact
-                && sent[*id as usize]
-                    .key
-                    .is_some_and(|k| newest.get(&k).is_some_and(|n| *n > offset) || tombstone.get(&k).is_some_and(|t| *t >= offset));
+                && sent[*id as usize].key.is_some_and(|k| {
+                    newest.get(&k).is_some_and(|n| *n > offset)
+                        || tombstone.get(&k).is_some_and(|t| *t >= offset)
+                });
             if !replaced {
                 let key = sent[*id as usize].key;
-                return Err(format!("I-ACK {name}: record {id} with key {key:?} was acknowledged or read at {offset} and is not there"));
+                return Err(format!(
+                    "I-ACK {name}: record {id} with key {key:?} was acknowledged or read at {offset} and is not there"
+                ));
             }
             self.gone.entry(offset).or_insert(tag);
         }
@@ -289,7 +340,10 @@ impl Part {
             let s = &sent[*id as usize];
             let again = !met.insert(*id);
             if again && s.once {
-                return Err(format!("I-ACK {}: record {id} is there twice, the second time at {offset}", self.name()));
+                return Err(format!(
+                    "I-ACK {}: record {id} is there twice, the second time at {offset}",
+                    self.name()
+                ));
             }
             if !s.ordered || again {
                 continue;
@@ -297,7 +351,12 @@ impl Part {
             if let Some(before) = last.insert(s.producer, s.index)
                 && before >= s.index
             {
-                return Err(format!("I-ORD {}: record {} of producer {} stands behind its record {before}", self.name(), s.index, s.producer));
+                return Err(format!(
+                    "I-ORD {}: record {} of producer {} stands behind its record {before}",
+                    self.name(),
+                    s.index,
+                    s.producer
+                ));
             }
         }
         Ok(())
@@ -346,15 +405,26 @@ pub fn read_batches(bytes: &[u8], sent: &[Sent]) -> Checked<(Vec<Got>, Option<i6
             Err(BatchError::Incomplete { .. }) => break,
             Err(e) => return Err(format!("I-READ: a batch cannot be read: {e}")),
         };
-        batch.verify_crc().map_err(|e| format!("I-READ: the batch at offset {} was served damaged: {e}", batch.base_offset()))?;
+        batch.verify_crc().map_err(|e| {
+            format!("I-READ: the batch at offset {} was served damaged: {e}", batch.base_offset())
+        })?;
         next = Some(batch.last_offset() + 1);
         for r in batch.records(&mut scratch, 1 << 24).map_err(|e| format!("I-READ: {e}"))? {
             let r = r.map_err(|e| format!("I-READ: {e}"))?;
             let header = r.headers().next().and_then(|h| h.1).and_then(|v| v.try_into().ok());
-            let Some(id) = header.map(u64::from_be_bytes) else { return Err(format!("I-READ: offset {} holds no record of ours", r.offset)) };
-            let Some(s) = sent.get(id as usize) else { return Err(format!("I-READ: offset {} holds the unknown record {id}", r.offset)) };
-            if r.key != s.key.map(key_bytes).as_deref() || r.value != s.value.map(|len| value_bytes(id, len)).as_deref() {
-                return Err(format!("I-READ: offset {} holds record {id} with another key or value", r.offset));
+            let Some(id) = header.map(u64::from_be_bytes) else {
+                return Err(format!("I-READ: offset {} holds no record of ours", r.offset));
+            };
+            let Some(s) = sent.get(id as usize) else {
+                return Err(format!("I-READ: offset {} holds the unknown record {id}", r.offset));
+            };
+            if r.key != s.key.map(key_bytes).as_deref()
+                || r.value != s.value.map(|len| value_bytes(id, len)).as_deref()
+            {
+                return Err(format!(
+                    "I-READ: offset {} holds record {id} with another key or value",
+                    r.offset
+                ));
             }
             out.push(Got { offset: r.offset, id, ts: r.timestamp });
         }

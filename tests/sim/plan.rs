@@ -98,7 +98,10 @@ impl Plan {
         set("offsets.topic.num.partitions", 1 + rng.below(2));
         set("offsets.topic.segment.bytes", [500, 1_500, 100_000][rng.below(3) as usize]);
         set("metadata.log.segment.bytes", [800, 8_000][rng.below(2) as usize]);
-        set("metadata.log.max.record.bytes.between.snapshots", [900, 100_000][rng.below(2) as usize]);
+        set(
+            "metadata.log.max.record.bytes.between.snapshots",
+            [900, 100_000][rng.below(2) as usize],
+        );
         set("log.retention.check.interval.ms", 20 + rng.below(100));
         set("log.cleaner.backoff.ms", 20 + rng.below(100));
         set("group.initial.rebalance.delay.ms", rng.below(20));

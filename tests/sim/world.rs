@@ -180,7 +180,8 @@ impl World {
             open_files: 256,
             dial: Arc::new(Sockets),
         };
-        let config = Config::read(self.plan.properties.iter().map(|(k, v)| (k, v))).map_err(|e| Stop::Broken(e.to_string()))?;
+        let config = Config::read(self.plan.properties.iter().map(|(k, v)| (k, v)))
+            .map_err(|e| Stop::Broken(e.to_string()))?;
         let opened = Node::open(Path::new("/data"), config, env);
         let node = match opened {
             Ok(n) if !self.disk.is_off() => n,
@@ -252,8 +253,11 @@ impl World {
         let mut cut = false;
         for attempt in 0..STARTS_MAX {
             self.die();
-            let mut power = if self.plan.kills && self.plan.cuts { self.chance(50) } else { self.plan.cuts };
-            if self.disk.chaos_errors() > 0 && !self.disk.files().iter().any(|f| f.ends_with(".wellhead-sync-failed")) {
+            let mut power =
+                if self.plan.kills && self.plan.cuts { self.chance(50) } else { self.plan.cuts };
+            if self.disk.chaos_errors() > 0
+                && !self.disk.files().iter().any(|f| f.ends_with(".wellhead-sync-failed"))
+            {
                 // A sync may have failed and the mark that says so too; then the machine has to be restarted.
                 power = true;
             }
@@ -264,7 +268,13 @@ impl World {
             } else {
                 self.disk.kill();
             }
-            self.trace.line(|| format!("-- {} with {:x}", if power { "power cut" } else { "kill" }, self.disk.digest()));
+            self.trace.line(|| {
+                format!(
+                    "-- {} with {:x}",
+                    if power { "power cut" } else { "kill" },
+                    self.disk.digest()
+                )
+            });
             self.now_ms += 1 + self.rng.below(200) as i64;
             if self.plan.rot && self.chance(40) {
                 self.rot();
@@ -317,7 +327,9 @@ impl World {
         }
         match closed {
             Ok(Ok(())) => {}
-            _ if self.tainted || self.rotten || self.disk.chaos_errors() > 0 => return Err(Stop::Crash),
+            _ if self.tainted || self.rotten || self.disk.chaos_errors() > 0 => {
+                return Err(Stop::Crash);
+            }
             Ok(Err(e)) => return broken(format!("the node does not close cleanly: {e}")),
             Err(e) => return broken(format!("closing the node: {e}")),
         }
@@ -334,7 +346,10 @@ impl World {
             .disk
             .files()
             .into_iter()
-            .filter(|p| p.extension().is_some_and(|e| e == "log") && p.parent().is_some_and(|d| d.ends_with(dir)))
+            .filter(|p| {
+                p.extension().is_some_and(|e| e == "log")
+                    && p.parent().is_some_and(|d| d.ends_with(dir))
+            })
             .collect();
         files.sort();
         files.pop();
@@ -365,7 +380,8 @@ impl World {
     fn rot(&mut self) {
         let derived = |p: &PathBuf| {
             let name = p.file_name().and_then(|n| n.to_str()).unwrap_or_default();
-            [".index", ".timeindex"].iter().any(|s| name.ends_with(s)) || name == "leader-epoch-checkpoint"
+            [".index", ".timeindex"].iter().any(|s| name.ends_with(s))
+                || name == "leader-epoch-checkpoint"
         };
         let files: Vec<PathBuf> = self.disk.files().into_iter().filter(derived).collect();
         for path in files {
@@ -405,7 +421,8 @@ impl World {
     pub fn send<R: Request>(&mut self, connection: usize, version: i16, request: &R) -> Step<u64> {
         let tag = self.next_tag;
         self.next_tag += 1;
-        let frame = encode_request(request, version, tag as i32, Some("sim")).map_err(|e| Stop::Broken(format!("a request: {e}")))?;
+        let frame = encode_request(request, version, tag as i32, Some("sim"))
+            .map_err(|e| Stop::Broken(format!("a request: {e}")))?;
         let behind = self.meanwhile.lock().expect("one thread").iter().any(|m| m.1 == connection);
         if behind || (self.plan.meanwhile && self.chance(30)) {
             // It comes while a commit waits for the disk, or a moment later.
@@ -446,15 +463,18 @@ impl World {
         let life = self.life();
         let _context = life.runtime.enter();
         if self.plan.meanwhile {
-            let (node, meanwhile, in_commit) = (life.node.clone(), self.meanwhile.clone(), self.in_commit.clone());
-            let senders: Vec<_> = life.connections.iter().map(|c| (c.peer.clone(), c.answers.clone())).collect();
+            let (node, meanwhile, in_commit) =
+                (life.node.clone(), self.meanwhile.clone(), self.in_commit.clone());
+            let senders: Vec<_> =
+                life.connections.iter().map(|c| (c.peer.clone(), c.answers.clone())).collect();
             self.disk.set_on_sync(Some(Arc::new(move |_| {
                 // Only under the commit itself, which holds no lock while it syncs.
                 if in_commit.swap(false, Ordering::SeqCst) {
                     let next = meanwhile.lock().expect("one thread").pop_front();
                     if let Some((tag, connection, frame)) = next {
                         let (peer, answers) = &senders[connection];
-                        let answer = NodeService(node.clone()).call(peer, BytesMut::from(&frame[..]));
+                        let answer =
+                            NodeService(node.clone()).call(peer, BytesMut::from(&frame[..]));
                         let _ = answers.send((tag, answer));
                     }
                     in_commit.store(true, Ordering::SeqCst);
@@ -502,8 +522,12 @@ impl World {
             self.put_back(answers);
             match found {
                 Some(Outcome::Answer(bytes)) => return Ok(decode::<R>(&bytes, version)?),
-                Some(Outcome::Closed(_)) if self.tainted || self.disk.chaos_errors() > 0 => return Err(Stop::Crash),
-                Some(Outcome::Closed(why)) => return broken(format!("the connection was closed: {why}")),
+                Some(Outcome::Closed(_)) if self.tainted || self.disk.chaos_errors() > 0 => {
+                    return Err(Stop::Crash);
+                }
+                Some(Outcome::Closed(why)) => {
+                    return broken(format!("the connection was closed: {why}"));
+                }
                 None => {}
             }
             if self.now_ms() > end {
@@ -516,7 +540,9 @@ impl World {
 }
 
 pub fn decode<R: Request>(bytes: &Bytes, version: i16) -> Checked<R::Response> {
-    decode_response::<R::Response>(bytes, version).map(|r| r.1).map_err(|e| format!("a response cannot be read: {e}"))
+    decode_response::<R::Response>(bytes, version)
+        .map(|r| r.1)
+        .map_err(|e| format!("a response cannot be read: {e}"))
 }
 
 /// A request reaches the node.

@@ -4,7 +4,6 @@ use super::{files, root};
 use std::path::Path;
 
 const COLUMNS_MAX: usize = 100;
-const CODE: &[&str] = &[".rs", ".py", ".pyi", ".go", ".sh", ".c", ".java"];
 const SOURCES: &[&str] = &[".rs", ".py", ".go", ".md", ".sh", ".h", ".c", ".java", ".toml"];
 
 /// Lines that are too long. A row of a table cannot be broken.
@@ -41,44 +40,13 @@ fn prose_ends_at_100_columns() {
     for (page, text) in files(&root(), &[".md"]) {
         bad.extend(wide(&page.to_string_lossy(), text.lines().enumerate()));
     }
-    let mut rooms = files(&root(), &["rustfmt.toml"]);
-    rooms.retain(|(_, settings)| settings.contains(&format!("max_width = {COLUMNS_MAX}")));
-    for (settings, _) in &rooms {
-        for (path, text) in files(settings.parent().expect("it lies in a room"), &[".rs"]) {
+    for (path, text) in files(&root(), &[".rs"]) {
+        if !text.lines().take(5).any(|line| line.contains("enerated")) {
             let comments = text.lines().enumerate().filter(|l| l.1.trim_start().starts_with("//"));
             bad.extend(wide(&path.to_string_lossy(), comments));
         }
     }
-    assert!(rooms.len() > 3 && bad.is_empty(), "{} rooms\n{}", rooms.len(), bad.join("\n"));
-}
-
-/// How many lines of source are too long in each folder, in files that nobody has worked on since
-/// the rule. This is a bar: it comes down when a file is formatted, and does not go up.
-const WIDE_LINES: &[(&str, usize)] = &[
-    // One in a line, for the sake of merges.
-    ("bench", 352),
-    ("core", 359),
-    ("examples", 211),
-    ("ffi", 176),
-    ("go", 494),
-    ("packaging", 1),
-    ("python", 865),
-    ("tests", 1640),
-];
-
-#[test]
-fn no_wide_line_of_source_is_added() {
-    let written = |text: &str| !text.lines().take(5).any(|line| line.contains("enerated"));
-    let mut bad = Vec::new();
-    for (folder, bar) in WIDE_LINES {
-        let mut sources = files(&root().join(folder), CODE);
-        sources.retain(|(_, text)| written(text));
-        let count: usize = sources.iter().map(|f| wide("", f.1.lines().enumerate()).len()).sum();
-        if count > *bar {
-            bad.push(format!("{folder}: {count} lines are wider than {COLUMNS_MAX}, not {bar}"));
-        }
-    }
-    assert!(bad.is_empty(), "CONTRIBUTING.md says how to format a file\n{}", bad.join("\n"));
+    assert!(bad.is_empty(), "{}", bad.join("\n"));
 }
 
 #[test]

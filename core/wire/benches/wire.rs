@@ -5,21 +5,34 @@ use bytes::Bytes;
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use std::hint::black_box;
 use wellhead_base::TopicId;
-use wellhead_wire::messages::{MetadataResponse, ProduceRequest, metadata_response, produce_request};
-use wellhead_wire::views::{FetchPartitionHeader, FetchResponseView, FetchResponseWriter, ProduceRequestView, ProduceRequestWriter};
+use wellhead_wire::messages::{
+    MetadataResponse, ProduceRequest, metadata_response, produce_request,
+};
+use wellhead_wire::views::{
+    FetchPartitionHeader, FetchResponseView, FetchResponseWriter, ProduceRequestView,
+    ProduceRequestWriter,
+};
 use wellhead_wire::{Reader, Writer};
 
 const TOPICS: usize = 10;
 const PARTITIONS: usize = 10;
 
 fn produce_frame() -> Bytes {
-    let partition = |index| produce_request::PartitionProduceData { index, records: Some(Bytes::from(vec![7; 1024])) };
+    let partition = |index| produce_request::PartitionProduceData {
+        index,
+        records: Some(Bytes::from(vec![7; 1024])),
+    };
     let topic = |n| produce_request::TopicProduceData {
         name: format!("topic-{n}"),
         topic_id: TopicId::ZERO,
         partition_data: (0..PARTITIONS as i32).map(partition).collect(),
     };
-    let m = ProduceRequest { acks: -1, timeout_ms: 30_000, topic_data: (0..TOPICS).map(topic).collect(), transactional_id: None };
+    let m = ProduceRequest {
+        acks: -1,
+        timeout_ms: 30_000,
+        topic_data: (0..TOPICS).map(topic).collect(),
+        transactional_id: None,
+    };
     let mut w = Writer::new();
     m.encode(&mut w, 12).expect("a valid message");
     w.into_bytes()
@@ -30,7 +43,13 @@ fn fetch_frame(records: &Bytes) -> Vec<Bytes> {
     for _ in 0..TOPICS {
         w.topic("", TopicId::METADATA, PARTITIONS).expect("a short topic");
         for partition in 0..PARTITIONS as i32 {
-            let p = FetchPartitionHeader { partition, high_watermark: 100, last_stable_offset: 100, log_start_offset: 0, ..Default::default() };
+            let p = FetchPartitionHeader {
+                partition,
+                high_watermark: 100,
+                last_stable_offset: 100,
+                log_start_offset: 0,
+                ..Default::default()
+            };
             w.partition(&p, records.len(), [records.clone()]).expect("records of some length");
         }
     }
@@ -41,17 +60,21 @@ fn benches(c: &mut Criterion) {
     let mut g = c.benchmark_group("produce request, 100 partitions");
     g.throughput(Throughput::Elements((TOPICS * PARTITIONS) as u64));
     let frame = produce_frame();
-    g.bench_function("decode struct", |b| b.iter(|| ProduceRequest::decode(&mut Reader::new(black_box(&frame)), 12)));
+    g.bench_function("decode struct", |b| {
+        b.iter(|| ProduceRequest::decode(&mut Reader::new(black_box(&frame)), 12))
+    });
     g.bench_function("parse and iterate view", |b| {
         b.iter(|| {
-            let view = ProduceRequestView::parse(&mut Reader::new(black_box(&frame)), 12).expect("a valid message");
+            let view = ProduceRequestView::parse(&mut Reader::new(black_box(&frame)), 12)
+                .expect("a valid message");
             view.topics().flat_map(|t| t.partitions()).map(|p| p.range.len()).sum::<usize>()
         });
     });
     let records = Bytes::from(vec![7; 4096]);
     g.bench_function("write as parts", |b| {
         b.iter(|| {
-            let mut w = ProduceRequestWriter::new(12, 1, Some("bench"), None, -1, 30_000, TOPICS).expect("a valid version");
+            let mut w = ProduceRequestWriter::new(12, 1, Some("bench"), None, -1, 30_000, TOPICS)
+                .expect("a valid version");
             for _ in 0..TOPICS {
                 w.topic("topic", TopicId::ZERO, PARTITIONS).expect("a short name");
                 for p in 0..PARTITIONS as i32 {
@@ -102,7 +125,9 @@ fn benches(c: &mut Criterion) {
             w
         });
     });
-    g.bench_function("decode", |b| b.iter(|| MetadataResponse::decode(&mut Reader::new(black_box(&frame)), 12)));
+    g.bench_function("decode", |b| {
+        b.iter(|| MetadataResponse::decode(&mut Reader::new(black_box(&frame)), 12))
+    });
     g.finish();
 }
 

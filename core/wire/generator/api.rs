@@ -4,7 +4,8 @@ use super::schema::Message;
 use std::fmt::Write as _;
 
 pub fn api_key(protocol: &[&Message]) -> String {
-    let mut requests: Vec<_> = protocol.iter().filter(|m| m.kind == "request" && !m.valid.is_empty()).collect();
+    let mut requests: Vec<_> =
+        protocol.iter().filter(|m| m.kind == "request" && !m.valid.is_empty()).collect();
     requests.sort_by_key(|m| m.api_key);
     let mut out = String::from(super::rust::HEADER);
     out.push_str(
@@ -24,7 +25,10 @@ pub fn api_key(protocol: &[&Message]) -> String {
     );
     let flex = |v: i16| if v == i16::MAX { "i16::MAX".to_owned() } else { v.to_string() };
     for m in &requests {
-        let response = protocol.iter().find(|r| r.kind == "response" && r.api_key == m.api_key).expect("a response for each request");
+        let response = protocol
+            .iter()
+            .find(|r| r.kind == "response" && r.api_key == m.api_key)
+            .expect("a response for each request");
         let max = m.valid.hi - i16::from(m.unstable);
         let _ = writeln!(
             out,
@@ -50,7 +54,8 @@ pub fn metadata_record(records: &[&Message]) -> String {
     records.sort_by_key(|m| m.api_key);
     let mut out = String::from(super::rust::HEADER);
     out.push_str("//! Any record of the metadata log.\n\nuse super::*;\nuse crate::generated::*;\n\n#[derive(Debug, Clone, PartialEq)]\npub enum MetadataRecord {\n");
-    let short = |m: &Message| m.name.strip_suffix("Record").expect("the name of a record").to_owned();
+    let short =
+        |m: &Message| m.name.strip_suffix("Record").expect("the name of a record").to_owned();
     for m in &records {
         let _ = writeln!(out, "    {}({}),", short(m), m.name);
     }
@@ -60,11 +65,22 @@ pub fn metadata_record(records: &[&Message]) -> String {
     }
     out.push_str("        }\n    }\n    /// The newest version of this record.\n    pub fn version_max(&self) -> i16 {\n        match self {\n");
     for m in &records {
-        let _ = writeln!(out, "            Self::{}(_) => {},", short(m), m.valid.hi - i16::from(m.unstable));
+        let _ = writeln!(
+            out,
+            "            Self::{}(_) => {},",
+            short(m),
+            m.valid.hi - i16::from(m.unstable)
+        );
     }
     out.push_str("        }\n    }\n    /// Reads the body; `None` for a record type that is not known.\n    pub fn decode_body(r: &mut Reader<'_>, api_key: i16, version: i16) -> Result<Option<Self>, DecodeError> {\n        Ok(Some(match api_key {\n");
     for m in &records {
-        let _ = writeln!(out, "            {} => Self::{}({}::decode(r, version)?),", m.api_key, short(m), m.name);
+        let _ = writeln!(
+            out,
+            "            {} => Self::{}({}::decode(r, version)?),",
+            m.api_key,
+            short(m),
+            m.name
+        );
     }
     out.push_str("            _ => return Ok(None),\n        }))\n    }\n    /// Writes the body, without the frame.\n    pub fn encode_body(&self, w: &mut Writer, version: i16) -> Result<(), EncodeError> {\n        match self {\n");
     for m in &records {

@@ -12,10 +12,23 @@ pub fn conversions(protocol: &[&Message], records: &[&Message]) -> String {
         for m in messages.iter().filter(|m| !m.valid.is_empty()) {
             let module = snake(&m.name);
             for s in &m.structs {
-                let fields: Vec<_> = s.fields.iter().map(|f| format!("{}: \"{}\"", ident(&f.name), camel(&f.name))).collect();
-                let _ = writeln!(out, "from_json!(wellhead_wire::{folder}::{module}::{} {{ {} }});", s.name, fields.join(", "));
+                let fields: Vec<_> = s
+                    .fields
+                    .iter()
+                    .map(|f| format!("{}: \"{}\"", ident(&f.name), camel(&f.name)))
+                    .collect();
+                let _ = writeln!(
+                    out,
+                    "from_json!(wellhead_wire::{folder}::{module}::{} {{ {} }});",
+                    s.name,
+                    fields.join(", ")
+                );
             }
-            let _ = writeln!(table, "        \"{}\" => run.message::<wellhead_wire::{folder}::{}>(),", m.name, m.name);
+            let _ = writeln!(
+                table,
+                "        \"{}\" => run.message::<wellhead_wire::{folder}::{}>(),",
+                m.name, m.name
+            );
         }
     }
     out.push_str("\n/// Runs `run` for the type of the message called `name`; false when there is none.\npub fn with_message(name: &str, run: &mut impl Run) -> bool {\n    match name {\n");

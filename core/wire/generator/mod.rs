@@ -12,8 +12,8 @@ use std::path::Path;
 /// Every generated file: path below the crate -> content.
 pub fn generate(krate: &Path) -> BTreeMap<String, String> {
     let protocol = schema::read_folder(&krate.join("schema/protocol"));
-    let folders =
-        ["group-records", "metadata-records", "share-records", "transaction-records"].map(|f| schema::read_folder(&krate.join("schema").join(f)));
+    let folders = ["group-records", "metadata-records", "share-records", "transaction-records"]
+        .map(|f| schema::read_folder(&krate.join("schema").join(f)));
     let records: Vec<_> = folders.iter().flatten().collect();
     let protocol: Vec<_> = protocol.iter().collect();
     let mut out = BTreeMap::new();

@@ -15,7 +15,10 @@ pub fn snake(name: &str) -> String {
     let c: Vec<char> = name.chars().collect();
     let mut out = String::new();
     for i in 0..c.len() {
-        let boundary = i > 0 && c[i].is_ascii_uppercase() && (!c[i - 1].is_ascii_uppercase() || c.get(i + 1).is_some_and(|n| n.is_ascii_lowercase()));
+        let boundary = i > 0
+            && c[i].is_ascii_uppercase()
+            && (!c[i - 1].is_ascii_uppercase()
+                || c.get(i + 1).is_some_and(|n| n.is_ascii_lowercase()));
         if boundary {
             out.push('_');
         }
@@ -26,7 +29,11 @@ pub fn snake(name: &str) -> String {
 
 pub fn ident(name: &str) -> String {
     let s = snake(name);
-    if matches!(s.as_str(), "type" | "match" | "ref" | "use" | "move" | "where") { format!("r#{s}") } else { s }
+    if matches!(s.as_str(), "type" | "match" | "ref" | "use" | "move" | "where") {
+        format!("r#{s}")
+    } else {
+        s
+    }
 }
 
 /// The file of a message: request and response, or key and value, share one.
@@ -61,7 +68,8 @@ pub fn files(messages: &[&Message]) -> Files {
             let _ = writeln!(mods, "pub mod {stem};");
         } else {
             for m in ms {
-                let _ = writeln!(out, "\npub mod {} {{\n    use crate::generated::*;", snake(&m.name));
+                let _ =
+                    writeln!(out, "\npub mod {} {{\n    use crate::generated::*;", snake(&m.name));
                 body(&mut out, m, "    ");
                 out.push_str("}\n");
             }
@@ -87,17 +95,31 @@ fn body(out: &mut String, m: &Message, pad: &str) {
     for st in &m.structs {
         one_struct(&mut s, m, st);
     }
-    let key = if m.kind == "request" || m.kind == "response" || m.api_key >= 0 { m.api_key } else { -1 };
-    let flexible = if m.flexible_from == i16::MAX { "i16::MAX".to_owned() } else { m.flexible_from.to_string() };
-    let _ = writeln!(s, "\nmessage!({}, {key}, {}, {}, {flexible});", m.name, m.valid.lo, m.valid.hi);
+    let key =
+        if m.kind == "request" || m.kind == "response" || m.api_key >= 0 { m.api_key } else { -1 };
+    let flexible = if m.flexible_from == i16::MAX {
+        "i16::MAX".to_owned()
+    } else {
+        m.flexible_from.to_string()
+    };
+    let _ =
+        writeln!(s, "\nmessage!({}, {key}, {}, {}, {flexible});", m.name, m.valid.lo, m.valid.hi);
     if m.kind == "request" {
         let r = m.name.replace("Request", "Response");
-        let _ = writeln!(s, "impl Request for {} {{\n    type Response = crate::messages::{r};\n}}", m.name);
+        let _ = writeln!(
+            s,
+            "impl Request for {} {{\n    type Response = crate::messages::{r};\n}}",
+            m.name
+        );
     }
     if m.kind == "response" {
         let told = m.find(&m.name).fields.iter().any(|f| f.name == "ThrottleTimeMs");
         let ms = if told { "self.throttle_time_ms" } else { "0" };
-        let _ = writeln!(s, "impl Response for {} {{\n    fn throttle_ms(&self) -> i32 {{\n        {ms}\n    }}\n}}", m.name);
+        let _ = writeln!(
+            s,
+            "impl Response for {} {{\n    fn throttle_ms(&self) -> i32 {{\n        {ms}\n    }}\n}}",
+            m.name
+        );
     }
     for line in s.lines() {
         if line.is_empty() {
@@ -137,7 +159,10 @@ fn default_expr(f: &Field) -> Option<String> {
         Type::Bool => (f.default == "true").then(|| "true".to_owned()),
         Type::Int(_) => match f.default.as_str() {
             "" | "0" => None,
-            d => Some(d.strip_prefix("0x").map_or_else(|| d.to_owned(), |h| i64::from_str_radix(h, 16).expect("hex").to_string())),
+            d => Some(d.strip_prefix("0x").map_or_else(
+                || d.to_owned(),
+                |h| i64::from_str_radix(h, 16).expect("hex").to_string(),
+            )),
         },
         Type::Float64 => (!f.default.is_empty()).then(|| format!("{}f64", f.default)),
         t if optional(f) => Some(match t {
@@ -166,7 +191,11 @@ fn is_default(f: &Field) -> String {
             }
         }
         Type::Int(_) | Type::Float64 => {
-            format!("{x} == {}", default_expr(f).unwrap_or_else(|| if f.ty == Type::Float64 { "0.0" } else { "0" }.to_owned()))
+            format!(
+                "{x} == {}",
+                default_expr(f)
+                    .unwrap_or_else(|| if f.ty == Type::Float64 { "0.0" } else { "0" }.to_owned())
+            )
         }
         Type::Uuid => format!("{x}.is_zero()"),
         Type::Struct(n) => {
@@ -268,13 +297,21 @@ fn write_stmt(f: &Field, f_arg: &str, within: Range, tagged: bool) -> String {
         Type::Int(n) => format!("w.{n}({x});"),
         Type::Float64 => format!("w.f64({x});"),
         Type::Uuid => format!("w.uuid({x});"),
-        Type::String if optional(f) => format!("w.opt_string({x}.as_deref(), {f_arg}, {null}, {name})?;"),
+        Type::String if optional(f) => {
+            format!("w.opt_string({x}.as_deref(), {f_arg}, {null}, {name})?;")
+        }
         Type::String => format!("w.string(&{x}, {f_arg})?;"),
-        Type::Bytes | Type::Records if optional(f) => format!("w.opt_bytes({x}.as_ref(), {f_arg}, {null}, {name})?;"),
+        Type::Bytes | Type::Records if optional(f) => {
+            format!("w.opt_bytes({x}.as_ref(), {f_arg}, {null}, {name})?;")
+        }
         Type::Bytes | Type::Records => format!("w.bytes(&{x}, {f_arg})?;"),
-        Type::Array(_) if optional(f) => format!("w.opt_array({x}.as_deref(), v, {f_arg}, {null}, {name})?;"),
+        Type::Array(_) if optional(f) => {
+            format!("w.opt_array({x}.as_deref(), v, {f_arg}, {null}, {name})?;")
+        }
         Type::Array(_) => format!("w.array(&{x}, v, {f_arg})?;"),
-        Type::Struct(_) if optional(f) => format!("w.{}({x}.as_ref(), v, {f_arg}, {null}, {name})?;", opt_struct(tagged)),
+        Type::Struct(_) if optional(f) => {
+            format!("w.{}({x}.as_ref(), v, {f_arg}, {null}, {name})?;", opt_struct(tagged))
+        }
         Type::Struct(_) => format!("{x}.write(w, v, {f_arg})?;"),
     }
 }
@@ -282,13 +319,34 @@ fn write_stmt(f: &Field, f_arg: &str, within: Range, tagged: bool) -> String {
 fn one_struct(o: &mut String, m: &Message, s: &Struct) {
     declaration(o, s);
     let (read, write) = (reading(m, s), writing(m, s));
-    let uses = |code: &str, name: &str| code.split(|c: char| !c.is_alphanumeric() && c != '_').any(|t| t == name);
-    let args = |code: &str| format!("{}: i16, {}: bool", if uses(code, "v") { "v" } else { "_" }, if uses(code, "f") { "f" } else { "_" });
+    let uses = |code: &str, name: &str| {
+        code.split(|c: char| !c.is_alphanumeric() && c != '_').any(|t| t == name)
+    };
+    let args = |code: &str| {
+        format!(
+            "{}: i16, {}: bool",
+            if uses(code, "v") { "v" } else { "_" },
+            if uses(code, "f") { "f" } else { "_" }
+        )
+    };
     let x = if uses(&read, "x") { "mut x" } else { "x" };
-    let _ = writeln!(o, "impl Element for {} {{\n    const MIN_SIZE: usize = {};", s.name, min_size(m, s));
-    let _ = writeln!(o, "    fn read(r: &mut Reader<'_>, {}) -> Result<Self, DecodeError> {{\n        let {x} = Self::default();", args(&read));
+    let _ = writeln!(
+        o,
+        "impl Element for {} {{\n    const MIN_SIZE: usize = {};",
+        s.name,
+        min_size(m, s)
+    );
+    let _ = writeln!(
+        o,
+        "    fn read(r: &mut Reader<'_>, {}) -> Result<Self, DecodeError> {{\n        let {x} = Self::default();",
+        args(&read)
+    );
     indent(o, &read, 2);
-    let _ = writeln!(o, "        Ok(x)\n    }}\n    fn write(&self, w: &mut Writer, {}) -> Result<(), EncodeError> {{", args(&write));
+    let _ = writeln!(
+        o,
+        "        Ok(x)\n    }}\n    fn write(&self, w: &mut Writer, {}) -> Result<(), EncodeError> {{",
+        args(&write)
+    );
     indent(o, &write, 2);
     o.push_str("        Ok(())\n    }\n}\n");
 }
@@ -296,7 +354,12 @@ fn one_struct(o: &mut String, m: &Message, s: &Struct) {
 fn declaration(o: &mut String, s: &Struct) {
     let defaults: Vec<_> = s.fields.iter().map(default_expr).collect();
     let plain = defaults.iter().all(Option::is_none);
-    let _ = writeln!(o, "\n#[derive(Debug, Clone, PartialEq{})]\npub struct {} {{", if plain { ", Default" } else { "" }, s.name);
+    let _ = writeln!(
+        o,
+        "\n#[derive(Debug, Clone, PartialEq{})]\npub struct {} {{",
+        if plain { ", Default" } else { "" },
+        s.name
+    );
     for f in &s.fields {
         let t = rust_type(&f.ty);
         let t = if optional(f) { format!("Option<{t}>") } else { t };
@@ -306,16 +369,25 @@ fn declaration(o: &mut String, s: &Struct) {
     if plain {
         return;
     }
-    let _ = writeln!(o, "impl Default for {} {{\n    fn default() -> Self {{\n        Self {{", s.name);
+    let _ =
+        writeln!(o, "impl Default for {} {{\n    fn default() -> Self {{\n        Self {{", s.name);
     for (f, d) in s.fields.iter().zip(&defaults) {
-        let _ = writeln!(o, "            {}: {},", ident(&f.name), d.as_deref().unwrap_or("Default::default()"));
+        let _ = writeln!(
+            o,
+            "            {}: {},",
+            ident(&f.name),
+            d.as_deref().unwrap_or("Default::default()")
+        );
     }
     o.push_str("        }\n    }\n}\n");
 }
 
 /// The versions in which a field is among the plain ones; in later ones it may be tagged.
 fn inline(f: &Field) -> Range {
-    Range { lo: f.versions.lo, hi: if f.tagged.is_empty() { f.versions.hi } else { f.tagged.lo - 1 } }
+    Range {
+        lo: f.versions.lo,
+        hi: if f.tagged.is_empty() { f.versions.hi } else { f.tagged.lo - 1 },
+    }
 }
 
 fn f_arg(f: &Field) -> &'static str {
@@ -351,11 +423,19 @@ fn reading(m: &Message, s: &Struct) -> String {
     if tagged(s).is_empty() {
         out.push_str("r.skip_tags()?;\n");
     } else {
-        out.push_str("let mut t = r.tags()?;\nwhile let Some(tag) = r.next_tag(&mut t)? {\nmatch tag {\n");
+        out.push_str(
+            "let mut t = r.tags()?;\nwhile let Some(tag) = r.next_tag(&mut t)? {\nmatch tag {\n",
+        );
         for f in tagged(s) {
             let c = cond(f.tagged, s.versions);
             let guard = if c == "true" { String::new() } else { format!(" if {c}") };
-            let _ = writeln!(out, "{}{guard} => x.{} = {},", f.tag, ident(&f.name), read_expr(f, "f", f.tagged, true));
+            let _ = writeln!(
+                out,
+                "{}{guard} => x.{} = {},",
+                f.tag,
+                ident(&f.name),
+                read_expr(f, "f", f.tagged, true)
+            );
         }
         out.push_str("_ => r.skip_tag(),\n}\nr.end_tag(&t)?;\n}\n");
     }
@@ -391,7 +471,12 @@ fn writing(m: &Message, s: &Struct) -> String {
                 "true" => set,
                 c => format!("{c} && {set}"),
             };
-            let _ = writeln!(out, "if {set} {{\nlet at = w.tag(t, {});\n{}\nw.end_tag(at)?;\n}}", f.tag, write_stmt(f, "f", f.tagged, true));
+            let _ = writeln!(
+                out,
+                "if {set} {{\nlet at = w.tag(t, {});\n{}\nw.end_tag(at)?;\n}}",
+                f.tag,
+                write_stmt(f, "f", f.tagged, true)
+            );
         }
     }
     out.push_str(close);

@@ -95,14 +95,19 @@ pub struct Message {
 
 impl Message {
     pub fn find(&self, name: &str) -> &Struct {
-        self.structs.iter().find(|s| s.name == name).unwrap_or_else(|| panic!("{}: no struct {name}", self.name))
+        self.structs
+            .iter()
+            .find(|s| s.name == name)
+            .unwrap_or_else(|| panic!("{}: no struct {name}", self.name))
     }
 }
 
 /// All messages of one folder, by name.
 pub fn read_folder(dir: &Path) -> Vec<Message> {
-    let mut paths: Vec<_> =
-        fs::read_dir(dir).unwrap_or_else(|e| panic!("{}: {e}", dir.display())).map(|e| e.expect("a folder entry").path()).collect();
+    let mut paths: Vec<_> = fs::read_dir(dir)
+        .unwrap_or_else(|e| panic!("{}: {e}", dir.display()))
+        .map(|e| e.expect("a folder entry").path())
+        .collect();
     paths.retain(|p| p.extension().is_some_and(|e| e == "json"));
     paths.sort();
     paths.iter().map(|p| message(&fs::read_to_string(p).expect("a readable definition"))).collect()
@@ -117,17 +122,22 @@ fn message(json: &str) -> Message {
     let name = text(&v, "name").expect("a name").to_owned();
     let served = Range::parse(text(&v, "validVersions").expect("valid versions"));
     // Ours, not Kafka's: it has taken these out of its definitions, but for the fields' versions.
-    let valid = Range { lo: text(&v, "clientsFrom").map_or(served.lo, |n| n.parse().expect("a version")), ..served };
+    let valid = Range {
+        lo: text(&v, "clientsFrom").map_or(served.lo, |n| n.parse().expect("a version")),
+        ..served
+    };
     let flexible = text(&v, "flexibleVersions").map_or(Range::NONE, Range::parse);
     let mut m = Message {
         kind: text(&v, "type").expect("a kind").to_owned(),
-        api_key: v.get("apiKey").and_then(Value::as_i64).map_or(-1, |k| i16::try_from(k).expect("an api key")),
+        api_key: v
+            .get("apiKey")
+            .and_then(Value::as_i64)
+            .map_or(-1, |k| i16::try_from(k).expect("an api key")),
         flexible_from: if flexible.is_empty() { i16::MAX } else { flexible.lo },
         unstable: v.get("latestVersionUnstable").and_then(Value::as_bool).unwrap_or(false),
-        listeners: v
-            .get("listeners")
-            .and_then(Value::as_array)
-            .map_or(Vec::new(), |a| a.iter().filter_map(Value::as_str).map(str::to_owned).collect()),
+        listeners: v.get("listeners").and_then(Value::as_array).map_or(Vec::new(), |a| {
+            a.iter().filter_map(Value::as_str).map(str::to_owned).collect()
+        }),
         structs: Vec::new(),
         served_from: served.lo,
         valid,
@@ -137,7 +147,8 @@ fn message(json: &str) -> Message {
     let name = m.name.clone();
     add_struct(&mut m, &name, valid, &v["fields"]);
     for c in &common {
-        let versions = Range::parse(text(c, "versions").expect("versions of a common struct")).and(valid);
+        let versions =
+            Range::parse(text(c, "versions").expect("versions of a common struct")).and(valid);
         add_struct(&mut m, text(c, "name").expect("a name"), versions, &c["fields"]);
     }
     // The definitions may name a common struct that no field uses in a valid version; it would be dead code.

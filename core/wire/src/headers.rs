@@ -32,14 +32,25 @@ pub struct RequestHeader {
 impl RequestHeader {
     /// Reads the header; the body follows in `r`. Keys and versions that are not known are read too, for the caller to answer.
     pub fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        let h = Self { api_key: r.i16()?, api_version: r.i16()?, correlation_id: r.i32()?, client_id: r.opt_string(false, true)? };
+        let h = Self {
+            api_key: r.i16()?,
+            api_version: r.i16()?,
+            correlation_id: r.i32()?,
+            client_id: r.opt_string(false, true)?,
+        };
         if request_header_version(h.api_key, h.api_version) >= 2 {
             r.skip_tags()?;
         }
         Ok(h)
     }
     pub fn encode(&self, w: &mut Writer) -> Result<(), EncodeError> {
-        encode_request_header(w, self.api_key, self.api_version, self.correlation_id, self.client_id.as_deref())
+        encode_request_header(
+            w,
+            self.api_key,
+            self.api_version,
+            self.correlation_id,
+            self.client_id.as_deref(),
+        )
     }
 }
 
@@ -70,7 +81,11 @@ pub fn encode_response_header(w: &mut Writer, api_key: i16, api_version: i16, co
 }
 
 /// Reads a response's header and gives its correlation id.
-pub fn decode_response_header(r: &mut Reader<'_>, api_key: i16, api_version: i16) -> Result<i32, DecodeError> {
+pub fn decode_response_header(
+    r: &mut Reader<'_>,
+    api_key: i16,
+    api_version: i16,
+) -> Result<i32, DecodeError> {
     let id = r.i32()?;
     if response_header_version(api_key, api_version) >= 1 {
         r.skip_tags()?;
@@ -79,7 +94,12 @@ pub fn decode_response_header(r: &mut Reader<'_>, api_key: i16, api_version: i16
 }
 
 /// A whole request, header and body, as one frame without its length.
-pub fn encode_request<R: Request>(request: &R, api_version: i16, correlation_id: i32, client_id: Option<&str>) -> Result<bytes::Bytes, EncodeError> {
+pub fn encode_request<R: Request>(
+    request: &R,
+    api_version: i16,
+    correlation_id: i32,
+    client_id: Option<&str>,
+) -> Result<bytes::Bytes, EncodeError> {
     let mut w = Writer::with_capacity(256);
     encode_request_header(&mut w, R::API_KEY, api_version, correlation_id, client_id)?;
     request.encode(&mut w, api_version)?;
@@ -87,7 +107,11 @@ pub fn encode_request<R: Request>(request: &R, api_version: i16, correlation_id:
 }
 
 /// A whole response, header and body, as one frame without its length. `M` is the response's message.
-pub fn encode_response<M: crate::Message>(response: &M, api_version: i16, correlation_id: i32) -> Result<bytes::Bytes, EncodeError> {
+pub fn encode_response<M: crate::Message>(
+    response: &M,
+    api_version: i16,
+    correlation_id: i32,
+) -> Result<bytes::Bytes, EncodeError> {
     let mut w = Writer::with_capacity(256);
     encode_response_header(&mut w, M::API_KEY, api_version, correlation_id);
     response.encode(&mut w, api_version)?;
@@ -95,7 +119,10 @@ pub fn encode_response<M: crate::Message>(response: &M, api_version: i16, correl
 }
 
 /// Reads a whole response, header and body: its correlation id and its message.
-pub fn decode_response<M: crate::Message>(frame: &bytes::Bytes, api_version: i16) -> Result<(i32, M), DecodeError> {
+pub fn decode_response<M: crate::Message>(
+    frame: &bytes::Bytes,
+    api_version: i16,
+) -> Result<(i32, M), DecodeError> {
     let mut r = Reader::new(frame);
     let id = decode_response_header(&mut r, M::API_KEY, api_version)?;
     let m = M::decode(&mut r, api_version)?;

@@ -57,12 +57,16 @@ pub enum DecodeError {
 impl fmt::Display for DecodeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match *self {
-            Self::Truncated { need, have } => write!(f, "message ends early: {need} more bytes expected, {have} remain"),
+            Self::Truncated { need, have } => {
+                write!(f, "message ends early: {need} more bytes expected, {have} remain")
+            }
             Self::Varint => f.write_str("overlong varint"),
             Self::Utf8 => f.write_str("string is not UTF-8"),
             Self::Length(n) => write!(f, "impossible length {n}"),
             Self::Null => f.write_str("null where the version does not allow it"),
-            Self::Count { count, have } => write!(f, "{count} elements announced, {have} bytes remain"),
+            Self::Count { count, have } => {
+                write!(f, "{count} elements announced, {have} bytes remain")
+            }
             Self::Memory => f.write_str("arrays take too much memory for a message of this size"),
             Self::Tags => f.write_str("tagged fields out of order, too many or of a wrong size"),
             Self::Version { message, version } => write!(f, "{message} has no version {version}"),
@@ -93,7 +97,9 @@ pub enum EncodeError {
 impl fmt::Display for EncodeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match *self {
-            Self::Field { field, version } => write!(f, "version {version} has no field {field}, which is set"),
+            Self::Field { field, version } => {
+                write!(f, "version {version} has no field {field}, which is set")
+            }
             Self::Null { field } => write!(f, "{field} is null, which this version does not allow"),
             Self::Length(n) => write!(f, "{n} is too long for the protocol"),
             Self::Version { message, version } => write!(f, "{message} has no version {version}"),
@@ -103,7 +109,11 @@ impl fmt::Display for EncodeError {
 impl std::error::Error for EncodeError {}
 impl From<EncodeError> for wellhead_base::Error {
     fn from(e: EncodeError) -> Self {
-        let code = if matches!(e, EncodeError::Length(_)) { Code::INVALID_ARG } else { Code::UNSUPPORTED_FEATURE };
+        let code = if matches!(e, EncodeError::Length(_)) {
+            Code::INVALID_ARG
+        } else {
+            Code::UNSUPPORTED_FEATURE
+        };
         Self::new(code, e.to_string())
     }
 }
@@ -159,7 +169,8 @@ impl<'a> Reader<'a> {
     }
     /// For the frame of a request: less memory, and a bound of its elements.
     pub fn of_request(self) -> Self {
-        let budget = REQUEST_ARRAY_BYTES_FLOOR.saturating_add(self.buf.len().saturating_mul(REQUEST_ARRAY_BYTES_FACTOR));
+        let budget = REQUEST_ARRAY_BYTES_FLOOR
+            .saturating_add(self.buf.len().saturating_mul(REQUEST_ARRAY_BYTES_FACTOR));
         Self { budget, elements: REQUEST_ELEMENTS_MAX, ..self }
     }
     /// Bytes read so far: the position in the frame.
@@ -282,7 +293,9 @@ impl<'a> Reader<'a> {
     /// A string borrowed from the frame, or null.
     #[inline]
     pub fn opt_str(&mut self, f: bool) -> Result<Option<&'a str>, DecodeError> {
-        let Some(n) = (if f { self.compact_len()? } else { self.classic_len(true)? }) else { return Ok(None) };
+        let Some(n) = (if f { self.compact_len()? } else { self.classic_len(true)? }) else {
+            return Ok(None);
+        };
         if n > STRING_BYTES_MAX {
             return Err(DecodeError::Length(n as i64));
         }
@@ -321,7 +334,9 @@ impl<'a> Reader<'a> {
     /// The number of elements that follow, each of at least `min_size` bytes; `None` is null.
     #[inline]
     pub fn opt_count(&mut self, f: bool, min_size: usize) -> Result<Option<usize>, DecodeError> {
-        let Some(count) = (if f { self.compact_len()? } else { self.classic_len(false)? }) else { return Ok(None) };
+        let Some(count) = (if f { self.compact_len()? } else { self.classic_len(false)? }) else {
+            return Ok(None);
+        };
         if count > self.remaining() / min_size.max(1) {
             return Err(DecodeError::Count { count, have: self.remaining() });
         }
@@ -331,8 +346,15 @@ impl<'a> Reader<'a> {
     pub fn array<T: Element>(&mut self, v: i16, f: bool) -> Result<Vec<T>, DecodeError> {
         self.opt_array(v, f, true)?.ok_or(DecodeError::Null)
     }
-    pub fn opt_array<T: Element>(&mut self, v: i16, f: bool, null_ok: bool) -> Result<Option<Vec<T>>, DecodeError> {
-        let Some(count) = nullable(self.opt_count(f, T::MIN_SIZE)?, null_ok)? else { return Ok(None) };
+    pub fn opt_array<T: Element>(
+        &mut self,
+        v: i16,
+        f: bool,
+        null_ok: bool,
+    ) -> Result<Option<Vec<T>>, DecodeError> {
+        let Some(count) = nullable(self.opt_count(f, T::MIN_SIZE)?, null_ok)? else {
+            return Ok(None);
+        };
         self.budget = self.budget.checked_sub(count * size_of::<T>()).ok_or(DecodeError::Memory)?;
         let mut out = Vec::with_capacity(count);
         for _ in 0..count {
@@ -341,12 +363,22 @@ impl<'a> Reader<'a> {
         Ok(Some(out))
     }
     /// A struct that may be null: one byte before it says so, -1 for null.
-    pub fn opt_struct<T: Element>(&mut self, v: i16, f: bool, null_ok: bool) -> Result<Option<T>, DecodeError> {
+    pub fn opt_struct<T: Element>(
+        &mut self,
+        v: i16,
+        f: bool,
+        null_ok: bool,
+    ) -> Result<Option<T>, DecodeError> {
         let there = if self.i8()? < 0 { None } else { Some(()) };
         nullable(there, null_ok)?.map(|()| T::read(self, v, f)).transpose()
     }
     /// The same in a tagged field, where Kafka writes 0 for null and 1 before what is there.
-    pub fn opt_tagged_struct<T: Element>(&mut self, v: i16, f: bool, null_ok: bool) -> Result<Option<T>, DecodeError> {
+    pub fn opt_tagged_struct<T: Element>(
+        &mut self,
+        v: i16,
+        f: bool,
+        null_ok: bool,
+    ) -> Result<Option<T>, DecodeError> {
         let there = if self.uvarint()? == 0 { None } else { Some(()) };
         nullable(there, null_ok)?.map(|()| T::read(self, v, f)).transpose()
     }
@@ -518,7 +550,13 @@ impl Writer {
         Ok(())
     }
     /// `null_ok`: whether this version of the field has null; `field` is named in the error.
-    pub fn opt_string(&mut self, s: Option<&str>, f: bool, null_ok: bool, field: &'static str) -> Result<(), EncodeError> {
+    pub fn opt_string(
+        &mut self,
+        s: Option<&str>,
+        f: bool,
+        null_ok: bool,
+        field: &'static str,
+    ) -> Result<(), EncodeError> {
         match s {
             Some(s) => self.string(s, f)?,
             None if !null_ok => return Err(EncodeError::Null { field }),
@@ -532,7 +570,13 @@ impl Writer {
         self.raw(b);
         Ok(())
     }
-    pub fn opt_bytes(&mut self, b: Option<&Bytes>, f: bool, null_ok: bool, field: &'static str) -> Result<(), EncodeError> {
+    pub fn opt_bytes(
+        &mut self,
+        b: Option<&Bytes>,
+        f: bool,
+        null_ok: bool,
+        field: &'static str,
+    ) -> Result<(), EncodeError> {
         match b {
             Some(b) => self.bytes(b, f)?,
             None if !null_ok => return Err(EncodeError::Null { field }),
@@ -544,7 +588,14 @@ impl Writer {
         self.length(a.len(), f)?;
         a.iter().try_for_each(|e| e.write(self, v, f))
     }
-    pub fn opt_array<T: Element>(&mut self, a: Option<&[T]>, v: i16, f: bool, null_ok: bool, field: &'static str) -> Result<(), EncodeError> {
+    pub fn opt_array<T: Element>(
+        &mut self,
+        a: Option<&[T]>,
+        v: i16,
+        f: bool,
+        null_ok: bool,
+        field: &'static str,
+    ) -> Result<(), EncodeError> {
         match a {
             Some(a) => self.array(a, v, f)?,
             None if !null_ok => return Err(EncodeError::Null { field }),
@@ -552,7 +603,14 @@ impl Writer {
         }
         Ok(())
     }
-    pub fn opt_struct<T: Element>(&mut self, s: Option<&T>, v: i16, f: bool, null_ok: bool, field: &'static str) -> Result<(), EncodeError> {
+    pub fn opt_struct<T: Element>(
+        &mut self,
+        s: Option<&T>,
+        v: i16,
+        f: bool,
+        null_ok: bool,
+        field: &'static str,
+    ) -> Result<(), EncodeError> {
         match s {
             Some(s) => {
                 self.i8(1);
@@ -564,7 +622,14 @@ impl Writer {
         Ok(())
     }
     /// The same in a tagged field: 0 for null.
-    pub fn opt_tagged_struct<T: Element>(&mut self, s: Option<&T>, v: i16, f: bool, null_ok: bool, field: &'static str) -> Result<(), EncodeError> {
+    pub fn opt_tagged_struct<T: Element>(
+        &mut self,
+        s: Option<&T>,
+        v: i16,
+        f: bool,
+        null_ok: bool,
+        field: &'static str,
+    ) -> Result<(), EncodeError> {
         match s {
             Some(s) => {
                 self.uvarint(1);

@@ -80,8 +80,8 @@ impl MetadataRecord {
             return Err(DecodeError::Version { message: "metadata record frame", version: frame });
         }
         let (api_key, version) = (word("metadata record type")?, word("metadata record")?);
-        let record =
-            Self::decode_body(&mut r, api_key, version)?.ok_or(DecodeError::Version { message: "metadata record type", version: api_key })?;
+        let record = Self::decode_body(&mut r, api_key, version)?
+            .ok_or(DecodeError::Version { message: "metadata record type", version: api_key })?;
         r.finish()?;
         Ok(record)
     }
@@ -90,7 +90,10 @@ impl MetadataRecord {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::records::{GroupMetadataKey, LegacyOffsetCommitKey, NoOpRecord, OffsetCommitKey, OffsetCommitValue, TopicRecord};
+    use crate::records::{
+        GroupMetadataKey, LegacyOffsetCommitKey, NoOpRecord, OffsetCommitKey, OffsetCommitValue,
+        TopicRecord,
+    };
     use wellhead_base::TopicId;
 
     #[test]
@@ -106,7 +109,12 @@ mod tests {
         assert!(decode_key::<OffsetCommitKey>(&b[..b.len() - 1]).is_err());
         assert!(key_type(&b[..1]).is_err());
 
-        let value = OffsetCommitValue { offset: 5, metadata: "m".to_owned(), commit_timestamp: 9, ..Default::default() };
+        let value = OffsetCommitValue {
+            offset: 5,
+            metadata: "m".to_owned(),
+            commit_timestamp: 9,
+            ..Default::default()
+        };
         for version in OffsetCommitValue::MIN_VERSION..=OffsetCommitValue::MAX_VERSION {
             let b = encode_value(&value, version).expect("a value");
             assert_eq!(b[..2], version.to_be_bytes());
@@ -118,13 +126,21 @@ mod tests {
 
     #[test]
     fn metadata_records_begin_with_frame_type_and_version() {
-        let record = MetadataRecord::from(TopicRecord { name: "t".to_owned(), topic_id: TopicId::METADATA });
+        let record =
+            MetadataRecord::from(TopicRecord { name: "t".to_owned(), topic_id: TopicId::METADATA });
         let b = record.encode().expect("a record");
         assert_eq!(b[..3], [1, TopicRecord::API_KEY as u8, 0]);
         assert_eq!(MetadataRecord::decode(&b), Ok(record));
         let noop = MetadataRecord::from(NoOpRecord::default());
         assert_eq!(noop.encode().expect("a record")[..], [1, 20, 0, 0]);
-        for bad in [&[][..], &[2, 20, 0, 0], &[1, 99, 0, 0], &[1, 20, 1, 0], &[1, 20, 0, 0, 0], &[1, 0xff, 0xff, 0xff, 0xff, 0x0f, 0, 0]] {
+        for bad in [
+            &[][..],
+            &[2, 20, 0, 0],
+            &[1, 99, 0, 0],
+            &[1, 20, 1, 0],
+            &[1, 20, 0, 0, 0],
+            &[1, 0xff, 0xff, 0xff, 0xff, 0x0f, 0, 0],
+        ] {
             assert!(MetadataRecord::decode(bad).is_err(), "{bad:?}");
         }
     }

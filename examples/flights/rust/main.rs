@@ -91,8 +91,13 @@ fn read(consumer: &Consumer, rows: u64) -> Anyhow<PerCarrier> {
 
 fn run_reader(bootstrap: &str, path: &str) -> Anyhow<()> {
     let (want, rows) = expected(path)?;
-    let config =
-        |group: &str| [("bootstrap.servers", bootstrap.to_owned()), ("group.id", group.to_owned()), ("auto.offset.reset", "earliest".to_owned())];
+    let config = |group: &str| {
+        [
+            ("bootstrap.servers", bootstrap.to_owned()),
+            ("group.id", group.to_owned()),
+            ("auto.offset.reset", "earliest".to_owned()),
+        ]
+    };
 
     let group = Consumer::new(config("flights-rust"))?;
     group.subscribe(&["flights"])?;
@@ -101,16 +106,31 @@ fn run_reader(bootstrap: &str, path: &str) -> Anyhow<()> {
     println!("in a group: {rows} departures in {:.2} s", started.elapsed().as_secs_f64());
     // A later run of this example reads everything again: the group starts over.
     let partitions = group.assignment();
-    group.commit(Some(&partitions.iter().map(|p| p.at(0)).collect::<Vec<_>>()), Duration::from_secs(10))?;
+    group.commit(
+        Some(&partitions.iter().map(|p| p.at(0)).collect::<Vec<_>>()),
+        Duration::from_secs(10),
+    )?;
     group.close(Duration::from_secs(10))?;
 
     let replay = Consumer::new(config("flights-rust-replay"))?;
-    let topic = replay.metadata(Some("flights"), Duration::from_secs(10))?.topics.into_iter().next().ok_or("the topic is not there")?;
-    let all: Vec<_> = topic.partitions.iter().map(|p| TopicPartition::new("flights", p.id).at(OFFSET_BEGINNING)).collect();
+    let topic = replay
+        .metadata(Some("flights"), Duration::from_secs(10))?
+        .topics
+        .into_iter()
+        .next()
+        .ok_or("the topic is not there")?;
+    let all: Vec<_> = topic
+        .partitions
+        .iter()
+        .map(|p| TopicPartition::new("flights", p.id).at(OFFSET_BEGINNING))
+        .collect();
     replay.assign(&all)?;
     let started = Instant::now();
     let by_replay = read(&replay, rows)?;
-    println!("by replay from offset 0: {rows} departures in {:.2} s", started.elapsed().as_secs_f64());
+    println!(
+        "by replay from offset 0: {rows} departures in {:.2} s",
+        started.elapsed().as_secs_f64()
+    );
     replay.close(Duration::from_secs(10))?;
 
     println!("carrier  departures  mean delay (min)");
@@ -125,7 +145,10 @@ fn run_reader(bootstrap: &str, path: &str) -> Anyhow<()> {
 }
 
 fn run_broker(dir: &str) -> Anyhow<()> {
-    let broker = Broker::open(std::path::Path::new(dir), &[("listeners".to_owned(), "PLAINTEXT://127.0.0.1:0".to_owned())])?;
+    let broker = Broker::open(
+        std::path::Path::new(dir),
+        &[("listeners".to_owned(), "PLAINTEXT://127.0.0.1:0".to_owned())],
+    )?;
     println!("embedded broker on {}", broker.bootstrap_servers());
     // Like a server this host runs until it is ended; an embedded broker recovers from that as from a crash.
     loop {

@@ -30,7 +30,9 @@ type Hours = BTreeMap<Key, (u64, Option<f64>, Option<f64>)>;
 
 /// The columns of a file's lines. What may be NA is text here.
 fn columns(text: &'static str) -> Vec<(&'static str, Type)> {
-    text.split(' ').map(|c| (c, if c == "time_hour" { Type::Timestamp } else { Type::String })).collect()
+    text.split(' ')
+        .map(|c| (c, if c == "time_hour" { Type::Timestamp } else { Type::String }))
+        .collect()
 }
 
 fn program() -> Anyhow<Plan> {
@@ -40,10 +42,16 @@ fn program() -> Anyhow<Plan> {
     let csv = |topic: &str, names| Source::csv(topic, &columns(names));
     let b = Builder::new();
     let departures = b.stream(csv("departures", flights).time("time_hour"));
-    let weather = b.table(csv("weather", weather).key("origin", Type::String).time("time_hour")).select([("wind", "cast(wind_speed as float)")]);
+    let weather = b
+        .table(csv("weather", weather).key("origin", Type::String).time("time_hour"))
+        .select([("wind", "cast(wind_speed as float)")]);
     let airlines = b.global_table(csv("airlines", "code name").key("carrier", Type::String));
     departures
-        .select([("carrier", "carrier"), ("origin", "origin"), ("delay", "cast(dep_delay as float)")]) // null where it is NA
+        .select([
+            ("carrier", "carrier"),
+            ("origin", "origin"),
+            ("delay", "cast(dep_delay as float)"),
+        ]) // null where it is NA
         .select_key([("origin", "origin")])
         .join_table_after(&weather, How::Inner, HOUR) // as it was at that hour
         .join_global(&airlines, How::Inner, ["carrier"])
@@ -57,7 +65,8 @@ fn program() -> Anyhow<Plan> {
 
 /// A file's lines in the order of their last column, which is the hour.
 fn lines(path: &Path) -> Anyhow<Vec<String>> {
-    let mut all: Vec<String> = std::fs::read_to_string(path)?.lines().skip(1).map(str::to_owned).collect();
+    let mut all: Vec<String> =
+        std::fs::read_to_string(path)?.lines().skip(1).map(str::to_owned).collect();
     all.sort_by(|a, b| a.rsplit(',').next().cmp(&b.rsplit(',').next()));
     Ok(all)
 }
@@ -82,7 +91,16 @@ fn expected(departures: &[String], weather: &[String], airlines: &[String]) -> H
         s.2 = s.2.into_iter().chain(wind).reduce(f64::max);
     }
     sums.into_iter()
-        .map(|(k, (n, delays, wind))| (k, (n, (!delays.is_empty()).then(|| delays.iter().sum::<f64>() / delays.len() as f64), wind)))
+        .map(|(k, (n, delays, wind))| {
+            (
+                k,
+                (
+                    n,
+                    (!delays.is_empty()).then(|| delays.iter().sum::<f64>() / delays.len() as f64),
+                    wind,
+                ),
+            )
+        })
         .collect()
 }
 
@@ -108,7 +126,13 @@ fn delivered(producer: &Producer, wait: Duration) -> Anyhow<()> {
     }
 }
 
-fn run(bootstrap: &str, departures: &[String], weather: &[String], airlines: &[String], n: usize) -> Anyhow<Hours> {
+fn run(
+    bootstrap: &str,
+    departures: &[String],
+    weather: &[String],
+    airlines: &[String],
+    n: usize,
+) -> Anyhow<Hours> {
     let admin = Admin::new([("bootstrap.servers", bootstrap)])?;
     // What they hold has the time of the flights, and topics drop what is older than a week unless they are told not to.
     let topic = |name: &str| NewTopic {
@@ -118,7 +142,11 @@ fn run(bootstrap: &str, departures: &[String], weather: &[String], airlines: &[S
         configs: vec![("retention.ms".into(), "-1".into())],
         ..NewTopic::default()
     };
-    for (_, made) in admin.create_topics(&["departures", "weather", "airlines", "delays-per-hour"].map(topic), PATIENCE, false)? {
+    for (_, made) in admin.create_topics(
+        &["departures", "weather", "airlines", "delays-per-hour"].map(topic),
+        PATIENCE,
+        false,
+    )? {
         made?;
     }
     let producer = Producer::new([("bootstrap.servers", bootstrap)])?;
@@ -129,7 +157,11 @@ fn run(bootstrap: &str, departures: &[String], weather: &[String], airlines: &[S
         send(&producer, "weather", Some(field(w, 0)), w)?;
     }
     assert_eq!(producer.flush(PATIENCE), 0, "all flights are delivered");
-    let app = App::start(&program()?, Functions::default(), Config::new("flight-delays-rust", bootstrap))?;
+    let app = App::start(
+        &program()?,
+        Functions::default(),
+        Config::new("flight-delays-rust", bootstrap),
+    )?;
     app.wait_running(PATIENCE)?;
     for d in departures {
         send(&producer, "departures", None, d)?;
@@ -143,19 +175,28 @@ fn run(bootstrap: &str, departures: &[String], weather: &[String], airlines: &[S
         return Err("not every departure was delivered".into());
     }
     delivered(&producer, Duration::ZERO)?;
-    let consumer = Consumer::new([("bootstrap.servers", bootstrap), ("group.id", "flight-delays-rust-check"), ("auto.offset.reset", "earliest")])?;
+    let consumer = Consumer::new([
+        ("bootstrap.servers", bootstrap),
+        ("group.id", "flight-delays-rust-check"),
+        ("auto.offset.reset", "earliest"),
+    ])?;
     consumer.subscribe(&["delays-per-hour"])?;
     let (mut got, begun) = (Hours::new(), Instant::now());
     while got.len() < n && begun.elapsed() < PATIENCE {
         for event in consumer.poll(10_000, Duration::from_millis(200))? {
             let Event::Records(set) = event else { continue };
             for r in set.iter() {
-                let mut reader = csv::ReaderBuilder::new().has_headers(false).from_reader(r.value.unwrap_or_default());
+                let mut reader = csv::ReaderBuilder::new()
+                    .has_headers(false)
+                    .from_reader(r.value.unwrap_or_default());
                 for row in reader.records() {
                     let row = row?;
                     // name, window_start, window_end, departures, delay, wind
                     let hour = row[1].replace(".000", "");
-                    got.insert((row[0].to_owned(), hour), (row[3].parse()?, row[4].parse().ok(), row[5].parse().ok()));
+                    got.insert(
+                        (row[0].to_owned(), hour),
+                        (row[3].parse()?, row[4].parse().ok(), row[5].parse().ok()),
+                    );
                 }
             }
         }
@@ -184,7 +225,8 @@ fn main() -> Anyhow<()> {
     }
     let folder = folder.ok_or("usage: stream-flights FOLDER [--bootstrap HOST:PORT] [--rows N]")?;
     let file = |name: &str| lines(&Path::new(&folder).join(name));
-    let (mut departures, weather, airlines) = (file("flights.csv")?, file("weather.csv")?, file("airlines.csv")?);
+    let (mut departures, weather, airlines) =
+        (file("flights.csv")?, file("weather.csv")?, file("airlines.csv")?);
     departures.truncate(rows);
     let want = expected(&departures, &weather, &airlines);
 
@@ -194,7 +236,8 @@ fn main() -> Anyhow<()> {
         Some(b) => run(b, &departures, &weather, &airlines, want.len())?,
         None => {
             let broker = Broker::open(&data, &[])?;
-            let got = run(&broker.bootstrap_servers(), &departures, &weather, &airlines, want.len());
+            let got =
+                run(&broker.bootstrap_servers(), &departures, &weather, &airlines, want.len());
             broker.close()?;
             std::fs::remove_dir_all(&data)?;
             got?
@@ -209,8 +252,17 @@ fn main() -> Anyhow<()> {
     let mut worst: Vec<_> = got.iter().filter(|(_, h)| h.0 >= 10).collect();
     worst.sort_by(|a, b| b.1.1.partial_cmp(&a.1.1).unwrap_or(std::cmp::Ordering::Equal));
     for ((name, hour), (n, delay, wind)) in worst.iter().take(3) {
-        println!("{hour}  {name:24} {n:3} departures, {:.1} minutes late, wind {:.1} mph", delay.unwrap_or(0.0), wind.unwrap_or(0.0));
+        println!(
+            "{hour}  {name:24} {n:3} departures, {:.1} minutes late, wind {:.1} mph",
+            delay.unwrap_or(0.0),
+            wind.unwrap_or(0.0)
+        );
     }
-    println!("{} departures in {} windows, as the CSV says, in {:.1} s", departures.len(), want.len(), begun.elapsed().as_secs_f64());
+    println!(
+        "{} departures in {} windows, as the CSV says, in {:.1} s",
+        departures.len(),
+        want.len(),
+        begun.elapsed().as_secs_f64()
+    );
     Ok(())
 }

@@ -19,7 +19,11 @@ const PATIENCE: Duration = Duration::from_secs(60);
 fn run(bootstrap: &str, lines: &[String]) -> Anyhow<BTreeMap<String, i64>> {
     // The program.
     let b = Builder::new();
-    let words = b.stream(Source::text("text-lines")).select([("word", "split(lower(value), ' ')")]).explode("word").filter("word <> ''");
+    let words = b
+        .stream(Source::text("text-lines"))
+        .select([("word", "split(lower(value), ' ')")])
+        .explode("word")
+        .filter("word <> ''");
     let counts = words.group_by(&["word"]).agg(&[count("n")]);
     counts.to("word-counts");
     let config = Config { create_sources: true, ..Config::new("word-count-rust", bootstrap) };
@@ -51,7 +55,8 @@ fn run(bootstrap: &str, lines: &[String]) -> Anyhow<BTreeMap<String, i64>> {
     }
     let table = app.table(counts.node(), PATIENCE)?;
     app.stop(PATIENCE)?;
-    let (words, numbers) = (table.column("word")?.as_string::<i32>(), table.column("n")?.as_primitive::<Int64Type>());
+    let (words, numbers) =
+        (table.column("word")?.as_string::<i32>(), table.column("n")?.as_primitive::<Int64Type>());
     Ok((0..table.len()).map(|i| (words.value(i).to_owned(), numbers.value(i))).collect())
 }
 
@@ -85,7 +90,12 @@ fn main() -> Anyhow<()> {
         *want.entry(word.to_lowercase()).or_default() += 1;
     }
     if got != want {
-        return Err(format!("the counts of {} words differ from a plain count of {}", got.len(), want.len()).into());
+        return Err(format!(
+            "the counts of {} words differ from a plain count of {}",
+            got.len(),
+            want.len()
+        )
+        .into());
     }
     let mut top: Vec<_> = got.iter().collect();
     top.sort_by_key(|(_, n)| -**n);

@@ -8,7 +8,9 @@
 use std::cell::OnceCell;
 use std::path::PathBuf;
 use std::ptr;
-use wellhead_c::{admin::*, batch::*, border::wh_error, broker::*, consumer::*, lists::*, log::*, producer::*};
+use wellhead_c::{
+    admin::*, batch::*, border::wh_error, broker::*, consumer::*, lists::*, log::*, producer::*,
+};
 
 /// Calls of one input at most, and handles open at once.
 const CALLS_MAX: usize = 40;
@@ -42,8 +44,23 @@ const NAMES: &[&str] = &[
     "partitioner",
     "socket.timeout.ms",
 ];
-const VALUES: &[&str] =
-    &["g", "t", "1", "0", "-1", "true", "false", "all", "earliest", "latest", "zstd", "cooperative-sticky", "10", "100000", "murmur2"];
+const VALUES: &[&str] = &[
+    "g",
+    "t",
+    "1",
+    "0",
+    "-1",
+    "true",
+    "false",
+    "all",
+    "earliest",
+    "latest",
+    "zstd",
+    "cooperative-sticky",
+    "10",
+    "100000",
+    "murmur2",
+];
 const OPS: &[&str] = &[
     "create_topics",
     "delete_topics",
@@ -89,7 +106,10 @@ fn checked(what: &str, code: i32, err: &wh_error) -> i32 {
     if code != 0 {
         let n = err.message_len as usize;
         assert_eq!(err.code, code, "{what}");
-        assert!(n > 0 && n < err.message.len() && err.message[n] == 0 && !err.message[..n].contains(&0), "{what}: a message of {n} bytes");
+        assert!(
+            n > 0 && n < err.message.len() && err.message[n] == 0 && !err.message[..n].contains(&0),
+            "{what}: a message of {n} bytes"
+        );
     }
     code
 }
@@ -106,8 +126,13 @@ fn read(v: &wh_view) {
     }
     let arena = slice(v.arena, v.arena_len);
     std::hint::black_box(arena.iter().fold(0u8, |a, b| a ^ b));
-    let within =
-        |offset: u64, len: u64| assert!(offset.checked_add(len).is_some_and(|end| end <= arena.len() as u64), "{offset} {len} of {}", arena.len());
+    let within = |offset: u64, len: u64| {
+        assert!(
+            offset.checked_add(len).is_some_and(|end| end <= arena.len() as u64),
+            "{offset} {len} of {}",
+            arena.len()
+        )
+    };
     for p in slice(v.partitions, v.partition_count) {
         within(p.topic_offset, u64::from(p.topic_len));
         within(p.message_offset, u64::from(p.message_len));
@@ -116,7 +141,12 @@ fn read(v: &wh_view) {
         }
     }
     let tokens = slice(v.tokens, v.token_count);
-    std::hint::black_box((tokens, slice(v.timestamps, v.token_count), slice(v.events, v.event_count), slice(v.records, v.record_count)));
+    std::hint::black_box((
+        tokens,
+        slice(v.timestamps, v.token_count),
+        slice(v.events, v.event_count),
+        slice(v.records, v.record_count),
+    ));
     std::hint::black_box(slice(v.reports, v.report_count));
 }
 
@@ -139,7 +169,11 @@ impl<'a> Input<'a> {
     }
     /// One of `known`, or anything.
     fn text(&mut self, known: &[&str]) -> Vec<u8> {
-        if self.byte() & 3 == 0 { self.bytes(24).to_vec() } else { known[self.below(known.len())].as_bytes().to_vec() }
+        if self.byte() & 3 == 0 {
+            self.bytes(24).to_vec()
+        } else {
+            known[self.below(known.len())].as_bytes().to_vec()
+        }
     }
     /// Milliseconds that a call may wait; never for ever.
     fn wait(&mut self) -> i32 {
@@ -148,7 +182,12 @@ impl<'a> Input<'a> {
     fn partitions(&mut self) -> Vec<wh_partition> {
         (0..self.below(4))
             .map(|_| {
-                let mut p = wh_partition { topic_len: 1, partition: self.below(3) as i32, metadata_len: -1, ..wh_partition::default() };
+                let mut p = wh_partition {
+                    topic_len: 1,
+                    partition: self.below(3) as i32,
+                    metadata_len: -1,
+                    ..wh_partition::default()
+                };
                 if self.byte() & 3 == 0 {
                     p.topic_offset = u64::from_le_bytes(self.array());
                     p.topic_len = u32::from_le_bytes(self.array());
@@ -156,7 +195,8 @@ impl<'a> Input<'a> {
                     p.metadata_offset = u64::from_le_bytes(self.array());
                     p.metadata_len = i32::from_le_bytes(self.array());
                 }
-                p.offset = [0, 1, -1, -2, -1000, -1001, -2002, i64::from_le_bytes(self.array())][self.below(8)];
+                p.offset = [0, 1, -1, -2, -1000, -1001, -2002, i64::from_le_bytes(self.array())]
+                    [self.below(8)];
                 p
             })
             .collect()
@@ -164,7 +204,13 @@ impl<'a> Input<'a> {
     fn sends(&mut self) -> Vec<wh_send> {
         (0..self.below(5))
             .map(|_| {
-                let mut s = wh_send { key_len: -1, value_len: self.below(8) as i32 - 1, topic_len: 1, partition: -1, ..wh_send::default() };
+                let mut s = wh_send {
+                    key_len: -1,
+                    value_len: self.below(8) as i32 - 1,
+                    topic_len: 1,
+                    partition: -1,
+                    ..wh_send::default()
+                };
                 if self.byte() & 3 == 0 {
                     s.data_offset = u64::from_le_bytes(self.array());
                     s.key_len = i32::from_le_bytes(self.array());
@@ -228,15 +274,18 @@ impl Handles {
 fn node() -> (PathBuf, String, u64) {
     NODE.with(|n| {
         n.get_or_init(|| {
-            let dir = std::env::temp_dir().join(format!("wellhead-fuzz-c-abi-{}", std::process::id()));
+            let dir =
+                std::env::temp_dir().join(format!("wellhead-fuzz-c-abi-{}", std::process::id()));
             let text = dir.to_str().expect("a path of text").as_bytes();
             let (mut broker, mut batch, mut view) = (0, 0, wh_view::default());
-            let code = call!(wh_broker_open(text.as_ptr(), text.len(), ptr::null(), 0, &mut broker));
+            let code =
+                call!(wh_broker_open(text.as_ptr(), text.len(), ptr::null(), 0, &mut broker));
             assert_eq!(code, 0, "a broker in {}", dir.display());
             assert_eq!(call!(wh_broker_bootstrap_servers(broker, &mut batch, &mut view)), 0);
             read(&view);
             call!(wh_batch_free(batch));
-            let address = format!("embedded:{}", dir.canonicalize().expect("it is there").display());
+            let address =
+                format!("embedded:{}", dir.canonicalize().expect("it is there").display());
             (dir, address, broker)
         })
         .clone()
@@ -244,17 +293,32 @@ fn node() -> (PathBuf, String, u64) {
 }
 
 /// Properties of a client: the address of the node, and what the input says.
-fn new_client(i: &mut Input<'_>, address: &str, make: impl FnOnce(*const wh_property, usize) -> i32) -> i32 {
+fn new_client(
+    i: &mut Input<'_>,
+    address: &str,
+    make: impl FnOnce(*const wh_property, usize) -> i32,
+) -> i32 {
     let address = if i.byte() % 8 == 0 { NOWHERE } else { address };
     let mut pairs = vec![(b"bootstrap.servers".to_vec(), address.as_bytes().to_vec())];
     for _ in 0..i.below(4) {
         // A made-up name is too short to be one that reaches out.
-        let name = if i.byte() % 8 == 0 { i.bytes(6).to_vec() } else { NAMES[i.below(NAMES.len())].as_bytes().to_vec() };
+        let name = if i.byte() % 8 == 0 {
+            i.bytes(6).to_vec()
+        } else {
+            NAMES[i.below(NAMES.len())].as_bytes().to_vec()
+        };
         let value = i.text(VALUES);
         pairs.push((name, value));
     }
-    let list: Vec<wh_property> =
-        pairs.iter().map(|(n, v)| wh_property { name: n.as_ptr(), name_len: n.len(), value: v.as_ptr(), value_len: v.len() }).collect();
+    let list: Vec<wh_property> = pairs
+        .iter()
+        .map(|(n, v)| wh_property {
+            name: n.as_ptr(),
+            name_len: n.len(),
+            value: v.as_ptr(),
+            value_len: v.len(),
+        })
+        .collect();
     let (at, n) = table(i, &list);
     make(at, n)
 }
@@ -316,7 +380,10 @@ fn one_call(i: &mut Input<'_>, hs: &mut Handles, dir: &std::path::Path, address:
         }
         6 => {
             // The directory is taken, or is a file's child; another one opens.
-            let path = [dir.to_owned(), dir.join("meta.properties/x"), dir.with_extension("second")][i.below(3)].clone();
+            let path =
+                [dir.to_owned(), dir.join("meta.properties/x"), dir.with_extension("second")]
+                    [i.below(3)]
+                .clone();
             let text = path.to_str().expect("a path of text").as_bytes();
             let code = call!(wh_broker_open(text.as_ptr(), text.len(), ptr::null(), 0, &mut out));
             hs.made(code, out);
@@ -329,7 +396,8 @@ fn one_call(i: &mut Input<'_>, hs: &mut Handles, dir: &std::path::Path, address:
         9 | 10 => {
             let (op, json) = (i.text(OPS), i.text(REQUESTS));
             let ((op, op_len), (json, json_len)) = (table(i, &op), table(i, &json));
-            let code = call!(wh_admin_call(h, op, op_len, json, json_len, wait, &mut out, &mut view));
+            let code =
+                call!(wh_admin_call(h, op, op_len, json, json_len, wait, &mut out, &mut view));
             hs.batch(code, out, &view);
         }
         11 => {
@@ -351,26 +419,63 @@ fn one_call(i: &mut Input<'_>, hs: &mut Handles, dir: &std::path::Path, address:
         18 => drop(call!(wh_consumer_set_rebalance_events(h, i.below(2) as i32))),
         19 | 20 => {
             let max = [0, 1, 10, usize::MAX];
-            let code = call!(wh_consumer_poll(h, max[i.below(4)], max[i.below(4)], wait, &mut out, &mut view));
+            let code = call!(wh_consumer_poll(
+                h,
+                max[i.below(4)],
+                max[i.below(4)],
+                wait,
+                &mut out,
+                &mut view
+            ));
             hs.batch(code, out, &view);
         }
         21 => {
-            let code = call!(wh_consumer_commit(h, ps, ps_len, bytes, bytes_len, i.below(2) as i32, wait, &mut out, &mut view));
+            let code = call!(wh_consumer_commit(
+                h,
+                ps,
+                ps_len,
+                bytes,
+                bytes_len,
+                i.below(2) as i32,
+                wait,
+                &mut out,
+                &mut view
+            ));
             hs.batch(code, out, &view);
         }
         22 => drop(call!(wh_consumer_store_offsets(h, ps, ps_len, bytes, bytes_len))),
         23 => {
-            let code = call!(wh_consumer_offsets(h, i.below(4) as u32, ps, ps_len, bytes, bytes_len, wait, &mut out, &mut view));
+            let code = call!(wh_consumer_offsets(
+                h,
+                i.below(4) as u32,
+                ps,
+                ps_len,
+                bytes,
+                bytes_len,
+                wait,
+                &mut out,
+                &mut view
+            ));
             hs.batch(code, out, &view);
         }
         24 => {
-            let code = call!(wh_consumer_seek(h, ps, ps_len, bytes, bytes_len, wait, &mut out, &mut view));
+            let code =
+                call!(wh_consumer_seek(h, ps, ps_len, bytes, bytes_len, wait, &mut out, &mut view));
             hs.batch(code, out, &view);
         }
         25 => drop(call!(wh_consumer_pause(h, i.below(2) as i32, ps, ps_len, bytes, bytes_len))),
         26 => {
             let one = if list.is_empty() { ptr::null() } else { list.as_ptr() };
-            call!(wh_consumer_watermarks(h, i.below(2) as i32, one, bytes, bytes_len, wait, &mut low, &mut high));
+            call!(wh_consumer_watermarks(
+                h,
+                i.below(2) as i32,
+                one,
+                bytes,
+                bytes_len,
+                wait,
+                &mut low,
+                &mut high
+            ));
         }
         27 => {
             let code = call!(wh_consumer_group_metadata(h, &mut out, &mut view));
@@ -390,7 +495,13 @@ fn one_call(i: &mut Input<'_>, hs: &mut Handles, dir: &std::path::Path, address:
             call!(wh_producer_send_batch(h, bytes, bytes_len, at, n, results.as_mut_ptr()));
         }
         32 => {
-            let code = call!(wh_producer_reports(h, [0, 1, 100, usize::MAX][i.below(4)], wait, &mut out, &mut view));
+            let code = call!(wh_producer_reports(
+                h,
+                [0, 1, 100, usize::MAX][i.below(4)],
+                wait,
+                &mut out,
+                &mut view
+            ));
             hs.batch(code, out, &view);
         }
         33 => match i.below(5) {
@@ -408,7 +519,14 @@ fn one_call(i: &mut Input<'_>, hs: &mut Handles, dir: &std::path::Path, address:
         _ => match i.below(4) {
             0 => drop(call!(wh_producer_new(ptr::null(), 0, ptr::null_mut()))),
             1 => drop(call!(wh_consumer_assignment(h, ptr::null_mut(), ptr::null_mut()))),
-            2 => drop(call!(wh_producer_send_batch(h, bytes, bytes_len, ptr::null(), 0, ptr::null_mut()))),
+            2 => drop(call!(wh_producer_send_batch(
+                h,
+                bytes,
+                bytes_len,
+                ptr::null(),
+                0,
+                ptr::null_mut()
+            ))),
             _ => drop(call!(wh_log_level(i.byte().into()))),
         },
     }

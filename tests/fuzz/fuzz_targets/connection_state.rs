@@ -36,7 +36,9 @@ fn expected(mut bytes: &[u8]) -> Vec<u8> {
     let mut out = Vec::new();
     while let Some((len, rest)) = bytes.split_first_chunk::<4>() {
         let len = i32::from_be_bytes(*len);
-        let Some(n) = usize::try_from(len).ok().filter(|n| (8..=FRAME_MAX).contains(n)) else { break };
+        let Some(n) = usize::try_from(len).ok().filter(|n| (8..=FRAME_MAX).contains(n)) else {
+            break;
+        };
         let Some((frame, rest)) = rest.split_at_checked(n) else { break };
         if frame[0] % 4 != 0 {
             out.extend(len.to_be_bytes());
@@ -52,10 +54,18 @@ libfuzzer_sys::fuzz_target!(|data: &[u8]| {
     let (sizes, bytes) = rest.split_at((chunks as usize % 8).min(rest.len()));
     SERVER.with(|s| {
         let (rt, _server, address) = s.get_or_init(|| {
-            let rt = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
-            let options = ServerOptions { request_bytes_max: FRAME_MAX, in_flight_max: 3, ..ServerOptions::default() };
+            let rt = tokio::runtime::Builder::new_current_thread()
+                .enable_all()
+                .build()
+                .expect("a runtime");
+            let options = ServerOptions {
+                request_bytes_max: FRAME_MAX,
+                in_flight_max: 3,
+                ..ServerOptions::default()
+            };
             let server = Server::new(Arc::new(Echo), options, rt.handle().clone());
-            let address = server.listen_tcp("127.0.0.1:0".parse().expect("an address")).expect("listening");
+            let address =
+                server.listen_tcp("127.0.0.1:0".parse().expect("an address")).expect("listening");
             (rt, server, address)
         });
         rt.block_on(async {
@@ -81,7 +91,12 @@ libfuzzer_sys::fuzz_target!(|data: &[u8]| {
             let want = expected(bytes);
             // A connection that the server ends with bytes unread is reset, and a reset may overtake an answer.
             assert!(want.starts_with(&got), "{got:?} is no beginning of {want:?}");
-            assert!(received.is_err() || got.len() == want.len() || got.len() < bytes.len(), "{} of {} bytes", got.len(), want.len());
+            assert!(
+                received.is_err() || got.len() == want.len() || got.len() < bytes.len(),
+                "{} of {} bytes",
+                got.len(),
+                want.len()
+            );
         });
     });
 });

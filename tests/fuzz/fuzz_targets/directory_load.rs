@@ -22,7 +22,9 @@ libfuzzer_sys::fuzz_target!(|data: &[u8]| {
     }
     let Ok(d) = log_dir(disk) else { return };
     if let Ok(meta) = d.meta_properties() {
-        let _ = d.set_meta_properties(&meta).map(|()| assert_eq!(d.meta_properties().expect("what was written"), meta));
+        let _ = d
+            .set_meta_properties(&meta)
+            .map(|()| assert_eq!(d.meta_properties().expect("what was written"), meta));
     }
     if let Ok(p) = d.partition("t", 0, TopicId::ZERO, log_config()) {
         let _ = use_log(&p);

@@ -1,7 +1,9 @@
 //! What members of a group tell each other through the broker: subscriptions and assignments.
 #![no_main]
 use bytes::Bytes;
-use wellhead_client::assignor::{decode_assignment, decode_subscription, encode_assignment, encode_subscription};
+use wellhead_client::assignor::{
+    decode_assignment, decode_subscription, encode_assignment, encode_subscription,
+};
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| {
     let bytes = Bytes::copy_from_slice(data);
@@ -15,7 +17,12 @@ libfuzzer_sys::fuzz_target!(|data: &[u8]| {
         assert_eq!(sorted(again), sorted(partitions));
     }
     if let Ok(m) = decode_subscription("m".into(), None, &bytes) {
-        let again = decode_subscription("m".into(), None, &encode_subscription(&m.topics, &m.owned, m.generation)).expect("what was written");
+        let again = decode_subscription(
+            "m".into(),
+            None,
+            &encode_subscription(&m.topics, &m.owned, m.generation),
+        )
+        .expect("what was written");
         let mut topics = m.topics;
         topics.sort();
         assert_eq!(again.topics, topics);

@@ -8,7 +8,12 @@ libfuzzer_sys::fuzz_target!(|data: &[u8]| {
     let [key, value, more] = parts::<3>(data);
     let _ = group::decode(key, Some(value));
     let _ = group::decode(key, None);
-    let mut i = Image::new(Settings { cluster_id: "c".into(), node_id: 1, default_partitions: 1, default_replication_factor: 1 });
+    let mut i = Image::new(Settings {
+        cluster_id: "c".into(),
+        node_id: 1,
+        default_partitions: 1,
+        default_replication_factor: 1,
+    });
     let mut good = true;
     for record in [key, value, more] {
         if let Ok(image::Entry::Record(r)) = image::decode(record) {
@@ -17,7 +22,12 @@ libfuzzer_sys::fuzz_target!(|data: &[u8]| {
     }
     if good {
         // The image's own records make it again.
-        let mut again = Image::new(Settings { cluster_id: "c".into(), node_id: 1, default_partitions: 1, default_replication_factor: 1 });
+        let mut again = Image::new(Settings {
+            cluster_id: "c".into(),
+            node_id: 1,
+            default_partitions: 1,
+            default_replication_factor: 1,
+        });
         for r in i.snapshot() {
             again.replay(&r).expect("a record of a snapshot");
         }

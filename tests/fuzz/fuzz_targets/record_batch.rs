@@ -16,20 +16,36 @@ libfuzzer_sys::fuzz_target!(|data: &[u8]| {
     for b in Batches::new(&bytes) {
         let Ok(b) = b else { return };
         assert!(b.last_offset() >= b.base_offset() && b.last_offset() < i64::MAX);
-        let rules = ProducedRules { keys_required: true, timestamp_min: 0, timestamp_max: 1 << 42, bytes_max: BYTES_MAX };
+        let rules = ProducedRules {
+            keys_required: true,
+            timestamp_min: 0,
+            timestamp_max: 1 << 42,
+            bytes_max: BYTES_MAX,
+        };
         let _ = (b.verify_crc(), b.check_produced_header());
         // An empty batch is refused by its header, before anybody opens it.
         if b.record_count() > 0 && b.open_produced(&rules).is_ok_and(|o| o.odd) {
             let new = b.rewritten(b.codec(), -1, BYTES_MAX).expect("it was opened");
-            assert!(!BatchRef::parse(&new).expect("a batch").open_produced(&rules).expect("the same records").odd);
+            assert!(
+                !BatchRef::parse(&new)
+                    .expect("a batch")
+                    .open_produced(&rules)
+                    .expect("the same records")
+                    .odd
+            );
         }
         let Ok(records) = b.records(&mut scratch, BYTES_MAX) else { continue };
         let mut last = None;
         for r in records {
             let Ok(r) = r else { break };
-            assert!(r.offset >= b.base_offset() && last.is_none_or(|l| r.offset > l) && r.offset <= b.last_offset());
+            assert!(
+                r.offset >= b.base_offset()
+                    && last.is_none_or(|l| r.offset > l)
+                    && r.offset <= b.last_offset()
+            );
             last = Some(r.offset);
-            let _ = (r.headers().count(), b.is_control().then(|| EndTxnMarker::parse(r.key, r.value)));
+            let _ =
+                (r.headers().count(), b.is_control().then(|| EndTxnMarker::parse(r.key, r.value)));
         }
         assert!(scratch.capacity() <= 4 * BYTES_MAX);
     }

@@ -12,9 +12,12 @@ libfuzzer_sys::fuzz_target!(|data: &[u8]| {
     wellhead_fuzz::round_trip(&format!("{}Request", key.name()), h.api_version, &body);
     let mut r = Reader::new(&body);
     if h.api_key == 0 {
-        let _ = views::ProduceRequestView::parse(&mut r, h.api_version).map(|p| p.topics().flat_map(|t| t.partitions()).count());
+        let _ = views::ProduceRequestView::parse(&mut r, h.api_version)
+            .map(|p| p.topics().flat_map(|t| t.partitions()).count());
     } else if h.api_key == 1 {
-        let _ = views::FetchRequestView::parse(&mut r, h.api_version)
-            .map(|p| p.topics().flat_map(|t| t.partitions()).count() + p.forgotten().flat_map(|t| t.partitions()).count());
+        let _ = views::FetchRequestView::parse(&mut r, h.api_version).map(|p| {
+            p.topics().flat_map(|t| t.partitions()).count()
+                + p.forgotten().flat_map(|t| t.partitions()).count()
+        });
     }
 });

@@ -28,7 +28,8 @@ impl Run for RoundTrip<'_> {
         let Ok(m) = M::decode(&mut Reader::new(self.body), v) else { return };
         let mut w = Writer::new();
         m.encode(&mut w, v).expect("what was read can be written");
-        let again = M::decode(&mut Reader::new(&w.into_bytes()), v).expect("what was written can be read");
+        let again =
+            M::decode(&mut Reader::new(&w.into_bytes()), v).expect("what was written can be read");
         // NaN is not equal to itself; the text is.
         assert_eq!(format!("{again:?}"), format!("{m:?}"));
     }

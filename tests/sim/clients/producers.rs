@@ -15,7 +15,11 @@ impl Sim {
             return Ok(());
         }
         if self.producers[n].idempotent && self.producers[n].id < 0 {
-            let request = InitProducerIdRequest { transactional_id: None, transaction_timeout_ms: 1000, ..Default::default() };
+            let request = InitProducerIdRequest {
+                transactional_id: None,
+                transaction_timeout_ms: 1000,
+                ..Default::default()
+            };
             let r = self.world.call(4, &request)?;
             match Code(r.error_code) {
                 Code::NO_ERROR => {
@@ -35,7 +39,10 @@ impl Sim {
             // The first batch goes alone: a broker takes any sequence of a producer that it does not know, so that the second one
             // would be taken when the first was refused.
             let room = if l.known { self.producers[n].in_flight_max } else { 1 };
-            if l.open.len() < room && l.open.iter().all(|b| b.flight == Flight::Flying) && self.parts[l.part].alive {
+            if l.open.len() < room
+                && l.open.iter().all(|b| b.flight == Flight::Flying)
+                && self.parts[l.part].alive
+            {
                 self.make_batch(n, lane);
             }
         }
@@ -44,10 +51,15 @@ impl Sim {
 
     pub(super) fn make_batch(&mut self, n: usize, lane: usize) {
         let (wall, plan) = (self.world.wall_ms(), self.world.plan.clone());
-        let codec = [Codec::None, Codec::None, Codec::Lz4, Codec::Zstd][self.world.rng.below(4) as usize];
+        let codec =
+            [Codec::None, Codec::None, Codec::Lz4, Codec::Zstd][self.world.rng.below(4) as usize];
         let count = 1 + self.world.rng.below(4);
-        let (idempotent, acks, in_flight_max, id) =
-            (self.producers[n].idempotent, self.producers[n].acks, self.producers[n].in_flight_max, self.producers[n].id);
+        let (idempotent, acks, in_flight_max, id) = (
+            self.producers[n].idempotent,
+            self.producers[n].acks,
+            self.producers[n].in_flight_max,
+            self.producers[n].id,
+        );
         let l = &mut self.producers[n].lanes[lane];
         let compact = self.parts[l.part].compact;
         let mut b = BatchBuilder::new(BuilderOptions { codec, ..BuilderOptions::default() });
@@ -57,8 +69,10 @@ impl Sim {
         let mut ids = Vec::new();
         for i in 0..count {
             let id = self.sent.len() as u64;
-            let key = (compact || self.world.rng.below(3) == 0).then(|| self.world.rng.below(plan.keys));
-            let value = (!compact || self.world.rng.below(6) > 0).then(|| self.world.rng.below(plan.value_bytes) as usize);
+            let key =
+                (compact || self.world.rng.below(3) == 0).then(|| self.world.rng.below(plan.keys));
+            let value = (!compact || self.world.rng.below(6) > 0)
+                .then(|| self.world.rng.below(plan.value_bytes) as usize);
             let ts = wall + i as i64;
             let record = Sent {
                 part: l.part,
@@ -71,20 +85,33 @@ impl Sim {
                 ordered: idempotent || (in_flight_max == 1 && acks != 0),
             };
             l.next_index += 1;
-            let (key, value) = (record.key.map(key_bytes), record.value.map(|len| value_bytes(id, len)));
+            let (key, value) =
+                (record.key.map(key_bytes), record.value.map(|len| value_bytes(id, len)));
             let header = id.to_be_bytes();
-            b.append(ts, key.as_deref(), value.as_deref(), std::iter::once((&b"i"[..], Some(&header[..])))).expect("a record fits");
+            b.append(
+                ts,
+                key.as_deref(),
+                value.as_deref(),
+                std::iter::once((&b"i"[..], Some(&header[..]))),
+            )
+            .expect("a record fits");
             self.sent.push(record);
             ids.push(id);
         }
         l.next_sequence += count as i32;
-        l.open.push_back(Batch { ids, bytes: b.finish().expect("a batch"), flight: Flight::Due, sends: 0 });
+        l.open.push_back(Batch {
+            ids,
+            bytes: b.finish().expect("a batch"),
+            flight: Flight::Due,
+            sends: 0,
+        });
     }
 
     /// Sends what is due of a producer, of each lane one batch a request, in order.
     pub(super) fn send_due(&mut self, n: usize) -> Step {
         let p = &mut self.producers[n];
-        let mut data: BTreeMap<String, Vec<produce_request::PartitionProduceData>> = BTreeMap::new();
+        let mut data: BTreeMap<String, Vec<produce_request::PartitionProduceData>> =
+            BTreeMap::new();
         let mut lanes = Vec::new();
         for (i, lane) in p.lanes.iter_mut().enumerate() {
             if let Some(b) = lane.open.iter_mut().find(|b| b.flight == Flight::Due) {
@@ -95,7 +122,9 @@ impl Sim {
                 }
                 let part = &self.parts[lane.part];
                 let records = Some(b.bytes.clone().into());
-                data.entry(part.topic.clone()).or_default().push(produce_request::PartitionProduceData { index: part.index, records });
+                data.entry(part.topic.clone())
+                    .or_default()
+                    .push(produce_request::PartitionProduceData { index: part.index, records });
                 lanes.push((i, b.ids[0]));
             }
         }
@@ -104,9 +133,14 @@ impl Sim {
         }
         let topic_data = data
             .into_iter()
-            .map(|(name, partition_data)| produce_request::TopicProduceData { name, topic_id: TopicId::ZERO, partition_data })
+            .map(|(name, partition_data)| produce_request::TopicProduceData {
+                name,
+                topic_id: TopicId::ZERO,
+                partition_data,
+            })
             .collect();
-        let request = ProduceRequest { transactional_id: None, acks: p.acks, timeout_ms: 30_000, topic_data };
+        let request =
+            ProduceRequest { transactional_id: None, acks: p.acks, timeout_ms: 30_000, topic_data };
         let (connection, acks) = (p.connection, p.acks);
         if acks == 0 {
             for (lane, _) in &lanes {
@@ -124,20 +158,33 @@ impl Sim {
         let response = match outcome {
             Outcome::Answer(bytes) => decode::<ProduceRequest>(&bytes, PRODUCE)?,
             Outcome::Closed(_) if self.world.tainted => return Err(Stop::Crash),
-            Outcome::Closed(why) => return broken(format!("a produce request closed its connection: {why}")),
+            Outcome::Closed(why) => {
+                return broken(format!("a produce request closed its connection: {why}"));
+            }
         };
         for (lane, first) in lanes {
             let part = self.producers[n].lanes[*lane].part;
             let (topic, index) = (&self.parts[part].topic, self.parts[part].index);
-            let Some(r) =
-                response.responses.iter().filter(|t| t.name == *topic).flat_map(|t| &t.partition_responses).find(|p| p.index == index).cloned()
+            let Some(r) = response
+                .responses
+                .iter()
+                .filter(|t| t.name == *topic)
+                .flat_map(|t| &t.partition_responses)
+                .find(|p| p.index == index)
+                .cloned()
             else {
                 return broken("a produce response leaves out a partition");
             };
-            let Some(at) = self.producers[n].lanes[*lane].open.iter().position(|b| b.ids[0] == *first) else { continue };
+            let Some(at) =
+                self.producers[n].lanes[*lane].open.iter().position(|b| b.ids[0] == *first)
+            else {
+                continue;
+            };
             let code = Code(r.error_code);
             let name = self.parts[part].name();
-            self.world.trace.line(|| format!("{name} producer {n} record {first}: {code:?} at {}", r.base_offset));
+            self.world.trace.line(|| {
+                format!("{name} producer {n} record {first}: {code:?} at {}", r.base_offset)
+            });
             if code == Code::NO_ERROR {
                 let batch = self.producers[n].lanes[*lane].open.remove(at).expect("just found");
                 self.producers[n].lanes[*lane].known = true;
@@ -164,10 +211,15 @@ impl Sim {
             // Its predecessor failed, so it does too.
             let follows = at > 0 && code == Code::OUT_OF_ORDER_SEQUENCE_NUMBER;
             if !tainted && !follows {
-                return broken(format!("I-ACK {name}: record {first} of producer {n} was refused: {code:?} {:?}", r.error_message));
+                return broken(format!(
+                    "I-ACK {name}: record {first} of producer {n} was refused: {code:?} {:?}",
+                    r.error_message
+                ));
             }
             if code == Code::OUT_OF_ORDER_SEQUENCE_NUMBER && !follows {
-                return broken(format!("I-ACK {name}: record {first} of producer {n} is out of order, and nothing is open before it"));
+                return broken(format!(
+                    "I-ACK {name}: record {first} of producer {n} is out of order, and nothing is open before it"
+                ));
             }
             self.marks.hit("batches refused");
             let p = &mut self.producers[n];

@@ -7,19 +7,49 @@ use wellhead_base::Code;
 use wellhead_wire::messages::*;
 
 impl Sim {
-    pub(super) fn fetch_request(&self, part: usize, offset: i64, wait_ms: i32, bytes: i32) -> FetchRequest {
+    pub(super) fn fetch_request(
+        &self,
+        part: usize,
+        offset: i64,
+        wait_ms: i32,
+        bytes: i32,
+    ) -> FetchRequest {
         let p = &self.parts[part];
-        let partition = fetch_request::FetchPartition { partition: p.index, fetch_offset: offset, partition_max_bytes: bytes, ..Default::default() };
-        let topic = fetch_request::FetchTopic { topic: p.topic.clone(), partitions: vec![partition], ..Default::default() };
-        FetchRequest { max_wait_ms: wait_ms, min_bytes: 1, max_bytes: 1 << 20, session_epoch: -1, topics: vec![topic], ..Default::default() }
+        let partition = fetch_request::FetchPartition {
+            partition: p.index,
+            fetch_offset: offset,
+            partition_max_bytes: bytes,
+            ..Default::default()
+        };
+        let topic = fetch_request::FetchTopic {
+            topic: p.topic.clone(),
+            partitions: vec![partition],
+            ..Default::default()
+        };
+        FetchRequest {
+            max_wait_ms: wait_ms,
+            min_bytes: 1,
+            max_bytes: 1 << 20,
+            session_epoch: -1,
+            topics: vec![topic],
+            ..Default::default()
+        }
     }
 
     pub(super) fn fetch(&mut self) -> Step {
         let part = self.world.rng.below(self.parts.len() as u64) as usize;
-        if !self.parts[part].alive || self.pending.values().any(|p| matches!(p.0, Pending::Fetch(other, ..) if other == part)) {
+        if !self.parts[part].alive
+            || self
+                .pending
+                .values()
+                .any(|p| matches!(p.0, Pending::Fetch(other, ..) if other == part))
+        {
             return Ok(());
         }
-        let (wait, bytes) = (self.world.rng.below(40) as i32, [1, 500, 5_000, 1 << 20][self.world.rng.below(4) as usize]);
+        let (wait, bytes) = (
+            self.world.rng.below(40) as i32,
+            [1, 500, 5_000, 1 << 20][self.world.rng.below(4) as usize],
+        );
         let connection = self.world.rng.below(self.world.plan.connections as u64) as usize;
         let asked = self.positions[part];
         let request = self.fetch_request(part, asked, wait, bytes);
@@ -30,24 +60,44 @@ impl Sim {
     }
 
     /// What a fetch gave; None when the offset is out of range or the partition cannot be read for a reason.
-    pub(super) fn page(&mut self, part: usize, asked: i64, before: Before, response: FetchResponse) -> Step<Option<Page>> {
+    pub(super) fn page(
+        &mut self,
+        part: usize,
+        asked: i64,
+        before: Before,
+        response: FetchResponse,
+    ) -> Step<Option<Page>> {
         let name = self.parts[part].name();
         let tainted = self.world.tainted || self.world.disk.chaos_errors() > 0;
         let Some(p) = response.responses.into_iter().flat_map(|t| t.partitions).next() else {
             if tainted {
                 return Ok(None);
             }
-            return broken(format!("{name}: a fetch response without its partition: {}", response.error_code));
+            return broken(format!(
+                "{name}: a fetch response without its partition: {}",
+                response.error_code
+            ));
         };
         match Code(p.error_code) {
             Code::NO_ERROR => {}
-            Code::OFFSET_OUT_OF_RANGE if asked < self.parts[part].start_asked || self.parts[part].shrinks => return Ok(None),
+            Code::OFFSET_OUT_OF_RANGE
+                if asked < self.parts[part].start_asked || self.parts[part].shrinks =>
+            {
+                return Ok(None);
+            }
             code if self.parts[part].rotten => {
                 self.told(part, code);
                 return Ok(None);
             }
-            _ if tainted || !self.parts[part].alive || self.admin.is_unsure(&self.parts[part].topic) => return Ok(None),
-            code => return broken(format!("I-READ {name}: offset {asked} cannot be read: {code:?}")),
+            _ if tainted
+                || !self.parts[part].alive
+                || self.admin.is_unsure(&self.parts[part].topic) =>
+            {
+                return Ok(None);
+            }
+            code => {
+                return broken(format!("I-READ {name}: offset {asked} cannot be read: {code:?}"));
+            }
         }
         let (records, next) = match read_batches(&p.records.unwrap_or_default(), &self.sent) {
             // A client of Kafka's checks the CRC, too.
@@ -57,8 +107,14 @@ impl Sim {
             }
             read => read?,
         };
-        let page =
-            Page { asked, before, high_watermark: p.high_watermark, log_start: p.log_start_offset, records, next: next.unwrap_or(asked).max(asked) };
+        let page = Page {
+            asked,
+            before,
+            high_watermark: p.high_watermark,
+            log_start: p.log_start_offset,
+            records,
+            next: next.unwrap_or(asked).max(asked),
+        };
         self.parts[part].observe(part, &page, &self.sent)?;
         Ok(Some(page))
     }
@@ -70,7 +126,14 @@ impl Sim {
         self.marks.hit("damaged logs that say so");
     }
 
-    pub(super) fn fetched(&mut self, part: usize, asked: i64, before: Before, version: i16, outcome: Outcome) -> Step {
+    pub(super) fn fetched(
+        &mut self,
+        part: usize,
+        asked: i64,
+        before: Before,
+        version: i16,
+        outcome: Outcome,
+    ) -> Step {
         let response = match outcome {
             Outcome::Answer(bytes) => decode::<FetchRequest>(&bytes, version)?,
             Outcome::Closed(_) if self.world.tainted => return Err(Stop::Crash),
@@ -82,11 +145,20 @@ impl Sim {
         match self.page(part, asked, before, response)? {
             Some(page) => {
                 let name = self.parts[part].name();
-                self.world.trace.line(|| format!("{name} read from {asked}: {} records, high watermark {}", page.records.len(), page.high_watermark));
+                self.world.trace.line(|| {
+                    format!(
+                        "{name} read from {asked}: {} records, high watermark {}",
+                        page.records.len(),
+                        page.high_watermark
+                    )
+                });
                 self.positions[part] = page.next;
                 self.marks.hit("pages read");
             }
-            None => self.positions[part] = self.parts[part].start().max(asked.min(self.parts[part].start_asked)),
+            None => {
+                self.positions[part] =
+                    self.parts[part].start().max(asked.min(self.parts[part].start_asked))
+            }
         }
         Ok(())
     }
@@ -103,7 +175,10 @@ impl Sim {
             && !self.parts[part].compact
             && page.log_start <= offset
         {
-            return broken(format!("I-ACK {}: offset {offset} was acknowledged and is not visible", self.parts[part].name()));
+            return broken(format!(
+                "I-ACK {}: offset {offset} was acknowledged and is not visible",
+                self.parts[part].name()
+            ));
         }
         Ok(())
     }
@@ -136,20 +211,36 @@ impl Sim {
 
     pub(super) fn list_offset(&mut self, part: usize, timestamp: i64) -> Step<Option<(i64, i64)>> {
         let p = &self.parts[part];
-        let partition = list_offsets_request::ListOffsetsPartition { partition_index: p.index, current_leader_epoch: -1, timestamp };
-        let topics = vec![list_offsets_request::ListOffsetsTopic { name: p.topic.clone(), partitions: vec![partition] }];
-        let r = self.world.call(7, &ListOffsetsRequest { replica_id: -1, isolation_level: 0, topics, timeout_ms: 0 })?;
-        let Some(r) = r.topics.first().and_then(|t| t.partitions.first()) else { return broken("ListOffsets leaves out a partition") };
+        let partition = list_offsets_request::ListOffsetsPartition {
+            partition_index: p.index,
+            current_leader_epoch: -1,
+            timestamp,
+        };
+        let topics = vec![list_offsets_request::ListOffsetsTopic {
+            name: p.topic.clone(),
+            partitions: vec![partition],
+        }];
+        let r = self.world.call(
+            7,
+            &ListOffsetsRequest { replica_id: -1, isolation_level: 0, topics, timeout_ms: 0 },
+        )?;
+        let Some(r) = r.topics.first().and_then(|t| t.partitions.first()) else {
+            return broken("ListOffsets leaves out a partition");
+        };
         match Code(r.error_code) {
             Code::NO_ERROR => Ok(Some((r.offset, r.timestamp))),
             // An ephemeral topic, whose fate is looked at by the admin.
-            Code::UNKNOWN_TOPIC_OR_PART if self.admin.is_unsure(&self.parts[part].topic) => Ok(None),
+            Code::UNKNOWN_TOPIC_OR_PART if self.admin.is_unsure(&self.parts[part].topic) => {
+                Ok(None)
+            }
             code if self.parts[part].rotten => {
                 self.told(part, code);
                 Ok(None)
             }
             _ if self.world.tainted || self.world.disk.chaos_errors() > 0 => Ok(None),
-            code => broken(format!("I-READ {}: ListOffsets says {code:?}", self.parts[part].name())),
+            code => {
+                broken(format!("I-READ {}: ListOffsets says {code:?}", self.parts[part].name()))
+            }
         }
     }
 
@@ -209,13 +300,15 @@ impl Sim {
 
     /// The first record at or after a time is the one that reading finds.
     pub(super) fn ask_times(&mut self, part: usize, records: &[Got]) -> Step {
-        let ts = records[self.world.rng.below(records.len() as u64) as usize].ts + self.world.rng.below(2) as i64;
+        let ts = records[self.world.rng.below(records.len() as u64) as usize].ts
+            + self.world.rng.below(2) as i64;
         let want = Part::first_at_or_after(records, ts).map_or((-1, -1), |r| (r.offset, r.ts));
         let Some(got) = self.list_offset(part, ts)? else { return Ok(()) };
         // Others may have written meanwhile; what was there before is what counts.
         if got != want && want.0 >= 0 {
             // Unless retention took it between the two questions.
-            if self.parts[part].shrinks && self.ends(part)?.is_none_or(|(start, _)| start > want.0) {
+            if self.parts[part].shrinks && self.ends(part)?.is_none_or(|(start, _)| start > want.0)
+            {
                 return Ok(());
             }
             return broken(format!(

@@ -3,7 +3,10 @@
 use super::*;
 use proptest::prelude::*;
 
-fn read<T>(b: &[u8], f: impl FnOnce(&mut Reader<'_>) -> Result<T, DecodeError>) -> Result<T, DecodeError> {
+fn read<T>(
+    b: &[u8],
+    f: impl FnOnce(&mut Reader<'_>) -> Result<T, DecodeError>,
+) -> Result<T, DecodeError> {
     let mut r = Reader::from_slice(b);
     let v = f(&mut r)?;
     r.finish()?;
@@ -31,9 +34,15 @@ fn varints_are_kafkas() {
         assert_eq!(written(|w| w.uvarint(n)), bytes);
         assert_eq!(read(bytes, |r| r.uvarint()), Ok(n));
     }
-    for (n, bytes) in
-        [(0, &[0][..]), (-1, &[1]), (1, &[2]), (63, &[0x7e]), (-64, &[0x7f]), (64, &[0x80, 1]), (i32::MIN, &[0xff, 0xff, 0xff, 0xff, 0x0f])]
-    {
+    for (n, bytes) in [
+        (0, &[0][..]),
+        (-1, &[1]),
+        (1, &[2]),
+        (63, &[0x7e]),
+        (-64, &[0x7f]),
+        (64, &[0x80, 1]),
+        (i32::MIN, &[0xff, 0xff, 0xff, 0xff, 0x0f]),
+    ] {
         assert_eq!(written(|w| w.varint(n)), bytes);
         assert_eq!(read(bytes, |r| r.varint()), Ok(n));
     }
@@ -44,7 +53,12 @@ fn varints_are_kafkas() {
 
 #[test]
 fn overlong_varints_are_refused() {
-    for b in [&[0x80, 0x80, 0x80, 0x80, 0x80, 0x00][..], &[0xff, 0xff, 0xff, 0xff, 0x1f], &[0x80, 0x80, 0x80, 0x80, 0x10], &[0xff; 11]] {
+    for b in [
+        &[0x80, 0x80, 0x80, 0x80, 0x80, 0x00][..],
+        &[0xff, 0xff, 0xff, 0xff, 0x1f],
+        &[0x80, 0x80, 0x80, 0x80, 0x10],
+        &[0xff; 11],
+    ] {
         assert_eq!(read(b, |r| r.uvarint()), Err(DecodeError::Varint), "{b:x?}");
     }
     for b in [&[0xff; 11][..], &[0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x02]] {
@@ -82,10 +96,16 @@ fn counts_are_bounded_by_what_remains() {
     let b = [0, 0, 0, 2, 0, 0, 0, 1, 0, 0, 0, 2];
     assert_eq!(read(&b, |r| r.array::<i32>(0, false)), Ok(vec![1, 2]));
     let b = [0, 0, 0, 3, 0, 0, 0, 1, 0, 0, 0, 2];
-    assert_eq!(read(&b, |r| r.array::<i32>(0, false)), Err(DecodeError::Count { count: 3, have: 8 }));
+    assert_eq!(
+        read(&b, |r| r.array::<i32>(0, false)),
+        Err(DecodeError::Count { count: 3, have: 8 })
+    );
     assert_eq!(read(&[0xff; 4], |r| r.opt_array::<i32>(0, false, true)), Ok(None));
     assert_eq!(read(&[0xff; 4], |r| r.array::<i32>(0, false)), Err(DecodeError::Null));
-    assert_eq!(read(&[0xff, 0xff, 0xff, 0xfe], |r| r.array::<i32>(0, false)), Err(DecodeError::Length(-2)));
+    assert_eq!(
+        read(&[0xff, 0xff, 0xff, 0xfe], |r| r.array::<i32>(0, false)),
+        Err(DecodeError::Length(-2))
+    );
 }
 
 #[test]
@@ -125,8 +145,16 @@ fn unknown_tagged_fields_are_passed_over() {
     ] {
         assert_eq!(known(b), Err(DecodeError::Tags), "{why}");
     }
-    assert_eq!(known(&[1, 1, 1, 0, 7]), Err(DecodeError::Truncated { need: 2, have: 1 }), "a value longer than its size");
-    assert_eq!(known(&[1, 1, 9, 0, 7]), Err(DecodeError::Truncated { need: 9, have: 2 }), "a size beyond the frame");
+    assert_eq!(
+        known(&[1, 1, 1, 0, 7]),
+        Err(DecodeError::Truncated { need: 2, have: 1 }),
+        "a value longer than its size"
+    );
+    assert_eq!(
+        known(&[1, 1, 9, 0, 7]),
+        Err(DecodeError::Truncated { need: 9, have: 2 }),
+        "a size beyond the frame"
+    );
     let many = written(|w| {
         w.uvarint(UNKNOWN_TAGS_MAX as u32 + 1);
         for tag in 0..=UNKNOWN_TAGS_MAX as u32 {

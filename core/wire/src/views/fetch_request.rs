@@ -64,7 +64,8 @@ impl<'a> FetchRequestView<'a> {
         version_in("FetchRequest", version, FetchRequest::MIN_VERSION, FetchRequest::MAX_VERSION)?;
         let (v, f) = (version, version >= FLEXIBLE);
         let replica_id = if v <= 14 { r.i32()? } else { -1 };
-        let (max_wait_ms, min_bytes, max_bytes, isolation_level) = (r.i32()?, r.i32()?, r.i32()?, r.i8()?);
+        let (max_wait_ms, min_bytes, max_bytes, isolation_level) =
+            (r.i32()?, r.i32()?, r.i32()?, r.i8()?);
         let (session_id, session_epoch) = if v >= 7 { (r.i32()?, r.i32()?) } else { (0, -1) };
         let topics = Items::required(r, v, f, 6, topic)?;
         let forgotten = if v >= 7 { Some(Items::required(r, v, f, 6, forgotten)?) } else { None };

@@ -55,7 +55,12 @@ pub struct FetchedPartitionView<'a> {
 impl<'a> FetchResponseView<'a> {
     /// Reads the body and checks its structure, not the records. Allocates for node endpoints alone.
     pub fn parse(r: &mut Reader<'a>, version: i16) -> Result<Self, DecodeError> {
-        version_in("FetchResponse", version, FetchResponse::MIN_VERSION, FetchResponse::MAX_VERSION)?;
+        version_in(
+            "FetchResponse",
+            version,
+            FetchResponse::MIN_VERSION,
+            FetchResponse::MAX_VERSION,
+        )?;
         let (v, f) = (version, version >= FLEXIBLE);
         let throttle_time_ms = r.i32()?;
         let (error_code, session_id) = if v >= 7 { (r.i16()?, r.i32()?) } else { (0, 0) };
@@ -111,7 +116,8 @@ fn aborted(r: &mut Reader<'_>, v: i16) -> Result<(i64, i64), DecodeError> {
 
 fn partition<'a>(r: &mut Reader<'a>, v: i16) -> Result<FetchedPartitionView<'a>, DecodeError> {
     let f = v >= FLEXIBLE;
-    let (partition, error_code, high_watermark, last_stable_offset) = (r.i32()?, r.i16()?, r.i64()?, r.i64()?);
+    let (partition, error_code, high_watermark, last_stable_offset) =
+        (r.i32()?, r.i16()?, r.i64()?, r.i64()?);
     let log_start_offset = if v >= 5 { r.i64()? } else { -1 };
     let aborted = Items::walk(r, v, f, 16, true, aborted)?;
     let preferred_read_replica = if v >= 11 { r.i32()? } else { -1 };
@@ -219,7 +225,10 @@ impl<P: From<Bytes>> FetchResponseWriter<P> {
     }
     /// Begins a topic; `partitions`: how many calls of `partition` follow. The version decides whether `name` or `id` is written.
     pub fn topic(&mut self, name: &str, id: TopicId, partitions: usize) -> Result<(), EncodeError> {
-        assert!(self.topics_left > 0 && self.partitions_left == 0, "as many topics and partitions as announced");
+        assert!(
+            self.topics_left > 0 && self.partitions_left == 0,
+            "as many topics and partitions as announced"
+        );
         (self.topics_left, self.partitions_left) = (self.topics_left - 1, partitions);
         let f = self.version >= FLEXIBLE;
         if self.version >= TOPIC_ID {
@@ -234,7 +243,12 @@ impl<P: From<Bytes>> FetchResponseWriter<P> {
         Ok(())
     }
     /// One partition; `records` are `records_len` bytes in all.
-    pub fn partition(&mut self, p: &FetchPartitionHeader<'_>, records_len: usize, records: impl IntoIterator<Item = P>) -> Result<(), EncodeError> {
+    pub fn partition(
+        &mut self,
+        p: &FetchPartitionHeader<'_>,
+        records_len: usize,
+        records: impl IntoIterator<Item = P>,
+    ) -> Result<(), EncodeError> {
         assert!(self.partitions_left > 0, "as many partitions as announced");
         self.partitions_left -= 1;
         let (w, v, f) = (&mut self.w, self.version, self.version >= FLEXIBLE);
@@ -291,7 +305,10 @@ impl<P: From<Bytes>> FetchResponseWriter<P> {
     }
     /// The parts of the frame, in order, without the frame's length. `node_endpoints` are written from version 16 on.
     pub fn finish(mut self, node_endpoints: &[NodeEndpoint]) -> Result<Vec<P>, EncodeError> {
-        assert!(self.topics_left == 0 && self.partitions_left == 0, "as many topics and partitions as announced");
+        assert!(
+            self.topics_left == 0 && self.partitions_left == 0,
+            "as many topics and partitions as announced"
+        );
         if self.version >= FLEXIBLE {
             let w = &mut self.w;
             let t = w.tags();

@@ -12,8 +12,14 @@ mod fetch_response;
 mod produce;
 
 pub use fetch_request::{FetchPartitionView, FetchRequestView, FetchTopicView, ForgottenTopicView};
-pub use fetch_response::{FetchPartitionHeader, FetchResponseTopicView, FetchResponseView, FetchResponseWriter, FetchedPartitionView};
-pub use produce::{ProducePartitionView, ProduceRequestView, ProduceRequestWriter, ProduceResponseWriter, ProduceTopicView, ProducedPartition};
+pub use fetch_response::{
+    FetchPartitionHeader, FetchResponseTopicView, FetchResponseView, FetchResponseWriter,
+    FetchedPartitionView,
+};
+pub use produce::{
+    ProducePartitionView, ProduceRequestView, ProduceRequestWriter, ProduceResponseWriter,
+    ProduceTopicView, ProducedPartition,
+};
 
 use crate::primitives::{DecodeError, Reader};
 
@@ -71,7 +77,11 @@ impl<T> Iterator for Items<'_, T> {
 impl<T> ExactSizeIterator for Items<'_, T> {}
 
 fn version_in(message: &'static str, version: i16, min: i16, max: i16) -> Result<(), DecodeError> {
-    if (min..=max).contains(&version) { Ok(()) } else { Err(DecodeError::Version { message, version }) }
+    if (min..=max).contains(&version) {
+        Ok(())
+    } else {
+        Err(DecodeError::Version { message, version })
+    }
 }
 
 /// The range of the records just read: `Reader` stands right behind them.

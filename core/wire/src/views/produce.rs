@@ -46,7 +46,12 @@ pub struct ProducePartitionView<'a> {
 impl<'a> ProduceRequestView<'a> {
     /// Reads the body; checks its structure but not the records.
     pub fn parse(r: &mut Reader<'a>, version: i16) -> Result<Self, DecodeError> {
-        version_in("ProduceRequest", version, ProduceRequest::MIN_VERSION, ProduceRequest::MAX_VERSION)?;
+        version_in(
+            "ProduceRequest",
+            version,
+            ProduceRequest::MIN_VERSION,
+            ProduceRequest::MAX_VERSION,
+        )?;
         let f = version >= FLEXIBLE;
         let view = Self {
             version,
@@ -128,7 +133,10 @@ impl ProduceRequestWriter {
     }
     /// Begins a topic; `partitions`: how many calls of `partition` follow. The version decides whether `name` or `id` is written.
     pub fn topic(&mut self, name: &str, id: TopicId, partitions: usize) -> Result<(), EncodeError> {
-        assert!(self.topics_left > 0 && self.partitions_left == 0, "as many topics and partitions as announced");
+        assert!(
+            self.topics_left > 0 && self.partitions_left == 0,
+            "as many topics and partitions as announced"
+        );
         (self.topics_left, self.partitions_left) = (self.topics_left - 1, partitions);
         let f = self.version >= FLEXIBLE;
         topic_start(&mut self.w, self.version, name, id, partitions)?;
@@ -157,7 +165,10 @@ impl ProduceRequestWriter {
     }
     /// The parts of the frame, in order, without the frame's length.
     pub fn finish(mut self) -> Vec<Bytes> {
-        assert!(self.topics_left == 0 && self.partitions_left == 0, "as many topics and partitions as announced");
+        assert!(
+            self.topics_left == 0 && self.partitions_left == 0,
+            "as many topics and partitions as announced"
+        );
         if self.version >= FLEXIBLE {
             self.w.u8(0);
         }
@@ -168,7 +179,13 @@ impl ProduceRequestWriter {
     }
 }
 
-fn topic_start(w: &mut Writer, version: i16, name: &str, id: TopicId, partitions: usize) -> Result<(), EncodeError> {
+fn topic_start(
+    w: &mut Writer,
+    version: i16,
+    name: &str,
+    id: TopicId,
+    partitions: usize,
+) -> Result<(), EncodeError> {
     let f = version >= FLEXIBLE;
     if version >= TOPIC_ID {
         w.uuid(id);
@@ -213,7 +230,10 @@ impl ProduceResponseWriter {
     }
     /// Begins a topic; `partitions`: how many calls of `partition` follow.
     pub fn topic(&mut self, name: &str, id: TopicId, partitions: usize) -> Result<(), EncodeError> {
-        assert!(self.topics_left > 0 && self.partitions_left == 0, "as many topics and partitions as announced");
+        assert!(
+            self.topics_left > 0 && self.partitions_left == 0,
+            "as many topics and partitions as announced"
+        );
         (self.topics_left, self.partitions_left) = (self.topics_left - 1, partitions);
         topic_start(&mut self.w, self.version, name, id, partitions)?;
         if partitions == 0 && self.version >= FLEXIBLE {
@@ -244,7 +264,10 @@ impl ProduceResponseWriter {
     }
     /// The frame without its length.
     pub fn finish(mut self, throttle_time_ms: i32) -> Bytes {
-        assert!(self.topics_left == 0 && self.partitions_left == 0, "as many topics and partitions as announced");
+        assert!(
+            self.topics_left == 0 && self.partitions_left == 0,
+            "as many topics and partitions as announced"
+        );
         self.w.i32(throttle_time_ms);
         if self.version >= FLEXIBLE {
             self.w.u8(0);

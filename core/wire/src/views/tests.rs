@@ -21,7 +21,10 @@ fn produce_request(version: i16) -> ProduceRequest {
         let partition_data = sizes
             .iter()
             .enumerate()
-            .map(|(i, n)| produce_request::PartitionProduceData { index: i as i32, records: n.map(|n| vec![i as u8; n].into()) })
+            .map(|(i, n)| produce_request::PartitionProduceData {
+                index: i as i32,
+                records: n.map(|n| vec![i as u8; n].into()),
+            })
             .collect();
         produce_request::TopicProduceData { name, topic_id, partition_data }
     };
@@ -29,7 +32,11 @@ fn produce_request(version: i16) -> ProduceRequest {
         transactional_id: Some("tx".to_owned()),
         acks: -1,
         timeout_ms: 1500,
-        topic_data: vec![topic("a", &[Some(0), Some(10), Some(5000)]), topic("none", &[]), topic("b", &[Some(200)])],
+        topic_data: vec![
+            topic("a", &[Some(0), Some(10), Some(5000)]),
+            topic("none", &[]),
+            topic("b", &[Some(200)]),
+        ],
     }
 }
 
@@ -68,7 +75,9 @@ fn produce_request_writer_writes_what_the_struct_writes() {
         let mut w = Writer::new();
         encode_request_header(&mut w, 0, v, 77, Some("me")).expect("a short name");
         m.encode(&mut w, v).expect("a valid message");
-        let mut p = ProduceRequestWriter::new(v, 77, Some("me"), Some("tx"), -1, 1500, m.topic_data.len()).expect("a valid version");
+        let mut p =
+            ProduceRequestWriter::new(v, 77, Some("me"), Some("tx"), -1, 1500, m.topic_data.len())
+                .expect("a valid version");
         for t in &m.topic_data {
             p.topic(&t.name, t.topic_id, t.partition_data.len()).expect("a short name");
             for d in &t.partition_data {
@@ -78,11 +87,17 @@ fn produce_request_writer_writes_what_the_struct_writes() {
         let parts = p.finish();
         assert_eq!(parts.concat(), w.as_slice(), "v{v}");
         let large = m.topic_data[0].partition_data[2].records.as_ref().expect("records");
-        assert!(parts.iter().any(|p| p.as_ptr() == large.as_ptr()), "large records are passed on, not copied");
+        assert!(
+            parts.iter().any(|p| p.as_ptr() == large.as_ptr()),
+            "large records are passed on, not copied"
+        );
         let frame = Bytes::from(parts.concat());
         let mut r = Reader::new(&frame);
         let h = RequestHeader::decode(&mut r).expect("a header");
-        assert_eq!((h.api_key, h.api_version, h.correlation_id, h.client_id.as_deref()), (0, v, 77, Some("me")));
+        assert_eq!(
+            (h.api_key, h.api_version, h.correlation_id, h.client_id.as_deref()),
+            (0, v, 77, Some("me"))
+        );
         assert_eq!(ProduceRequest::decode(&mut r, v), Ok(m));
     }
 }
@@ -107,9 +122,16 @@ fn produce_response_writer_writes_what_the_struct_writes() {
                 ..Default::default()
             },
         ];
-        let empty = produce_response::TopicProduceResponse { name: name.clone(), topic_id, partition_responses: Vec::new() };
+        let empty = produce_response::TopicProduceResponse {
+            name: name.clone(),
+            topic_id,
+            partition_responses: Vec::new(),
+        };
         let m = ProduceResponse {
-            responses: vec![produce_response::TopicProduceResponse { partition_responses, ..empty.clone() }, empty],
+            responses: vec![
+                produce_response::TopicProduceResponse { partition_responses, ..empty.clone() },
+                empty,
+            ],
             throttle_time_ms: 9,
             ..Default::default()
         };
@@ -139,14 +161,29 @@ fn produce_response_writer_writes_what_the_struct_writes() {
 fn fetch_request_view_says_what_the_struct_says() {
     for v in FetchRequest::MIN_VERSION..=FetchRequest::MAX_VERSION {
         let (topic, topic_id) = named(v, 13, "t");
-        let mut m = FetchRequest { max_wait_ms: 500, min_bytes: 1, max_bytes: 9000, isolation_level: 1, ..Default::default() };
-        let mut p = fetch_request::FetchPartition { partition: 3, fetch_offset: 1 << 40, partition_max_bytes: 77, ..Default::default() };
+        let mut m = FetchRequest {
+            max_wait_ms: 500,
+            min_bytes: 1,
+            max_bytes: 9000,
+            isolation_level: 1,
+            ..Default::default()
+        };
+        let mut p = fetch_request::FetchPartition {
+            partition: 3,
+            fetch_offset: 1 << 40,
+            partition_max_bytes: 77,
+            ..Default::default()
+        };
         if v >= 5 {
             p.log_start_offset = 12;
         }
         if v >= 7 {
             (m.session_id, m.session_epoch) = (8, 9);
-            m.forgotten_topics_data = vec![fetch_request::ForgottenTopic { topic: topic.clone(), topic_id, partitions: vec![1, 2] }];
+            m.forgotten_topics_data = vec![fetch_request::ForgottenTopic {
+                topic: topic.clone(),
+                topic_id,
+                partitions: vec![1, 2],
+            }];
         }
         if v >= 9 {
             p.current_leader_epoch = 4;
@@ -179,7 +216,10 @@ fn fetch_request_view_says_what_the_struct_says() {
         assert_eq!(r.remaining(), 0);
         assert_eq!((view.cluster_id, view.rack_id), (m.cluster_id.as_deref(), m.rack_id.as_str()));
         assert_eq!((view.replica_id, view.replica_epoch), (5, if v >= 15 { 6 } else { -1 }));
-        assert_eq!((view.max_wait_ms, view.min_bytes, view.max_bytes, view.isolation_level), (500, 1, 9000, 1));
+        assert_eq!(
+            (view.max_wait_ms, view.min_bytes, view.max_bytes, view.isolation_level),
+            (500, 1, 9000, 1)
+        );
         assert_eq!((view.session_id, view.session_epoch), (m.session_id, m.session_epoch));
         assert_eq!(view.topics().len(), 1);
         for (t, mt) in view.topics().zip(&m.topics) {
@@ -201,8 +241,15 @@ fn fetch_request_view_says_what_the_struct_says() {
                 .collect();
             assert_eq!(parts, expected, "v{v}");
         }
-        let forgotten: Vec<_> = view.forgotten().map(|t| (t.name.to_owned(), t.id, t.partitions().collect::<Vec<_>>())).collect();
-        let expected: Vec<_> = m.forgotten_topics_data.iter().map(|t| (t.topic.clone(), t.topic_id, t.partitions.clone())).collect();
+        let forgotten: Vec<_> = view
+            .forgotten()
+            .map(|t| (t.name.to_owned(), t.id, t.partitions().collect::<Vec<_>>()))
+            .collect();
+        let expected: Vec<_> = m
+            .forgotten_topics_data
+            .iter()
+            .map(|t| (t.topic.clone(), t.topic_id, t.partitions.clone()))
+            .collect();
         assert_eq!(forgotten, expected);
     }
 }
@@ -213,11 +260,19 @@ fn fetch_response(v: i16) -> FetchResponse {
         partition_index: 3,
         high_watermark: 100,
         last_stable_offset: 90,
-        aborted_transactions: Some(vec![fetch_response::AbortedTransaction { producer_id: 7, first_offset: 8 }]),
+        aborted_transactions: Some(vec![fetch_response::AbortedTransaction {
+            producer_id: 7,
+            first_offset: 8,
+        }]),
         records: Some(vec![1; 300].into()),
         ..Default::default()
     };
-    let mut empty = fetch_response::PartitionData { error_code: 1, high_watermark: -1, aborted_transactions: None, ..Default::default() };
+    let mut empty = fetch_response::PartitionData {
+        error_code: 1,
+        high_watermark: -1,
+        aborted_transactions: None,
+        ..Default::default()
+    };
     empty.records = Some(Bytes::new());
     let mut m = FetchResponse { throttle_time_ms: 4, ..Default::default() };
     if v >= 5 {
@@ -234,9 +289,18 @@ fn fetch_response(v: i16) -> FetchResponse {
         empty.current_leader = fetch_response::LeaderIdAndEpoch { leader_id: 1, leader_epoch: 6 };
     }
     if v >= 16 {
-        m.node_endpoints = vec![fetch_response::NodeEndpoint { node_id: 1, host: "h".to_owned(), port: 9, rack: None }];
+        m.node_endpoints = vec![fetch_response::NodeEndpoint {
+            node_id: 1,
+            host: "h".to_owned(),
+            port: 9,
+            rack: None,
+        }];
     }
-    let t = |partitions| fetch_response::FetchableTopicResponse { topic: topic.clone(), topic_id, partitions };
+    let t = |partitions| fetch_response::FetchableTopicResponse {
+        topic: topic.clone(),
+        topic_id,
+        partitions,
+    };
     m.responses = vec![t(vec![p.clone(), empty.clone()]), t(Vec::new()), t(vec![empty, p])];
     m
 }
@@ -255,11 +319,22 @@ fn fetch_response_writer_writes_what_the_struct_writes_and_the_view_reads_it() {
         let mut w = Writer::new();
         encode_response_header(&mut w, 1, v, 5);
         m.encode(&mut w, v).expect("a valid message");
-        let mut f = FetchResponseWriter::<Bytes>::new(v, 5, 4, m.error_code, m.session_id, m.responses.len()).expect("a valid version");
+        let mut f = FetchResponseWriter::<Bytes>::new(
+            v,
+            5,
+            4,
+            m.error_code,
+            m.session_id,
+            m.responses.len(),
+        )
+        .expect("a valid version");
         for t in &m.responses {
             f.topic(&t.topic, t.topic_id, t.partitions.len()).expect("a short name");
             for p in &t.partitions {
-                let aborted: Option<Vec<_>> = p.aborted_transactions.as_ref().map(|a| a.iter().map(|a| (a.producer_id, a.first_offset)).collect());
+                let aborted: Option<Vec<_>> = p
+                    .aborted_transactions
+                    .as_ref()
+                    .map(|a| a.iter().map(|a| (a.producer_id, a.first_offset)).collect());
                 let records = p.records.clone().expect("records");
                 let header = FetchPartitionHeader {
                     partition: p.partition_index,
@@ -273,7 +348,8 @@ fn fetch_response_writer_writes_what_the_struct_writes_and_the_view_reads_it() {
                     current_leader: leader(p),
                 };
                 // Two parts, as when the records lie in two files.
-                let (a, b) = (records.slice(..records.len() / 2), records.slice(records.len() / 2..));
+                let (a, b) =
+                    (records.slice(..records.len() / 2), records.slice(records.len() / 2..));
                 f.partition(&header, records.len(), [a, b]).expect("short records");
             }
         }
@@ -284,18 +360,38 @@ fn fetch_response_writer_writes_what_the_struct_writes_and_the_view_reads_it() {
         assert_eq!(decode_response_header(&mut r, 1, v), Ok(5));
         let view = FetchResponseView::parse(&mut r, v).expect("a valid message");
         assert_eq!(r.remaining(), 0);
-        assert_eq!((view.throttle_time_ms, view.error_code, view.session_id), (4, m.error_code, m.session_id));
+        assert_eq!(
+            (view.throttle_time_ms, view.error_code, view.session_id),
+            (4, m.error_code, m.session_id)
+        );
         assert_eq!(view.node_endpoints, m.node_endpoints);
         assert_eq!(view.topics().len(), 3);
         for (t, mt) in view.topics().zip(&m.responses) {
-            assert_eq!((t.name, t.id, t.partitions().len()), (mt.topic.as_str(), mt.topic_id, mt.partitions.len()));
+            assert_eq!(
+                (t.name, t.id, t.partitions().len()),
+                (mt.topic.as_str(), mt.topic_id, mt.partitions.len())
+            );
             for (p, mp) in t.partitions().zip(&mt.partitions) {
-                assert_eq!((p.partition, p.error_code, p.high_watermark), (mp.partition_index, mp.error_code, mp.high_watermark));
-                assert_eq!((p.last_stable_offset, p.log_start_offset), (mp.last_stable_offset, mp.log_start_offset));
-                assert_eq!((p.diverging_epoch, p.current_leader, p.preferred_read_replica), (diverging(mp), leader(mp), mp.preferred_read_replica));
+                assert_eq!(
+                    (p.partition, p.error_code, p.high_watermark),
+                    (mp.partition_index, mp.error_code, mp.high_watermark)
+                );
+                assert_eq!(
+                    (p.last_stable_offset, p.log_start_offset),
+                    (mp.last_stable_offset, mp.log_start_offset)
+                );
+                assert_eq!(
+                    (p.diverging_epoch, p.current_leader, p.preferred_read_replica),
+                    (diverging(mp), leader(mp), mp.preferred_read_replica)
+                );
                 assert_eq!(p.records, mp.records.as_deref());
                 assert_eq!(Some(&frame[p.range.clone()]), p.records);
-                let aborted: Vec<_> = mp.aborted_transactions.iter().flatten().map(|a| (a.producer_id, a.first_offset)).collect();
+                let aborted: Vec<_> = mp
+                    .aborted_transactions
+                    .iter()
+                    .flatten()
+                    .map(|a| (a.producer_id, a.first_offset))
+                    .collect();
                 assert_eq!(p.aborted().collect::<Vec<_>>(), aborted);
             }
         }

@@ -91,7 +91,11 @@ fn the_table_is_kafkas() {
         assert_eq!(api.key.to_string(), name);
     }
     // The rest of the broker's APIs are the two that Kafka offers only with a telemetry plugin.
-    let rest: Vec<_> = APIS.iter().filter(|a| a.broker && !KAFKA.iter().any(|k| k.0 == a.key.get())).map(|a| a.name).collect();
+    let rest: Vec<_> = APIS
+        .iter()
+        .filter(|a| a.broker && !KAFKA.iter().any(|k| k.0 == a.key.get()))
+        .map(|a| a.name)
+        .collect();
     assert_eq!(rest, ["GetTelemetrySubscriptions", "PushTelemetry"]);
     for gone in [4, 5, 6, 7, -1, 93, i16::MAX] {
         assert_eq!(ApiKey::from_i16(gone), None, "{gone}");

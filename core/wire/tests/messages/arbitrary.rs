@@ -10,8 +10,13 @@ use wellhead_base::env::Rng;
 /// The definitions of every message that Kafka 4 still has.
 pub fn definitions() -> Vec<Message> {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("schema");
-    let folders = ["protocol", "group-records", "metadata-records", "share-records", "transaction-records"];
-    folders.iter().flat_map(|f| schema::read_folder(&dir.join(f))).filter(|m| !m.valid.is_empty()).collect()
+    let folders =
+        ["protocol", "group-records", "metadata-records", "share-records", "transaction-records"];
+    folders
+        .iter()
+        .flat_map(|f| schema::read_folder(&dir.join(f)))
+        .filter(|m| !m.valid.is_empty())
+        .collect()
 }
 
 pub fn message(rng: &mut Rng, m: &Message, version: i16) -> Value {
@@ -32,7 +37,11 @@ fn structure(rng: &mut Rng, m: &Message, s: &Struct, version: i16) -> Value {
 }
 
 fn field(rng: &mut Rng, m: &Message, f: &Field, version: i16) -> Value {
-    if f.nullable.has(version) && below(rng, 4) == 0 { Value::Null } else { value(rng, m, &f.ty, version) }
+    if f.nullable.has(version) && below(rng, 4) == 0 {
+        Value::Null
+    } else {
+        value(rng, m, &f.ty, version)
+    }
 }
 
 fn value(rng: &mut Rng, m: &Message, t: &Type, version: i16) -> Value {
@@ -42,7 +51,9 @@ fn value(rng: &mut Rng, m: &Message, t: &Type, version: i16) -> Value {
         Type::Float64 => json!(int(rng, "i32") as f64 / 8.0),
         Type::String => {
             let n = [0, 1, 5, 126, 127, 128, 300][below(rng, 7)];
-            json!((0..n).map(|_| ['a', 'z', '-', 'é', '漢', '😀'][below(rng, 6)]).collect::<String>())
+            json!(
+                (0..n).map(|_| ['a', 'z', '-', 'é', '漢', '😀'][below(rng, 6)]).collect::<String>()
+            )
         }
         Type::Bytes | Type::Records => {
             let n = [0, 1, 7, 126, 127, 200, 16_383, 16_384][below(rng, 8)];

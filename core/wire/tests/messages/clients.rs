@@ -42,8 +42,10 @@ fn what_real_clients_send_is_read_and_written_back() {
     let (mut clients, mut apis) = (BTreeSet::new(), BTreeSet::new());
     for line in text.lines() {
         let v: Value = serde_json::from_str(line).expect("a line of JSON");
-        let number = |key: &str| v[key].as_i64().and_then(|n| i16::try_from(n).ok()).expect("a number");
-        let (client, key, version) = (v["client"].as_str().expect("a client"), number("api_key"), number("version"));
+        let number =
+            |key: &str| v[key].as_i64().and_then(|n| i16::try_from(n).ok()).expect("a number");
+        let (client, key, version) =
+            (v["client"].as_str().expect("a client"), number("api_key"), number("version"));
         let name = ApiKey::from_i16(key).expect("a known api").name();
         let what = |side| format!("{client} {name} v{version} {side}");
 
@@ -57,7 +59,8 @@ fn what_real_clients_send_is_read_and_written_back() {
 
         let frame = unhex(v["response"].as_str().expect("hex"));
         let mut r = Reader::new(&frame);
-        let id = decode_response_header(&mut r, key, version).unwrap_or_else(|e| panic!("{}: {e}", what("header")));
+        let id = decode_response_header(&mut r, key, version)
+            .unwrap_or_else(|e| panic!("{}: {e}", what("header")));
         assert_eq!(id, h.correlation_id);
         let mut w = Writer::new();
         encode_response_header(&mut w, key, version, id);

@@ -69,7 +69,10 @@ impl FromJson for String {
 }
 impl FromJson for Bytes {
     fn from_json(v: &Value) -> Self {
-        base64::engine::general_purpose::STANDARD.decode(v.as_str().expect("base64")).expect("base64").into()
+        base64::engine::general_purpose::STANDARD
+            .decode(v.as_str().expect("base64"))
+            .expect("base64")
+            .into()
     }
 }
 impl FromJson for TopicId {

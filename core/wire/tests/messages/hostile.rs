@@ -33,7 +33,12 @@ impl Run for Attack<'_> {
         let v = self.version;
         for cut in 0..self.bytes.len() {
             let r = M::decode(&mut Reader::from_slice(&self.bytes[..cut]), v);
-            assert!(r.is_err(), "{} v{v} cut at {cut} of {} was read: {r:?}", M::NAME, self.bytes.len());
+            assert!(
+                r.is_err(),
+                "{} v{v} cut at {cut} of {} was read: {r:?}",
+                M::NAME,
+                self.bytes.len()
+            );
         }
         for at in 0..self.bytes.len() {
             let lie = LIES[below(self.rng, LIES.len())];
@@ -54,21 +59,32 @@ fn try_all<M: Message>(b: &[u8], v: i16) {
         // What was read can be written, and what was written is read as the same.
         let mut w = Writer::new();
         m.encode(&mut w, v).unwrap_or_else(|e| panic!("{} v{v}: {e}: {m:?}", M::NAME));
-        let again = M::decode(&mut Reader::new(&w.into_bytes()), v).unwrap_or_else(|e| panic!("{} v{v}: {e}", M::NAME));
+        let again = M::decode(&mut Reader::new(&w.into_bytes()), v)
+            .unwrap_or_else(|e| panic!("{} v{v}: {e}", M::NAME));
         // NaN is not equal to itself; the text is.
         assert_eq!(format!("{again:?}"), format!("{m:?}"), "{} v{v}", M::NAME);
     }
     let r = &mut Reader::from_slice(b);
     let view = match M::NAME {
-        "ProduceRequest" => views::ProduceRequestView::parse(r, v).map(|p| p.topics().flat_map(|t| t.partitions()).count()),
-        "FetchRequest" => views::FetchRequestView::parse(r, v)
-            .map(|p| p.topics().flat_map(|t| t.partitions()).count() + p.forgotten().flat_map(|t| t.partitions()).count()),
-        "FetchResponse" => views::FetchResponseView::parse(r, v).map(|p| p.topics().flat_map(|t| t.partitions()).map(|p| p.aborted().count()).sum()),
+        "ProduceRequest" => views::ProduceRequestView::parse(r, v)
+            .map(|p| p.topics().flat_map(|t| t.partitions()).count()),
+        "FetchRequest" => views::FetchRequestView::parse(r, v).map(|p| {
+            p.topics().flat_map(|t| t.partitions()).count()
+                + p.forgotten().flat_map(|t| t.partitions()).count()
+        }),
+        "FetchResponse" => views::FetchResponseView::parse(r, v)
+            .map(|p| p.topics().flat_map(|t| t.partitions()).map(|p| p.aborted().count()).sum()),
         _ => return,
     };
     // A view has no field for the snapshot id of a fetch response and so does not look into it.
     if M::NAME != "FetchResponse" || m.is_ok() {
-        assert_eq!(view.is_ok(), m.is_ok(), "{} v{v}: view {view:?}, message {:?}", M::NAME, m.err());
+        assert_eq!(
+            view.is_ok(),
+            m.is_ok(),
+            "{} v{v}: view {view:?}, message {:?}",
+            M::NAME,
+            m.err()
+        );
     }
 }
 
@@ -109,9 +125,15 @@ fn hostile_bytes_are_errors_and_take_little_memory() {
 #[test]
 fn the_five_bytes_that_killed_another_decoder() {
     // MetadataRequest v12 with 4,294,967,294 topics.
-    let r = messages::MetadataRequest::decode(&mut Reader::from_slice(&[0xff, 0xff, 0xff, 0xff, 0x0f]), 12);
+    let r = messages::MetadataRequest::decode(
+        &mut Reader::from_slice(&[0xff, 0xff, 0xff, 0xff, 0x0f]),
+        12,
+    );
     assert!(matches!(r, Err(DecodeError::Length(_))), "{r:?}");
-    let r = messages::MetadataRequest::decode(&mut Reader::from_slice(&[0xff, 0xff, 0xff, 0xff, 0x07]), 12);
+    let r = messages::MetadataRequest::decode(
+        &mut Reader::from_slice(&[0xff, 0xff, 0xff, 0xff, 0x07]),
+        12,
+    );
     assert!(matches!(r, Err(DecodeError::Count { .. })), "{r:?}");
 }
 
@@ -131,10 +153,19 @@ fn small_elements_cannot_multiply_a_frame() {
     assert!(size > 3 * ARRAY_BYTES_FACTOR, "the test's premise");
     let many = (2 * ARRAY_BYTES_FLOOR / (size - 3 * ARRAY_BYTES_FACTOR)) as u32;
     let few = (ARRAY_BYTES_FLOOR / size) as u32;
-    assert_eq!(messages::ProduceRequest::decode(&mut Reader::new(&frame(few)), 9).map(|m| m.topic_data.len()), Ok(few as usize));
-    assert_eq!(messages::ProduceRequest::decode(&mut Reader::new(&frame(many)), 9).map(|m| m.topic_data.len()), Err(DecodeError::Memory));
+    assert_eq!(
+        messages::ProduceRequest::decode(&mut Reader::new(&frame(few)), 9)
+            .map(|m| m.topic_data.len()),
+        Ok(few as usize)
+    );
+    assert_eq!(
+        messages::ProduceRequest::decode(&mut Reader::new(&frame(many)), 9)
+            .map(|m| m.topic_data.len()),
+        Err(DecodeError::Memory)
+    );
     // The view allocates nothing and reads it.
     let frame = frame(many);
-    let view = views::ProduceRequestView::parse(&mut Reader::new(&frame), 9).map(|v| v.topics().len());
+    let view =
+        views::ProduceRequestView::parse(&mut Reader::new(&frame), 9).map(|v| v.topics().len());
     assert_eq!(view, Ok(many as usize));
 }

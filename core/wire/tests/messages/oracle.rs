@@ -13,7 +13,8 @@ use wellhead_base::env::Rng;
 use wellhead_wire::{Message, Reader, Writer};
 
 pub fn seed() -> u64 {
-    let seed = std::env::var("WELLHEAD_SEED").ok().and_then(|s| s.parse().ok()).unwrap_or(20_260_101);
+    let seed =
+        std::env::var("WELLHEAD_SEED").ok().and_then(|s| s.parse().ok()).unwrap_or(20_260_101);
     println!("WELLHEAD_SEED={seed}");
     seed
 }
@@ -44,16 +45,22 @@ fn theirs(m: &Definition, version: i16, bytes: &Bytes) -> Option<Result<Bytes, S
     let key = ApiKey::try_from(m.api_key).ok()?;
     let range = key.valid_versions();
     // It counts versions that were unstable in Kafka 4.1 as valid, and cannot read them.
-    let unstable = matches!((key, version), (ApiKey::InitProducerId, 6) | (ApiKey::OffsetCommit | ApiKey::OffsetFetch, 10));
+    let unstable = matches!(
+        (key, version),
+        (ApiKey::InitProducerId, 6) | (ApiKey::OffsetCommit | ApiKey::OffsetFetch, 10)
+    );
     if !(range.min..=range.max).contains(&version) || unstable {
         return None;
     }
     let (mut left, mut out) = (bytes.clone(), BytesMut::new());
-    let done = match m.kind.as_str() {
-        "request" => RequestKind::decode(key, &mut left, version).and_then(|r| r.encode(&mut out, version)),
-        "response" => ResponseKind::decode(key, &mut left, version).and_then(|r| r.encode(&mut out, version)),
-        _ => return None,
-    };
+    let done =
+        match m.kind.as_str() {
+            "request" => RequestKind::decode(key, &mut left, version)
+                .and_then(|r| r.encode(&mut out, version)),
+            "response" => ResponseKind::decode(key, &mut left, version)
+                .and_then(|r| r.encode(&mut out, version)),
+            _ => return None,
+        };
     Some(match done {
         Ok(()) if left.is_empty() => Ok(out.freeze()),
         Ok(()) => Err(format!("{} bytes left over", left.len())),
@@ -73,7 +80,9 @@ fn random_messages_read_back_and_agree_with_kafka_protocol() {
                 assert!(with_message(&m.name, &mut run), "no message {}", m.name);
                 ours += 1;
                 if let Some(theirs) = theirs(&m, version, &run.bytes) {
-                    let theirs = theirs.unwrap_or_else(|e| panic!("{} v{version}: kafka-protocol: {e}: {json}", m.name));
+                    let theirs = theirs.unwrap_or_else(|e| {
+                        panic!("{} v{version}: kafka-protocol: {e}: {json}", m.name)
+                    });
                     assert_eq!(hex(&theirs), hex(&run.bytes), "{} v{version} {json}", m.name);
                     both += 1;
                 }

@@ -14,7 +14,8 @@ use wellhead_wire::{Message, Reader, Writer};
 pub fn folder() -> PathBuf {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     // A relative folder is meant from where the tests were started, which for cargo is not where a test runs.
-    let dir = env::var_os("WELLHEAD_VECTORS").map_or_else(|| root.join("tests/vectors"), PathBuf::from);
+    let dir =
+        env::var_os("WELLHEAD_VECTORS").map_or_else(|| root.join("tests/vectors"), PathBuf::from);
     let dir = if dir.is_dir() { dir } else { root.join(dir) };
     let wire = dir.join("wire");
     if wire.is_dir() { wire } else { dir }
@@ -41,7 +42,8 @@ pub fn load() -> Vec<(String, Vec<Vector>)> {
             }
             let name = path.file_stem().expect("a name").to_string_lossy().into_owned();
             let text = fs::read_to_string(&path).expect("a readable file of vectors");
-            let vectors = text.lines().filter(|l| !l.trim().is_empty()).map(|l| vector(&path, l)).collect();
+            let vectors =
+                text.lines().filter(|l| !l.trim().is_empty()).map(|l| vector(&path, l)).collect();
             out.push((name, vectors));
         }
     }

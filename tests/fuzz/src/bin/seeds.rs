@@ -21,7 +21,10 @@ fn unhex(v: &Value) -> Vec<u8> {
 
 fn lines(path: &Path) -> Vec<Value> {
     let text = fs::read_to_string(path).unwrap_or_else(|e| panic!("{}: {e}", path.display()));
-    text.lines().filter(|l| !l.trim().is_empty()).map(|l| serde_json::from_str(l).expect("a line of JSON")).collect()
+    text.lines()
+        .filter(|l| !l.trim().is_empty())
+        .map(|l| serde_json::from_str(l).expect("a line of JSON"))
+        .collect()
 }
 
 struct Corpus {
@@ -41,7 +44,10 @@ impl Corpus {
 libfuzzer_sys::fuzz_target!(init: { seeds() }, |_data: &[u8]| {});
 
 fn seeds() {
-    let mut c = Corpus { to: env::var_os("WELLHEAD_SEEDS").expect("the folder of the corpora").into(), count: 0 };
+    let mut c = Corpus {
+        to: env::var_os("WELLHEAD_SEEDS").expect("the folder of the corpora").into(),
+        count: 0,
+    };
     let vectors = Path::new(env!("CARGO_MANIFEST_DIR")).join("../vectors");
     for v in lines(&vectors.join("clients.jsonl")) {
         let number = |key: &str| v[key].as_i64().expect("a number") as i16;
@@ -52,12 +58,20 @@ fn seeds() {
         let framed = [&(request.len() as i32).to_be_bytes()[..], &request].concat();
         c.add("connection_state", &[&[2, 3, 20][..], &framed, &framed].concat());
     }
-    for entry in fs::read_dir(vectors.join("wire/protocol")).expect("vectors of messages").flatten() {
+    for entry in fs::read_dir(vectors.join("wire/protocol")).expect("vectors of messages").flatten()
+    {
         let name = entry.path().file_stem().expect("a name").to_string_lossy().into_owned();
-        for v in lines(&entry.path()).into_iter().filter(|v| v["hex"].as_str().is_some_and(|h| h.len() < 2_000)).take(6) {
-            let (version, bytes) = (v["version"].as_i64().expect("a number") as i16, unhex(&v["hex"]));
-            let api =
-                (0..200i16).filter_map(Api::find).find(|a| name.strip_prefix(a.name).is_some_and(|rest| rest == "Request" || rest == "Response"));
+        for v in lines(&entry.path())
+            .into_iter()
+            .filter(|v| v["hex"].as_str().is_some_and(|h| h.len() < 2_000))
+            .take(6)
+        {
+            let (version, bytes) =
+                (v["version"].as_i64().expect("a number") as i16, unhex(&v["hex"]));
+            let api = (0..200i16).filter_map(Api::find).find(|a| {
+                name.strip_prefix(a.name)
+                    .is_some_and(|rest| rest == "Request" || rest == "Response")
+            });
             if name.starts_with("ConsumerProtocol") {
                 c.add("group_protocol", &[&version.to_be_bytes()[..], &bytes].concat());
             }
@@ -78,14 +92,20 @@ fn seeds() {
         }
     }
     let mut batches = Vec::new();
-    for v in lines(&vectors.join("batches.jsonl")).into_iter().filter(|v| v["hex"].as_str().is_some_and(|h| h.len() < 4_000)) {
+    for v in lines(&vectors.join("batches.jsonl"))
+        .into_iter()
+        .filter(|v| v["hex"].as_str().is_some_and(|h| h.len() < 4_000))
+    {
         batches.push(unhex(&v["hex"]));
         c.add("record_batch", batches.last().expect("just put there"));
     }
     for name in ["group-records", "metadata-records"] {
-        for entry in fs::read_dir(vectors.join("wire").join(name)).expect("vectors of records").flatten() {
+        for entry in
+            fs::read_dir(vectors.join("wire").join(name)).expect("vectors of records").flatten()
+        {
             for v in lines(&entry.path()).into_iter().take(4) {
-                let (version, bytes) = (v["version"].as_i64().expect("a number") as i16, unhex(&v["hex"]));
+                let (version, bytes) =
+                    (v["version"].as_i64().expect("a number") as i16, unhex(&v["hex"]));
                 let with_version = [&version.to_be_bytes()[..], &bytes].concat();
                 c.add("internal_records", &joined(&[&with_version, &with_version, &[]]));
             }
@@ -107,9 +127,15 @@ fn logs(c: &mut Corpus) {
     let d = log_dir(sim.disk()).expect("a directory");
     let p = d.partition("t", 0, TopicId::ZERO, log_config()).expect("a partition");
     for i in 0..12 {
-        let options = BuilderOptions { producer_id: 3, producer_epoch: 0, base_sequence: i, ..BuilderOptions::default() };
+        let options = BuilderOptions {
+            producer_id: 3,
+            producer_epoch: 0,
+            base_sequence: i,
+            ..BuilderOptions::default()
+        };
         let mut b = BatchBuilder::new(options);
-        b.append(1_000_000 + i64::from(i), Some(b"k"), Some(&vec![b'v'; 20]), NO_HEADERS).expect("room");
+        b.append(1_000_000 + i64::from(i), Some(b"k"), Some(&vec![b'v'; 20]), NO_HEADERS)
+            .expect("room");
         let mut b = b.finish().expect("a batch");
         let info = AppendInfo { leader_epoch: i / 4, origin: Origin::Client, now_ms: 1_000_000 };
         p.append(&mut b, info).expect("appended");
@@ -118,16 +144,28 @@ fn logs(c: &mut Corpus) {
     d.close().expect("closed");
     let read = |name: &str| sim.content(&Path::new("/d").join(name)).unwrap_or_default();
     let log = read("t-0/00000000000000000000.log");
-    let (index, times) = (read("t-0/00000000000000000000.index"), read("t-0/00000000000000000000.timeindex"));
-    let (snapshot, epochs) = (read("t-0/00000000000000000012.snapshot"), read("t-0/leader-epoch-checkpoint"));
+    let (index, times) =
+        (read("t-0/00000000000000000000.index"), read("t-0/00000000000000000000.timeindex"));
+    let (snapshot, epochs) =
+        (read("t-0/00000000000000000012.snapshot"), read("t-0/leader-epoch-checkpoint"));
     assert!(!log.is_empty());
     for how in [0u8, 0x1e, 0x1f, 0x07, 0x18] {
         c.add("segment_recover", &joined(&[&[how], &index, &times, &snapshot, &epochs, &log]));
-        c.add("segment_recover", &joined(&[&[how], &index, &times, &snapshot, &epochs, &log[..log.len() - 10]]));
+        c.add(
+            "segment_recover",
+            &joined(&[&[how], &index, &times, &snapshot, &epochs, &log[..log.len() - 10]]),
+        );
     }
-    let (recovery, starts) = (read("recovery-point-offset-checkpoint"), read("log-start-offset-checkpoint"));
+    let (recovery, starts) =
+        (read("recovery-point-offset-checkpoint"), read("log-start-offset-checkpoint"));
     let meta = b"version=1\ncluster.id=abc\nnode.id=1\ndirectory.id=AAAAAAAAAAAAAAAAAAAAAQ\n";
     let partition = b"version: 0\ntopic_id: AAAAAAAAAAAAAAAAAAAAAQ\n";
-    c.add("directory_load", &joined(&[&recovery, &starts, b"0\n1\nt 0 5\n", meta, partition, &log]));
-    c.add("directory_load", &joined(&[b"0\n1\nt 0 3\n", b"0\n1\nt 0 2\n", b"0\n0\n", meta, b"", &log]));
+    c.add(
+        "directory_load",
+        &joined(&[&recovery, &starts, b"0\n1\nt 0 5\n", meta, partition, &log]),
+    );
+    c.add(
+        "directory_load",
+        &joined(&[b"0\n1\nt 0 3\n", b"0\n1\nt 0 2\n", b"0\n0\n", meta, b"", &log]),
+    );
 }

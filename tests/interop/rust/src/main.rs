@@ -88,7 +88,11 @@ pub trait Client {
 
 fn main() {
     let args: Vec<String> = std::env::args().collect();
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().expect("a runtime");
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(2)
+        .enable_all()
+        .build()
+        .expect("a runtime");
     let _inside = runtime.enter();
     let mut client: Box<dyn Client> = match args[1].as_str() {
         "rdkafka" => Box::new(librdkafka::Librdkafka::new(&args[2], runtime.handle().clone())),

@@ -18,7 +18,9 @@ fn from_library(e: Error) -> Failure {
     match &e {
         Error::ServerError { protocol_error, .. } => {
             // The library has the way from a code to its name only.
-            let code = (-1..200).find(|c| rskafka::client::error::ProtocolError::new(*c) == Some(*protocol_error)).unwrap_or(-1);
+            let code = (-1..200)
+                .find(|c| rskafka::client::error::ProtocolError::new(*c) == Some(*protocol_error))
+                .unwrap_or(-1);
             Failure(code.into(), e.to_string())
         }
         _ => failure(e),
@@ -27,14 +29,23 @@ fn from_library(e: Error) -> Failure {
 
 impl Rskafka {
     pub fn new(address: &str, runtime: Handle) -> Self {
-        let inner = runtime.block_on(ClientBuilder::new(vec![address.to_owned()]).build()).expect("connecting");
+        let inner = runtime
+            .block_on(ClientBuilder::new(vec![address.to_owned()]).build())
+            .expect("connecting");
         Self { inner, runtime }
     }
     fn wait<T>(&self, what: impl Future<Output = Result<T, Error>>) -> Result<T, Failure> {
-        self.runtime.block_on(async { tokio::time::timeout(PATIENCE, what).await }).map_err(failure)?.map_err(from_library)
+        self.runtime
+            .block_on(async { tokio::time::timeout(PATIENCE, what).await })
+            .map_err(failure)?
+            .map_err(from_library)
     }
     fn partition(&self, r: &Request, partition: i32) -> Result<PartitionClient, Failure> {
-        self.wait(self.inner.partition_client(r.topic.as_str(), partition, UnknownTopicHandling::Retry))
+        self.wait(self.inner.partition_client(
+            r.topic.as_str(),
+            partition,
+            UnknownTopicHandling::Retry,
+        ))
     }
     fn write(&self, r: &Request) -> Result<(), Failure> {
         let codec = match r.codec.as_str() {
@@ -48,7 +59,9 @@ impl Rskafka {
         let mut rest = r.records.as_slice();
         while let Some(first) = rest.first() {
             let mut bytes = 0;
-            let size = |x: &Record| x.key.0.as_ref().map_or(0, Vec::len) + x.value.0.as_ref().map_or(0, Vec::len);
+            let size = |x: &Record| {
+                x.key.0.as_ref().map_or(0, Vec::len) + x.value.0.as_ref().map_or(0, Vec::len)
+            };
             let n = rest
                 .iter()
                 .take_while(|x| {
@@ -60,7 +73,11 @@ impl Rskafka {
             let records = rest[..n].iter().map(|x| rskafka::record::Record {
                 key: x.key.0.clone(),
                 value: x.value.0.clone(),
-                headers: x.headers.iter().map(|h| (h.name.clone(), h.value.0.clone().unwrap_or_default())).collect(),
+                headers: x
+                    .headers
+                    .iter()
+                    .map(|h| (h.name.clone(), h.value.0.clone().unwrap_or_default()))
+                    .collect(),
                 timestamp: DateTime::from_timestamp_millis(x.timestamp).expect("a time"),
             });
             let partition = self.partition(r, first.partition)?;
@@ -77,10 +94,22 @@ impl Rskafka {
             let (got, _) = self.wait(partition.fetch_records(next, 1..2_000_000, 500))?;
             for x in got {
                 next = x.offset + 1;
-                let headers = x.record.headers.into_iter().map(|(name, value)| Header { name, value: Bytes(Some(value)) }).collect();
+                let headers = x
+                    .record
+                    .headers
+                    .into_iter()
+                    .map(|(name, value)| Header { name, value: Bytes(Some(value)) })
+                    .collect();
                 let timestamp = x.record.timestamp.timestamp_millis();
                 let (key, value) = (Bytes(x.record.key), Bytes(x.record.value));
-                out.push(Record { key, value, headers, timestamp, partition: r.partition, offset: x.offset });
+                out.push(Record {
+                    key,
+                    value,
+                    headers,
+                    timestamp,
+                    partition: r.partition,
+                    offset: x.offset,
+                });
             }
         }
         Ok(out)
@@ -111,7 +140,12 @@ impl Client for Rskafka {
             }
             "topics" => {
                 let topics = self.wait(self.inner.list_topics())?;
-                json!(topics.into_iter().map(|t| (t.name, t.partitions.len())).collect::<std::collections::HashMap<_, _>>())
+                json!(
+                    topics
+                        .into_iter()
+                        .map(|t| (t.name, t.partitions.len()))
+                        .collect::<std::collections::HashMap<_, _>>()
+                )
             }
             "delete_records" => {
                 let partition = self.partition(r, r.partition)?;
