@@ -1,4 +1,4 @@
-# `make help` lists the targets; docs/building.md explains the tiers. Each target sets up what it
+# `make help` lists the targets; docs/internals/building.md explains the tiers. Each target sets up what it
 # needs. Everything that takes long to make is kept in the cache folder, outside the checkout.
 .DEFAULT_GOAL := help
 SHELL := /bin/bash

@@ -1,4 +1,4 @@
-# A cluster of three nodes on one host; see docs/deployment.md.
+# A cluster of three nodes on one host; see docs/guides/deployment.md.
 #   echo "WELLHEAD_TOKEN=$(docker run --rm wellhead cluster token --new)" > .env
 #   docker compose up -d
 # Containers connect to wellhead-1:19092, programs on the host to localhost:9092.

@@ -1,4 +1,4 @@
-# A cluster of three nodes as a StatefulSet; see docs/deployment.md.
+# A cluster of three nodes as a StatefulSet; see docs/guides/deployment.md.
 #   wellhead cluster token --new |
 #     kubectl create secret generic wellhead --from-file=token=/dev/stdin
 #   kubectl apply -f kubernetes.yaml

@@ -804,7 +804,7 @@ int32_t wh_admin_new(const struct wh_property *properties_ptr,
 int32_t wh_admin_of(uint64_t client, uint64_t *admin, struct wh_error *err);
 
 // Runs the operation named `op` with the request `json`, waiting up to `timeout_ms`; the batch's
-// arena is the answer's JSON. Operations and shapes are in docs/format.md, "The C border". A
+// arena is the answer's JSON. Operations and shapes are in docs/internals/format.md, "The C border". A
 // failure of one item is in the item.
 //
 // # Safety
@@ -1399,7 +1399,7 @@ int32_t wh_event_fd(uint64_t client, int32_t *fd, struct wh_error *err);
 // a wh_error.
 int32_t wh_stats(uint64_t client, uint64_t *batch, struct wh_view *view, struct wh_error *err);
 
-// Checks a plan (JSON; docs/streams.md) and describes what would run: subtopologies, nodes with
+// Checks a plan (JSON; docs/reference/streams.md) and describes what would run: subtopologies, nodes with
 // their columns, stores, topics. The batch's arena is the text. A mistake is INVALID_ARG, and its
 // message names what is meant.
 //
@@ -1435,7 +1435,7 @@ int32_t wh_expr_parse(const uint8_t *expr,
                       struct wh_view *view,
                       struct wh_error *err);
 
-// Runs SQL statements (docs/streams.md) over a plan and the names of its streams and tables.
+// Runs SQL statements (docs/reference/streams.md) over a plan and the names of its streams and tables.
 // `catalog` is a JSON list of entries, as an earlier call gave it; `{"name":"orders","node":3}` is
 // enough to name a node of the plan, and a text of length 0 is an empty one. The arena is JSON:
 // "plan", the plan with what the statements made; "catalog"; and "answers", one a statement:
@@ -1472,7 +1472,7 @@ int32_t wh_streams_start(const uint8_t *plan,
                          struct wh_error *err);
 
 // Sets the credentials and TLS settings with which this process calls the schema registry at
-// `url`: basic.auth.*, bearer.auth.* and schema.registry.ssl.* (docs/oauth.md).
+// `url`: basic.auth.*, bearer.auth.* and schema.registry.ssl.* (docs/guides/oauth.md).
 //
 // # Safety
 // As wh_streams_check.

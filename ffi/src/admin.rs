@@ -57,7 +57,7 @@ pub unsafe extern "C" fn wh_admin_of(client: u64, admin: *mut u64, err: *mut wh_
 }
 
 /// Runs the operation named `op` with the request `json`, waiting up to `timeout_ms`; the batch's
-/// arena is the answer's JSON. Operations and shapes are in docs/format.md, "The C border". A
+/// arena is the answer's JSON. Operations and shapes are in docs/internals/format.md, "The C border". A
 /// failure of one item is in the item.
 ///
 /// # Safety

@@ -1,7 +1,7 @@
 //! The admin's requests and answers as JSON: rare, small, and easier to keep stable across
 //! languages than a struct each.
 //!
-//! Owns the shapes, which docs/format.md lists ("The C border", admin). A failure of one item is
+//! Owns the shapes, which docs/internals/format.md lists ("The C border", admin). A failure of one item is
 //! its "error" member {"code", "message", "flags"}; a member that is null or missing takes its
 //! default.
 

@@ -11,7 +11,7 @@
 //! gets belongs to a batch and lives until that is freed, or to an Arrow struct and lives until
 //! that is released.
 //!
-//! What holds for everything that crosses is in docs/format.md, "The C border".
+//! What holds for everything that crosses is in docs/internals/format.md, "The C border".
 
 pub mod admin;
 pub mod batch;

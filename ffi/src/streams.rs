@@ -50,7 +50,7 @@ pub(crate) fn json_lines(chunk: &Chunk) -> Result<Batch> {
     Ok(Batch { arena, ..Batch::default() })
 }
 
-/// Checks a plan (JSON; docs/streams.md) and describes what would run: subtopologies, nodes with
+/// Checks a plan (JSON; docs/reference/streams.md) and describes what would run: subtopologies, nodes with
 /// their columns, stores, topics. The batch's arena is the text. A mistake is INVALID_ARG, and its
 /// message names what is meant.
 ///
@@ -122,7 +122,7 @@ pub unsafe extern "C" fn wh_expr_parse(
     })
 }
 
-/// Runs SQL statements (docs/streams.md) over a plan and the names of its streams and tables.
+/// Runs SQL statements (docs/reference/streams.md) over a plan and the names of its streams and tables.
 /// `catalog` is a JSON list of entries, as an earlier call gave it; `{"name":"orders","node":3}` is
 /// enough to name a node of the plan, and a text of length 0 is an empty one. The arena is JSON:
 /// "plan", the plan with what the statements made; "catalog"; and "answers", one a statement:
@@ -203,7 +203,7 @@ pub unsafe extern "C" fn wh_streams_start(
 }
 
 /// Sets the credentials and TLS settings with which this process calls the schema registry at
-/// `url`: basic.auth.*, bearer.auth.* and schema.registry.ssl.* (docs/oauth.md).
+/// `url`: basic.auth.*, bearer.auth.* and schema.registry.ssl.* (docs/guides/oauth.md).
 ///
 /// # Safety
 /// As wh_streams_check.

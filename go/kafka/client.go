@@ -89,7 +89,7 @@ type Metadata struct {
 	OriginatingBroker BrokerMetadata
 }
 
-// The JSON of the border; docs/format.md, "The C border".
+// The JSON of the border; docs/internals/format.md, "The C border".
 type (
 	errorJSON struct {
 		Code    int32

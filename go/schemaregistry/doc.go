@@ -9,5 +9,5 @@
 //
 // WithContext gives a client whose calls end when a context does.
 //
-// A refusal of the registry is a *rest.Error. docs/schemas.md has the differences.
+// A refusal of the registry is a *rest.Error. docs/guides/schemas.md has the differences.
 package schemaregistry

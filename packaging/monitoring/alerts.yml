@@ -1,4 +1,4 @@
-# Prometheus alert rules; see docs/monitoring.md. Use one scrape job per cluster, with "wellhead" in
+# Prometheus alert rules; see docs/guides/monitoring.md. Use one scrape job per cluster, with "wellhead" in
 # its name. Rules on the cluster ignore nodes without a controller, whose metadata may be stale.
 groups:
   - name: wellhead

@@ -1,7 +1,7 @@
 """Which public names of confluent-kafka are not in ours: `python tests/surface.py` writes the page,
 and `--print` only shows it.
 
-Owns docs/confluent-kafka.md, and why each name is missing. The original is read, not imported:
+Owns docs/reference/confluent-kafka.md, and why each name is missing. The original is read, not imported:
 parts of it need libraries that nobody else here does. Names with an underscore and the original's
 own test programs stay out."""
 
@@ -14,7 +14,7 @@ from functools import lru_cache
 from pathlib import Path
 from typing import Dict, Iterator, List, Optional, Set, Tuple
 
-PAGE = Path(__file__).resolve().parents[2] / "docs" / "confluent-kafka.md"
+PAGE = Path(__file__).resolve().parents[2] / "docs/reference/confluent-kafka.md"
 THEIRS, OURS = "confluent_kafka", "wellhead"
 LEFT_OUT = ("confluent_kafka.kafkatest",)
 

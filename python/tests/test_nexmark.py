@@ -195,7 +195,7 @@ def stage(broker, group, tmp_path):
 
 
 #: Tables whose rows can go again. A row that came and went between two commits, of which the crash let only the coming out, stays in the topic:
-#: the program that goes on may never see it. So it is with outputs at least once (docs/streams.md).
+#: the program that goes on may never see it. So it is with outputs at least once (docs/reference/streams.md).
 GOING = ["q5", "q11"]
 
 

@@ -138,7 +138,7 @@ class Cluster:
         self.settle()
 
     def open(self) -> None:
-        """Goes on with the directories, all at new addresses (docs/cluster.md)."""
+        """Goes on with the directories, all at new addresses (docs/guides/cluster.md)."""
         for node in self.nodes:
             node.start(self.binary, "--join", self.nodes[0].address)
         self.settle()

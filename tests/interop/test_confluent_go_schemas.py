@@ -97,5 +97,5 @@ def test_the_page_of_missing_names_is_true():
     if "could not be fetched" in shown.stderr:
         skip("confluent-kafka-go could not be fetched")
     assert shown.returncode == 0, shown.stderr
-    page = (REPO / "docs" / "confluent-kafka-go.md").read_text()
+    page = (REPO / "docs/reference/confluent-kafka-go.md").read_text()
     assert shown.stdout == page, "`go run ./internal/surface` in go/ writes it"

@@ -355,7 +355,7 @@ impl World {
     // ---- faults ----
 
     fn go_wrong(&mut self) {
-        // A loss that leaves no trace is safe only while the peers answer (docs/recovery.md).
+        // A loss that leaves no trace is safe only while the peers answer (docs/guides/recovery.md).
         self.healing.take_if(|(slot, end)| self.machines[*slot].image_at() > *end);
         if self.healing.is_some() || self.damage() {
             return;

@@ -56,7 +56,8 @@ fn these_rules_can_fail() {
     assert_eq!(wide("a.md", [&long[1..], &long, &row].into_iter().enumerate()).len(), 1);
     let page = root().join("README.md");
     let all = ["/r/core/log/src/dir.rs".to_owned()];
-    let there = "`log/src/dir.rs`, [a](docs/format.md#the-wire), [b](https://example.org/c.md)";
+    let there =
+        "`log/src/dir.rs`, [a](docs/internals/format.md#the-wire), [b](https://example.org/c.md)";
     assert_eq!(missing(&page, there, &all), [""; 0]);
     assert_eq!(missing(&page, "`og/src/dir.rs`, [a](docs/none.md)", &all).len(), 2);
 }

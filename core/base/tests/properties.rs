@@ -1,7 +1,7 @@
 //! Holds the property tables against Apache Kafka 4.3.1's own list,
 //! tests/vectors/kafka_properties.tsv, which tests/interop/java/src/ConfigTable.java prints. Owns:
 //! what we do differently on purpose, each with its reason, and the two files that are made from
-//! the tables: the rows of properties that have no effect here, and docs/properties.md.
+//! the tables: the rows of properties that have no effect here, and docs/reference/properties.md.
 //! WELLHEAD_REGENERATE=1 writes them anew.
 
 use std::fmt::Write as _;
@@ -412,5 +412,5 @@ A broker does not start without what was asked for, and these would change who m
 are refused unless they say Kafka's default:\n",
     );
     names(&mut text, all().filter(|n| broker::security_relevant(n)));
-    fresh("docs/properties.md", &format!("{}\n", text.trim_end()));
+    fresh("docs/reference/properties.md", &format!("{}\n", text.trim_end()));
 }

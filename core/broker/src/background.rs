@@ -258,7 +258,7 @@ async fn scrub_metadata(node: &Node) {
         Err(_) if node.stopping() => {}
         Err(e) => tracing::error!(
             "cannot verify or replace this node's metadata files: {e}. Check its disk, and restart \
-             it while the other voters run (docs/recovery.md)"
+             it while the other voters run (docs/guides/recovery.md)"
         ),
     }
 }

@@ -65,7 +65,7 @@ pub fn give_up(
         return Err(Error::invalid_arg(format!(
             "{name} holds the cluster's metadata, of which no part can be given up. Start the \
              node: it fetches the metadata again. If no other voter has it, run `wellhead cluster \
-             recover` (docs/recovery.md)"
+             recover` (docs/guides/recovery.md)"
         )));
     }
     // A partition whose folder is lost is known by the checkpoints of the directory that had it.

@@ -83,7 +83,7 @@ pub fn look(
                 log_dir.path(),
                 "it belongs to a cluster member, but its meta.properties is missing or outdated. \
                  Restore that file, or move the directory aside and let the node join with an \
-                 empty one (docs/recovery.md)",
+                 empty one (docs/guides/recovery.md)",
             ));
         }
         has_metadata(&dirs, &**disk)?;

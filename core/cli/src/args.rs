@@ -197,7 +197,7 @@ pub struct Grant {
 pub enum Cluster {
     /// Print the token with which other nodes join the one that has its data here
     Token(token::Token),
-    /// Generate a CA to replace that of a cluster (docs/tls.md)
+    /// Generate a CA to replace that of a cluster (docs/guides/tls.md)
     NewCa {
         /// A new directory for tls-authority.pem and tls-authority.key
         #[arg(value_name = "DIR")]

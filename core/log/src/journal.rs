@@ -1,7 +1,7 @@
 //! The commit journal: one file that makes small batches of many partitions durable with one sync,
 //! before their own files are.
 //!
-//! Owns: the two files of the ring and their form (docs/format.md), which partitions have entries
+//! Owns: the two files of the ring and their form (docs/internals/format.md), which partitions have entries
 //! in them, when a partition's own files are synced so that a file can be used again, and the rule
 //! when the journal is cheaper than syncing the segments. Does not own: when a group commit runs
 //! (`commit`), reading the files after a crash ([`crate::replay`]).

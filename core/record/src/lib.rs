@@ -3,7 +3,7 @@
 //! partition a key belongs to is here as well ([`partitioner`]), since producers and streams have
 //! to agree on it.
 //!
-//! Owns the layout of a batch and of its records (docs/format.md, "Record batches"), CRC-32C and
+//! Owns the layout of a batch and of its records (docs/internals/format.md, "Record batches"), CRC-32C and
 //! the codecs. Does not own offsets, files or sockets: who assigns an offset patches it in place
 //! with the functions of [`patch`]. Invariants: every length and count that came from outside is
 //! checked against the bytes that remain before anything is allocated or indexed; decompression is

@@ -1,4 +1,4 @@
-// Command surface writes docs/confluent-kafka-go.md: the exported names of confluent-kafka-go that
+// Command surface writes docs/reference/confluent-kafka-go.md: the exported names of confluent-kafka-go that
 // ours lack, each with its reason.
 //
 // Both are read, not compiled: neither needs its library for that. `go run ./internal/surface` in
@@ -25,7 +25,7 @@ import (
 const (
 	module  = "github.com/confluentinc/confluent-kafka-go/v2"
 	version = "v2.14.1"
-	page    = "../docs/confluent-kafka-go.md"
+	page    = "../docs/reference/confluent-kafka-go.md"
 )
 
 // Packages that no program means to import: tests' own, C libraries, what makes the constants.

@@ -37,7 +37,7 @@ type ClientConfig struct {
 	BearerAuthClientID          string
 	BearerAuthClientSecret      string
 	BearerAuthScopes            []string
-	// BearerAuthUAMIEndpointURL and BearerAuthUAMIEndpointQuery are accepted: see docs/schemas.md.
+	// BearerAuthUAMIEndpointURL and BearerAuthUAMIEndpointQuery are accepted: see docs/guides/schemas.md.
 	BearerAuthUAMIEndpointURL   string
 	BearerAuthUAMIEndpointQuery string
 	// AuthenticationHeaderProvider is the program's own login, for CUSTOM.

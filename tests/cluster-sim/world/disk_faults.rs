@@ -11,7 +11,7 @@ use wellhead_log::sim::SimDisk;
 use wellhead_record::Batches;
 
 /// Files that merely went back in time can be recognized only by comparison with the other nodes.
-/// No other fault occurs for this long, so that these can be reached (see docs/cluster.md).
+/// No other fault occurs for this long, so that these can be reached (see docs/guides/cluster.md).
 const COMPARISON_MS: i64 = 3_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -4,7 +4,7 @@ use crate::harness::{Cluster, Node, command, wait_for};
 
 const ALERTS: &str = include_str!("../../../packaging/monitoring/alerts.yml");
 const DASHBOARD: &str = include_str!("../../../packaging/monitoring/dashboard.json");
-const MANUAL: &str = include_str!("../../../docs/monitoring.md");
+const MANUAL: &str = include_str!("../../../docs/guides/monitoring.md");
 
 /// The values of all series of a metric on these nodes.
 fn values(nodes: &[Node], metric: &str) -> Vec<f64> {

@@ -69,7 +69,7 @@ pub(super) fn uncertified(config: &Config) -> Vec<String> {
             warnings.push(format!(
                 "the certificate of listener {} does not cover the advertised address {}, so \
                  clients reject it. Set advertised.listeners to a name in the certificate, or \
-                 replace the certificate (docs/tls.md)",
+                 replace the certificate (docs/guides/tls.md)",
                 listener.text,
                 missing.join(", ")
             ));

@@ -26,7 +26,7 @@ const STOP_ALONE: Duration = Duration::from_millis(1_500);
 const SAY_AFTER: Duration = Duration::from_secs(3);
 const SAY_AGAIN: Duration = Duration::from_secs(30);
 const RECOVER: &str = ". If a majority of the voters is lost for good, stop this node and run \
-                       `wellhead cluster recover` (docs/recovery.md)";
+                       `wellhead cluster recover` (docs/guides/recovery.md)";
 
 /// Until the cluster is closed.
 pub(super) async fn live(cluster: Weak<Cluster>) {
@@ -118,7 +118,7 @@ fn ended(local: &Local, cluster: &Cluster) -> Option<Error> {
         format!(
             "node {0} ends, and others take over: it cannot keep its part of the cluster's \
              metadata ({why}). Start it again when its disk works: it sets damaged metadata aside \
-             and fetches it again (docs/recovery.md). To remove the node instead: wellhead \
+             and fetches it again (docs/guides/recovery.md). To remove the node instead: wellhead \
              cluster leave --node {0}",
             cluster.me
         ),
@@ -130,7 +130,7 @@ fn advise_seeds(local: &Local, cluster: &Cluster) {
     if local.config.join.is_empty() && !cluster.quorum.kafkas() {
         tracing::warn!(
             "node {} has no seed list, so it cannot rejoin by itself if it loses its disk: add \
-             --join and WELLHEAD_TOKEN to its configuration (docs/deployment.md)",
+             --join and WELLHEAD_TOKEN to its configuration (docs/guides/deployment.md)",
             cluster.me
         );
     }

@@ -64,7 +64,7 @@ impl Leave<'_> {
             admin.unregister_broker(node, cluster.timeout).map_err(|e| cluster.failure(&e))?;
         } else if !recorded {
             note(
-                "the decommissioning is not recorded (see docs/scaling.md), so the node can still \
+                "the decommissioning is not recorded (see docs/guides/scaling.md), so the node can still \
                  receive replicas: stop it before you create topics or remove another node",
             );
         }

@@ -23,7 +23,10 @@ pub fn run(global: &Global, command: Asked) -> Done {
         Asked::Token(args) => token::run(&mut out, args)?,
         Asked::NewCa { dir } => {
             wellhead::Broker::new_cluster_ca(&dir)?;
-            crate::tell::note(format!("Wrote a new CA to {}. See docs/tls.md.", dir.display()));
+            crate::tell::note(format!(
+                "Wrote a new CA to {}. See docs/guides/tls.md.",
+                dir.display()
+            ));
         }
         Asked::Recover(args) => recover::run(&mut out, args)?,
         Asked::Status { data: Some(dir) } => {

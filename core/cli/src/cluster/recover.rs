@@ -59,7 +59,7 @@ pub fn run(out: &mut Out, args: Recover) -> Done {
     if !options.keep.is_empty() {
         out.line("On each kept node, run `wellhead cluster recover --rejoin` with the new token.")?;
     }
-    out.line("Start this node, then let the other nodes join it (docs/recovery.md).")
+    out.line("Start this node, then let the other nodes join it (docs/guides/recovery.md).")
 }
 
 fn run_rejoin(out: &mut Out, plan: &Plan, execute: bool) -> Done {

@@ -125,7 +125,7 @@ fn status(out: &mut Out, layout: &Layout, keepers: Option<&(Vec<i32>, Vec<i32>)>
         .hint(format!(
             "Start the others, or look at the network between them.{down} If a majority of the \
              voters is lost for good, stop a surviving node and run `wellhead cluster recover \
-             --data DIR` (docs/recovery.md)."
+             --data DIR` (docs/guides/recovery.md)."
         )));
     }
     let alone = voters.filter(|v| v.len() == 1 && held.len() == 2).map(|v| v[0]);

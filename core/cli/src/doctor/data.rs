@@ -113,13 +113,13 @@ fn about(f: &Finding) -> String {
 /// The same words for all of a kind, so that a damaged disk does not fill the screen; `one`
 /// partition is named.
 fn advice(f: &Finding, dir: &Path, one: bool) -> String {
-    let way = f.way_out.as_deref().unwrap_or("docs/operations.md says what to do");
+    let way = f.way_out.as_deref().unwrap_or("docs/guides/operations.md says what to do");
     let mut way = way.chars();
     let way: String = way.next().into_iter().flat_map(char::to_uppercase).chain(way).collect();
     match &f.partition {
         Some((topic, _)) if care::is_member(dir) && care::is_metadata(topic) => {
             "Start the node: it sets damaged metadata aside and fetches it from the other voters. \
-             If none of them has it, run `wellhead cluster recover` (docs/recovery.md)."
+             If none of them has it, run `wellhead cluster recover` (docs/guides/recovery.md)."
                 .to_owned()
         }
         Some(_) if f.passable && care::is_member(dir) => format!(

@@ -25,7 +25,7 @@ pub fn listeners(
         }
         Ok(warnings) => {
             for warning in warnings {
-                found.warning("listeners", warning, "See docs/tls.md.");
+                found.warning("listeners", warning, "See docs/guides/tls.md.");
             }
         }
         Err(e) => found.warning("listeners", e.to_string(), "Correct this to have them checked."),

@@ -78,7 +78,7 @@ pub(crate) fn failed_at_client(e: &io::Error) -> String {
                  (ssl.endpoint.identification.algorithm=none allows that)",
             ),
             Bad::ApplicationVerificationFailure => "TLS: it has another cluster secret. After a \
-                                                    rotation, use the new token (docs/tls.md)"
+                                                    rotation, use the new token (docs/guides/tls.md)"
                 .into(),
             bad => broker(&certificate(bad)),
         },
@@ -101,7 +101,7 @@ pub(crate) fn failed_at_client(e: &io::Error) -> String {
                 format!(
                     "TLS: the broker refuses the handshake ({alert:?}): there is no version or \
                      cipher in common, it requires a client certificate, or its key type is \
-                     unsupported (P-521, RSA-PSS, Ed448, DSA; see docs/tls.md)"
+                     unsupported (P-521, RSA-PSS, Ed448, DSA; see docs/guides/tls.md)"
                 )
             }
             alert => format!("TLS: the broker refuses the handshake ({alert:?})"),

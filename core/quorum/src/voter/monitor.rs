@@ -138,7 +138,7 @@ impl Monitor {
                     "this node does not stand for election as the controller: {why}. Start the \
                      other voters. If one of them is lost, or this node was the only voter, \
                      nothing proves that another copy is complete: stop all nodes and run \
-                     `wellhead cluster recover --keep` on an intact one (docs/recovery.md)"
+                     `wellhead cluster recover --keep` on an intact one (docs/guides/recovery.md)"
                 );
             }
             let hurry = starting && self.state.lock().gate.is_some();

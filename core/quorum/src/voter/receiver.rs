@@ -88,7 +88,7 @@ impl Receiver {
             self.monitor.on_contradiction(request.body.vote());
             if self.warnings.due() {
                 tracing::warn!(
-                    "a message of voter {:x} is refused: {why} (docs/recovery.md)",
+                    "a message of voter {:x} is refused: {why} (docs/guides/recovery.md)",
                     request.from
                 );
             }

@@ -7,7 +7,7 @@
 //!
 //! A caller feeds records, lets the engine take its `turn`, takes the outputs, and at a commit
 //! drains the changes: at that point every record before `first_waiting` is in the state and in the
-//! outputs (the barrier). docs/event-time.md explains the watermarks.
+//! outputs (the barrier). docs/guides/event-time.md explains the watermarks.
 
 mod checkpoint;
 mod exchange;

@@ -1,4 +1,4 @@
-//! The records of a repartition topic, and the partition of each row. docs/format.md has the
+//! The records of a repartition topic, and the partition of each row. docs/internals/format.md has the
 //! layout.
 
 use super::Options;

@@ -5,7 +5,7 @@
 //! the offsets of the inputs and of the changelogs are committed together, in one request of the
 //! group. A restart reads each changelog up to its committed offset and goes on at the committed
 //! input: state counts no record twice and none never; outputs since the last commit may be written
-//! again. docs/streams.md tells why.
+//! again. docs/reference/streams.md tells why.
 
 pub mod admin;
 mod aio;

@@ -1,5 +1,5 @@
 //! Rows as bytes: what a store keeps, what a changelog and a repartition topic carry.
-//! docs/format.md draws the layout.
+//! docs/internals/format.md draws the layout.
 //!
 //! Each column is a byte, 0 for null and 1 for a value, and then the value. `Ordered` rows compare
 //! as bytes the way their values compare (keys); `Plain` rows are a little shorter and quicker

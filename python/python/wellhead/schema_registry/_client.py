@@ -71,7 +71,7 @@ class _Client:
 class AsyncSchemaRegistryClient(_Client):
     """A schema registry, for programs with asyncio.
 
-    `url` is its address, or several with commas that hold the same. docs/schemas.md has the other
+    `url` is its address, or several with commas that hold the same. docs/guides/schemas.md has the other
     properties. A refusal is a SchemaRegistryError.
     """
 
@@ -474,7 +474,7 @@ _Async = AsyncSchemaRegistryClient
 class SchemaRegistryClient(_Client):
     """A schema registry. Threads may share a client.
 
-    `url` is its address, or several with commas that hold the same. docs/schemas.md has the other
+    `url` is its address, or several with commas that hold the same. docs/guides/schemas.md has the other
     properties. A refusal is a SchemaRegistryError.
     """
 

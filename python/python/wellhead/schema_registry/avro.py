@@ -148,7 +148,7 @@ class AvroSerializer(_AvroWriter, BaseSerializer):
     """Objects to Avro, with the schema's id in front or in a header.
 
     `schema_str` is the schema (None: the registry's, see use.latest.version). `to_dict(obj, ctx)`
-    makes a dict of an object. docs/schemas.md has the properties of `conf`.
+    makes a dict of an object. docs/guides/schemas.md has the properties of `conf`.
     """
 
     def __call__(self, obj: Any, ctx: Ctx = None) -> Optional[bytes]:
@@ -207,7 +207,7 @@ class AvroDeserializer(_AvroReader, BaseDeserializer):
     """Avro to dicts, or to what `from_dict(dict, ctx)` makes of them.
 
     `schema_str` is the schema that the program wants; without it, messages come as they were
-    written. docs/schemas.md has the properties of `conf`.
+    written. docs/guides/schemas.md has the properties of `conf`.
     """
 
     def __call__(self, data: Optional[bytes], ctx: Ctx = None) -> Any:

@@ -140,7 +140,7 @@ class JSONSerializer(_JSONWriter, BaseSerializer):
     """Objects to JSON that fulfils its schema, with the schema's id in front or in a header.
 
     `schema_str` is the schema (None: the registry's, see use.latest.version). `to_dict(obj, ctx)`
-    makes a dict of an object. docs/schemas.md has the properties of `conf`.
+    makes a dict of an object. docs/guides/schemas.md has the properties of `conf`.
     """
 
     def __call__(self, obj: Any, ctx: Ctx = None) -> Optional[bytes]:
@@ -205,7 +205,7 @@ class _JSONReader(_JSON, Reader):
 class JSONDeserializer(_JSONReader, BaseDeserializer):
     """JSON to dicts, or to what `from_dict(dict, ctx)` makes of them.
 
-    Messages have to fulfil `schema_str`, or without it the schema that they name. docs/schemas.md
+    Messages have to fulfil `schema_str`, or without it the schema that they name. docs/guides/schemas.md
     has the properties of `conf`.
     """
 

@@ -260,7 +260,7 @@ class _ProtobufWriter(_Protobuf, Writer):
 class ProtobufSerializer(_ProtobufWriter, BaseSerializer):
     """Messages of one type to their bytes, with the schema's id in front or in a header.
 
-    The schema is the type's own, with the files that it imports. docs/schemas.md has the
+    The schema is the type's own, with the files that it imports. docs/guides/schemas.md has the
     properties of `conf`.
     """
 
@@ -321,7 +321,7 @@ class _ProtobufReader(_Protobuf, Reader):
 class ProtobufDeserializer(_ProtobufReader, BaseDeserializer):
     """Bytes to messages of one type. Without a registry's client their schema is not looked at.
 
-    docs/schemas.md has the properties of `conf`.
+    docs/guides/schemas.md has the properties of `conf`.
     """
 
     def __call__(self, data: Optional[bytes], ctx: Ctx = None) -> Any:

@@ -14,7 +14,7 @@
 
 What a program says is a plan; the engine (Rust, columns) runs it on a thread of its own.
 Expressions are computed there; functions of Python get whole batches (`map_batches`). `TestDriver`
-runs a program without a broker. docs/streams.md tells how it works.
+runs a program without a broker. docs/reference/streams.md tells how it works.
 """
 
 from .._told import LeftOut

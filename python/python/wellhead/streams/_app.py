@@ -163,7 +163,7 @@ class App:
             app.sql("SELECT auction, count(*) AS n FROM big GROUP BY auction, TUMBLE('10s')", big=bids.filter("price > 100"))
 
         Names in it are those given here (for these statements alone), those of `name`, topics that the app reads already, and what
-        earlier statements made; those can be had as `app.stream("x")` and `app.table("x")` too. `docs/streams.md` has the statements. A
+        earlier statements made; those can be had as `app.stream("x")` and `app.table("x")` too. `docs/reference/streams.md` has the statements. A
         ValueError tells the line and column of a mistake, and the statements before it hold.
         """
         for n, rows in names.items():

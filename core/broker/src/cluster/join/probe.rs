@@ -33,6 +33,6 @@ pub(crate) fn copy_refusal(node: i32, original: &Address) -> String {
     format!(
         "this data directory is a copy of node {node}, which is running at {original}. To move the \
          node, stop the original first. To turn the copy into a separate cluster, use `wellhead \
-         cluster recover --data DIR --new-cluster` (docs/recovery.md)"
+         cluster recover --data DIR --new-cluster` (docs/guides/recovery.md)"
     )
 }

@@ -2,7 +2,7 @@
 //!
 //! A change of the internal topics happens while the group has no members. It writes new topics and
 //! then commits once, so a crash at any point leaves the old generation whole. Nothing is deleted.
-//! docs/state.md describes it for users.
+//! docs/guides/state.md describes it for users.
 
 mod convert;
 mod survey;

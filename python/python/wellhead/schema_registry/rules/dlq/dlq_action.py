@@ -54,7 +54,7 @@ class FieldRedactionExecutor(FieldRuleExecutor):
 
 
 class DlqAction(RuleAction):
-    """`conf` has the properties `dlq.*` (docs/schemas.md), and a `producer` or those of one.
+    """`conf` has the properties `dlq.*` (docs/guides/schemas.md), and a `producer` or those of one.
 
     A serializer's `rule_conf` may have `dlq.*` and `producer` as well."""
 
