@@ -8,6 +8,7 @@ pub mod env;
 pub mod error;
 pub mod fnv;
 pub mod ids;
+mod kafka_codes;
 pub mod limits;
 pub mod lock;
 pub mod loggers;
