@@ -13,7 +13,7 @@ pub use index::Acls;
 pub const ANY: &str = "*";
 /// Kafka's name of the one cluster that there is.
 pub const CLUSTER: &str = "kafka-cluster";
-const EVERYBODY: &str = "User:*";
+const WILDCARD_PRINCIPAL: &str = "User:*";
 
 /// A number of Kafka's protocol as one of ours, and its name for people.
 macro_rules! numbered {
@@ -82,18 +82,18 @@ pub struct Acl {
 
 impl Acl {
     /// What it says to `operation`.
-    fn says(&self, operation: Operation) -> Option<Permission> {
-        let speaks = match self.permission {
+    fn permission_for(&self, operation: Operation) -> Option<Permission> {
+        let applies = match self.permission {
             Permission::Deny => self.operation == Operation::All || self.operation == operation,
             Permission::Allow => self.operation.implies(operation),
         };
-        speaks.then_some(self.permission)
+        applies.then_some(self.permission)
     }
 }
 
 /// Which patterns a filter means.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Patterns {
+pub enum PatternFilter {
     Any,
     /// Those that speak of the filter's name.
     Match,
@@ -105,7 +105,7 @@ pub enum Patterns {
 pub struct Filter {
     pub kind: Option<Kind>,
     pub name: Option<String>,
-    pub patterns: Patterns,
+    pub patterns: PatternFilter,
     pub principal: Option<String>,
     pub host: Option<String>,
     pub operation: Option<Operation>,
@@ -116,11 +116,11 @@ impl Filter {
     pub fn matches(&self, a: &Acl) -> bool {
         let same = |wanted: &Option<String>, is: &str| wanted.as_deref().is_none_or(|w| w == is);
         let named = self.name.as_deref().is_none_or(|name| match (self.patterns, a.pattern) {
-            (Patterns::Match, Pattern::Literal) => a.name == name || a.name == ANY,
-            (Patterns::Match, Pattern::Prefixed) => name.starts_with(&a.name),
+            (PatternFilter::Match, Pattern::Literal) => a.name == name || a.name == ANY,
+            (PatternFilter::Match, Pattern::Prefixed) => name.starts_with(&a.name),
             _ => a.name == name,
         });
-        let pattern = !matches!(self.patterns, Patterns::Only(p) if p != a.pattern);
+        let pattern = !matches!(self.patterns, PatternFilter::Only(p) if p != a.pattern);
         named
             && pattern
             && self.kind.is_none_or(|k| k == a.kind)
@@ -175,7 +175,7 @@ mod tests {
         ]);
         use Operation::*;
         let may = |who: &str, host: &str, o, name: &str| {
-            all.allow(&Principal::user(who), host, o, Kind::Topic, name, false)
+            all.authorize(&Principal::user(who), host, o, Kind::Topic, name, false)
         };
         for (who, host, operation, name, want) in [
             ("ann", "h", Read, "orders", true),
@@ -193,19 +193,19 @@ mod tests {
             assert_eq!(may(who, host, operation, name), want, "{who} {operation:?} {name}");
         }
         let bob = Principal::user("bob");
-        assert!(all.allow(&bob, "h", DescribeConfigs, Kind::Cluster, CLUSTER, false));
-        assert!(!all.allow(&bob, "h", Describe, Kind::Cluster, CLUSTER, false));
+        assert!(all.authorize(&bob, "h", DescribeConfigs, Kind::Cluster, CLUSTER, false));
+        assert!(!all.authorize(&bob, "h", Describe, Kind::Cluster, CLUSTER, false));
         assert!(
-            !all.allow(&bob, "h", Read, Kind::Group, "g", false)
-                && all.allow(&bob, "h", Read, Kind::Group, "g", true)
+            !all.authorize(&bob, "h", Read, Kind::Group, "g", false)
+                && all.authorize(&bob, "h", Read, Kind::Group, "g", true)
         );
-        assert!(!all.allow(&bob, "h", Read, Kind::Topic, "orders", true), "somebody speaks of it");
+        assert!(!all.authorize(&bob, "h", Read, Kind::Topic, "orders", true), "somebody speaks of it");
     }
 
     #[test]
     fn who_may_write_somewhere() {
         let may = |lines: &[&str]| {
-            acls(lines).allow_some(
+            acls(lines).authorize_by_resource_type(
                 &Principal::user("ann"),
                 "h",
                 Operation::Write,
@@ -230,7 +230,7 @@ mod tests {
         let any = Filter {
             kind: None,
             name: None,
-            patterns: Patterns::Any,
+            patterns: PatternFilter::Any,
             principal: None,
             host: None,
             operation: None,
@@ -240,14 +240,14 @@ mod tests {
         let named =
             |name: &str, patterns| Filter { name: Some(name.into()), patterns, ..any.clone() };
         assert!(
-            named("orders", Patterns::Match).matches(&a)
-                && !named("orders", Patterns::Any).matches(&a)
+            named("orders", PatternFilter::Match).matches(&a)
+                && !named("orders", PatternFilter::Any).matches(&a)
         );
         assert!(
-            named("ord", Patterns::Only(Pattern::Prefixed)).matches(&a)
-                && !named("ord", Patterns::Only(Pattern::Literal)).matches(&a)
+            named("ord", PatternFilter::Only(Pattern::Prefixed)).matches(&a)
+                && !named("ord", PatternFilter::Only(Pattern::Literal)).matches(&a)
         );
-        assert!(named("x", Patterns::Match).matches(&acl("ALLOW ann READ TOPIC *")));
+        assert!(named("x", PatternFilter::Match).matches(&acl("ALLOW ann READ TOPIC *")));
         assert!(!Filter { principal: Some("User:bob".into()), ..any.clone() }.matches(&a));
         assert!(!Filter { operation: Some(Operation::Write), ..any }.matches(&a));
     }
@@ -258,7 +258,7 @@ mod tests {
             Pattern::Literal => a.name == ANY || a.name == name,
             Pattern::Prefixed => name.starts_with(&a.name),
         };
-        let applies = |a: &&Acl| [EVERYBODY, who.as_str()].contains(&a.principal.as_str());
+        let applies = |a: &&Acl| [WILDCARD_PRINCIPAL, who.as_str()].contains(&a.principal.as_str());
         let mine = || all.iter().filter(about).filter(applies);
         let denied = mine().any(|a| {
             a.permission == Permission::Deny && [Operation::All, operation].contains(&a.operation)
@@ -294,7 +294,7 @@ mod tests {
                 for name in ["a", "ab", "abcd", "b", "c", "äb", "*"] {
                     for who in ["ann", "bob"].map(Principal::user) {
                         for operation in [Operation::Read, Operation::Describe] {
-                            prop_assert_eq!(all.allow(&who, "h", operation, Kind::Topic, name, false), model(&now, &who, operation, name));
+                            prop_assert_eq!(all.authorize(&who, "h", operation, Kind::Topic, name, false), model(&now, &who, operation, name));
                         }
                     }
                 }

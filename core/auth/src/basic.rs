@@ -1,7 +1,7 @@
 //! HTTP's Basic authentication (RFC 7617): a name and a password as they are.
 
 use crate::Secret;
-use crate::plain::Words;
+use crate::plain::PlainCredentials;
 use data_encoding::BASE64;
 
 /// The value of `Authorization`.
@@ -10,12 +10,12 @@ pub fn write(login: &[u8]) -> String {
 }
 
 /// None: it is no such value, or lacks one of the two.
-pub fn read(value: &str) -> Option<Words> {
+pub fn read(value: &str) -> Option<PlainCredentials> {
     let (scheme, coded) = value.trim().split_once(' ')?;
     let text = String::from_utf8(BASE64.decode(coded.trim().as_bytes()).ok()?).ok()?;
     let (user, password) = text.split_once(':')?;
     let there = scheme.eq_ignore_ascii_case("basic") && !user.is_empty() && !password.is_empty();
-    there.then(|| Words { user: user.to_owned(), password: Secret(password.to_owned()) })
+    there.then(|| PlainCredentials { user: user.to_owned(), password: Secret(password.to_owned()) })
 }
 
 #[cfg(test)]

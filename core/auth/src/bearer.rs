@@ -7,9 +7,9 @@ const SEPARATOR: char = '\u{1}';
 /// Longer tokens are nobody's.
 const TOKEN_MAX: usize = 64 * 1024;
 /// What the server answers to a token that it does not take; the client then ends the exchange.
-pub const REFUSED: &[u8] = br#"{"status":"invalid_token"}"#;
+pub const INVALID_TOKEN_CHALLENGE: &[u8] = br#"{"status":"invalid_token"}"#;
 /// How a client ends it.
-pub const GIVEN_UP: &[u8] = b"\x01";
+pub const ERROR_ACKNOWLEDGEMENT: &[u8] = b"\x01";
 
 /// A client's words.
 pub fn write(token: &str, extensions: &[(String, String)]) -> Vec<u8> {

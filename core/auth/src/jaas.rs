@@ -7,13 +7,13 @@ use std::collections::BTreeMap;
 
 /// One login module with its options.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Module {
+pub struct LoginModule {
     /// The class without its package.
     pub class: String,
     options: BTreeMap<String, Secret>,
 }
 
-impl Module {
+impl LoginModule {
     pub fn get(&self, option: &str) -> Option<&str> {
         self.options.get(option).map(|s| s.0.as_str())
     }
@@ -32,7 +32,7 @@ impl Module {
 }
 
 /// Reads a line. The error repeats no value, as it may be a password.
-pub fn parse(text: &str) -> Result<Module, String> {
+pub fn parse(text: &str) -> Result<LoginModule, String> {
     let mut rest = text.trim().trim_end_matches(';').trim_end();
     let mut word = || {
         let end = rest.find(char::is_whitespace).unwrap_or(rest.len());
@@ -63,7 +63,7 @@ pub fn parse(text: &str) -> Result<Module, String> {
         rest = after.trim_start();
     }
     let class = class.rsplit('.').next().unwrap_or(class).to_owned();
-    Ok(Module { class, options })
+    Ok(LoginModule { class, options })
 }
 
 /// The text up to the closing quote, and what follows it.

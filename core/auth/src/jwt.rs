@@ -2,7 +2,7 @@
 
 mod keys;
 
-pub use keys::Keys;
+pub use keys::Jwks;
 
 use crate::Secret;
 use data_encoding::BASE64URL_NOPAD;
@@ -14,7 +14,7 @@ pub const ANY_AUDIENCE: &str = "*";
 
 /// What a token must say, under the names of Kafka's `sasl.oauthbearer.*`.
 #[derive(Debug, Clone)]
-pub struct Terms {
+pub struct ValidationRules {
     /// `aud` must contain one of these. If there is none, a token must have no audience.
     pub audience: Vec<String>,
     pub issuer: Option<String>,
@@ -25,7 +25,7 @@ pub struct Terms {
     pub scope: Vec<String>,
 }
 
-impl Default for Terms {
+impl Default for ValidationRules {
     fn default() -> Self {
         let text = str::to_owned;
         Self {
@@ -41,7 +41,7 @@ impl Default for Terms {
 
 /// Whose token it is, and until when.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Bearer {
+pub struct ValidatedToken {
     pub subject: String,
     pub expires_s: i64,
 }
@@ -94,41 +94,41 @@ fn check_audience(claim: &Value, expected: &[String]) -> Result<(), String> {
 }
 
 /// Validates a token. The error is for the operator's log and quotes only verified claims.
-pub fn check(token: &Secret, keys: &Keys, terms: &Terms, now_s: i64) -> Result<Bearer, String> {
+pub fn check(token: &Secret, keys: &Jwks, rules: &ValidationRules, now_s: i64) -> Result<ValidatedToken, String> {
     let TokenData { header, claims } = parse_token(&token.0)?;
     keys.verify(&token.0, &header)?;
     let number = |name: &str| claims.get(name).and_then(|v| v.as_f64()).map(|n| n as i64);
     let expires_s = number("exp").ok_or("the token does not say until when it is good")?;
-    if now_s >= expires_s.saturating_add(terms.skew_s) {
+    if now_s >= expires_s.saturating_add(rules.skew_s) {
         return Err(format!("the token has expired {} s ago", now_s.saturating_sub(expires_s)));
     }
     for name in ["nbf", "iat"] {
         if !claims[name].is_null() && number(name).is_none() {
             return Err(format!("the token's {name} is not a number"));
         }
-        if number(name).is_some_and(|from| from > now_s.saturating_add(terms.skew_s)) {
+        if number(name).is_some_and(|from| from > now_s.saturating_add(rules.skew_s)) {
             return Err(format!(
                 "the token is not good yet ({name}): compare the clocks of this node and the \
                  identity provider"
             ));
         }
     }
-    if let Some(issuer) = &terms.issuer
+    if let Some(issuer) = &rules.issuer
         && claims.get("iss").and_then(Value::as_str) != Some(issuer)
     {
         return Err(format!("the token is not of the issuer {issuer}"));
     }
-    check_audience(&claims["aud"], &terms.audience)?;
+    check_audience(&claims["aud"], &rules.audience)?;
     let scope: Vec<_> =
-        strings(&claims[&terms.scope_claim]).into_iter().flat_map(str::split_whitespace).collect();
-    if let Some(lacking) = terms.scope.iter().find(|s| !scope.contains(&s.as_str())) {
+        strings(&claims[&rules.scope_claim]).into_iter().flat_map(str::split_whitespace).collect();
+    if let Some(lacking) = rules.scope.iter().find(|s| !scope.contains(&s.as_str())) {
         return Err(format!("the token lacks the scope {lacking}"));
     }
     let subject =
-        claims.get(&terms.subject_claim).and_then(Value::as_str).filter(|s| !s.is_empty());
+        claims.get(&rules.subject_claim).and_then(Value::as_str).filter(|s| !s.is_empty());
     let subject = subject
-        .ok_or_else(|| format!("the token does not say whose it is ({})", terms.subject_claim))?;
-    Ok(Bearer { subject: subject.to_owned(), expires_s })
+        .ok_or_else(|| format!("the token does not say whose it is ({})", rules.subject_claim))?;
+    Ok(ValidatedToken { subject: subject.to_owned(), expires_s })
 }
 
 #[cfg(test)]
@@ -156,13 +156,13 @@ mod tests {
                 random,
             )
         }
-        fn keys(&self) -> Keys {
+        fn keys(&self) -> Jwks {
             let point = self.0.public_key().as_ref();
             let part = |r: std::ops::Range<usize>| BASE64URL_NOPAD.encode(&point[r]);
             let key = json!({
                 "kty": "EC", "crv": "P-256", "kid": "k", "x": part(1..33), "y": part(33..65)
             });
-            Keys::parse(json!({ "keys": [{ "kty": "oct" }, key] }).to_string().as_bytes()).unwrap()
+            Jwks::parse(json!({ "keys": [{ "kty": "oct" }, key] }).to_string().as_bytes()).unwrap()
         }
         fn sign(&self, header: Value, claims: Value) -> Secret {
             let signed = format!("{}.{}", encoded(&header), encoded(&claims));
@@ -176,11 +176,11 @@ mod tests {
         let provider = Provider::new();
         let accepts = |expected: &[&str], aud: Value| {
             let claims = json!({ "sub": "ann", "exp": 1000, "aud": aud });
-            let terms = Terms {
+            let rules = ValidationRules {
                 audience: expected.iter().map(|&a| a.into()).collect(),
-                ..Terms::default()
+                ..ValidationRules::default()
             };
-            check(&provider.sign(json!({ "alg": "ES256" }), claims), &provider.keys(), &terms, 950)
+            check(&provider.sign(json!({ "alg": "ES256" }), claims), &provider.keys(), &rules, 950)
                 .is_ok()
         };
         assert!(accepts(&[], Value::Null) && accepts(&["*"], json!("payroll")));
@@ -198,12 +198,12 @@ mod tests {
             { "kty": "RSA", "kid": "short", "n": "AQAB", "e": "AQAB" },
             { "kty": "OKP", "kid": "ed", "crv": "Ed25519", "x": x, "alg": "Ed25519" },
         ] });
-        let keys = Keys::parse(jwks.to_string().as_bytes()).unwrap();
+        let keys = Jwks::parse(jwks.to_string().as_bytes()).unwrap();
         let verdict = |header: Value| {
             let claims = json!({ "sub": "ann", "exp": 1000 });
             let message = format!("{}.{}", encoded(&header), encoded(&claims));
             let signature = data_encoding::BASE64URL.encode(pair.sign(message.as_bytes()).as_ref());
-            check(&Secret(format!("{message}.{signature}")), &keys, &Terms::default(), 950)
+            check(&Secret(format!("{message}.{signature}")), &keys, &ValidationRules::default(), 950)
         };
         verdict(json!({ "alg": "EdDSA", "kid": "ed", "ver": 1 })).unwrap();
         for (header, expected) in [
@@ -216,18 +216,18 @@ mod tests {
         ] {
             assert!(verdict(header).unwrap_err().contains(expected), "{expected}");
         }
-        assert!(Keys::parse(br#"{"jwks_uri":"/certs"}"#).unwrap_err().contains("/certs"));
+        assert!(Jwks::parse(br#"{"jwks_uri":"/certs"}"#).unwrap_err().contains("/certs"));
     }
 
     #[test]
     fn a_token_counts_when_all_of_it_is_right() {
         let provider = Provider::new();
         let keys = provider.keys();
-        let terms = Terms {
+        let rules = ValidationRules {
             audience: vec!["a".into()],
             issuer: Some("i".into()),
             scope: vec!["read".into()],
-            ..Terms::default()
+            ..ValidationRules::default()
         };
         let claims = json!({
             "sub": "ann", "exp": 1000, "iat": 900, "iss": "i", "aud": ["b", "a"],
@@ -237,12 +237,12 @@ mod tests {
         let with = |name: &str, value: Value| {
             let mut claims = claims.clone();
             claims[name] = value;
-            check(&provider.sign(es256.clone(), claims), &keys, &terms, 950).unwrap_err()
+            check(&provider.sign(es256.clone(), claims), &keys, &rules, 950).unwrap_err()
         };
         let token = provider.sign(es256.clone(), claims.clone());
         assert_eq!(
-            check(&token, &keys, &terms, 950),
-            Ok(Bearer { subject: "ann".into(), expires_s: 1000 })
+            check(&token, &keys, &rules, 950),
+            Ok(ValidatedToken { subject: "ann".into(), expires_s: 1000 })
         );
         assert_eq!(
             read(&write(&token.0, &[("logicalCluster".into(), "lkc".into())])).unwrap(),
@@ -261,16 +261,16 @@ mod tests {
             ("scope", "write".into(), "scope read"),
             ("sub", "".into(), "whose"),
         ] {
-            let said = with(name, value);
-            assert!(said.contains(part), "{said}");
+            let message = with(name, value);
+            assert!(message.contains(part), "{message}");
         }
         let other = Provider::new().sign(es256, claims.clone());
-        assert!(check(&other, &keys, &terms, 950).unwrap_err().contains("signature"));
+        assert!(check(&other, &keys, &rules, 950).unwrap_err().contains("signature"));
         let plain = Secret(unsigned("sub", "an\\n\"", Some("read"), 900, 1000));
-        assert!(check(&plain, &keys, &terms, 950).unwrap_err().contains("no signature"));
+        assert!(check(&plain, &keys, &rules, 950).unwrap_err().contains("no signature"));
         let (signed, _) = token.0.rsplit_once('.').unwrap();
         for bad in ["", "a.b.c", &format!("{signed}."), &format!("{signed}.AAAA"), signed] {
-            assert!(check(&Secret(bad.into()), &keys, &terms, 950).is_err(), "{bad}");
+            assert!(check(&Secret(bad.into()), &keys, &rules, 950).is_err(), "{bad}");
         }
         for bad in [
             &b""[..],

@@ -16,12 +16,12 @@ pub mod jaas;
 pub mod jwt;
 pub mod plain;
 mod principal;
-pub mod rules;
+pub mod principal_mapping;
 pub mod scram;
-mod spread;
+mod constant_time;
 
 pub use principal::Principal;
-pub use spread::same;
+pub use constant_time::constant_time_eq;
 
 /// A text that is shown to nobody.
 #[derive(Clone, PartialEq, Eq, Default)]

@@ -5,7 +5,7 @@ use crate::Secret;
 
 /// What a client says. The names are not empty.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Words {
+pub struct PlainCredentials {
     pub user: String,
     pub password: Secret,
 }
@@ -15,10 +15,10 @@ pub fn write(user: &str, password: &str) -> Vec<u8> {
 }
 
 /// Reads a client's words. The error says what is wrong with them and repeats none.
-pub fn read(bytes: &[u8]) -> Result<Words, &'static str> {
+pub fn read(bytes: &[u8]) -> Result<PlainCredentials, &'static str> {
     let text = std::str::from_utf8(bytes).map_err(|_| "the words of PLAIN are no UTF-8")?;
     let mut parts = text.split('\0');
-    let (Some(acts_as), Some(user), Some(password), None) =
+    let (Some(authzid), Some(user), Some(password), None) =
         (parts.next(), parts.next(), parts.next(), parts.next())
     else {
         return Err("PLAIN has three parts: whom to act as, who it is, the password");
@@ -26,10 +26,10 @@ pub fn read(bytes: &[u8]) -> Result<Words, &'static str> {
     if user.is_empty() || password.is_empty() {
         return Err("PLAIN without a name or a password");
     }
-    if !acts_as.is_empty() && acts_as != user {
+    if !authzid.is_empty() && authzid != user {
         return Err("nobody may act as somebody else");
     }
-    Ok(Words { user: user.to_owned(), password: Secret(password.to_owned()) })
+    Ok(PlainCredentials { user: user.to_owned(), password: Secret(password.to_owned()) })
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ pub struct Principal {
     /// Where the type ends.
     colon: usize,
     /// It came by a delegation token, which cannot be used to make further ones.
-    pub by_token: bool,
+    pub token_authenticated: bool,
 }
 
 impl Principal {
@@ -22,12 +22,12 @@ impl Principal {
         Principal::of("User", name)
     }
     pub fn of(kind: &str, name: &str) -> Principal {
-        Principal { text: format!("{kind}:{name}").into(), colon: kind.len(), by_token: false }
+        Principal { text: format!("{kind}:{name}").into(), colon: kind.len(), token_authenticated: false }
     }
     /// Reads `TYPE:NAME`; the name may have further colons.
     pub fn parse(text: &str) -> Option<Principal> {
         let colon = text.find(':').filter(|at| *at > 0)?;
-        Some(Principal { text: text.into(), colon, by_token: false })
+        Some(Principal { text: text.into(), colon, token_authenticated: false })
     }
     pub fn kind(&self) -> &str {
         &self.text[..self.colon]

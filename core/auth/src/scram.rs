@@ -11,7 +11,7 @@
 //! Invariant: whoever asks for a user that does not exist gets the same words as for one who does,
 //! each time the same salt, and fails at the proof.
 
-use crate::{Secret, same};
+use crate::{Secret, constant_time_eq};
 use data_encoding::BASE64;
 use hmac::{Hmac, Mac};
 use sha2::{Digest, Sha256, Sha512};
@@ -39,7 +39,7 @@ impl Mechanism {
             Mechanism::Sha512 => "SCRAM-SHA-512",
         }
     }
-    pub fn of_name(name: &str) -> Option<Mechanism> {
+    pub fn from_name(name: &str) -> Option<Mechanism> {
         Self::ALL.into_iter().find(|m| m.name() == name)
     }
     /// Kafka's number (`ScramMechanism`).
@@ -49,7 +49,7 @@ impl Mechanism {
             Mechanism::Sha512 => 2,
         }
     }
-    pub fn of_id(id: i8) -> Option<Mechanism> {
+    pub fn from_id(id: i8) -> Option<Mechanism> {
         Self::ALL.into_iter().find(|m| m.id() == id)
     }
 
@@ -114,11 +114,11 @@ impl fmt::Debug for Credential {
 
 impl Credential {
     /// Takes milliseconds.
-    pub fn of(mechanism: Mechanism, password: &str, salt: &[u8], iterations: u32) -> Credential {
-        Self::of_salted(mechanism, &mechanism.salted(password, salt, iterations), salt, iterations)
+    pub fn from_password(mechanism: Mechanism, password: &str, salt: &[u8], iterations: u32) -> Credential {
+        Self::from_salted_password(mechanism, &mechanism.salted(password, salt, iterations), salt, iterations)
     }
     /// From what a client made of the password.
-    pub fn of_salted(
+    pub fn from_salted_password(
         mechanism: Mechanism,
         salted: &[u8],
         salt: &[u8],
@@ -133,7 +133,7 @@ impl Credential {
     }
     /// Of somebody who does not exist; `secret` is the server's own. Nothing proves to know its
     /// password.
-    pub fn of_nobody(mechanism: Mechanism, user: &str, secret: &[u8]) -> Credential {
+    pub fn decoy(mechanism: Mechanism, user: &str, secret: &[u8]) -> Credential {
         let drawn = |what: &str| mechanism.hmac(secret, format!("{what} {user}").as_bytes());
         Credential {
             salt: drawn("salt")[..20].to_vec(),
@@ -143,9 +143,9 @@ impl Credential {
         }
     }
     /// Whether this is the password. Takes milliseconds.
-    pub fn is_of(&self, mechanism: Mechanism, password: &str) -> bool {
-        same(
-            &Self::of(mechanism, password, &self.salt, self.iterations).stored_key,
+    pub fn verify_password(&self, mechanism: Mechanism, password: &str) -> bool {
+        constant_time_eq(
+            &Self::from_password(mechanism, password, &self.salt, self.iterations).stored_key,
             &self.stored_key,
         )
     }
@@ -187,7 +187,7 @@ fn unescaped(name: &str) -> Result<String, &'static str> {
 
 /// What a client begins with.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct First {
+pub struct ClientFirst {
     pub user: String,
     /// The name is a delegation token's id.
     pub by_token: bool,
@@ -196,12 +196,12 @@ pub struct First {
     header: String,
 }
 
-impl First {
-    pub fn read(message: &[u8]) -> Result<First, &'static str> {
+impl ClientFirst {
+    pub fn read(message: &[u8]) -> Result<ClientFirst, &'static str> {
         let text = text(message)?;
         let mut parts = text.splitn(3, ',');
-        let (binding, acts_as, bare) = match (parts.next(), parts.next(), parts.next()) {
-            (Some(binding), Some(acts_as), Some(bare)) => (binding, acts_as, bare),
+        let (binding, authzid, bare) = match (parts.next(), parts.next(), parts.next()) {
+            (Some(binding), Some(authzid), Some(bare)) => (binding, authzid, bare),
             _ => return Err("the first message of SCRAM lacks a part"),
         };
         if !matches!(binding, "n" | "y") {
@@ -213,24 +213,24 @@ impl First {
         if user.is_empty() || nonce.is_empty() {
             return Err("SCRAM without a name or a nonce");
         }
-        if !acts_as.is_empty()
-            && acts_as.strip_prefix("a=").map(unescaped) != Some(Ok(user.clone()))
+        if !authzid.is_empty()
+            && authzid.strip_prefix("a=").map(unescaped) != Some(Ok(user.clone()))
         {
             return Err("nobody may act as somebody else");
         }
         let by_token = fields.any(|f| f.eq_ignore_ascii_case("tokenauth=true"));
-        let header = format!("{binding},{acts_as},");
-        Ok(First { user, by_token, nonce: nonce.to_owned(), bare: bare.to_owned(), header })
+        let header = format!("{binding},{authzid},");
+        Ok(ClientFirst { user, by_token, nonce: nonce.to_owned(), bare: bare.to_owned(), header })
     }
 }
 
 /// The answering side, after the first message.
 pub struct Server {
     mechanism: Mechanism,
-    first: First,
+    first: ClientFirst,
     credential: Credential,
     nonce: String,
-    said: String,
+    server_first: String,
 }
 
 impl fmt::Debug for Server {
@@ -243,15 +243,15 @@ impl Server {
     /// `random` is drawn for this exchange. Gives the message to send.
     pub fn begin(
         mechanism: Mechanism,
-        first: First,
+        first: ClientFirst,
         credential: Credential,
         random: &[u8],
     ) -> (Server, Vec<u8>) {
         let nonce = format!("{}{}", first.nonce, BASE64.encode(random));
-        let said =
+        let server_message =
             format!("r={nonce},s={},i={}", BASE64.encode(&credential.salt), credential.iterations);
-        let message = said.clone().into_bytes();
-        (Server { mechanism, first, credential, nonce, said }, message)
+        let message = server_message.clone().into_bytes();
+        (Server { mechanism, first, credential, nonce, server_first: server_message }, message)
     }
     pub fn mechanism(&self) -> Mechanism {
         self.mechanism
@@ -268,9 +268,9 @@ impl Server {
     /// The last message to send, if the client has proven to know the password.
     pub fn finish(&self, message: &[u8]) -> Result<Vec<u8>, &'static str> {
         let text = text(message)?;
-        let (unproven, proof) =
+        let (without_proof, proof) =
             text.rsplit_once(",p=").ok_or("the last message of SCRAM has no proof")?;
-        let mut fields = unproven.split(',');
+        let mut fields = without_proof.split(',');
         let binding = BASE64
             .decode(field(&mut fields, 'c')?.as_bytes())
             .map_err(|_| "the binding is no base64")?;
@@ -283,15 +283,15 @@ impl Server {
             return Err("the client answers another exchange");
         }
         let proof = BASE64.decode(proof.as_bytes()).map_err(|_| "the proof is no base64")?;
-        let all = format!("{},{},{unproven}", self.first.bare, self.said);
-        let signature = self.mechanism.hmac(&self.credential.stored_key, all.as_bytes());
+        let auth_message = format!("{},{},{without_proof}", self.first.bare, self.server_first);
+        let signature = self.mechanism.hmac(&self.credential.stored_key, auth_message.as_bytes());
         let key: Vec<u8> = signature.iter().zip(&proof).map(|(a, b)| a ^ b).collect();
         if proof.len() != signature.len()
-            || !same(&self.mechanism.hash(&key), &self.credential.stored_key)
+            || !constant_time_eq(&self.mechanism.hash(&key), &self.credential.stored_key)
         {
             return Err("the password is wrong");
         }
-        let signature = self.mechanism.hmac(&self.credential.server_key, all.as_bytes());
+        let signature = self.mechanism.hmac(&self.credential.server_key, auth_message.as_bytes());
         Ok(format!("v={}", BASE64.encode(&signature)).into_bytes())
     }
 }
@@ -375,28 +375,28 @@ impl Client {
         }
         let salted = self.mechanism.salted(&self.password.0, &salt, iterations);
         let key = self.mechanism.hmac(&salted, b"Client Key");
-        let unproven = format!("c=biws,r={nonce}");
-        let all = format!("{},{text},{unproven}", self.bare);
-        let signature = self.mechanism.hmac(&self.mechanism.hash(&key), all.as_bytes());
+        let without_proof = format!("c=biws,r={nonce}");
+        let auth_message = format!("{},{text},{without_proof}", self.bare);
+        let signature = self.mechanism.hmac(&self.mechanism.hash(&key), auth_message.as_bytes());
         let proof: Vec<u8> = key.iter().zip(&signature).map(|(a, b)| a ^ b).collect();
         let server_key = self.mechanism.hmac(&salted, b"Server Key");
         self.expected =
-            Some(format!("v={}", BASE64.encode(&self.mechanism.hmac(&server_key, all.as_bytes()))));
-        Ok(format!("{unproven},p={}", BASE64.encode(&proof)).into_bytes())
+            Some(format!("v={}", BASE64.encode(&self.mechanism.hmac(&server_key, auth_message.as_bytes()))));
+        Ok(format!("{without_proof},p={}", BASE64.encode(&proof)).into_bytes())
     }
 
     /// Whether the server, too, knows of the password.
     pub fn finish(&self, message: &[u8]) -> Result<(), String> {
         let text = text(message)?;
-        if let Some(why) = text.strip_prefix("e=") {
+        if let Some(reason) = text.strip_prefix("e=") {
             return Err(format!(
                 "the broker refuses: {}",
-                why.chars().filter(|c| !c.is_control()).take(200).collect::<String>()
+                reason.chars().filter(|c| !c.is_control()).take(200).collect::<String>()
             ));
         }
-        let said = text.split(',').next().unwrap_or_default();
+        let server_message = text.split(',').next().unwrap_or_default();
         match &self.expected {
-            Some(expected) if same(expected.as_bytes(), said.as_bytes()) => Ok(()),
+            Some(expected) if constant_time_eq(expected.as_bytes(), server_message.as_bytes()) => Ok(()),
             _ => Err(
                 "the broker cannot prove that it knows this user: somebody else may listen there"
                     .into(),
@@ -428,10 +428,10 @@ mod tests {
         assert!(client.finish(b"v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G5=").is_err());
         let server = Server {
             mechanism: m,
-            first: First::read(b"n,,n=user,r=rOprNGfwEbeRWgbNEkqO").unwrap(),
-            credential: Credential::of(m, "pencil", &salt, 4096),
+            first: ClientFirst::read(b"n,,n=user,r=rOprNGfwEbeRWgbNEkqO").unwrap(),
+            credential: Credential::from_password(m, "pencil", &salt, 4096),
             nonce: "rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0".into(),
-            said: first.into(),
+            server_first: first.into(),
         };
         assert_eq!(
             server.finish(last.as_bytes()).unwrap(),
@@ -446,24 +446,24 @@ mod tests {
         credential: Credential,
     ) -> Result<(), String> {
         let (mut client, first) = Client::begin(m, user, password, &[1; 24]);
-        let first = First::read(&first)?;
+        let first = ClientFirst::read(&first)?;
         assert_eq!((first.user.as_str(), first.by_token), (user, false));
-        let (server, said) = Server::begin(m, first, credential, &[2; 24]);
-        let last = server.finish(&client.prove(&said)?)?;
+        let (server, server_message) = Server::begin(m, first, credential, &[2; 24]);
+        let last = server.finish(&client.prove(&server_message)?)?;
         client.finish(&last)
     }
 
     #[test]
     fn who_knows_the_password_gets_in_and_nobody_else() {
         for m in Mechanism::ALL {
-            let credential = Credential::of(m, "pass,=word", b"salt", 4096);
+            let credential = Credential::from_password(m, "pass,=word", b"salt", 4096);
             log_in(m, "a=n,n", "pass,=word", credential.clone()).unwrap();
             assert!(log_in(m, "a=n,n", "password", credential.clone()).is_err());
-            assert!(credential.is_of(m, "pass,=word") && !credential.is_of(m, "x"));
-            let nobody = Credential::of_nobody(m, "bob", b"secret");
+            assert!(credential.verify_password(m, "pass,=word") && !credential.verify_password(m, "x"));
+            let nobody = Credential::decoy(m, "bob", b"secret");
             assert_eq!(
                 nobody,
-                Credential::of_nobody(m, "bob", b"secret"),
+                Credential::decoy(m, "bob", b"secret"),
                 "else asking twice would tell"
             );
             assert!(log_in(m, "bob", "x", nobody).is_err());
@@ -474,13 +474,13 @@ mod tests {
     fn nothing_of_an_exchange_can_be_changed() {
         let m = Mechanism::Sha256;
         let (mut client, first) = Client::begin(m, "ann", "x", &[1; 24]);
-        let (server, said) = Server::begin(
+        let (server, server_message) = Server::begin(
             m,
-            First::read(&first).unwrap(),
-            Credential::of(m, "x", b"salt", 4096),
+            ClientFirst::read(&first).unwrap(),
+            Credential::from_password(m, "x", b"salt", 4096),
             &[2; 24],
         );
-        let last = String::from_utf8(client.prove(&said).unwrap()).unwrap();
+        let last = String::from_utf8(client.prove(&server_message).unwrap()).unwrap();
         assert!(server.finish(last.as_bytes()).is_ok());
         let swap = |from: &str, to: &str| server.finish(last.replacen(from, to, 1).as_bytes());
         assert!(swap("c=biws", "c=eSws").is_err());
@@ -490,7 +490,7 @@ mod tests {
         for n in 0..last.len() {
             assert!(server.finish(&last.as_bytes()[..n]).is_err(), "{n}");
         }
-        let said = String::from_utf8(said).unwrap();
+        let server_message = String::from_utf8(server_message).unwrap();
         for (from, to) in [
             ("i=4096", "i=4095"),
             ("i=4096", "i=2147483647"),
@@ -498,7 +498,7 @@ mod tests {
             ("r=", "r=x"),
             ("s=", "s=?"),
         ] {
-            assert!(client.prove(said.replacen(from, to, 1).as_bytes()).is_err(), "{from} {to}");
+            assert!(client.prove(server_message.replacen(from, to, 1).as_bytes()).is_err(), "{from} {to}");
         }
         for bad in [
             &b""[..],
@@ -509,9 +509,9 @@ mod tests {
             b"n,,r=b,n=a",
             b"\xff",
         ] {
-            assert!(First::read(bad).is_err(), "{bad:?}");
+            assert!(ClientFirst::read(bad).is_err(), "{bad:?}");
         }
-        assert!(First::read(b"n,,n=id,r=b,tokenauth=true").unwrap().by_token);
-        assert!(First::read(&Client::begin_by_token(m, "id", "x", &[1; 24]).1).unwrap().by_token);
+        assert!(ClientFirst::read(b"n,,n=id,r=b,tokenauth=true").unwrap().by_token);
+        assert!(ClientFirst::read(&Client::begin_by_token(m, "id", "x", &[1; 24]).1).unwrap().by_token);
     }
 }

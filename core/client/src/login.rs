@@ -58,7 +58,7 @@ enum Mechanism {
 enum Source {}
 #[cfg(not(feature = "tls"))]
 impl Source {
-    fn read(props: &impl Texts, _: Option<&jaas::Module>) -> Result<Option<Source>> {
+    fn read(props: &impl Texts, _: Option<&jaas::LoginModule>) -> Result<Option<Source>> {
         match props.given("sasl.oauthbearer.token.endpoint.url") {
             None => Ok(None),
             Some(_) => Err(Error::new(
@@ -98,7 +98,7 @@ impl Login {
         let mechanism = match asked.as_str() {
             "PLAIN" => Mechanism::Plain,
             "OAUTHBEARER" => Mechanism::Bearer,
-            other => match scram::Mechanism::of_name(other) {
+            other => match scram::Mechanism::from_name(other) {
                 Some(m) => Mechanism::Scram(m),
                 None => {
                     let known = wellhead_auth::MECHANISMS.join(", ");
@@ -241,7 +241,7 @@ impl Login {
                 .await?;
                 if !told.auth_bytes.is_empty() {
                     // The reason stands in the broker's log; the exchange has to be ended.
-                    let _ = say(connection, client_id, id(), bearer::GIVEN_UP.to_vec()).await?;
+                    let _ = say(connection, client_id, id(), bearer::ERROR_ACKNOWLEDGEMENT.to_vec()).await?;
                     return Err(NetError::Login("the broker does not take the OAuth token".into()));
                 }
                 told

@@ -1,6 +1,6 @@
 //! The set of ACLs, indexed by resource, principal and host.
 
-use super::{ANY, Acl, EVERYBODY, Kind, Operation, Pattern, Permission};
+use super::{ANY, Acl, WILDCARD_PRINCIPAL, Kind, Operation, Pattern, Permission};
 use crate::{Principal, host};
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -85,7 +85,7 @@ impl Acls {
     }
 
     /// Whether the operation is allowed. `host` is spelled as by [`host::text`].
-    pub fn allow(
+    pub fn authorize(
         &self,
         principal: &Principal,
         host: &str,
@@ -98,7 +98,7 @@ impl Acls {
         for resource in self.patterns_matching(kind, name) {
             has_acls = true;
             for acl in self.applying(resource, principal, host) {
-                match acl.says(operation) {
+                match acl.permission_for(operation) {
                     Some(Permission::Deny) => return false,
                     Some(Permission::Allow) => allowed = true,
                     None => {}
@@ -109,7 +109,7 @@ impl Acls {
     }
 
     /// Whether the operation is allowed on at least one resource of this kind.
-    pub fn allow_some(
+    pub fn authorize_by_resource_type(
         &self,
         principal: &Principal,
         host: &str,
@@ -122,7 +122,7 @@ impl Acls {
             self.patterns_matching(kind, name)
                 .filter(|(_, p, n)| *p == Pattern::Prefixed || *p == pattern || *n == ANY)
                 .flat_map(|resource| self.applying(resource, principal, host))
-                .any(|acl| acl.says(operation) == Some(Permission::Deny))
+                .any(|acl| acl.permission_for(operation) == Some(Permission::Deny))
         };
         if denied(ANY, Pattern::Literal) {
             return false;
@@ -130,7 +130,7 @@ impl Acls {
         allow_if_no_acl
             || clients(principal, host)
                 .flat_map(|client| self.find(Key::Client(kind, client)))
-                .filter(|acl| acl.says(operation) == Some(Permission::Allow))
+                .filter(|acl| acl.permission_for(operation) == Some(Permission::Allow))
                 .any(|acl| acl.name == ANY || !denied(&acl.name, acl.pattern))
     }
 
@@ -182,7 +182,7 @@ impl Entry {
 /// The ways in which an ACL can name this client.
 fn clients<'a>(principal: &'a Principal, host: &'a str) -> impl Iterator<Item = Client<'a>> {
     let principal = principal.as_str();
-    [(principal, host), (principal, ANY), (EVERYBODY, host), (EVERYBODY, ANY)].into_iter()
+    [(principal, host), (principal, ANY), (WILDCARD_PRINCIPAL, host), (WILDCARD_PRINCIPAL, ANY)].into_iter()
 }
 
 fn hash(key: Key<'_>) -> u64 {
@@ -214,8 +214,8 @@ mod tests {
         let (user, host) = (Principal::user("u7"), "0:0:0:0:0:0:0:3");
         let key = Key::Both((Kind::Topic, Pattern::Literal, ANY), (user.as_str(), host));
         assert_eq!(acls.index.iter().filter(|(h, _)| *h == hash(key)).count(), 1);
-        assert!(acls.allow(&user, host, Operation::Read, Kind::Topic, "t", false));
-        assert!(!acls.allow(&user, "10.0.0.3", Operation::Read, Kind::Topic, "t", true));
+        assert!(acls.authorize(&user, host, Operation::Read, Kind::Topic, "t", false));
+        assert!(!acls.authorize(&user, "10.0.0.3", Operation::Read, Kind::Topic, "t", true));
         ids.for_each(|id| assert!(acls.remove(id)));
         assert!(acls.index.is_empty());
     }

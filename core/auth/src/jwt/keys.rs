@@ -81,10 +81,10 @@ impl Key {
 
 /// The keys of a JWKS document with their ids. An unusable key keeps its id, for error messages.
 #[derive(Debug, Clone, Default)]
-pub struct Keys(Vec<(Option<String>, Option<Key>)>);
+pub struct Jwks(Vec<(Option<String>, Option<Key>)>);
 
-impl Keys {
-    pub fn parse(text: &[u8]) -> Result<Keys, String> {
+impl Jwks {
+    pub fn parse(text: &[u8]) -> Result<Jwks, String> {
         let document: Value =
             serde_json::from_slice(text).map_err(|e| format!("the JWKS is not JSON: {e}"))?;
         let list = document["keys"].as_array().ok_or_else(|| match &document["jwks_uri"] {
@@ -101,7 +101,7 @@ impl Keys {
         if !keys.is_empty() && keys.iter().all(|(_, key)| key.is_none()) {
             return Err(format!("the JWKS has no supported signing key: use {SUPPORTED}"));
         }
-        Ok(Keys(keys))
+        Ok(Jwks(keys))
     }
 
     /// Whether a well-formed token fails verification, as it does after a key rotation.

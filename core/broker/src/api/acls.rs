@@ -9,7 +9,7 @@ use crate::security::audit::clip;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
-use wellhead_auth::acl::{Acl, Filter, Kind, Operation, Pattern, Patterns, Permission};
+use wellhead_auth::acl::{Acl, Filter, Kind, Operation, Pattern, PatternFilter, Permission};
 use wellhead_auth::host;
 use wellhead_base::{Code, Error};
 use wellhead_net::Answer;
@@ -60,8 +60,8 @@ fn filter(
     permission: i8,
 ) -> Result<Filter, Error> {
     let patterns = match pattern {
-        MATCH => Patterns::Match,
-        id => one(id, Pattern::of_id, "pattern type")?.map_or(Patterns::Any, Patterns::Only),
+        MATCH => PatternFilter::Match,
+        id => one(id, Pattern::of_id, "pattern type")?.map_or(PatternFilter::Any, PatternFilter::Only),
     };
     Ok(Filter {
         kind: one(kind, Kind::of_id, "resource type")?,

@@ -28,7 +28,7 @@ const RENEWERS_MAX: usize = 100;
 /// The principal, if it may use these APIs: a user, or the owner of a node that has users.
 fn asker(node: &Node, peer: &Peer) -> Result<Principal, Code> {
     let who = peer.principal();
-    let known = who.kind() == "User" && who != Principal::anonymous() && !who.by_token;
+    let known = who.kind() == "User" && who != Principal::anonymous() && !who.token_authenticated;
     let has_users = !node.config.authorizer.knows_nobody(&node.metadata, &node.config.doors);
     if known || is_operator(&who) && has_users {
         Ok(who)

@@ -52,7 +52,7 @@ fn principal(who: &Principal) -> Option<Bytes> {
     let told = DefaultPrincipalData {
         r#type: who.kind().into(),
         name: who.name().into(),
-        token_authenticated: who.by_token,
+        token_authenticated: who.token_authenticated,
     };
     let mut w = Writer::with_capacity(32);
     w.i16(0);
@@ -66,7 +66,7 @@ fn client_of(said: Option<&Bytes>, by_ours: bool) -> Option<Principal> {
     let version = r.i16().ok()?;
     let told = DefaultPrincipalData::decode(&mut r, version).ok()?;
     let mut who = Principal::of(&told.r#type, &told.name);
-    who.by_token = told.token_authenticated;
+    who.token_authenticated = told.token_authenticated;
     Some(who).filter(|p| by_ours || !is_operator(p))
 }
 

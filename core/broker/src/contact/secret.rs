@@ -119,7 +119,7 @@ impl Secret {
 
 impl PartialEq for Secret {
     fn eq(&self, other: &Secret) -> bool {
-        wellhead_auth::same(&self.0, &other.0)
+        wellhead_auth::constant_time_eq(&self.0, &other.0)
     }
 }
 

@@ -35,7 +35,7 @@ pub(crate) async fn step(
         Some(Turn::Chosen { mechanism, raw }) => (mechanism, raw),
     };
     let complete = |identity| Step { reply: Vec::new(), identity: Some(identity) };
-    let (next, reply) = if let Some(mechanism) = Mechanism::of_name(&mechanism) {
+    let (next, reply) = if let Some(mechanism) = Mechanism::from_name(&mechanism) {
         let (server, reply) = scram_first(node, door, mechanism, message).await?;
         (Turn::Scram { server: Box::new(server), raw }, reply)
     } else if mechanism == "PLAIN" {
@@ -45,7 +45,7 @@ pub(crate) async fn step(
         let verified = async { by_bearer_token(node, door, &bearer::read(message)?).await };
         match verified.await {
             Ok(identity) => return Ok(complete(identity)),
-            Err(why) => (Turn::Refused(why), bearer::REFUSED.to_vec()),
+            Err(why) => (Turn::Refused(why), bearer::INVALID_TOKEN_CHALLENGE.to_vec()),
         }
     };
     node.logins.go_on(peer, next);
@@ -59,7 +59,7 @@ async fn scram_first(
     message: &[u8],
 ) -> Result<(scram::Server, Vec<u8>), AuthError> {
     let name = mechanism.name();
-    let first = scram::First::read(message).map_err(|why| AuthError::invalid(name, why))?;
+    let first = scram::ClientFirst::read(message).map_err(|why| AuthError::invalid(name, why))?;
     let is_owner = first.user == OWNER && !first.by_token;
     if !is_owner {
         if !door.mechanisms.iter().any(|enabled| enabled == name) {
@@ -71,7 +71,7 @@ async fn scram_first(
     }
     // Tokens and users have separate decoys, as they have separate credentials.
     let decoy_name = format!("{}{}", if first.by_token { "token " } else { "" }, first.user);
-    let decoy = Credential::of_nobody(mechanism, &decoy_name, &decoy_key(node).await);
+    let decoy = Credential::decoy(mechanism, &decoy_name, &decoy_key(node).await);
     let credential = if is_owner {
         derive(node, mechanism, owner_password(node).await, decoy.salt.clone()).await
     } else if first.by_token {
@@ -93,7 +93,7 @@ async fn derive(
     salt: Vec<u8>,
 ) -> Option<Credential> {
     let password = password?;
-    let hash = move || Credential::of(mechanism, &password, &salt, scram::ITERATIONS_MIN);
+    let hash = move || Credential::from_password(mechanism, &password, &salt, scram::ITERATIONS_MIN);
     node.spawn_blocking(hash).await.ok()
 }
 

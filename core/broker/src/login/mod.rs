@@ -23,7 +23,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use wellhead_auth::scram::{Credential, Mechanism};
-use wellhead_auth::{Principal, Secret, host, plain, same};
+use wellhead_auth::{Principal, Secret, host, plain, constant_time_eq};
 
 /// The result of a successful authentication.
 pub(crate) struct Identity {
@@ -113,11 +113,11 @@ async fn owner_password(node: &Arc<Node>) -> Option<String> {
 async fn by_password(
     node: &Arc<Node>,
     doors: &[Door],
-    given: plain::Words,
+    given: plain::PlainCredentials,
 ) -> Result<Identity, AuthError> {
-    let plain::Words { user, password } = given;
+    let plain::PlainCredentials { user, password } = given;
     let rejected = |why| Err(AuthError::invalid("PLAIN", format!("user {:?}: {why}", clip(&user))));
-    let matches = |known: &str| same(known.as_bytes(), password.0.as_bytes());
+    let matches = |known: &str| constant_time_eq(known.as_bytes(), password.0.as_bytes());
     if user == OWNER {
         return match owner_password(node).await {
             Some(known) if matches(&known) => Ok(Identity::new(operator(), "PLAIN")),
@@ -134,9 +134,9 @@ async fn by_password(
     let stored = Mechanism::ALL.into_iter().rev().find_map(lookup);
     let exists = stored.is_some() || !configured.is_empty();
     // An unknown user takes as long as a wrong password.
-    let decoy = Credential::of_nobody(Mechanism::Sha512, &user, &decoy_key(node).await);
+    let decoy = Credential::decoy(Mechanism::Sha512, &user, &decoy_key(node).await);
     let (mechanism, credential) = stored.unwrap_or((Mechanism::Sha512, decoy));
-    let verify = move || credential.is_of(mechanism, &password.0).then_some(credential);
+    let verify = move || credential.verify_password(mechanism, &password.0).then_some(credential);
     let Ok(Some(credential)) = node.spawn_blocking(verify).await else {
         return rejected(if exists { "the password is wrong" } else { "there is no such user" });
     };

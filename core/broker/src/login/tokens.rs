@@ -38,7 +38,7 @@ pub(super) fn identity(node: &Node, mechanism: Mechanism, id: &str) -> Option<Id
     let image = node.metadata.image();
     let token = image.token(id, node.clock.wall_ms())?;
     let mut principal = Principal::parse(&token.owner)?;
-    principal.by_token = true;
+    principal.token_authenticated = true;
     let expires_ms = token.expires_ms.min(token.max_ms);
     let stored = Some(StoredCredential::DelegationToken { id: id.to_owned(), expires_ms });
     Some(Identity { principal, mechanism: mechanism.name(), expires_ms: Some(expires_ms), stored })

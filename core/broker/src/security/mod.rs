@@ -18,7 +18,7 @@ use crate::listeners::Listener;
 use certificates::{Encryption, live};
 use provider::Bearer;
 use std::collections::BTreeMap;
-use wellhead_auth::rules::Rules;
+use wellhead_auth::principal_mapping::PrincipalMapper;
 use wellhead_auth::{Secret, jaas};
 use wellhead_base::props::broker;
 use wellhead_base::{Error, Result};
@@ -54,7 +54,7 @@ pub struct Door {
     pub mechanisms: Vec<String>,
     /// Users of PLAIN that the properties name.
     pub plain_users: BTreeMap<String, Secret>,
-    pub rules: Rules,
+    pub rules: PrincipalMapper,
     /// A login is good for so long; 0: for ever.
     pub reauth_ms: i64,
     /// How long after its expiry an OAuth token is still accepted.
@@ -87,7 +87,7 @@ pub fn read(
         sasl: listener.protocol.sasl,
         mechanisms: Vec::new(),
         plain_users: BTreeMap::new(),
-        rules: Rules::parse(&of("", "ssl.principal.mapping.rules"))
+        rules: PrincipalMapper::parse(&of("", "ssl.principal.mapping.rules"))
             .map_err(|e| bad("ssl.principal.mapping.rules", &e))?,
         reauth_ms: of("", "connections.max.reauth.ms").parse().unwrap_or(0),
         clock_skew_s: of("", "sasl.oauthbearer.clock.skew.seconds").parse().unwrap_or(0),

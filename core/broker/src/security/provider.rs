@@ -6,7 +6,7 @@ use parking_lot::{Mutex, RwLock};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
-use wellhead_auth::jwt::{self, Keys, Terms};
+use wellhead_auth::jwt::{self, Jwks, ValidationRules};
 use wellhead_auth::{Secret, jaas};
 use wellhead_net::http::{self, Place, Question};
 use wellhead_net::tls;
@@ -19,14 +19,14 @@ const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 const RELOAD_WAIT: Duration = Duration::from_secs(10);
 
 pub struct Bearer {
-    terms: Terms,
+    terms: ValidationRules,
     keys: Arc<KeyCache>,
     /// When the last such reload began. Locked while it runs, so that clients share one.
     reloaded: Arc<tokio::sync::Mutex<Option<Instant>>>,
 }
 
 struct KeyCache {
-    known: RwLock<Arc<Keys>>,
+    known: RwLock<Arc<Jwks>>,
     from: From,
     /// Why the keys could not be read the last time: said once.
     why: Mutex<Option<String>>,
@@ -50,13 +50,13 @@ impl Bearer {
         list: &dyn Fn(&'static str) -> Vec<String>,
     ) -> Named<Bearer> {
         let url = of("", URL);
-        let terms = Terms {
+        let terms = ValidationRules {
             audience: list("sasl.oauthbearer.expected.audience"),
             issuer: Some(of("", "sasl.oauthbearer.expected.issuer")).filter(|i| !i.is_empty()),
             skew_s: of("", "sasl.oauthbearer.clock.skew.seconds").parse().unwrap_or(30),
             subject_claim: of("", "sasl.oauthbearer.sub.claim.name"),
             scope_claim: of("", "sasl.oauthbearer.scope.claim.name"),
-            ..Terms::default()
+            ..ValidationRules::default()
         };
         if terms.audience.is_empty() {
             tracing::warn!(
@@ -68,7 +68,7 @@ impl Bearer {
                 "sasl.oauthbearer.expected.audience=* accepts tokens for other applications"
             );
         }
-        let bearer = |known: Keys, from: From| Bearer {
+        let bearer = |known: Jwks, from: From| Bearer {
             terms,
             keys: Arc::new(KeyCache {
                 known: RwLock::new(Arc::new(known)),
@@ -90,7 +90,7 @@ impl Bearer {
         {
             let time = Mutex::new(modified(&path));
             let keys = read_file(&path)
-                .and_then(|text| Keys::parse(&text).map_err(|e| format!("{}: {e}", path.display())))
+                .and_then(|text| Jwks::parse(&text).map_err(|e| format!("{}: {e}", path.display())))
                 .map_err(|e| (URL, e))?;
             return Ok(bearer(keys, From::File(path, time)));
         }
@@ -108,7 +108,7 @@ impl Bearer {
         let trusted = truststore(&of("OAUTHBEARER", "sasl.jaas.config"))
             .map_err(|e| ("sasl.jaas.config", e))?;
         let new = bearer(
-            Keys::default(),
+            Jwks::default(),
             From::Page { place, trusted, shown, every, last: Mutex::new(None) },
         );
         // A provider that is away keeps nobody else from using this node.
@@ -117,13 +117,13 @@ impl Bearer {
     }
 
     /// Validates a token with the keys at hand. The error is for the operator's log.
-    pub fn check(&self, token: &Secret, now_s: i64) -> Result<jwt::Bearer, String> {
+    pub fn check(&self, token: &Secret, now_s: i64) -> Result<jwt::ValidatedToken, String> {
         let keys = self.keys.known.read().clone();
         jwt::check(token, &keys, &self.terms, now_s)
     }
 
     /// Validates a token. If no known key signed it, reloads the keys and tries again.
-    pub async fn verify(&self, token: &Secret, now_s: i64) -> Result<jwt::Bearer, String> {
+    pub async fn verify(&self, token: &Secret, now_s: i64) -> Result<jwt::ValidatedToken, String> {
         let (arrived, keys) = (Instant::now(), self.keys.known.read().clone());
         let checked = jwt::check(token, &keys, &self.terms, now_s);
         if checked.is_ok() || !keys.may_be_stale_for(token) {
@@ -174,7 +174,7 @@ impl KeyCache {
                 if std::mem::replace(&mut *time.lock(), now) == now {
                     return;
                 }
-                read_file(path).and_then(|text| Keys::parse(&text))
+                read_file(path).and_then(|text| Jwks::parse(&text))
             }
             From::Page { place, trusted, shown, every, last } => {
                 if !forced && last.lock().is_some_and(|at| at.elapsed() < *every) {
@@ -190,7 +190,7 @@ impl KeyCache {
                 );
                 let keys = match asked {
                     Ok(said) if said.status == 200 => {
-                        Keys::parse(&said.body).map_err(|e| format!("{shown}: {e}"))
+                        Jwks::parse(&said.body).map_err(|e| format!("{shown}: {e}"))
                     }
                     Ok(said) => Err(format!("{shown} answers HTTP {}", said.status)),
                     Err(e) => Err(format!("{shown}: {e}")),

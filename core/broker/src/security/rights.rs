@@ -200,7 +200,7 @@ impl Rights {
     pub fn some_topic(&self, operation: Operation) -> bool {
         let Some(c) = &self.0 else { return true };
         c.check(|acls| {
-            acls.allow_some(&c.principal, &c.host, operation, Kind::Topic, c.allow_if_no_acl)
+            acls.authorize_by_resource_type(&c.principal, &c.host, operation, Kind::Topic, c.allow_if_no_acl)
         })
     }
 
@@ -221,7 +221,7 @@ impl Restricted {
 
     fn permits(&self, operation: Operation, kind: Kind, name: &str) -> bool {
         self.check(|acls| {
-            acls.allow(&self.principal, &self.host, operation, kind, name, self.allow_if_no_acl)
+            acls.authorize(&self.principal, &self.host, operation, kind, name, self.allow_if_no_acl)
         })
     }
 

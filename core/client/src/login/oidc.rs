@@ -46,7 +46,7 @@ enum Endpoint {
 
 impl Source {
     /// None: the program sets its tokens itself.
-    pub fn read(props: &impl Texts, line: Option<&jaas::Module>) -> Result<Option<Source>> {
+    pub fn read(props: &impl Texts, line: Option<&jaas::LoginModule>) -> Result<Option<Source>> {
         let Some(url) = props.given(URL) else {
             if props.text("sasl.oauthbearer.method") != "oidc" {
                 return Ok(None);
@@ -140,7 +140,7 @@ fn unsupported(what: String, instead: &str) -> Error {
 }
 
 /// Whose certificates are believed there, when it is not whom this machine trusts.
-fn trusted(props: &impl Texts, line: Option<&jaas::Module>) -> Result<Option<tls::Client>> {
+fn trusted(props: &impl Texts, line: Option<&jaas::LoginModule>) -> Result<Option<tls::Client>> {
     let bad = |name: &str, why: String| Error::new(Code::SSL, format!("{name}: {why}"));
     let authorities = if let Some(pem) = props.given("https.ca.pem") {
         tls::authorities(pem.as_bytes(), None).map_err(|e| bad("https.ca.pem", e))?

@@ -192,7 +192,7 @@ impl Image {
         if one.name == OWNER {
             return bad("This name is the data directory's owner's");
         }
-        let Some(mechanism) = Mechanism::of_id(one.mechanism) else {
+        let Some(mechanism) = Mechanism::from_id(one.mechanism) else {
             return Err(refuse(Code::UNSUPPORTED_SASL_MECHANISM, "Unknown SCRAM mechanism"));
         };
         let name = one.name.clone();
@@ -215,7 +215,7 @@ impl Image {
         if new.salt.is_empty() || new.salted.is_empty() {
             return bad("The salt and the salted password must not be empty");
         }
-        let credential = Credential::of_salted(mechanism, &new.salted, &new.salt, iterations);
+        let credential = Credential::from_salted_password(mechanism, &new.salted, &new.salt, iterations);
         Ok(Record::User { name, mechanism, credential })
     }
 

@@ -2,7 +2,7 @@
 
 use super::tests::settings;
 use super::*;
-use wellhead_auth::acl::{Filter, Kind, Operation, Pattern, Patterns, Permission};
+use wellhead_auth::acl::{Filter, Kind, Operation, Pattern, PatternFilter, Permission};
 use wellhead_base::env::Rng;
 
 fn replayed<R>(image: &mut Image, d: Decision<R>) -> R {
@@ -39,7 +39,7 @@ fn entries_are_made_once_and_deleted_by_filter() {
     let filter = |principal: Option<&str>| Filter {
         kind: None,
         name: None,
-        patterns: Patterns::Any,
+        patterns: PatternFilter::Any,
         principal: principal.map(str::to_owned),
         host: None,
         operation: None,

@@ -351,7 +351,7 @@ pub fn decode(value: &[u8]) -> Result<Entry, CodecError> {
         MetadataRecord::RemoveAccessControlEntry(a) => {
             Entry::Record(Record::RemoveAcl { id: a.id })
         }
-        MetadataRecord::UserScramCredential(u) => match Mechanism::of_id(u.mechanism) {
+        MetadataRecord::UserScramCredential(u) => match Mechanism::from_id(u.mechanism) {
             Some(mechanism) => Entry::Record(Record::User {
                 name: u.name,
                 mechanism,
@@ -364,7 +364,7 @@ pub fn decode(value: &[u8]) -> Result<Entry, CodecError> {
             }),
             None => guard(SCRAM, format!("{} {}", u.mechanism, u.name), true),
         },
-        MetadataRecord::RemoveUserScramCredential(u) => match Mechanism::of_id(u.mechanism) {
+        MetadataRecord::RemoveUserScramCredential(u) => match Mechanism::from_id(u.mechanism) {
             Some(mechanism) => Entry::Record(Record::RemoveUser { name: u.name, mechanism }),
             None => guard(SCRAM, format!("{} {}", u.mechanism, u.name), false),
         },

@@ -577,7 +577,7 @@ fn kafkas_users_entries_and_quotas_are_in_force() {
     use wellhead_auth::scram::{Credential, Mechanism};
     use wellhead_wire::records::client_quota_record::EntityData;
     use wellhead_wire::records::*;
-    let c = Credential::of(Mechanism::Sha256, "pw", b"salt", 4096);
+    let c = Credential::from_password(Mechanism::Sha256, "pw", b"salt", 4096);
     let user = UserScramCredentialRecord {
         name: "ann".into(),
         mechanism: 1,
@@ -610,7 +610,7 @@ fn kafkas_users_entries_and_quotas_are_in_force() {
     ];
     let image = replay(&kafkas(log.into_iter().chain(quotas))).unwrap();
     let may = |who: &str| {
-        image.acls().allow(
+        image.acls().authorize(
             &wellhead_auth::Principal::user(who),
             "h",
             Operation::Read,
@@ -621,7 +621,7 @@ fn kafkas_users_entries_and_quotas_are_in_force() {
     };
     assert!(may("ann") && !may("bob"));
     assert!(
-        image.credential(Mechanism::Sha256, "ann").unwrap().is_of(Mechanism::Sha256, "pw")
+        image.credential(Mechanism::Sha256, "ann").unwrap().verify_password(Mechanism::Sha256, "pw")
             && image.credential(Mechanism::Sha512, "ann").is_none()
     );
     let rate = |user: &str| image.quota_of("producer_byte_rate", user, "c").map(|q| q.1);

@@ -3,7 +3,7 @@
 //! made of (`auth::scram`), the secret in it and the login (the broker).
 
 use super::{Decision, Image, Record, ReplayError};
-use wellhead_auth::same;
+use wellhead_auth::constant_time_eq;
 use wellhead_auth::scram::token_password;
 use wellhead_base::env::Rng;
 use wellhead_base::{Code, TopicId};
@@ -110,7 +110,7 @@ impl Image {
 
     fn token_of(&self, of: &OfToken) -> Result<(&String, &Token), Code> {
         let found =
-            self.tokens.iter().find(|(id, _)| same(&token_password(&of.secret, id), &of.password));
+            self.tokens.iter().find(|(id, _)| constant_time_eq(&token_password(&of.secret, id), &of.password));
         let (id, token) = found.ok_or(Code::DELEGATION_TOKEN_NOT_FOUND)?;
         if of.who.as_deref().is_none_or(|who| token.is_of(who)) {
             Ok((id, token))

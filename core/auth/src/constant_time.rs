@@ -3,6 +3,6 @@
 use subtle::ConstantTimeEq;
 
 /// Whether the two are equal. The time taken depends only on their lengths.
-pub fn same(one: &[u8], other: &[u8]) -> bool {
+pub fn constant_time_eq(one: &[u8], other: &[u8]) -> bool {
     one.ct_eq(other).into()
 }

@@ -12,11 +12,11 @@ enum Rule {
 }
 
 #[derive(Debug, Clone, Default)]
-pub struct Rules(Vec<Rule>);
+pub struct PrincipalMapper(Vec<Rule>);
 
-impl Rules {
+impl PrincipalMapper {
     /// Reads a list; commas within a rule belong to it.
-    pub fn parse(text: &str) -> Result<Rules, String> {
+    pub fn parse(text: &str) -> Result<PrincipalMapper, String> {
         let mut rules = Vec::new();
         let mut rest = text.trim();
         while !rest.is_empty() {
@@ -45,7 +45,7 @@ impl Rules {
                     .trim_start();
             }
         }
-        Ok(Rules(rules))
+        Ok(PrincipalMapper(rules))
     }
 
     /// The user name, or None if no rule matches: such a client must be refused.
@@ -98,7 +98,7 @@ mod tests {
     /// The examples of Kafka's documentation.
     #[test]
     fn a_subject_becomes_a_name_as_kafkas_documentation_says() {
-        let rules = Rules::parse(
+        let rules = PrincipalMapper::parse(
             "RULE:^CN=(.*?),OU=ServiceUsers.*$/$1/,RULE:^CN=(.*?),OU=(.*?),O=(.*?),L=(.*?),ST=(.*?),C=(.*?)$/$1@$2/L,\
              RULE:^.*[Cc][Nn]=([a-zA-Z0-9.]*).*$/$1/L, DEFAULT",
         )
@@ -114,11 +114,11 @@ mod tests {
         ] {
             assert_eq!(rules.apply(subject).unwrap(), name);
         }
-        assert_eq!(Rules::default().apply("CN=a").unwrap(), "CN=a");
-        assert_eq!(Rules::parse("").unwrap().apply("CN=a").unwrap(), "CN=a");
-        assert_eq!(Rules::parse("RULE:CN=(.*),OU=x/$1/").unwrap().apply("CN=a,OU=y"), None);
+        assert_eq!(PrincipalMapper::default().apply("CN=a").unwrap(), "CN=a");
+        assert_eq!(PrincipalMapper::parse("").unwrap().apply("CN=a").unwrap(), "CN=a");
+        assert_eq!(PrincipalMapper::parse("RULE:CN=(.*),OU=x/$1/").unwrap().apply("CN=a,OU=y"), None);
         for bad in ["CN=a", "RULE:a", "RULE:a/b", "RULE:(/b/", "DEFAULT DEFAULT"] {
-            assert!(Rules::parse(bad).is_err(), "{bad}");
+            assert!(PrincipalMapper::parse(bad).is_err(), "{bad}");
         }
     }
 }
