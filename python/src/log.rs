@@ -19,7 +19,7 @@ use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};
 use wellhead_base::process::PerProcess;
-use wellhead_base::speaker::Speaker;
+use wellhead_base::log_context::Speaker;
 
 const WAITING_MAX: usize = 100;
 

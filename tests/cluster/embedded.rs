@@ -82,7 +82,7 @@ fn nodes_come_back_at_other_addresses() {
 
 #[test]
 fn each_node_decides_on_its_own_log() {
-    wellhead_base::loggers::changed_by(|_, _| {});
+    wellhead_base::loggers::install_level_setter(|_, _| {});
     let nodes: Nodes<Broker> = Nodes::start();
     let (_, admin) = work::together(&nodes);
     let of = |id: usize| ConfigResource { kind: ResourceType::BrokerLogger, name: id.to_string() };

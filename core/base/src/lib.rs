@@ -16,7 +16,7 @@ pub mod meter;
 pub mod process;
 pub mod properties;
 pub mod props;
-pub mod speaker;
+pub mod log_context;
 
 pub use codes::Code;
 pub use error::{Error, ErrorPlace, Result};

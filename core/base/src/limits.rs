@@ -19,7 +19,7 @@ pub const CONNECTIONS_PER_IP_MAX: usize = 4_000;
 /// Bytes of half-received requests over all connections (`queued.max.request.bytes`).
 pub const QUEUED_REQUEST_BYTES_MAX: usize = 256 * 1024 * 1024;
 /// A half-sent request may rest this long (`wellhead.partial.request.ms`).
-pub const HALF_FRAME: std::time::Duration = std::time::Duration::from_secs(30);
+pub const PARTIAL_REQUEST_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(30);
 /// And from then on it must come at least this fast.
 pub const FRAME_BYTES_PER_SECOND_MIN: u64 = 16 * 1024;
 /// Unknown tagged fields in one message; they are skipped and never kept.
@@ -28,12 +28,12 @@ pub const UNKNOWN_TAGS_MAX: usize = 1_024;
 /// hundred bytes for each, however short it is on the wire.
 pub const REQUEST_ELEMENTS_MAX: usize = 250_000;
 /// Partitions, topics or groups that our clients name in one request; more go with further ones.
-pub const ELEMENTS_ASKED_MAX: usize = 50_000;
+pub const CLIENT_REQUEST_ELEMENTS_MAX: usize = 50_000;
 /// What one compressed batch may decompress to, whatever it claims.
 pub const DECOMPRESSED_BATCH_BYTES_MAX: usize = 256 * 1024 * 1024;
 /// A produced batch that decompresses to more than this is checked piece by piece, so that it takes
 /// little memory.
-pub const OPENED_WHOLE_BYTES_MAX: usize = 4 * 1024 * 1024;
+pub const BUFFERED_VALIDATION_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// What a broker lets a producer's compressed batch decompress to where it writes it anew (another
 /// codec), for which all of it is in memory: a hundred times its size, and
 /// `PRODUCED_BATCH_BYTES_FLOOR` at least.
@@ -87,7 +87,7 @@ pub const SEGMENT_BYTES_MIN: i64 = 14;
 pub const PRODUCER_BATCHES_RETAINED: usize = 5;
 /// A request of somebody who has not said who he is, where the listener asks for it (Kafka:
 /// `sasl.server.max.receive.size`).
-pub const STRANGERS_REQUEST_BYTES_MAX: usize = 524_288;
+pub const UNAUTHENTICATED_REQUEST_BYTES_MAX: usize = 524_288;
 /// Records of the metadata log that one CreateTopics or CreatePartitions may make: a topic, each of
 /// its settings, each partition (Kafka: `QuorumController.MAX_RECORDS_PER_USER_OP`).
 pub const METADATA_RECORDS_PER_REQUEST_MAX: usize = 10_000;
@@ -96,11 +96,11 @@ pub const METADATA_RECORDS_PER_REQUEST_MAX: usize = 10_000;
 pub const OFFSET_METADATA_BYTES_MAX: usize = 4_096;
 /// How long ListOffsets and DeleteRecords wait for records that are appended and not durable yet,
 /// in milliseconds; after it they answer by the high watermark as it stands.
-pub const SETTLE_MS_MAX: u64 = 5_000;
+pub const DURABILITY_WAIT_MS_MAX: u64 = 5_000;
 
 const _: () = assert!(READ_AHEAD_BYTES < REQUEST_BYTES_MAX);
 const _: () = assert!(REQUEST_BYTES_MAX < RESPONSE_BYTES_MAX);
 // Each may stand in a topic of its own, with a value.
-const _: () = assert!(3 * ELEMENTS_ASKED_MAX < REQUEST_ELEMENTS_MAX);
+const _: () = assert!(3 * CLIENT_REQUEST_ELEMENTS_MAX < REQUEST_ELEMENTS_MAX);
 const _: () = assert!(QUORUM_SEND_BYTES + QUORUM_BATCH_BYTES_MAX < QUORUM_MESSAGE_BYTES_MAX);
 const _: () = assert!(CONNECTIONS_PER_IP_MAX < CONNECTIONS_MAX);

@@ -21,17 +21,17 @@ pub const NAMES: [&str; 7] = [
 pub const LEVELS: [&str; 6] = ["FATAL", "ERROR", "WARN", "INFO", "DEBUG", "TRACE"];
 
 /// Gives a logger a level, or with None that of `root`.
-type Change = Box<dyn Fn(&str, Option<&str>) + Send + Sync>;
+type LevelSetter = Box<dyn Fn(&str, Option<&str>) + Send + Sync>;
 
-static CHANGE: OnceLock<Change> = OnceLock::new();
+static LEVEL_SETTER: OnceLock<LevelSetter> = OnceLock::new();
 
 /// Called once by the program that set up the log, if levels may be changed while it runs.
-pub fn changed_by(change: impl Fn(&str, Option<&str>) + Send + Sync + 'static) {
-    let _ = CHANGE.set(Box::new(change));
+pub fn install_level_setter(change: impl Fn(&str, Option<&str>) + Send + Sync + 'static) {
+    let _ = LEVEL_SETTER.set(Box::new(change));
 }
 
 /// Checks a change and, unless it is only tried, makes it.
-pub fn change(name: &str, level: Option<&str>, try_only: bool) -> Result<()> {
+pub fn set_level(name: &str, level: Option<&str>, validate_only: bool) -> Result<()> {
     if !NAMES.contains(&name) {
         return Err(Error::invalid_arg(format!(
             "there is no logger {name}; there are {}",
@@ -47,12 +47,12 @@ pub fn change(name: &str, level: Option<&str>, try_only: bool) -> Result<()> {
             LEVELS.join(", ")
         )));
     }
-    let Some(change) = CHANGE.get() else {
+    let Some(change) = LEVEL_SETTER.get() else {
         return Err(Error::invalid_arg(
             "the levels belong to the program that this broker runs in; change them there",
         ));
     };
-    if !try_only {
+    if !validate_only {
         change(name, level);
     }
     Ok(())
@@ -65,21 +65,21 @@ mod tests {
 
     #[test]
     fn changes_are_checked_and_reach_the_log() {
-        let told = |r: Result<()>| r.err().map_or(String::new(), |e| e.message().to_owned());
-        assert!(told(change("root", Some("INFO"), false)).contains("belong to the program"));
+        let response = |r: Result<()>| r.err().map_or(String::new(), |e| e.message().to_owned());
+        assert!(response(set_level("root", Some("INFO"), false)).contains("belong to the program"));
         let seen = Arc::new(Mutex::new(Vec::new()));
         let log = seen.clone();
-        changed_by(move |name, level| {
+        install_level_setter(move |name, level| {
             log.lock().unwrap().push((name.to_owned(), level.map(str::to_owned)));
         });
-        assert!(told(change("kafka.server", Some("INFO"), false)).contains("wellhead_broker"));
-        assert!(told(change("root", Some("LOUD"), false)).contains("TRACE"));
-        assert!(told(change("root", None, false)).contains("not be removed"));
-        assert_eq!(told(change("wellhead_log", Some("DEBUG"), true)), "");
+        assert!(response(set_level("kafka.server", Some("INFO"), false)).contains("wellhead_broker"));
+        assert!(response(set_level("root", Some("LOUD"), false)).contains("TRACE"));
+        assert!(response(set_level("root", None, false)).contains("not be removed"));
+        assert_eq!(response(set_level("wellhead_log", Some("DEBUG"), true)), "");
         assert!(seen.lock().unwrap().is_empty());
         assert_eq!(
-            told(change("wellhead_log", Some("DEBUG"), false))
-                + &told(change("wellhead_log", None, false)),
+            response(set_level("wellhead_log", Some("DEBUG"), false))
+                + &response(set_level("wellhead_log", None, false)),
             ""
         );
         assert_eq!(

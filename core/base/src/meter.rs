@@ -21,7 +21,7 @@ pub struct Histogram {
 /// What a histogram held at one moment. Its parts are read one after another: a sum may have a
 /// duration that a count does not have yet.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Durations {
+pub struct HistogramSnapshot {
     /// In each bucket alone, not below its upper end in all.
     pub buckets: [u64; BUCKETS_US.len()],
     pub count: u64,
@@ -30,7 +30,7 @@ pub struct Durations {
 
 impl Histogram {
     /// `us` is in microseconds; what is negative counts as nothing.
-    pub fn note(&self, us: i64) {
+    pub fn observe(&self, us: i64) {
         let us = us.max(0) as u64;
         if let Some(b) = self.buckets.get(BUCKETS_US.partition_point(|upper| *upper < us)) {
             b.fetch_add(1, Relaxed);
@@ -38,11 +38,11 @@ impl Histogram {
         self.count.fetch_add(1, Relaxed);
         self.sum_us.fetch_add(us, Relaxed);
     }
-    pub fn read(&self) -> Durations {
+    pub fn read(&self) -> HistogramSnapshot {
         // The count last: it is never below its buckets then.
         let buckets = std::array::from_fn(|i| self.buckets[i].load(Relaxed));
         let sum_us = self.sum_us.load(Relaxed);
-        Durations { buckets, count: self.count.load(Relaxed), sum_us }
+        HistogramSnapshot { buckets, count: self.count.load(Relaxed), sum_us }
     }
 }
 
@@ -66,7 +66,7 @@ mod tests {
     fn a_duration_is_in_the_bucket_that_it_fits() {
         let h = Histogram::default();
         for us in [-5, 0, 50, 51, 10_000_000, 10_000_001] {
-            h.note(us);
+            h.observe(us);
         }
         let d = h.read();
         assert_eq!((d.count, d.sum_us), (6, 50 + 51 + 10_000_000 + 10_000_001));

@@ -19,15 +19,15 @@ pub fn forked() {
 
 /// The process that something was made in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Birth(u32);
+pub struct ForkGeneration(u32);
 
-impl Birth {
-    pub fn now() -> Self {
+impl ForkGeneration {
+    pub fn current() -> Self {
         Self(FORKS.load(Ordering::Relaxed))
     }
     /// Whether this is still that process. Costs one load: every record that is sent may ask.
-    pub fn here(self) -> bool {
-        self == Self::now()
+    pub fn is_current(self) -> bool {
+        self == Self::current()
     }
     /// How many forks lie between the first process of the program and this one.
     pub fn forks(self) -> u32 {
@@ -55,11 +55,11 @@ impl<T> PerProcess<T> {
     }
     /// This process's, made when it is first asked for.
     pub fn get_or_init(&self, make: impl FnOnce() -> T) -> &T {
-        self.at(Birth::now().0).get_or_init(make)
+        self.at(ForkGeneration::current().0).get_or_init(make)
     }
     /// This process's, if it was made.
     pub fn get(&self) -> Option<&T> {
-        self.at(Birth::now().0).get()
+        self.at(ForkGeneration::current().0).get()
     }
     /// Of each process only its own place is touched, and the way there was made by itself or by a
     /// parent that had no thread on it.
@@ -77,7 +77,7 @@ impl<T> PerProcess<T> {
 const DESCRIPTORS_MAX: usize = 1 << 20;
 
 /// A bit for each descriptor that is ours.
-static OURS: [AtomicU64; DESCRIPTORS_MAX / 64] =
+static CLOSE_ON_FORK: [AtomicU64; DESCRIPTORS_MAX / 64] =
     [const { AtomicU64::new(0) }; DESCRIPTORS_MAX / 64];
 /// The words of `OURS` that were ever used.
 static USED: AtomicUsize = AtomicUsize::new(0);
@@ -88,51 +88,51 @@ static USED: AtomicUsize = AtomicUsize::new(0);
 /// It must be dropped before what it marks is closed, since the number may be somebody else's from
 /// then on: [`Ours`] keeps that order.
 #[derive(Debug)]
-pub struct Mark(RawFd);
+pub struct CloseOnForkGuard(RawFd);
 
-impl Mark {
+impl CloseOnForkGuard {
     pub fn new(io: &impl AsRawFd) -> Self {
         let fd = io.as_raw_fd();
-        if let Some((word, bit)) = place(fd) {
+        if let Some((word, bit)) = bit_position(fd) {
             USED.fetch_max(word + 1, Ordering::Relaxed);
-            OURS[word].fetch_or(bit, Ordering::Relaxed);
+            CLOSE_ON_FORK[word].fetch_or(bit, Ordering::Relaxed);
         }
         Self(fd)
     }
 }
 
-impl Drop for Mark {
+impl Drop for CloseOnForkGuard {
     fn drop(&mut self) {
-        if let Some((word, bit)) = place(self.0) {
-            OURS[word].fetch_and(!bit, Ordering::Relaxed);
+        if let Some((word, bit)) = bit_position(self.0) {
+            CLOSE_ON_FORK[word].fetch_and(!bit, Ordering::Relaxed);
         }
     }
 }
 
-fn place(fd: RawFd) -> Option<(usize, u64)> {
+fn bit_position(fd: RawFd) -> Option<(usize, u64)> {
     let fd = usize::try_from(fd).ok().filter(|fd| *fd < DESCRIPTORS_MAX)?;
     Some((fd / 64, 1 << (fd % 64)))
 }
 
 /// Something with a descriptor, marked for as long as it is open.
 #[derive(Debug)]
-pub struct Ours<T> {
-    _mark: Mark, // first: fields are dropped in this order
+pub struct CloseOnFork<T> {
+    _mark: CloseOnForkGuard, // first: fields are dropped in this order
     pub io: T,
 }
 
-impl<T: AsRawFd> Ours<T> {
+impl<T: AsRawFd> CloseOnFork<T> {
     pub fn new(io: T) -> Self {
-        Self { _mark: Mark::new(&io), io }
+        Self { _mark: CloseOnForkGuard::new(&io), io }
     }
 }
 
 /// Gives each marked descriptor to `let_go` and forgets the marks. Takes no lock and no memory.
-pub fn inherited(mut let_go: impl FnMut(RawFd)) {
-    for (word, marks) in OURS[..USED.load(Ordering::Relaxed)].iter().enumerate() {
+pub fn release_inherited(mut release: impl FnMut(RawFd)) {
+    for (word, marks) in CLOSE_ON_FORK[..USED.load(Ordering::Relaxed)].iter().enumerate() {
         let mut marks = marks.swap(0, Ordering::Relaxed);
         while marks != 0 {
-            let_go((word * 64) as RawFd + marks.trailing_zeros() as RawFd);
+            release((word * 64) as RawFd + marks.trailing_zeros() as RawFd);
             marks &= marks - 1;
         }
     }
@@ -146,20 +146,20 @@ mod tests {
     #[test]
     fn a_child_has_its_own_things_and_learns_which_descriptors_it_inherited() {
         static THING: PerProcess<String> = PerProcess::new();
-        let before = Birth::now();
+        let before = ForkGeneration::current();
         assert!(THING.get().is_none());
         assert_eq!(THING.get_or_init(|| "parent's".into()), "parent's");
-        let (kept, closed) = (Ours::new(std::io::stdin()), Ours::new(std::io::stderr()));
+        let (kept, closed) = (CloseOnFork::new(std::io::stdin()), CloseOnFork::new(std::io::stderr()));
         drop(closed);
         forked();
-        assert!(!before.here() && Birth::now().here());
+        assert!(!before.is_current() && ForkGeneration::current().is_current());
         assert!(THING.get().is_none());
         assert_eq!(THING.get_or_init(|| "child's".into()), "child's");
         assert_eq!(THING.get_or_init(|| "made twice".into()), "child's");
         let mut found = Vec::new();
-        inherited(|fd| found.push(fd));
+        release_inherited(|fd| found.push(fd));
         assert_eq!(found, [0]);
-        inherited(|fd| panic!("{fd} was let go already"));
+        release_inherited(|fd| panic!("{fd} was let go already"));
         drop(kept);
     }
 }

@@ -175,14 +175,14 @@ fn our_tables_take_what_kafka_takes() {
             checked(row.unwrap(), p) == k.taken.contains(p) || forgiven(row.unwrap().kind, p)
         };
         // What has no effect is not compared with the others, so that more may be taken.
-        let more = |probe: &&String| !p.effect && checked(p, probe);
+        let more = |probe: &&String| !p.has_effect && checked(p, probe);
         let probes = if TOGETHER.contains(&p.name) { &[] } else { &probes[..] };
         let other: Vec<&String> = probes.iter().filter(|p| !same(p) && !more(p)).collect();
         let text = |d: &str| p.check(d).unwrap_or_default();
         let default = text(&k.default) == text(p.default);
         let live = k.side == "topic"
-            || !p.effect
-            || p.live == matches!(&*k.changes, "per-broker" | "cluster-wide");
+            || !p.has_effect
+            || p.dynamic == matches!(&*k.changes, "per-broker" | "cluster-wide");
         if other.is_empty() && default && live {
             continue;
         }
@@ -191,7 +191,7 @@ fn our_tables_take_what_kafka_takes() {
             writeln!(
                 wrong,
                 "{}: default {} (Kafka's: {}), live {} ({}), other answers for {other:?}",
-                p.name, p.default, k.default, p.live, k.changes
+                p.name, p.default, k.default, p.dynamic, k.changes
             )
             .unwrap();
         }
@@ -337,7 +337,7 @@ fn table(text: &mut String, rows: &[Property], live: bool) {
         if live { "---|" } else { "" }
     )
     .unwrap();
-    let mut rows: Vec<&Property> = rows.iter().filter(|p| p.effect).collect();
+    let mut rows: Vec<&Property> = rows.iter().filter(|p| p.has_effect).collect();
     rows.sort_by_key(|p| p.name);
     for p in rows {
         let default = match p.default {
@@ -345,7 +345,7 @@ fn table(text: &mut String, rows: &[Property], live: bool) {
             "9223372036854775807" | "1.7976931348623157E308" | "2147483647" => "no limit",
             d => d,
         };
-        let live = match (live, p.live) {
+        let live = match (live, p.dynamic) {
             (false, _) => "",
             (true, true) => " yes |",
             (true, false) => " |",
@@ -395,16 +395,16 @@ ran: a gzip level or a retention of 0 applies with a warning, and a wrong value 
     text.push_str("## Topic\nA topic that does not set one takes the broker's.\n\n");
     table(&mut text, topic::TABLE, false);
     text.push_str("## Other than Kafka\n| property | why |\n|---|---|\n");
-    for (name, why) in DIFFERENCES {
-        writeln!(text, "| `{name}` | {why} |").unwrap();
+    for (name, reason) in DIFFERENCES {
+        writeln!(text, "| `{name}` | {reason} |").unwrap();
     }
     text.push_str(
         "\n## Without effect\nThese are checked as Kafka checks them and change nothing. What is \
          set of them is said in the log\nat the start, and for a topic when it is set.\n\nTopic:\n",
     );
-    names(&mut text, topic::TABLE.iter().filter(|p| !p.effect).map(|p| p.name));
+    names(&mut text, topic::TABLE.iter().filter(|p| !p.has_effect).map(|p| p.name));
     text.push_str("Broker:\n");
-    let all = || broker::TABLE.iter().chain(broker::UNUSED).filter(|p| !p.effect).map(|p| p.name);
+    let all = || broker::TABLE.iter().chain(broker::UNUSED).filter(|p| !p.has_effect).map(|p| p.name);
     names(&mut text, all().filter(|n| !broker::security_relevant(n)));
     text.push_str(
         "## Refused

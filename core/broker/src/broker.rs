@@ -29,7 +29,7 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use wellhead_base::env::{Clock, Rng, SystemClock};
-use wellhead_base::process::{Birth, PerProcess};
+use wellhead_base::process::{ForkGeneration, PerProcess};
 use wellhead_base::{Code, Error, Result};
 use wellhead_log::{CommitMode, LogError, open_files_limit, real_disk};
 use wellhead_net::{Server, ServerOptions, born_here, in_process, runtime};
@@ -51,7 +51,7 @@ pub struct Broker {
     running: Arc<Mutex<Option<Running>>>,
     /// It has ended by itself: why its node failed.
     failed: watch::Receiver<Option<Error>>,
-    born: Birth,
+    born: ForkGeneration,
 }
 
 /// What runs until the broker is closed.
@@ -199,7 +199,7 @@ impl Broker {
         let (tell, failed) = watch::channel(None);
         runtime.spawn(end_when_failed(Arc::downgrade(&node), Arc::downgrade(&running), tell));
         let broker =
-            Broker { node, name, listening, admin, registry, running, failed, born: Birth::now() };
+            Broker { node, name, listening, admin, registry, running, failed, born: ForkGeneration::current() };
         if broker.node.config.joins.is_some() {
             broker.join(&runtime);
             // It has a new certificate now.

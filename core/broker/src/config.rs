@@ -18,7 +18,7 @@ pub use resolve::*;
 use std::net::{IpAddr, ToSocketAddrs};
 use std::path::PathBuf;
 use std::sync::Arc;
-use wellhead_base::props::broker::{self, Known};
+use wellhead_base::props::broker::{self, PropertyLookup};
 use wellhead_base::props::{Kind, Properties, Property};
 use wellhead_base::{Code, Error, Result};
 use wellhead_net::{Address, Admission};
@@ -94,20 +94,20 @@ impl Config {
                 continue;
             }
             match known {
-                Known::Row(p) if p.effect => {
+                PropertyLookup::Row(p) if p.has_effect => {
                     p.warning(value).inspect(|warning| tracing::warn!("{warning}"));
                 }
-                Known::Invalid(p) => {
+                PropertyLookup::Invalid(p) => {
                     invalid.extend(p.check(value).err().map(|e| (p.name, e)));
                     continue;
                 }
-                Known::Row(p) if POLICIES.contains(&p.name) => {}
-                Known::Row(p) => drop(idle.insert(p.name.to_owned())),
-                Known::Listener => {
+                PropertyLookup::Row(p) if POLICIES.contains(&p.name) => {}
+                PropertyLookup::Row(p) => drop(idle.insert(p.name.to_owned())),
+                PropertyLookup::Listener => {
                     of_listeners.add(name, value);
                     continue;
                 }
-                Known::Foreign => {
+                PropertyLookup::Foreign => {
                     idle.insert(name.to_owned());
                     continue;
                 }

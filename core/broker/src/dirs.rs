@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use wellhead_base::env::{Clock, Disk, Rng};
-use wellhead_base::meter::Durations;
+use wellhead_base::meter::HistogramSnapshot;
 use wellhead_base::{Code, Error, Result, TopicId};
 use wellhead_log::{LogConfig, LogDir, LogDirOptions, LogError, PartitionLog, glance};
 use wellhead_state::image::{Image, METADATA_TOPIC, Partition, Topic};
@@ -549,8 +549,8 @@ impl Dirs {
         self.online().find_map(|(_, log)| log.full())
     }
     /// How long group commits took, of all of them.
-    pub fn commits(&self) -> Durations {
-        self.online().fold(Durations::default(), |mut sum, (_, log)| {
+    pub fn commits(&self) -> HistogramSnapshot {
+        self.online().fold(HistogramSnapshot::default(), |mut sum, (_, log)| {
             let one = log.commits().read();
             sum.buckets.iter_mut().zip(one.buckets).for_each(|(a, b)| *a += b);
             sum.count += one.count;

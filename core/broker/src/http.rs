@@ -27,7 +27,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
-use wellhead_base::process::Ours;
+use wellhead_base::process::CloseOnFork;
 use wellhead_base::{Code, Error, Result};
 use wellhead_net::tls;
 
@@ -81,12 +81,12 @@ pub fn listen(
     std_listener.set_nonblocking(true).map_err(failed)?;
     let bound = std_listener.local_addr().map_err(failed)?;
     let _context = runtime.enter();
-    let listener = Ours::new(TcpListener::from_std(std_listener).map_err(failed)?);
+    let listener = CloseOnFork::new(TcpListener::from_std(std_listener).map_err(failed)?);
     let task = runtime.spawn(accept(Arc::new(door), listener));
     Ok((bound, task))
 }
 
-async fn accept(door: Arc<Door>, listener: Ours<TcpListener>) {
+async fn accept(door: Arc<Door>, listener: CloseOnFork<TcpListener>) {
     let mut open = Connections::new(door.what, door.connections_max);
     loop {
         match listener.io.accept().await {

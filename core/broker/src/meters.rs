@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use wellhead_base::env::Clock;
-use wellhead_base::meter::{Durations, Histogram};
+use wellhead_base::meter::{HistogramSnapshot, Histogram};
 use wellhead_net::Answer;
 use wellhead_wire::ApiKey;
 
@@ -31,7 +31,7 @@ impl Default for Meters {
 
 impl Meters {
     /// The APIs that were asked for.
-    pub fn read(&self) -> Vec<(ApiKey, Durations)> {
+    pub fn read(&self) -> Vec<(ApiKey, HistogramSnapshot)> {
         let each = self
             .by_api
             .iter()
@@ -41,7 +41,7 @@ impl Meters {
     }
     pub(crate) fn note(&self, key: i16, us: i64) {
         if let Some(h) = usize::try_from(key).ok().and_then(|k| self.by_api.get(k)) {
-            h.note(us);
+            h.observe(us);
         }
     }
 }

@@ -17,7 +17,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
 use wellhead_base::env::Clock;
-use wellhead_base::limits::SETTLE_MS_MAX;
+use wellhead_base::limits::DURABILITY_WAIT_MS_MAX;
 use wellhead_base::meter::Counter;
 use wellhead_base::{Code, TopicId};
 use wellhead_log::{AppendError, AppendInfo, Appended, LogError, Origin, PartitionLog};
@@ -211,7 +211,7 @@ impl Unsettled {
     /// with acks=1 is answered at its append; who then asks where the log ends is told an end that
     /// has the record, as by a Kafka broker without followers.
     pub async fn settle(self) {
-        let deadline = Instant::now() + Duration::from_millis(SETTLE_MS_MAX);
+        let deadline = Instant::now() + Duration::from_millis(DURABILITY_WAIT_MS_MAX);
         for (partition, last) in self.0 {
             let _ = partition.visible(last, deadline).await;
         }

@@ -18,7 +18,7 @@ pub fn remarks(records: &[Record]) -> Vec<String> {
             Resource::Broker(_) => (broker::find(name), ""),
         };
         warnings.extend(row.and_then(|p| p.warning(value)));
-        if row.is_some_and(|p| !p.effect && p.default != value) {
+        if row.is_some_and(|p| !p.has_effect && p.default != value) {
             idle.entry(owner).or_default().insert(name);
         }
         if matches!(name.as_str(), "retention.ms" | "retention.bytes" | "log.retention.bytes")

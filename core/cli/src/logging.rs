@@ -51,7 +51,7 @@ fn coloured(variable: impl Fn(&str) -> Option<OsString>) -> bool {
 /// Lets a broker's clients change levels, on top of what was there first.
 fn changeable(first: String, reload: impl Fn(EnvFilter) + Send + Sync + 'static) {
     let set: Mutex<BTreeMap<String, String>> = Mutex::default();
-    loggers::changed_by(move |name, level| {
+    loggers::install_level_setter(move |name, level| {
         let mut set = set.lock().unwrap_or_else(PoisonError::into_inner);
         match level {
             Some(level) => drop(set.insert(name.to_owned(), level.to_owned())),

@@ -6,7 +6,7 @@ use crate::fail::{Failure, Result};
 use crate::providers::Providers;
 use std::collections::BTreeMap;
 use std::path::Path;
-use wellhead_base::props::broker::{self, Known};
+use wellhead_base::props::broker::{self, PropertyLookup};
 use wellhead_base::props::{Kind, Property, client, find};
 
 /// Reads a broker's properties in their order, each once. Anything wrong is an error that names the
@@ -122,7 +122,7 @@ fn is_secret(name: &str, value: &str) -> bool {
 }
 
 fn row(name: &str) -> Option<&'static Property> {
-    let of_listener = || broker::of_listener(name).map(|(.., row)| row);
+    let of_listener = || broker::parse_listener_property(name).map(|(.., row)| row);
     broker::find(name).or_else(of_listener).or_else(|| find(client::TABLE, name))
 }
 
@@ -144,7 +144,7 @@ fn check(pair: &Pair) -> std::result::Result<String, String> {
     let known = broker::look_up(name, value);
     if let Some(at) = comment
         && !secret
-        && (matches!(known, Err(_) | Ok(Known::Invalid(_))) || name.contains("log.dir"))
+        && (matches!(known, Err(_) | Ok(PropertyLookup::Invalid(_))) || name.contains("log.dir"))
     {
         return Err(format!(
             "\"{}\" would be part of {name}; a comment needs a line of its own",
@@ -152,8 +152,8 @@ fn check(pair: &Pair) -> std::result::Result<String, String> {
         ));
     }
     match known {
-        Ok(Known::Row(p) | Known::Invalid(p)) => Ok(p.name.to_owned()),
-        Ok(Known::Foreign | Known::Listener) => Ok(name.clone()),
+        Ok(PropertyLookup::Row(p) | PropertyLookup::Invalid(p)) => Ok(p.name.to_owned()),
+        Ok(PropertyLookup::Foreign | PropertyLookup::Listener) => Ok(name.clone()),
         Err(e) => Err(e.message().to_owned()),
     }
 }

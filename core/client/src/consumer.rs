@@ -46,7 +46,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use wellhead_base::lock::MutexGuard;
-use wellhead_base::speaker::Speaker;
+use wellhead_base::log_context::Speaker;
 use wellhead_base::{Code, Error, Result};
 use wellhead_net::WakeFd;
 

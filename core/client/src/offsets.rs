@@ -9,7 +9,7 @@ use crate::types::{OFFSET_INVALID, TopicPartition, TopicPartitionOffset};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
-use wellhead_base::limits::ELEMENTS_ASKED_MAX;
+use wellhead_base::limits::CLIENT_REQUEST_ELEMENTS_MAX;
 use wellhead_base::{Code, Error, Result};
 use wellhead_wire::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use wellhead_wire::messages::offset_commit_request::{
@@ -117,7 +117,7 @@ pub(crate) async fn list(
     let portions = by_leader.into_iter().flat_map(|((_, node), mut rows)| {
         let mut portions = Vec::new();
         while !rows.is_empty() {
-            let rest = rows.split_off(rows.len().min(ELEMENTS_ASKED_MAX));
+            let rest = rows.split_off(rows.len().min(CLIENT_REQUEST_ELEMENTS_MAX));
             portions.push((node, std::mem::replace(&mut rows, rest)));
         }
         portions
@@ -223,7 +223,7 @@ pub(crate) async fn epoch_ends(
         ));
     }
     let mut out = HashMap::with_capacity(asked.len());
-    for portion in asked.chunks(ELEMENTS_ASKED_MAX) {
+    for portion in asked.chunks(CLIENT_REQUEST_ELEMENTS_MAX) {
         let topics = by_topic(
             portion.iter().map(|(tp, epoch, leader_epoch)| (tp.clone(), (*epoch, *leader_epoch))),
         );
@@ -274,11 +274,11 @@ pub(crate) async fn fetch_committed(
     require_stable: bool,
     timeout: Duration,
 ) -> Result<Vec<TopicPartitionOffset>> {
-    let Some(all) = partitions.filter(|p| p.len() > ELEMENTS_ASKED_MAX) else {
+    let Some(all) = partitions.filter(|p| p.len() > CLIENT_REQUEST_ELEMENTS_MAX) else {
         return fetch_portion(cluster, group, partitions, require_stable, timeout).await;
     };
     let mut out = Vec::with_capacity(all.len());
-    for portion in all.chunks(ELEMENTS_ASKED_MAX) {
+    for portion in all.chunks(CLIENT_REQUEST_ELEMENTS_MAX) {
         out.extend(fetch_portion(cluster, group, Some(portion), require_stable, timeout).await?);
     }
     Ok(out)
@@ -412,7 +412,7 @@ pub(crate) async fn commit(
 ) -> Result<Vec<TopicPartitionOffset>> {
     let mut out = Vec::with_capacity(offsets.len());
     // At least one request, which tells whether the group would take any.
-    for portion in offsets.chunks(ELEMENTS_ASKED_MAX).chain(offsets.is_empty().then_some(offsets)) {
+    for portion in offsets.chunks(CLIENT_REQUEST_ELEMENTS_MAX).chain(offsets.is_empty().then_some(offsets)) {
         match commit_portion(cluster, who, portion, timeout).await {
             Ok(rows) => out.extend(rows),
             Err(e) if out.is_empty() => return Err(e),

@@ -28,7 +28,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 use topic::{Sent, Topic, Topics};
 use wellhead_base::process::PerProcess;
-use wellhead_base::speaker::Speaker;
+use wellhead_base::log_context::Speaker;
 use wellhead_base::{Code, Error, Result};
 
 /// What `send` takes; everything is borrowed and encoded before it returns.

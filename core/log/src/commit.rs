@@ -71,7 +71,7 @@ pub(crate) fn run_once(shared: &DirShared) -> Result<usize, LogError> {
         None => {
             let begun = store.clock.mono_us();
             let done = sync_group(shared, &group);
-            shared.commits.note(store.clock.mono_us() - begun);
+            shared.commits.observe(store.clock.mono_us() - begun);
             done
         }
     };

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use wellhead_base::env::{Disk, DiskFile, OpenMode};
-use wellhead_base::process::Ours;
+use wellhead_base::process::CloseOnFork;
 
 /// The operating system's file system. Files are made with mode 0600 and directories with 0700,
 /// less the umask. Below the data directory folders may be links, as in Kafka; a single file is not
@@ -75,12 +75,12 @@ struct Root {
     /// Open for this alone, and held over the sync: the system tells an error once to each open
     /// file. None after an error, which may be of any file there, so that nobody takes the next
     /// success for his own.
-    folder: Mutex<Option<Ours<File>>>,
+    folder: Mutex<Option<CloseOnFork<File>>>,
 }
 
 impl Root {
     fn open(path: &Path) -> Self {
-        let folder = File::open(path).ok().filter(|_| syncfs_tells()).map(Ours::new);
+        let folder = File::open(path).ok().filter(|_| syncfs_tells()).map(CloseOnFork::new);
         Self { path: path.to_owned(), folder: Mutex::new(folder) }
     }
 
@@ -132,7 +132,7 @@ const SHORTAGE_PAUSE: Duration = Duration::from_millis(10);
 struct RealFile {
     /// No child of a fork keeps it: a file that was deleted would hold its space for as long as the
     /// child lives.
-    file: Ours<File>,
+    file: CloseOnFork<File>,
     /// It is a lock, which ends with this object: by itself the system would keep it until every
     /// process has closed what it inherited.
     locks: bool,
@@ -171,7 +171,7 @@ impl Disk for RealDisk {
         if !f.metadata()?.is_file() {
             return Err(io::Error::new(io::ErrorKind::InvalidInput, "it is not a regular file"));
         }
-        Ok(Arc::new(RealFile { file: Ours::new(f), locks: false, _root: None }))
+        Ok(Arc::new(RealFile { file: CloseOnFork::new(f), locks: false, _root: None }))
     }
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
         std::fs::DirBuilder::new().recursive(true).mode(0o700).create(path)
@@ -246,7 +246,7 @@ impl Disk for RealDisk {
         let mut roots = self.roots.lock();
         roots.retain(|root| root.strong_count() > 0);
         roots.extend(root.as_ref().map(Arc::downgrade));
-        Ok(Arc::new(RealFile { file: Ours::new(f), locks: true, _root: root }))
+        Ok(Arc::new(RealFile { file: CloseOnFork::new(f), locks: true, _root: root }))
     }
 }
 

@@ -29,7 +29,7 @@ use tokio::net::TcpStream;
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::{AbortHandle, JoinSet};
 use wellhead_base::limits::{READ_AHEAD_BYTES, RESPONSE_BYTES_MAX};
-use wellhead_base::process::{Mark, PerProcess};
+use wellhead_base::process::{CloseOnForkGuard, PerProcess};
 
 /// Requests that may wait to be written; callers bound what they have in flight far below.
 const QUEUE_MAX: usize = 4096;
@@ -226,7 +226,7 @@ impl Connection {
     fn tcp(stream: TcpStream, options: &ConnectOptions, peer: String) -> Connection {
         // Each task holds the mark before its half, so that it is gone when the second half closes
         // the socket.
-        let mark = Arc::new((Mark::new(&stream), Own::new(&stream)));
+        let mark = Arc::new((CloseOnForkGuard::new(&stream), Own::new(&stream)));
         let (read, write) = stream.into_split();
         let (read, write) =
             (Half { _mark: mark.clone(), io: read }, Half { _mark: mark, io: write });
@@ -491,7 +491,7 @@ struct Half<G, T> {
 }
 
 #[cfg(feature = "tls")]
-type Socket = Guarded<(Mark, Own)>;
+type Socket = Guarded<(CloseOnForkGuard, Own)>;
 #[cfg(feature = "tls")]
 type TlsStream<S> = tokio_rustls::client::TlsStream<S>;
 
@@ -506,7 +506,7 @@ async fn encrypt(
         tokio_rustls::rustls::pki_types::ServerName::try_from(tls.name.unwrap_or(host).to_owned());
     let name = name
         .map_err(|_| NetError::Tls(format!("TLS: no certificate could be for the name {host}")))?;
-    let socket = Guarded::new((Mark::new(&stream), Own::new(&stream)), stream);
+    let socket = Guarded::new((CloseOnForkGuard::new(&stream), Own::new(&stream)), stream);
     tokio_rustls::TlsConnector::from(tls.config.clone())
         .connect(name, socket)
         .await

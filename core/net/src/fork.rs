@@ -19,7 +19,7 @@ static WATCHED: AtomicBool = AtomicBool::new(false);
 extern "C" fn begins() {
     process::forked();
     let mut nothing = None;
-    process::inherited(|fd| {
+    process::release_inherited(|fd| {
         let source = *nothing.get_or_insert_with(open_nothing);
         put_over(source, fd);
     });
@@ -74,18 +74,18 @@ mod tests {
     use crate::runtime;
     use std::net::TcpListener;
     use std::os::fd::AsRawFd;
-    use wellhead_base::process::{Birth, Ours};
+    use wellhead_base::process::{ForkGeneration, CloseOnFork};
 
     #[test]
     fn a_child_keeps_nothing_of_its_parent() {
         runtime().unwrap();
         let (ours, others) = (
-            Ours::new(TcpListener::bind("127.0.0.1:0").unwrap()),
+            CloseOnFork::new(TcpListener::bind("127.0.0.1:0").unwrap()),
             TcpListener::bind("127.0.0.1:0").unwrap(),
         );
         let leads_to =
             |fd: i32| std::fs::read_link(format!("/proc/self/fd/{fd}")).unwrap_or_default();
-        let (before, birth) = (leads_to(others.as_raw_fd()), Birth::now());
+        let (before, birth) = (leads_to(others.as_raw_fd()), ForkGeneration::current());
         // SAFETY: the child ends below, without coming back to what the parent was doing (tested:
         // a_child_keeps_nothing_of_its_parent).
         let child = unsafe { libc::fork() };
@@ -94,7 +94,7 @@ mod tests {
             let kept = leads_to(others.as_raw_fd()) == before;
             let code = i32::from(!gone)
                 | i32::from(!kept) << 1
-                | i32::from(birth.here()) << 2
+                | i32::from(birth.is_current()) << 2
                 | i32::from(runtime().is_err()) << 3;
             // SAFETY: ends this process at once (tested: a_child_keeps_nothing_of_its_parent).
             unsafe { libc::_exit(code) }
@@ -106,7 +106,7 @@ mod tests {
         .unwrap();
         assert_eq!(ended.and_then(|(_, status)| status.exit_status()), Some(0));
         assert!(
-            birth.here() && leads_to(ours.io.as_raw_fd()).to_string_lossy().starts_with("socket:")
+            birth.is_current() && leads_to(ours.io.as_raw_fd()).to_string_lossy().starts_with("socket:")
         );
     }
 }

@@ -7,7 +7,7 @@ use crate::{NetError, fork, hung_up};
 use parking_lot::Mutex;
 use std::sync::OnceLock;
 use tokio::runtime::{Builder, Handle, Runtime};
-use wellhead_base::process::{Birth, PerProcess};
+use wellhead_base::process::{ForkGeneration, PerProcess};
 use wellhead_base::{Code, Error};
 
 #[derive(Default)]
@@ -64,11 +64,11 @@ pub async fn aside_on<T: Send + 'static>(
 /// has open is its parent's.
 pub fn pid_check() -> Result<(), NetError> {
     let started = || SHARED.get().is_some_and(|s| s.runtime.get().is_some());
-    if Birth::now().forks() == 0 || started() { Ok(()) } else { Err(NetError::Forked) }
+    if ForkGeneration::current().forks() == 0 || started() { Ok(()) } else { Err(NetError::Forked) }
 }
 
 /// Fails when something that was made at `birth` belongs to a parent of this process. Costs next to
 /// nothing.
-pub fn born_here(birth: Birth) -> Result<(), NetError> {
-    if birth.here() { Ok(()) } else { Err(NetError::Forked) }
+pub fn born_here(birth: ForkGeneration) -> Result<(), NetError> {
+    if birth.is_current() { Ok(()) } else { Err(NetError::Forked) }
 }

@@ -36,7 +36,7 @@ use tokio::net::TcpSocket;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::Instant;
-use wellhead_base::process::Ours;
+use wellhead_base::process::CloseOnFork;
 
 /// What a connection is told: go on, finish what is under way, or end at once.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd)]
@@ -136,7 +136,7 @@ impl Server {
             socket.set_send_buffer_size(n)?;
         }
         socket.bind(address)?;
-        let accepting = Ours::new(socket.listen(self.shared.options.backlog)?);
+        let accepting = CloseOnFork::new(socket.listen(self.shared.options.backlog)?);
         let bound = accepting.io.local_addr()?;
         self.accept(tcp::accept_tcp(self.shared.clone(), accepting, listener));
         Ok(bound)

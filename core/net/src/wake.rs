@@ -4,18 +4,18 @@
 use rustix::event::{EventfdFlags, eventfd};
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd, RawFd};
-use wellhead_base::process::Ours;
+use wellhead_base::process::CloseOnFork;
 
 /// An eventfd. It is readable from `raise` until `clear`.
 #[derive(Debug)]
 pub struct WakeFd {
     /// No child of a fork keeps it: it would wake its parent.
-    fd: Ours<OwnedFd>,
+    fd: CloseOnFork<OwnedFd>,
 }
 
 impl WakeFd {
     pub fn new() -> io::Result<WakeFd> {
-        Ok(WakeFd { fd: Ours::new(eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?) })
+        Ok(WakeFd { fd: CloseOnFork::new(eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?) })
     }
     /// Makes the descriptor readable. Cheap to repeat; never blocks.
     pub fn raise(&self) {

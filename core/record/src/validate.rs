@@ -11,7 +11,7 @@ use crate::walk::{Glimpse, Pieces, Slice, Source, Walk};
 use crate::{BatchError, BatchMeta, BatchRef, Crc32c, TimestampType};
 use std::cell::RefCell;
 use wellhead_base::limits::{
-    DECOMPRESSED_BATCH_BYTES_MAX, OPENED_WHOLE_BYTES_MAX, RECORDS_PER_BATCH_MAX,
+    DECOMPRESSED_BATCH_BYTES_MAX, BUFFERED_VALIDATION_BYTES_MAX, RECORDS_PER_BATCH_MAX,
 };
 
 /// What a topic asks of the records, beyond being well formed.
@@ -168,8 +168,8 @@ impl BatchRef<'_> {
         if codec == Codec::Lz4 && !codec::lz4_ends(self.body()) {
             return Err(BatchError::BadCompression(codec.name()));
         }
-        match self.open_whole(codec, bytes_max.min(OPENED_WHOLE_BYTES_MAX), walk, &mut each) {
-            Err(BatchError::TooLarge { .. }) if bytes_max > OPENED_WHOLE_BYTES_MAX => {}
+        match self.open_whole(codec, bytes_max.min(BUFFERED_VALIDATION_BYTES_MAX), walk, &mut each) {
+            Err(BatchError::TooLarge { .. }) if bytes_max > BUFFERED_VALIDATION_BYTES_MAX => {}
             done => return done,
         }
         // Seldom: most batches are small, and are opened faster in one piece.
@@ -196,7 +196,7 @@ impl BatchRef<'_> {
                 walk.finish(&mut source)?;
                 Ok(scratch.len() as u64)
             });
-            if scratch.capacity() > OPENED_WHOLE_BYTES_MAX {
+            if scratch.capacity() > BUFFERED_VALIDATION_BYTES_MAX {
                 *scratch = Vec::new();
             }
             done

@@ -23,7 +23,7 @@ pub const TABLE: &[Property] = &joined::<{ rows(PARTS) }>(PARTS);
 
 /// What older versions of Kafka, and others that are made from it, have in their files; one that
 /// ends with a dot is the beginning of a name.
-const FORMER: &[&str] = &[
+const OBSOLETE: &[&str] = &[
     "auto.include.jmx.reporter",
     "broker.id.generation.enable",
     "confluent.",
@@ -54,7 +54,7 @@ pub fn find(name: &str) -> Option<&'static Property> {
 
 /// What a property of server.properties is to this node.
 #[derive(Debug, Clone, Copy)]
-pub enum Known {
+pub enum PropertyLookup {
     /// Of one listener (`listener.name.NAME.PROPERTY`): read by [`of_listener`].
     Listener,
     /// A row of `TABLE` or `UNUSED`.
@@ -68,20 +68,20 @@ pub enum Known {
 /// Finds a property and checks its value; an empty one is how server.properties says "not set".
 /// Refuses what nobody knows, and what would change who may connect or what they may do: starting
 /// without that would not be what was asked for.
-pub fn look_up(name: &str, value: &str) -> Result<Known> {
+pub fn look_up(name: &str, value: &str) -> Result<PropertyLookup> {
     let checked = |p: &'static Property, ignorable: bool| match p.check(value) {
-        Err(_) if value.is_empty() => Ok(Known::Row(p)),
-        Err(_) if ignorable => Ok(Known::Invalid(p)),
-        outcome => outcome.map(|_| Known::Row(p)),
+        Err(_) if value.is_empty() => Ok(PropertyLookup::Row(p)),
+        Err(_) if ignorable => Ok(PropertyLookup::Invalid(p)),
+        outcome => outcome.map(|_| PropertyLookup::Row(p)),
     };
     if let Some(p) = super::find(TABLE, name) {
         return checked(p, tolerated::ignored_by_first_release(p));
     }
-    if let Some((_, _, property)) = of_listener(name) {
+    if let Some((_, _, property)) = parse_listener_property(name) {
         if !value.is_empty() {
             property.check(value)?;
         }
-        return Ok(Known::Listener);
+        return Ok(PropertyLookup::Listener);
     }
     let unused = super::find(UNUSED, name);
     if security_relevant(name)
@@ -97,27 +97,27 @@ pub fn look_up(name: &str, value: &str) -> Result<Known> {
         return checked(p, true);
     }
     let former = |f: &&str| if f.ends_with('.') { name.starts_with(*f) } else { name == *f };
-    if FORMER.iter().any(former) || security_relevant(name) || plug_in(name) {
-        return Ok(Known::Foreign);
+    if OBSOLETE.iter().any(former) || security_relevant(name) || is_plugin_property(name) {
+        return Ok(PropertyLookup::Foreign);
     }
     Err(super::unknown(&[TABLE, UNUSED], name))
 }
 
 /// Parameters of classes that another property names.
-fn plug_in(name: &str) -> bool {
+fn is_plugin_property(name: &str) -> bool {
     ["config.providers.", "rsm.config.", "rlmm.config."].iter().any(|p| name.starts_with(p))
 }
 
 /// What may stand for one listener alone.
-fn for_one_listener(name: &str) -> bool {
+fn is_per_listener(name: &str) -> bool {
     name.starts_with("ssl.") || name.starts_with("sasl.") || name == "connections.max.reauth.ms"
 }
 
 /// Takes `listener.name.NAME.[MECHANISM.]PROPERTY` apart: the listener and the mechanism in
 /// capitals, and the property. None: it is another name, or of something that is not read here.
-pub fn of_listener(name: &str) -> Option<(String, Option<String>, &'static Property)> {
+pub fn parse_listener_property(name: &str) -> Option<(String, Option<String>, &'static Property)> {
     let (listener, rest) = name.strip_prefix("listener.name.")?.split_once('.')?;
-    let row = |name: &str| super::find(TABLE, name).filter(|p| for_one_listener(p.name));
+    let row = |name: &str| super::find(TABLE, name).filter(|p| is_per_listener(p.name));
     if let Some(p) = row(rest) {
         return Some((listener.to_ascii_uppercase(), None, p));
     }
@@ -126,8 +126,8 @@ pub fn of_listener(name: &str) -> Option<(String, Option<String>, &'static Prope
 }
 
 /// The same of a key or certificate, which may change while the node runs.
-pub fn live_of_listener(name: &str) -> Option<(String, &'static Property)> {
-    let (listener, mechanism, property) = of_listener(name)?;
+pub fn parse_dynamic_listener_property(name: &str) -> Option<(String, &'static Property)> {
+    let (listener, mechanism, property) = parse_listener_property(name)?;
     let live = ["ssl.keystore.", "ssl.key.", "ssl.truststore."]
         .iter()
         .any(|p| property.name.starts_with(p));
@@ -146,7 +146,7 @@ mod tests {
     #[test]
     fn a_listener_may_have_its_own() {
         let of = |name: &str| {
-            of_listener(name).map(|(l, m, p)| format!("{l} {} {}", m.unwrap_or_default(), p.name))
+            parse_listener_property(name).map(|(l, m, p)| format!("{l} {} {}", m.unwrap_or_default(), p.name))
         };
         assert_eq!(
             of("listener.name.external.ssl.client.auth").as_deref(),
@@ -158,7 +158,7 @@ mod tests {
         );
         assert_eq!(of("listener.name.x.num.partitions"), None);
         let live = |name: &str| {
-            live_of_listener(name).map(|(listener, p)| format!("{listener} {}", p.name))
+            parse_dynamic_listener_property(name).map(|(listener, p)| format!("{listener} {}", p.name))
         };
         assert_eq!(
             live("listener.name.external.ssl.keystore.location").as_deref(),
@@ -172,21 +172,21 @@ mod tests {
 
     #[test]
     fn every_name_is_known_refused_or_corrected() {
-        let said = |name: &str, value: &str| match look_up(name, value) {
-            Ok(Known::Row(p)) => p.name.to_owned(),
-            Ok(Known::Foreign) => "foreign".into(),
-            Ok(Known::Invalid(_)) => "invalid".into(),
-            Ok(Known::Listener) => "listener".into(),
+        let message = |name: &str, value: &str| match look_up(name, value) {
+            Ok(PropertyLookup::Row(p)) => p.name.to_owned(),
+            Ok(PropertyLookup::Foreign) => "foreign".into(),
+            Ok(PropertyLookup::Invalid(_)) => "invalid".into(),
+            Ok(PropertyLookup::Listener) => "listener".into(),
             Err(e) => e.message().to_owned(),
         };
-        assert_eq!(said("broker.id", "3"), "node.id");
-        assert_eq!(said("num.io.threads", "8"), "num.io.threads");
-        assert_eq!(said("zookeeper.connection.timeout.ms", "18000"), "foreign");
-        assert_eq!(said("controlled.shutdown.enable", "false"), "controlled.shutdown.enable");
-        assert_eq!(said("ssl.client.auth", "none"), "ssl.client.auth");
-        assert_eq!(said("ssl.keystore.location", ""), "ssl.keystore.location");
-        assert_eq!(said("listener.name.external.ssl.keystore.location", "/k"), "listener");
-        assert_eq!(said("listener.name.external.ssl.engine.factory.class", ""), "foreign");
+        assert_eq!(message("broker.id", "3"), "node.id");
+        assert_eq!(message("num.io.threads", "8"), "num.io.threads");
+        assert_eq!(message("zookeeper.connection.timeout.ms", "18000"), "foreign");
+        assert_eq!(message("controlled.shutdown.enable", "false"), "controlled.shutdown.enable");
+        assert_eq!(message("ssl.client.auth", "none"), "ssl.client.auth");
+        assert_eq!(message("ssl.keystore.location", ""), "ssl.keystore.location");
+        assert_eq!(message("listener.name.external.ssl.keystore.location", "/k"), "listener");
+        assert_eq!(message("listener.name.external.ssl.engine.factory.class", ""), "foreign");
         for (name, value, part) in [
             ("num.partitions", "0", "from 1 to"),
             ("num.io.threads", "0", "invalid"),
@@ -198,7 +198,7 @@ mod tests {
             ("sasl.kerberos.service.name", "kafka", "not supported"),
             ("authorizer.class.name", "com.example.Mine", "StandardAuthorizer"),
         ] {
-            assert!(said(name, value).contains(part), "{name}: {}", said(name, value));
+            assert!(message(name, value).contains(part), "{name}: {}", message(name, value));
         }
     }
 }

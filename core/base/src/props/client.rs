@@ -35,7 +35,7 @@ const fn ignored(side: Side, name: &'static str, kind: Kind, default: &'static s
 
 /// Properties that librdkafka keeps per topic: their names may begin with "topic.", as older
 /// programs write them.
-const OF_TOPICS: [&str; 15] = [
+const TOPIC_LEVEL: [&str; 15] = [
     "acks",
     "request.timeout.ms",
     "message.timeout.ms",
@@ -54,11 +54,11 @@ const OF_TOPICS: [&str; 15] = [
 ];
 
 /// The row that a name with the prefix "topic." means.
-pub(super) fn topics<'a>(table: &'a [Property], name: &str) -> Option<&'a Property> {
+pub(super) fn find_topic_prefixed<'a>(table: &'a [Property], name: &str) -> Option<&'a Property> {
     super::find(table, name.strip_prefix("topic.")?)
-        .filter(|p| of_client(p) && OF_TOPICS.contains(&p.name))
+        .filter(|p| is_client_property(p) && TOPIC_LEVEL.contains(&p.name))
 }
-fn of_client(p: &Property) -> bool {
+fn is_client_property(p: &Property) -> bool {
     matches!(p.side, Client | Producer | Consumer)
 }
 
@@ -66,7 +66,7 @@ fn of_client(p: &Property) -> bool {
 /// of floats ("30000.0", "3e4"), with a fraction that is left out, or in hexadecimal. More acks
 /// than 1 were a number of replicas once; brokers of today refuse it, and all in-sync replicas are
 /// never fewer than asked for unless fewer are in sync.
-pub(super) fn usual<'v>(p: &Property, value: &'v str) -> Cow<'v, str> {
+pub(super) fn normalize<'v>(p: &Property, value: &'v str) -> Cow<'v, str> {
     let v = value.trim();
     let number = || -> Option<i64> {
         if v.parse::<i64>().is_ok() {
@@ -79,8 +79,8 @@ pub(super) fn usual<'v>(p: &Property, value: &'v str) -> Cow<'v, str> {
         v.parse::<f64>().ok().filter(|n| n.abs() < (1i64 << 53) as f64).map(|n| n as i64)
     };
     match p.kind {
-        Int(..) if of_client(p) => number().map_or(Cow::Borrowed(value), |n| n.to_string().into()),
-        Float(..) if of_client(p) && v.parse::<f64>().is_err() => {
+        Int(..) if is_client_property(p) => number().map_or(Cow::Borrowed(value), |n| n.to_string().into()),
+        Float(..) if is_client_property(p) && v.parse::<f64>().is_err() => {
             number().map_or(Cow::Borrowed(value), |n| n.to_string().into())
         }
         OneOf(_) if p.name == "acks" => match number() {

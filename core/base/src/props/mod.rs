@@ -61,10 +61,10 @@ pub struct Property {
     /// One sentence for a person, with the unit.
     pub doc: &'static str,
     /// Whether a broker takes a new value while it runs.
-    pub live: bool,
+    pub dynamic: bool,
     /// Whether anything here depends on it. What has none is accepted, since Kafka's files and
     /// tools set it, and said aloud.
-    pub effect: bool,
+    pub has_effect: bool,
 }
 
 impl Property {
@@ -75,20 +75,20 @@ impl Property {
         default: &'static str,
         doc: &'static str,
     ) -> Self {
-        Self { name, aliases: &[], side, kind, default, doc, live: false, effect: true }
+        Self { name, aliases: &[], side, kind, default, doc, dynamic: false, has_effect: true }
     }
-    const fn live(self) -> Self {
-        Self { live: true, ..self }
+    const fn dynamic(self) -> Self {
+        Self { dynamic: true, ..self }
     }
     const fn without_effect(self) -> Self {
-        Self { effect: false, ..self }
+        Self { has_effect: false, ..self }
     }
 
     /// Checks `value` and returns its canonical text.
     pub fn check(&self, value: &str) -> Result<String> {
         self.check_kind(value).or_else(|e| match self.tolerates(value) {
             Some(_) if matches!(self.kind, Kind::IntOr(..)) => Ok("0".to_owned()),
-            Some(_) => Ok(words(value).collect::<Vec<_>>().join(",")),
+            Some(_) => Ok(list_items(value).collect::<Vec<_>>().join(",")),
             None => Err(e),
         })
     }
@@ -103,10 +103,10 @@ impl Property {
         let v = value.trim();
         match self.kind {
             Kind::Str | Kind::Secret | Kind::Host => Ok(value.to_owned()),
-            Kind::List => Ok(words(v).collect::<Vec<_>>().join(",")),
+            Kind::List => Ok(list_items(v).collect::<Vec<_>>().join(",")),
             Kind::ListOf(known) => {
                 let mut list: Vec<&str> = Vec::new();
-                for word in words(v) {
+                for word in list_items(v) {
                     if !known.contains(&word) {
                         return bad(&format!("expected a list of {}", known.join(", ")));
                     }
@@ -122,8 +122,8 @@ impl Property {
                     w.split_once(':')
                         .is_some_and(|(partition, broker)| whole(partition) && whole(broker))
                 };
-                if v == "*" || words(v).all(pair) {
-                    Ok(words(v).collect::<Vec<_>>().join(","))
+                if v == "*" || list_items(v).all(pair) {
+                    Ok(list_items(v).collect::<Vec<_>>().join(","))
                 } else {
                     bad("expected PARTITION:BROKER, comma-separated, or *")
                 }
@@ -135,11 +135,11 @@ impl Property {
             },
             Kind::Int(lo, hi) => match v.parse::<i64>() {
                 Ok(n) if (lo..=hi).contains(&n) => Ok(n.to_string()),
-                _ => bad(&format!("expected {}", whole_number(lo, hi))),
+                _ => bad(&format!("expected {}", describe_integer(lo, hi))),
             },
             Kind::IntOr(apart, lo, hi) => match v.parse::<i64>() {
                 Ok(n) if n == apart || (lo..=hi).contains(&n) => Ok(n.to_string()),
-                _ => bad(&format!("expected {apart} or {}", whole_number(lo, hi))),
+                _ => bad(&format!("expected {apart} or {}", describe_integer(lo, hi))),
             },
             Kind::Float(lo, hi) => match v.parse::<f64>() {
                 Ok(n) if (lo..=hi).contains(&n) => Ok(v.to_owned()),
@@ -163,12 +163,12 @@ impl Property {
 }
 
 /// The words of a comma-separated list. A comma too many does no harm.
-fn words(list: &str) -> impl Iterator<Item = &str> {
+fn list_items(list: &str) -> impl Iterator<Item = &str> {
     list.split(',').map(str::trim).filter(|w| !w.is_empty())
 }
 
 /// "a whole number" with the bounds that say something.
-fn whole_number(lo: i64, hi: i64) -> String {
+fn describe_integer(lo: i64, hi: i64) -> String {
     match (lo, hi) {
         (i64::MIN, i64::MAX) => "a whole number".into(),
         (_, i64::MAX) => format!("a whole number from {lo} on"),
@@ -246,9 +246,9 @@ impl Properties {
             let k = k.as_ref();
             let p = tables
                 .iter()
-                .find_map(|t| find(t, k).or_else(|| client::topics(t, k)))
+                .find_map(|t| find(t, k).or_else(|| client::find_topic_prefixed(t, k)))
                 .ok_or_else(|| unknown(tables, k))?;
-            let value = client::usual(p, v.as_ref());
+            let value = client::normalize(p, v.as_ref());
             // What was written is what a complaint names.
             set.insert(p.name, p.check(&value).or_else(|_| p.check(v.as_ref()))?);
         }

@@ -6,7 +6,7 @@ use super::lag::{self, Lag, Position};
 use crate::node::Node;
 use crate::partitions::Partition;
 use std::sync::Arc;
-use wellhead_base::meter::Durations;
+use wellhead_base::meter::HistogramSnapshot;
 use wellhead_log::Durability;
 use wellhead_state::group::{Group, Groups};
 use wellhead_state::image::Topic;
@@ -18,8 +18,8 @@ pub struct Page {
     pub uptime_seconds: f64,
     pub connections: usize,
     pub logins_failed: u64,
-    pub requests: Vec<(ApiKey, Durations)>,
-    pub commits: Durations,
+    pub requests: Vec<(ApiKey, HistogramSnapshot)>,
+    pub commits: HistogramSnapshot,
     pub online: bool,
     pub recovering: bool,
     /// Bytes of the data directory's file system, and how many of them may be used; None where it

@@ -11,7 +11,7 @@ use prometheus_client::encoding::{
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::{Registry, Unit};
 use std::fmt::{self, Write};
-use wellhead_base::meter::{BUCKETS_US, Durations};
+use wellhead_base::meter::{BUCKETS_US, HistogramSnapshot};
 
 pub fn write(page: Page) -> Result<String, fmt::Error> {
     let mut registry = Registry::default();
@@ -53,7 +53,7 @@ enum Value {
     GaugeF(f64),
     Counter(u64),
     CounterF(f64),
-    Histogram(Durations),
+    Histogram(HistogramSnapshot),
 }
 
 impl EncodeMetric for Value {

@@ -146,13 +146,13 @@ fn of_broker(node: &Node, name: &str, wanted: impl Fn(&str) -> bool, form: Form)
     check_broker(node, name)?;
     let describe = |p: &'static Property| {
         let value = broker_synonyms(&node.config, &image, p);
-        described(p, value, !p.live, form)
+        described(p, value, !p.dynamic, form)
     };
     // Keys and certificates of listeners that were set while the node runs.
     let of_listeners =
         image.broker_configs(Some(node.config.node_id)).into_iter().flatten().filter_map(
             |(name, value)| {
-                let (_, p) = broker::live_of_listener(name).filter(|_| wanted(name))?;
+                let (_, p) = broker::parse_dynamic_listener_property(name).filter(|_| wanted(name))?;
                 let set = Synonym {
                     name: p.name,
                     text: value.clone(),

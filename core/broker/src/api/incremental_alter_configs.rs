@@ -117,7 +117,7 @@ fn alter_levels(
                 }
             };
             let wrong = |e: Error| Error::new(Code::INVALID_CONFIG, e.message().to_owned());
-            loggers::change(&c.name, level, try_only || validate_only).map_err(wrong)?;
+            loggers::set_level(&c.name, level, try_only || validate_only).map_err(wrong)?;
         }
     }
     Ok(())

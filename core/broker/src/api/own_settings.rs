@@ -11,7 +11,7 @@ use crate::security;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use wellhead_base::Code;
-use wellhead_base::props::broker::live_of_listener;
+use wellhead_base::props::broker::parse_dynamic_listener_property;
 use wellhead_net::Answer;
 use wellhead_state::image::AlterOp;
 use wellhead_wire::messages::incremental_alter_configs_request::AlterConfigsResource;
@@ -47,7 +47,7 @@ pub(super) fn find(node: &Node, row: &Row, context: &RequestContext, body: &Body
     let mine =
         |r: &&AlterConfigsResource| r.resource_type == BROKER && r.resource_name.parse() == Ok(me);
     let changes = &resources.iter().find(mine)?.configs;
-    if !changes.iter().any(|c| live_of_listener(&c.name).is_some())
+    if !changes.iter().any(|c| parse_dynamic_listener_property(&c.name).is_some())
         || may_alter(&context.rights(node), BROKER, &me.to_string()).is_err()
     {
         return None;

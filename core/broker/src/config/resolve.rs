@@ -257,7 +257,7 @@ mod tests {
 
     #[test]
     fn log_replicas_controller_and_describe_configs_agree_on_each_setting_from_each_source() {
-        for p in topic::TABLE.iter().filter(|p| p.effect) {
+        for p in topic::TABLE.iter().filter(|p| p.has_effect) {
             let value = sample(p);
             let set = |resource, name: &str| Record::Config {
                 resource,

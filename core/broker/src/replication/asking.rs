@@ -11,7 +11,7 @@ use super::Key;
 use crate::replicas::Ask;
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::Code;
-use wellhead_base::limits::ELEMENTS_ASKED_MAX;
+use wellhead_base::limits::CLIENT_REQUEST_ELEMENTS_MAX;
 use wellhead_wire::messages::FetchRequest;
 use wellhead_wire::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic};
 
@@ -108,7 +108,7 @@ impl Asking {
         let number = self.requests;
         let mut topics: Vec<FetchTopic> = Vec::new();
         let mut forgotten: Vec<ForgottenTopic> = Vec::new();
-        for _ in 0..ELEMENTS_ASKED_MAX {
+        for _ in 0..CLIENT_REQUEST_ELEMENTS_MAX {
             let Some(key) = self.changed.pop_first() else { break };
             let (topic_id, partition) = key;
             if let Some(known) = self.known.get_mut(&key) {

@@ -10,7 +10,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 use wellhead_auth::Secret;
-use wellhead_base::props::broker::live_of_listener;
+use wellhead_base::props::broker::parse_dynamic_listener_property;
 use wellhead_net::tls::{self, Choice, ClientAuth, ServerSettings};
 
 /// What says which keys and certificates a listener has, and how it speaks TLS.
@@ -218,7 +218,7 @@ impl Encryption {
 /// What was set for this listener while the node runs.
 pub(super) fn live(settings: Option<&BTreeMap<String, String>>, listener: &Listener) -> Given {
     let of_it = |(name, value): (&String, &String)| {
-        let (of, property) = live_of_listener(name)?;
+        let (of, property) = parse_dynamic_listener_property(name)?;
         (listener.name.as_ref() == Some(&of) && !value.is_empty())
             .then(|| (property.name, Secret(value.clone())))
     };

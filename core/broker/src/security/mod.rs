@@ -34,7 +34,7 @@ pub struct Texts {
 impl Texts {
     /// Takes `listener.name.NAME.PROPERTY`.
     pub fn add(&mut self, name: &str, value: &str) {
-        if let Some((listener, mechanism, property)) = broker::of_listener(name) {
+        if let Some((listener, mechanism, property)) = broker::parse_listener_property(name) {
             let value = property.check(value).unwrap_or_else(|_| value.to_owned());
             self.own
                 .insert((listener, mechanism.unwrap_or_default(), property.name), Secret(value));
@@ -180,7 +180,7 @@ pub(crate) fn try_out(
         doors.iter().zip(listeners).any(|(d, l)| d.tls.is_some() && l.name.as_deref() == Some(name))
     };
     if let Some((name, _)) =
-        settings.keys().filter_map(|name| broker::live_of_listener(name)).find(|(l, _)| !has_tls(l))
+        settings.keys().filter_map(|name| broker::parse_dynamic_listener_property(name)).find(|(l, _)| !has_tls(l))
     {
         return Err(format!("there is no listener {name} with TLS"));
     }

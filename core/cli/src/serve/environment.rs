@@ -3,7 +3,7 @@
 
 use crate::fail::{Failure, Result};
 use std::collections::BTreeMap;
-use wellhead_base::props::broker::{self, Known};
+use wellhead_base::props::broker::{self, PropertyLookup};
 
 /// With one of these the environment is a broker's configuration, and an unknown name is a mistake.
 /// Otherwise it may be meant for a client in the same shell, as `KAFKA_BROKERS` is.
@@ -31,8 +31,8 @@ pub fn properties() -> Result<Vec<(String, String)>> {
         let name = name.replace('_', ".").replace("...", "-").replace("..", "_");
         let value = value.to_str().ok_or_else(|| refusal(&variable, "the value is not UTF-8"))?;
         let name = match broker::look_up(&name, value.trim()) {
-            Ok(Known::Row(p) | Known::Invalid(p)) => p.name.to_owned(),
-            Ok(Known::Foreign | Known::Listener) => name,
+            Ok(PropertyLookup::Row(p) | PropertyLookup::Invalid(p)) => p.name.to_owned(),
+            Ok(PropertyLookup::Foreign | PropertyLookup::Listener) => name,
             Err(e) if broker::find(&name).is_some() || name.starts_with("listener.name.") => {
                 return Err(refusal(&variable, e.message()));
             }

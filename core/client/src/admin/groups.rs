@@ -9,7 +9,7 @@ use crate::types::{BrokerMetadata, OFFSET_INVALID, TopicPartition, TopicPartitio
 use std::collections::{BTreeMap, HashMap};
 use std::future::Future;
 use std::sync::Arc;
-use wellhead_base::limits::ELEMENTS_ASKED_MAX;
+use wellhead_base::limits::CLIENT_REQUEST_ELEMENTS_MAX;
 use wellhead_base::{Code, Error, Result};
 use wellhead_wire::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 use wellhead_wire::messages::offset_delete_request::{
@@ -109,7 +109,7 @@ where
             }
             let asks = by_node.into_iter().flat_map(|(node, items)| {
                 let (call, ask, groups) = (call.clone(), ask.clone(), groups.clone());
-                portions(&items, ELEMENTS_ASKED_MAX, |_| 1)
+                portions(&items, CLIENT_REQUEST_ELEMENTS_MAX, |_| 1)
                     .into_iter()
                     .map(move |items| ask(call.clone(), node, groups.clone(), items))
             });
@@ -293,7 +293,7 @@ pub(super) async fn delete_offsets(
 ) -> Result<Vec<TopicPartitionOffset>> {
     let group: Arc<str> = group.into();
     let done =
-        call.each_in_portions(partitions.len(), (ELEMENTS_ASKED_MAX, |_| 1), |call, open| {
+        call.each_in_portions(partitions.len(), (CLIENT_REQUEST_ELEMENTS_MAX, |_| 1), |call, open| {
             let (group, partitions) = (group.clone(), partitions.clone());
             async move {
                 call.know_brokers().await?;

@@ -9,7 +9,7 @@ use crate::types::{
 };
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
-use wellhead_base::limits::{ELEMENTS_ASKED_MAX, METADATA_RECORDS_PER_REQUEST_MAX};
+use wellhead_base::limits::{CLIENT_REQUEST_ELEMENTS_MAX, METADATA_RECORDS_PER_REQUEST_MAX};
 use wellhead_base::{Code, Error, Result, TopicId};
 use wellhead_wire::messages::create_partitions_request::{
     CreatePartitionsAssignment, CreatePartitionsTopic,
@@ -440,7 +440,7 @@ pub(super) async fn delete_records(
                 }
                 let asks = by_leader.into_iter().flat_map(|(node, items)| {
                     let (call, before) = (call.clone(), before.clone());
-                    portions(&items, ELEMENTS_ASKED_MAX, |_| 1)
+                    portions(&items, CLIENT_REQUEST_ELEMENTS_MAX, |_| 1)
                         .into_iter()
                         .map(move |items| delete_at(call.clone(), node, before.clone(), items))
                 });

@@ -40,9 +40,9 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use wellhead_base::env::{Clock, SystemClock};
-use wellhead_base::limits::{CLUSTER_BROKERS_MAX, ELEMENTS_ASKED_MAX};
-use wellhead_base::process::Birth;
-use wellhead_base::speaker::Speaker;
+use wellhead_base::limits::{CLUSTER_BROKERS_MAX, CLIENT_REQUEST_ELEMENTS_MAX};
+use wellhead_base::process::ForkGeneration;
+use wellhead_base::log_context::Speaker;
 use wellhead_base::{Code, Error, Result};
 use wellhead_net::{Address, NetError};
 use wellhead_wire::messages::metadata_request::MetadataRequestTopic;
@@ -96,7 +96,7 @@ pub(crate) struct Cluster {
     /// Counts changes of the cache.
     changed: watch::Sender<u64>,
     closed: watch::Sender<bool>,
-    born: Birth,
+    born: ForkGeneration,
     /// Whom its tasks speak for.
     pub speaker: Speaker,
 }
@@ -117,7 +117,7 @@ impl Cluster {
             correlation: AtomicI32::new(0),
             changed: watch::channel(0).0,
             closed: watch::channel(false).0,
-            born: Birth::now(),
+            born: ForkGeneration::current(),
             speaker: Speaker::new(),
         }))
     }
@@ -133,7 +133,7 @@ impl Cluster {
         &self,
         work: impl Future<Output = T> + Send + 'static,
     ) -> JoinHandle<T> {
-        self.handle.spawn(self.speaker.says(work))
+        self.handle.spawn(self.speaker.scope(work))
     }
 
     /// Runs `work` on the runtime and blocks this thread for its end, which is an error `TIMED_OUT`
@@ -391,10 +391,10 @@ impl Cluster {
         create: bool,
         timeout: Duration,
     ) -> Result<Metadata> {
-        let Some(names) = topics.filter(|names| names.len() > ELEMENTS_ASKED_MAX) else {
+        let Some(names) = topics.filter(|names| names.len() > CLIENT_REQUEST_ELEMENTS_MAX) else {
             return self.metadata_portion(topics, create, timeout).await;
         };
-        let mut portions = names.chunks(ELEMENTS_ASKED_MAX);
+        let mut portions = names.chunks(CLIENT_REQUEST_ELEMENTS_MAX);
         let mut all = self.metadata_portion(portions.next(), create, timeout).await?;
         for portion in portions {
             let next = self.metadata_portion(Some(portion), create, timeout).await?;

@@ -96,7 +96,7 @@ pub(crate) fn versions(h: &RequestHeader) -> Frame {
 pub(crate) fn metadata(h: &RequestHeader, body: &Bytes, partitions: i32) -> Frame {
     let ask = MetadataRequest::decode(&mut Reader::new(body), h.api_version).unwrap();
     // A broker refuses much more.
-    assert!(ask.topics.as_ref().is_none_or(|t| t.len() <= ELEMENTS_ASKED_MAX));
+    assert!(ask.topics.as_ref().is_none_or(|t| t.len() <= CLIENT_REQUEST_ELEMENTS_MAX));
     let topics = ask.topics.unwrap_or_default().into_iter().map(|t| {
         let name = t.name.unwrap();
         let missing = name.starts_with("missing");
@@ -151,7 +151,7 @@ fn many_topics_are_asked_for_in_several_requests() {
     let c = cluster(&broker.address());
     let d = c.clone();
     let told = c.block_on(Duration::from_secs(60), async move {
-        let names: Vec<String> = (0..2 * ELEMENTS_ASKED_MAX + 5).map(|i| format!("t{i}")).collect();
+        let names: Vec<String> = (0..2 * CLIENT_REQUEST_ELEMENTS_MAX + 5).map(|i| format!("t{i}")).collect();
         let asked: Vec<&str> = names.iter().map(String::as_str).collect();
         let told = d.metadata_once(Some(&asked), false, Duration::from_secs(30)).await?;
         Ok(told.topics.iter().map(|t| t.name.to_string()).eq(names))

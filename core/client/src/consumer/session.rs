@@ -6,7 +6,7 @@
 
 use crate::types::TopicPartition;
 use std::collections::{BTreeMap, BTreeSet};
-use wellhead_base::limits::ELEMENTS_ASKED_MAX;
+use wellhead_base::limits::CLIENT_REQUEST_ELEMENTS_MAX;
 use wellhead_base::{Code, TopicId};
 use wellhead_wire::messages::FetchRequest;
 use wellhead_wire::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic};
@@ -65,9 +65,9 @@ impl FetchSession {
             if !full && self.sent.get(tp) == Some(w) {
                 continue;
             }
-            if named.len() == ELEMENTS_ASKED_MAX {
+            if named.len() == CLIENT_REQUEST_ELEMENTS_MAX {
                 self.from = Some(tp.clone());
-                request.max_wait_ms /= (wants.len() / ELEMENTS_ASKED_MAX + 1) as i32;
+                request.max_wait_ms /= (wants.len() / CLIENT_REQUEST_ELEMENTS_MAX + 1) as i32;
                 break;
             }
             named.push((tp, w));
@@ -207,7 +207,7 @@ mod tests {
     /// is larger than a broker takes.
     #[test]
     fn many_partitions_are_asked_for_in_turns() {
-        let rows: Vec<_> = (0..2 * ELEMENTS_ASKED_MAX as i32 + 3).map(|p| ("t", p, 5)).collect();
+        let rows: Vec<_> = (0..2 * CLIENT_REQUEST_ELEMENTS_MAX as i32 + 3).map(|p| ("t", p, 5)).collect();
         let wants = wants(&rows);
         for session in [0, 7] {
             let (mut s, mut asked) = (FetchSession::default(), BTreeSet::new());
@@ -219,7 +219,7 @@ mod tests {
                     .iter()
                     .flat_map(|t| t.partitions.iter().map(|p| p.partition))
                     .collect();
-                assert!(named.len() <= ELEMENTS_ASKED_MAX && !named.is_empty(), "turn {turn}");
+                assert!(named.len() <= CLIENT_REQUEST_ELEMENTS_MAX && !named.is_empty(), "turn {turn}");
                 assert!(r.forgotten_topics_data.is_empty());
                 asked.extend(named);
                 assert!(s.answered(Code::NO_ERROR, session));

@@ -7,7 +7,7 @@ use super::*;
 use std::sync::atomic::Ordering;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use wellhead_base::limits::HALF_FRAME;
+use wellhead_base::limits::PARTIAL_REQUEST_TIMEOUT;
 
 async fn connect(server: &TcpStream) -> TcpStream {
     TcpStream::connect(server.peer_addr().expect("a peer")).await.expect("connecting")
@@ -77,7 +77,7 @@ async fn a_healthy_client_goes_on_under_a_thousand_slow_ones_and_they_are_closed
     }
     let (first, last) = (lived.iter().min().unwrap(), lived.iter().max().unwrap());
     assert!(
-        *first >= HALF_FRAME && *last < 2 * HALF_FRAME + Duration::from_secs(5),
+        *first >= PARTIAL_REQUEST_TIMEOUT && *last < 2 * PARTIAL_REQUEST_TIMEOUT + Duration::from_secs(5),
         "they lived {first:?} to {last:?}"
     );
     open.wait_for(|n| *n == 1).await.unwrap();

@@ -4,7 +4,7 @@ use super::Admission;
 use std::sync::Arc;
 use std::time::Duration;
 use wellhead_base::limits::{
-    CONNECTIONS_MAX, HALF_FRAME, IN_FLIGHT_PER_CONNECTION_MAX, QUEUED_REQUEST_BYTES_MAX,
+    CONNECTIONS_MAX, PARTIAL_REQUEST_TIMEOUT, IN_FLIGHT_PER_CONNECTION_MAX, QUEUED_REQUEST_BYTES_MAX,
     REQUEST_BYTES_MAX,
 };
 
@@ -42,7 +42,7 @@ impl Default for ServerOptions {
             in_flight_max: IN_FLIGHT_PER_CONNECTION_MAX,
             buffered_bytes_max: QUEUED_REQUEST_BYTES_MAX,
             idle: Some(Duration::from_secs(600)),
-            half_frame: HALF_FRAME,
+            half_frame: PARTIAL_REQUEST_TIMEOUT,
             connections_max: CONNECTIONS_MAX,
             admission: Arc::default(),
             backlog: 1024,

@@ -13,7 +13,7 @@ use std::sync::{Arc, OnceLock};
 use tokio::sync::Notify;
 use wellhead_auth::{Principal, host};
 use wellhead_base::TopicId;
-use wellhead_base::limits::STRANGERS_REQUEST_BYTES_MAX;
+use wellhead_base::limits::UNAUTHENTICATED_REQUEST_BYTES_MAX;
 
 /// What reads and answers the frames.
 pub trait Service: Send + Sync + 'static {
@@ -193,7 +193,7 @@ impl Peer {
     }
     /// Bytes of its next request, where others may have so many.
     pub(crate) fn bytes_max(&self, others: usize) -> usize {
-        if self.is_stranger() { others.min(STRANGERS_REQUEST_BYTES_MAX) } else { others }
+        if self.is_stranger() { others.min(UNAUTHENTICATED_REQUEST_BYTES_MAX) } else { others }
     }
     /// Whether the client is in this process, also where it came by TCP.
     pub fn in_this_process(&self) -> bool {

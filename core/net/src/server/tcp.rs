@@ -19,9 +19,9 @@ use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::Instant;
 use wellhead_base::limits::READ_AHEAD_BYTES;
-use wellhead_base::process::Ours;
+use wellhead_base::process::CloseOnFork;
 
-pub(super) async fn accept_tcp(shared: Arc<Shared>, accepting: Ours<TcpListener>, listener: usize) {
+pub(super) async fn accept_tcp(shared: Arc<Shared>, accepting: CloseOnFork<TcpListener>, listener: usize) {
     let mut stop = pin!(reached(&shared, Stage::Draining));
     loop {
         let accepted = tokio::select! {

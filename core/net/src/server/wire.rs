@@ -8,7 +8,7 @@ use bytes::BytesMut;
 use std::io;
 use std::time::Duration;
 use tokio::net::TcpStream;
-use wellhead_base::process::Mark;
+use wellhead_base::process::CloseOnForkGuard;
 #[cfg(feature = "tls")]
 use {
     super::Service,
@@ -29,7 +29,7 @@ const HANDSHAKE: Duration = Duration::from_secs(10);
 #[cfg(feature = "tls")]
 const PARTING: Duration = Duration::from_secs(1);
 
-type Socket = Guarded<Mark>;
+type Socket = Guarded<CloseOnForkGuard>;
 
 pub(super) enum Wire {
     Plain(Socket),
@@ -59,7 +59,7 @@ impl Wire {
         listener: usize,
         stream: TcpStream,
     ) -> Result<(Wire, Shown), Option<String>> {
-        let socket = Guarded::new(Mark::new(&stream), stream);
+        let socket = Guarded::new(CloseOnForkGuard::new(&stream), stream);
         match shared.service.tls(listener) {
             None => Ok((Wire::Plain(socket), Shown::default())),
             #[cfg(not(feature = "tls"))]

@@ -4,7 +4,7 @@
 use super::bounds::ANY;
 use super::{Owned, build, read};
 use crate::*;
-use wellhead_base::limits::OPENED_WHOLE_BYTES_MAX;
+use wellhead_base::limits::BUFFERED_VALIDATION_BYTES_MAX;
 
 /// Records of this many bytes together, some larger than any buffer on the way.
 fn large(codec: Codec, bytes: usize) -> Vec<u8> {
@@ -23,18 +23,18 @@ fn large(codec: Codec, bytes: usize) -> Vec<u8> {
 #[test]
 fn a_batch_of_much_content_is_opened_in_pieces() {
     for codec in Codec::ALL {
-        let batch = large(codec, OPENED_WHOLE_BYTES_MAX + 100_000);
+        let batch = large(codec, BUFFERED_VALIDATION_BYTES_MAX + 100_000);
         let b = BatchRef::parse(&batch).unwrap();
         let sum = b.open_produced(&ANY).unwrap();
         assert_eq!(sum.max_timestamp, 999 + i64::from(b.record_count()), "{codec:?}");
         assert!(
-            sum.plain_bytes > OPENED_WHOLE_BYTES_MAX as u64 && !sum.odd && sum.blamed.is_empty(),
+            sum.plain_bytes > BUFFERED_VALIDATION_BYTES_MAX as u64 && !sum.odd && sum.blamed.is_empty(),
             "{codec:?}"
         );
         if codec == Codec::None {
             continue;
         }
-        let small = ProducedRules { bytes_max: OPENED_WHOLE_BYTES_MAX + 50_000, ..ANY };
+        let small = ProducedRules { bytes_max: BUFFERED_VALIDATION_BYTES_MAX + 50_000, ..ANY };
         let opened = b.open_produced(&small);
         assert!(
             matches!(opened, Err((BatchError::TooLarge { max }, None)) if max == small.bytes_max),

@@ -393,9 +393,9 @@ impl Image {
 fn check_one(resource: &Resource, name: &str, value: &str) -> Result<String, Error> {
     let row = row_of(resource, name)?;
     if let Resource::Broker(id) = resource
-        && !row.live
+        && !row.dynamic
     {
-        let of_one_broker = broker::live_of_listener(name).is_some();
+        let of_one_broker = broker::parse_dynamic_listener_property(name).is_some();
         let where_to = if of_one_broker { "at default cluster level" } else { "dynamically" };
         if !of_one_broker || id.is_empty() {
             return Err(refuse(
@@ -411,7 +411,7 @@ fn row_of(resource: &Resource, name: &str) -> Result<&'static Property, Error> {
     match resource {
         Resource::Topic(_) => topic_row(name),
         Resource::Broker(_) => broker::find(name)
-            .or_else(|| broker::of_listener(name).map(|(.., p)| p))
+            .or_else(|| broker::parse_listener_property(name).map(|(.., p)| p))
             .ok_or_else(|| invalid_config(format!("Unknown broker config name: {name}"))),
     }
 }

@@ -213,14 +213,14 @@ pub const ROWS: &[Property] = &[
         "2147483647",
         "Connections accepted in a second; those above it wait.",
     )
-    .live(),
+    .dynamic(),
     row(
         "max.connections",
         Kind::Int(0, INT_MAX),
         "10000",
         "Connections at a time. Kafka's default has no bound; this one has.",
     )
-    .live(),
+    .dynamic(),
     row(
         "max.connections.per.ip",
         Kind::Int(0, INT_MAX),
@@ -228,7 +228,7 @@ pub const ROWS: &[Property] = &[
         "Connections at a time from one IPv4 address or one IPv6 network of 64 bits. Kafka's \
          default has no bound; this one has.",
     )
-    .live(),
+    .dynamic(),
     row(
         "max.connections.per.ip.overrides",
         Kind::List,
@@ -236,7 +236,7 @@ pub const ROWS: &[Property] = &[
         "Addresses (or host names) with a bound of their own in the place of \
          max.connections.per.ip: ADDRESS:NUMBER, comma-separated.",
     )
-    .live(),
+    .dynamic(),
     row(
         "queued.max.request.bytes",
         Kind::Int(-1, MAX),

@@ -29,7 +29,7 @@ pub const ROWS: &[Property] = &[
         "fsync",
         "The default of topics that do not set wellhead.durability.",
     )
-    .live(),
+    .dynamic(),
     row(
         "wellhead.journal.bytes",
         Kind::Int(0, 1 << 40),
@@ -44,35 +44,35 @@ pub const ROWS: &[Property] = &[
         "-1",
         "The default of topics that do not set compression.gzip.level.",
     )
-    .live(),
+    .dynamic(),
     row(
         "compression.lz4.level",
         Kind::Int(1, 17),
         "9",
         "The default of topics that do not set compression.lz4.level.",
     )
-    .live(),
+    .dynamic(),
     row(
         "compression.type",
         Kind::OneOf(&["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"]),
         "producer",
         "The default of topics that do not set compression.type.",
     )
-    .live(),
+    .dynamic(),
     row(
         "compression.zstd.level",
         Kind::Int(-131_072, 22),
         "3",
         "The default of topics that do not set compression.zstd.level.",
     )
-    .live(),
+    .dynamic(),
     row(
         "log.cleaner.backoff.ms",
         Kind::Int(0, MAX),
         "15000",
         "How often logs are checked for compaction, in milliseconds.",
     )
-    .live(),
+    .dynamic(),
     row(
         "log.cleaner.dedupe.buffer.size",
         Kind::Int(1024, MAX),
@@ -85,7 +85,7 @@ pub const ROWS: &[Property] = &[
         "86400000",
         "The default of topics that do not set delete.retention.ms.",
     )
-    .live(),
+    .dynamic(),
     row("log.cleaner.enable", Kind::Bool, "true", "Whether logs are compacted."),
     row(
         "log.cleaner.max.compaction.lag.ms",
@@ -93,49 +93,49 @@ pub const ROWS: &[Property] = &[
         "9223372036854775807",
         "The default of topics that do not set max.compaction.lag.ms.",
     )
-    .live(),
+    .dynamic(),
     row(
         "log.cleaner.io.max.bytes.per.second",
         Kind::Float(1.0, f64::MAX),
         "1.7976931348623157E308",
         "Compaction reads and writes at most so many bytes a second, over all logs.",
     )
-    .live(),
+    .dynamic(),
     row(
         "log.cleaner.min.cleanable.ratio",
         Kind::Float(0.0, 1.0),
         "0.5",
         "The default of topics that do not set min.cleanable.dirty.ratio.",
     )
-    .live(),
+    .dynamic(),
     row(
         "log.cleaner.min.compaction.lag.ms",
         Kind::Int(0, MAX),
         "0",
         "The default of topics that do not set min.compaction.lag.ms.",
     )
-    .live(),
+    .dynamic(),
     row(
         "log.cleanup.policy",
         Kind::ListOf(&["delete", "compact"]),
         "delete",
         "The default of topics that do not set cleanup.policy.",
     )
-    .live(),
+    .dynamic(),
     row(
         "log.flush.interval.messages",
         Kind::Int(1, MAX),
         "9223372036854775807",
         "The default of topics that do not set flush.messages.",
     )
-    .live(),
+    .dynamic(),
     row(
         "log.flush.interval.ms",
         Kind::Int(0, MAX),
         "9223372036854775807",
         "The default of topics that do not set flush.ms.",
     )
-    .live(),
+    .dynamic(),
     row(
         "log.flush.offset.checkpoint.interval.ms",
         Kind::Int(0, INT_MAX),
@@ -148,21 +148,21 @@ pub const ROWS: &[Property] = &[
         "4096",
         "The default of topics that do not set index.interval.bytes.",
     )
-    .live(),
+    .dynamic(),
     row(
         "log.index.size.max.bytes",
         Kind::Int(4, INT_MAX),
         "10485760",
         "The default of topics that do not set segment.index.bytes.",
     )
-    .live(),
+    .dynamic(),
     row(
         "log.local.retention.bytes",
         Kind::Int(-2, MAX),
         "-2",
         "The default of topics that do not set local.retention.bytes.",
     )
-    .live()
+    .dynamic()
     .without_effect(),
     row(
         "log.local.retention.ms",
@@ -170,7 +170,7 @@ pub const ROWS: &[Property] = &[
         "-2",
         "The default of topics that do not set local.retention.ms.",
     )
-    .live()
+    .dynamic()
     .without_effect(),
     row(
         "log.message.timestamp.after.max.ms",
@@ -178,28 +178,28 @@ pub const ROWS: &[Property] = &[
         "3600000",
         "The default of topics that do not set message.timestamp.after.max.ms.",
     )
-    .live(),
+    .dynamic(),
     row(
         "log.message.timestamp.before.max.ms",
         Kind::Int(0, MAX),
         "9223372036854775807",
         "The default of topics that do not set message.timestamp.before.max.ms.",
     )
-    .live(),
+    .dynamic(),
     row(
         "log.message.timestamp.type",
         Kind::OneOf(&["createtime=CreateTime", "logappendtime=LogAppendTime"]),
         "CreateTime",
         "The default of topics that do not set message.timestamp.type.",
     )
-    .live(),
+    .dynamic(),
     row(
         "log.preallocate",
         Kind::Bool,
         "false",
         "The default of topics that do not set preallocate.",
     )
-    .live()
+    .dynamic()
     .without_effect(),
     row(
         "log.retention.bytes",
@@ -207,7 +207,7 @@ pub const ROWS: &[Property] = &[
         "-1",
         "The default of topics that do not set retention.bytes.",
     )
-    .live(),
+    .dynamic(),
     row(
         "log.retention.check.interval.ms",
         Kind::Int(1, MAX),
@@ -232,7 +232,7 @@ pub const ROWS: &[Property] = &[
         "",
         "As log.retention.minutes in milliseconds; goes before it.",
     )
-    .live(),
+    .dynamic(),
     row(
         "log.roll.hours",
         Kind::Int(1, INT_MAX),
@@ -251,23 +251,23 @@ pub const ROWS: &[Property] = &[
         "",
         "As log.roll.jitter.hours in milliseconds; goes before it.",
     )
-    .live(),
+    .dynamic(),
     row("log.roll.ms", Kind::Int(1, MAX), "", "As log.roll.hours in milliseconds; goes before it.")
-        .live(),
+        .dynamic(),
     row(
         "log.segment.bytes",
         Kind::Int(crate::limits::SEGMENT_BYTES_MIN, INT_MAX),
         "1073741824",
         "The default of topics that do not set segment.bytes.",
     )
-    .live(),
+    .dynamic(),
     row(
         "log.segment.delete.delay.ms",
         Kind::Int(0, MAX),
         "60000",
         "The default of topics that do not set file.delete.delay.ms.",
     )
-    .live()
+    .dynamic()
     .without_effect(),
     row(
         "message.max.bytes",
@@ -275,28 +275,28 @@ pub const ROWS: &[Property] = &[
         "1048588",
         "The default of topics that do not set max.message.bytes.",
     )
-    .live(),
+    .dynamic(),
     row(
         "min.insync.replicas",
         Kind::Int(1, INT_MAX),
         "1",
         "The default of topics that do not set min.insync.replicas.",
     )
-    .live(),
+    .dynamic(),
     row(
         "num.recovery.threads.per.data.dir",
         Kind::Int(1, 1024),
         "2",
         "Threads that recover partitions after an unclean stop.",
     )
-    .live(),
+    .dynamic(),
     row(
         "unclean.leader.election.enable",
         Kind::Bool,
         "false",
         "The default of topics that do not set unclean.leader.election.enable.",
     )
-    .live(),
+    .dynamic(),
     row(
         "auto.leader.rebalance.enable",
         Kind::Bool,
@@ -310,14 +310,14 @@ pub const ROWS: &[Property] = &[
         "How fast a node of a cluster reads its replicas to verify their checksums; 0 disables \
          the scrub.",
     )
-    .live(),
+    .dynamic(),
     row(
         "wellhead.scrub.interval.ms",
         Kind::Int(1, i64::MAX),
         "86400000",
         "The pause between two passes of the scrub, in milliseconds.",
     )
-    .live(),
+    .dynamic(),
     // Kafka's tool that moves partitions sets and removes these.
     row(
         "follower.replication.throttled.rate",
@@ -326,7 +326,7 @@ pub const ROWS: &[Property] = &[
         "Bytes a second that this node takes for its replicas in \
          follower.replication.throttled.replicas which are not in sync.",
     )
-    .live(),
+    .dynamic(),
     row(
         "leader.replication.throttled.rate",
         Kind::Int(0, MAX),
@@ -334,14 +334,14 @@ pub const ROWS: &[Property] = &[
         "Bytes a second that this node gives to replicas not in sync, for its partitions in \
          leader.replication.throttled.replicas.",
     )
-    .live(),
+    .dynamic(),
     row(
         "replica.alter.log.dirs.io.max.bytes.per.second",
         Kind::Int(0, MAX),
         "9223372036854775807",
         "Without effect with one directory.",
     )
-    .live()
+    .dynamic()
     .without_effect(),
     // Producers and fetches.
     row(
@@ -368,7 +368,7 @@ pub const ROWS: &[Property] = &[
         "86400000",
         "An idempotent producer is forgotten after this long without an append, in milliseconds.",
     )
-    .live(),
+    .dynamic(),
     // Groups.
     row(
         "group.coordinator.rebalance.protocols",

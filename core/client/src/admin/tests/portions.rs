@@ -2,10 +2,10 @@
 
 use super::*;
 use wellhead_base::limits::{
-    ELEMENTS_ASKED_MAX, METADATA_RECORDS_PER_REQUEST_MAX, REQUEST_ELEMENTS_MAX,
+    CLIENT_REQUEST_ELEMENTS_MAX, METADATA_RECORDS_PER_REQUEST_MAX, REQUEST_ELEMENTS_MAX,
 };
 
-const MANY: usize = 2 * ELEMENTS_ASKED_MAX + 5;
+const MANY: usize = 2 * CLIENT_REQUEST_ELEMENTS_MAX + 5;
 
 #[test]
 fn offsets_of_many_partitions_are_asked_for_in_several_requests() {
@@ -52,7 +52,7 @@ fn offsets_of_a_group_are_committed_and_fetched_in_several_requests() {
     let rows = s.admin.alter_group_offsets("g", &offsets, LONG).unwrap();
     assert_eq!(
         (s.asked().len(), rows.iter().filter(|r| r.error.is_some()).count()),
-        (3, ELEMENTS_ASKED_MAX)
+        (3, CLIENT_REQUEST_ELEMENTS_MAX)
     );
 
     let s = script::<OffsetFetchRequest>(1, |_, _, _, r| {

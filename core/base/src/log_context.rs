@@ -12,10 +12,10 @@ use std::task::{Context, Poll};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Speaker(u64);
 
-pub const NOBODY: Speaker = Speaker(0);
+pub const NO_CLIENT: Speaker = Speaker(0);
 
 thread_local! {
-    static CURRENT: Cell<Speaker> = const { Cell::new(NOBODY) };
+    static CURRENT: Cell<Speaker> = const { Cell::new(NO_CLIENT) };
 }
 
 impl Speaker {
@@ -29,8 +29,8 @@ impl Speaker {
         CURRENT.get()
     }
     /// `work`, in whose turns this one speaks.
-    pub fn says<T>(self, work: impl Future<Output = T> + Send + 'static) -> Says<T> {
-        Says { who: self, work: Box::pin(work) }
+    pub fn scope<T>(self, work: impl Future<Output = T> + Send + 'static) -> Scoped<T> {
+        Scoped { context: self, work: Box::pin(work) }
     }
 }
 
@@ -41,23 +41,23 @@ impl Default for Speaker {
 }
 
 /// See [`Speaker::says`].
-pub struct Says<T> {
-    who: Speaker,
+pub struct Scoped<T> {
+    context: Speaker,
     work: Pin<Box<dyn Future<Output = T> + Send>>,
 }
 
 /// Gives the word back, also after a panic.
-struct Turn(Speaker);
-impl Drop for Turn {
+struct RestoreGuard(Speaker);
+impl Drop for RestoreGuard {
     fn drop(&mut self) {
         CURRENT.set(self.0);
     }
 }
 
-impl<T> Future for Says<T> {
+impl<T> Future for Scoped<T> {
     type Output = T;
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<T> {
-        let _turn = Turn(CURRENT.replace(self.who));
+        let _turn = RestoreGuard(CURRENT.replace(self.context));
         self.work.as_mut().poll(cx)
     }
 }
@@ -71,11 +71,11 @@ mod tests {
     #[test]
     fn a_task_speaks_for_its_client_and_only_in_its_turns() {
         let (a, b) = (Speaker::new(), Speaker::new());
-        let inner = b.says(async { Speaker::current() });
+        let inner = b.scope(async { Speaker::current() });
         let outer =
-            pin!(a.says(async move { (Speaker::current(), inner.await, Speaker::current()) }));
+            pin!(a.scope(async move { (Speaker::current(), inner.await, Speaker::current()) }));
         let done = outer.poll(&mut Context::from_waker(Waker::noop()));
         assert_eq!(done, Poll::Ready((a, b, a)));
-        assert_eq!(Speaker::current(), NOBODY);
+        assert_eq!(Speaker::current(), NO_CLIENT);
     }
 }
