@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinHandle;
 use wellhead_base::env::{Clock, OpenMode, Rng};
-use wellhead_broker::cluster::Spot;
+use wellhead_broker::cluster::AdvertisedEndpoint;
 use wellhead_broker::config::Config;
 use wellhead_broker::node::NodeService;
 use wellhead_broker::{Blocking, Env, Node};
@@ -137,11 +137,11 @@ impl Machine {
             Config::read(plan.properties.iter().cloned().chain(own)).map_err(|e| text(&e))?;
         if let Some(cluster) = cluster {
             let others = (0..plan.nodes).filter(|o| *o != self.slot);
-            config.join = others.map(|o| Address::Tcp { host: host(o), port: PORT }).collect();
+            config.seeds = others.map(|o| Address::Tcp { host: host(o), port: PORT }).collect();
             let known = glance::meta_properties(&*self.disk.disk(), Path::new(DATA))
                 .map_err(|e| text(&e))?;
             if !known.contains_key("cluster.id") {
-                config.joins = Some(cluster.to_owned());
+                config.joining_cluster_id = Some(cluster.to_owned());
             }
         }
         let env = Env {
@@ -171,7 +171,7 @@ impl Machine {
             plan.sync_ms,
         ));
         let (starting, told, home) = (node.clone(), shared.clone(), name.clone());
-        let spot = Spot {
+        let spot = AdvertisedEndpoint {
             listener: "PLAINTEXT".into(),
             host: Some(host(self.slot)),
             port: PORT,

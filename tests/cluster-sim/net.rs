@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex};
 use tokio::sync::mpsc::error::{TryRecvError, TrySendError};
 use tokio::sync::{mpsc, oneshot};
 use wellhead_base::env::Rng;
-use wellhead_broker::cluster::Dial;
+use wellhead_broker::cluster::Dialer;
 use wellhead_net::in_process::{ClientEnd, QUEUE_MAX};
 use wellhead_net::{Address, Connection, Frame, NetError, tls};
 
@@ -36,7 +36,7 @@ pub struct Wire {
     pub dialings: Arc<Mutex<Vec<Dialing>>>,
 }
 
-impl Dial for Wire {
+impl Dialer for Wire {
     fn dial(
         &self,
         to: &Address,

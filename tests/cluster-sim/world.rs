@@ -393,8 +393,8 @@ impl World {
                 self.looked[slot][i] = 0;
                 continue;
             };
-            let standing = held.standing();
-            if standing.leads() {
+            let standing = held.leader_state();
+            if standing.is_leader() {
                 part.leads(standing.leader_epoch(), slot)?;
                 let image = node.metadata.image();
                 // What a leader shows is synced on its whole ISR, unless a disk has lost it since.
@@ -418,14 +418,14 @@ impl World {
                 }
                 let alone =
                     image.partition(&part.topic, part.index).is_some_and(|p| p.isr.len() < 2);
-                if part.topic == TOPICS[0].0 && alone && standing.enough() {
+                if part.topic == TOPICS[0].0 && alone && standing.has_min_isr() {
                     return Err(format!(
                         "{}: acks=all works below min.insync.replicas",
                         part.name()
                     ));
                 }
             }
-            let now = (held.log.ends().map_or(0, |e| e.appended), standing.leads());
+            let now = (held.log.ends().map_or(0, |e| e.appended), standing.is_leader());
             let before = std::mem::replace(&mut self.ends[slot][i], now);
             if now.0 < before.0 || now.1 != before.1 {
                 let (at, name, epoch) = (self.now_ms, part.name(), standing.leader_epoch());

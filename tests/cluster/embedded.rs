@@ -127,7 +127,7 @@ fn a_node_whose_disk_is_gone_ends_and_others_take_over() {
     let quorum = nodes.life(controller).node().cluster().expect("a member").quorum.clone();
     wellhead_net::runtime()
         .expect("a runtime")
-        .block_on(quorum.hand_over())
+        .block_on(quorum.transfer_leadership())
         .expect("another one leads");
     let why = until("the end of the node", || nodes.life(lost).failure());
     assert!(why.message().contains("cluster leave --node"), "{why}");
@@ -208,5 +208,5 @@ fn a_directory_joins_what_its_token_says_or_is_left_alone() {
     // It knows the others by itself when it comes again.
     node.stop();
     let node = Broker::start(disk.path(), [("listeners", "127.0.0.1:0")]).expect("a member");
-    until("it takes part", || node.node().cluster().filter(|c| c.epoch() >= 0));
+    until("it takes part", || node.node().cluster().filter(|c| c.broker_epoch() >= 0));
 }

@@ -17,7 +17,7 @@ use tokio::runtime::Runtime;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use wellhead_base::env::{Clock, Rng};
-use wellhead_broker::cluster::Sockets;
+use wellhead_broker::cluster::TcpDialer;
 use wellhead_broker::config::Config;
 use wellhead_broker::node::NodeService;
 use wellhead_broker::{Blocking, Env, Node};
@@ -178,7 +178,7 @@ impl World {
             blocking: Blocking::Inline,
             commit: CommitMode::Manual,
             open_files: 256,
-            dial: Arc::new(Sockets),
+            dial: Arc::new(TcpDialer),
         };
         let config = Config::read(self.plan.properties.iter().map(|(k, v)| (k, v)))
             .map_err(|e| Stop::Broken(e.to_string()))?;

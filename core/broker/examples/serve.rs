@@ -17,7 +17,7 @@ fn main() {
         }
     };
     println!("{}", broker.bootstrap_servers());
-    let (tell, told) = std::sync::mpsc::channel();
+    let (tell, response) = std::sync::mpsc::channel();
     let runtime = wellhead_net::runtime().expect("the broker runs on it");
     runtime.spawn(async move {
         use tokio::signal::unix::{SignalKind, signal};
@@ -31,7 +31,7 @@ fn main() {
         }
         let _ = tell.send(());
     });
-    let _ = told.recv();
+    let _ = response.recv();
     if let Err(e) = broker.close() {
         eprintln!("{e}");
         std::process::exit(1);

@@ -3,13 +3,13 @@
 //! member. Does not own: who votes (`cluster::voters`), authentication (`contact`).
 
 use crate::cluster::join::{
-    Applicant, JoinRequest, JoinResponse, Moved, addresses, copy_refusal, find_running,
+    Applicant, JoinRequest, JoinResponse, AddressChanges, addresses, copy_refusal, find_running,
     inter_broker, member, shared_settings,
 };
-use crate::cluster::{Cluster, ca, possible, rotation, voters};
-use crate::contact::hello::Me;
-use crate::contact::links::Place;
-use crate::listeners::Spot;
+use crate::cluster::{Cluster, ca, check_supported, rotation, voters};
+use crate::inter_broker::handshake::NodeCredentials;
+use crate::inter_broker::links::NodeAddress;
+use crate::listeners::AdvertisedEndpoint;
 use crate::node::{Node, ReservedId};
 use bytes::Bytes;
 use futures_core::future::BoxFuture;
@@ -32,7 +32,7 @@ impl Node {
         let node = self.clone();
         Box::pin(async move {
             let response = match serde_json::from_slice(&request) {
-                Ok(request) => node.answer(&peer, request).await,
+                Ok(request) => node.handle_join(&peer, request).await,
                 Err(e) => Err(Error::invalid_arg(format!(
                     "this node cannot read what a node of another version asks: {e}"
                 ))),
@@ -45,14 +45,14 @@ impl Node {
         })
     }
 
-    async fn answer(self: &Arc<Self>, peer: &Peer, request: JoinRequest) -> Result<JoinResponse> {
+    async fn handle_join(self: &Arc<Self>, peer: &Peer, request: JoinRequest) -> Result<JoinResponse> {
         let incarnation = self.incarnation.to_string();
         if rotation::is_revoked(self, peer) {
             return Ok(JoinResponse::wait(rotation::REVOKED));
         }
         match request {
             JoinRequest::Identify => Ok(JoinResponse::Running { incarnation }),
-            JoinRequest::GetCa { create } => self.blocking.in_place(|| ca::answer(self, create)),
+            JoinRequest::GetCa { create } => self.blocking.in_place(|| ca::handle_get_ca(self, create)),
             JoinRequest::RotationStatus => self.rotation_status().await,
             JoinRequest::Rotate { phase, secret } => {
                 self.blocking.in_place(|| rotation::apply(&self.membership, phase, &secret))?;
@@ -73,12 +73,12 @@ impl Node {
             JoinRequest::Admit(applicant) => {
                 self.admit(&*self.cluster_for(peer).await?, peer, &applicant).await
             }
-            JoinRequest::AssignId { node, preferred, spots } => {
+            JoinRequest::AssignId { node, preferred, spots: endpoints } => {
                 let cluster = self.cluster_for(peer).await?;
                 if let Some(redirect) = self.redirect(&cluster, peer) {
                     return Ok(redirect);
                 }
-                let applicant = member(-1, TopicId::ZERO, &seen_from(&spots, &peer.remote));
+                let applicant = member(-1, TopicId::ZERO, &resolve_wildcards(&endpoints, &peer.remote));
                 let node = self.assign_id(&cluster, node, preferred, &applicant).await?;
                 Ok(JoinResponse::Assigned { cluster: self.dirs.cluster_id().to_owned(), node })
             }
@@ -87,7 +87,7 @@ impl Node {
 
     async fn rotation_status(self: &Arc<Self>) -> Result<JoinResponse> {
         let entry = |m: &Member| {
-            (m.node_id, Place::of_member(m).addresses.iter().filter_map(spot).collect())
+            (m.node_id, NodeAddress::of_member(m).addresses.iter().filter_map(endpoint_of).collect())
         };
         let members = match self.cluster() {
             _ if self.membership.starting() => {
@@ -96,32 +96,32 @@ impl Node {
             Some(cluster) => cluster.quorum.status().members().map(entry).collect(),
             None => Vec::new(),
         };
-        let under_way = Me::of(self).await?.is_some_and(|me| me.alternate.is_some());
+        let under_way = NodeCredentials::of(self).await?.is_some_and(|me| me.alternate.is_some());
         Ok(JoinResponse::Rotation { node: self.node_id(), under_way, members })
     }
 
     async fn cluster_for(self: &Arc<Self>, peer: &Peer) -> Result<Arc<Cluster>> {
         match self.cluster() {
             Some(cluster) => Ok(cluster.clone()),
-            None if self.member() || self.spots().is_empty() => {
+            None if self.member() || self.endpoints().is_empty() => {
                 Err(Error::new(Code::NOT_CONTROLLER, "the node there is still starting"))
             }
-            None => self.become_first(peer).await,
+            None => self.found_cluster(peer).await,
         }
     }
 
     /// The response of a node that cannot decide; None on a controller that a majority follows.
     fn redirect(&self, cluster: &Cluster, peer: &Peer) -> Option<JoinResponse> {
-        if cluster.is_controller() && cluster.quorum.followed() {
+        if cluster.is_controller() && cluster.quorum.has_majority() {
             return None;
         }
-        let spots = seen_from(&self.spots(), &peer.local);
+        let endpoints = resolve_wildcards(&self.endpoints(), &peer.local);
         let moved = cluster
-            .moves(inter_broker(&spots, self.config.inter_broker_listener.as_deref()).to_vec());
-        Some(match cluster.quorum.leader().filter(|l| l.node_id != cluster.me) {
+            .address_changes(inter_broker(&endpoints, self.config.inter_broker_listener.as_deref()).to_vec());
+        Some(match cluster.quorum.leader().filter(|l| l.node_id != cluster.node_id) {
             Some(leader) => {
-                let spots = Place::of_member(&leader).addresses.iter().filter_map(spot).collect();
-                JoinResponse::Redirect { spots, moved }
+                let endpoints = NodeAddress::of_member(&leader).addresses.iter().filter_map(endpoint_of).collect();
+                JoinResponse::Redirect { spots: endpoints, moved }
             }
             None => JoinResponse::Wait {
                 why: "no node leads the cluster's metadata at the moment".to_owned(),
@@ -131,28 +131,28 @@ impl Node {
     }
 
     /// The first join: what this node has becomes the cluster's.
-    pub(crate) async fn become_first(self: &Arc<Self>, peer: &Peer) -> Result<Arc<Cluster>> {
+    pub(crate) async fn found_cluster(self: &Arc<Self>, peer: &Peer) -> Result<Arc<Cluster>> {
         if self.metadata.log_state().is_ok_and(|l| l.log_end == 0) {
             // A directory without any metadata would be taken for one that waits to be let in.
             self.command(|image, _| image.allocate_producer_ids()).await??;
         }
-        possible()?;
-        let turn = self.metadata.turn().await;
+        check_supported()?;
+        let guard = self.metadata.lock_commands().await;
         if let Some(cluster) = self.cluster() {
             return Ok(cluster.clone());
         }
-        let spots = seen_from(&self.spots(), &peer.local);
-        let for_nodes = inter_broker(&spots, self.config.inter_broker_listener.as_deref());
-        any_reachable(for_nodes, &peer.remote)?;
-        self.set_spots(spots.clone());
+        let endpoints = resolve_wildcards(&self.endpoints(), &peer.local);
+        let inter_broker_endpoints = inter_broker(&endpoints, self.config.inter_broker_listener.as_deref());
+        any_reachable(inter_broker_endpoints, &peer.remote)?;
+        self.set_endpoints(endpoints.clone());
         // First of all: a crash from here on leaves a member, which begins where it stopped.
         self.blocking
-            .in_place(|| self.dirs.join())
+            .in_place(|| self.dirs.mark_as_member())
             .map_err(|e| Error::new(e.code(), e.to_string()))?;
         let cluster =
-            Cluster::open(&self.membership, member(self.node_id(), self.directory_id, for_nodes))
+            Cluster::open(&self.membership, member(self.node_id(), self.directory_id, inter_broker_endpoints))
                 .await?;
-        drop(turn);
+        drop(guard);
         tracing::info!("this node is the first of cluster {}", self.dirs.cluster_id());
         cluster.start();
         Ok(cluster)
@@ -185,7 +185,7 @@ impl Node {
         reserved.retain(|r| r.until_ms > now_ms && (address.is_none() || r.address != address));
         taken.extend(reserved.iter().map(|r| r.id));
         // Apache Kafka's brokers choose their ids themselves.
-        let free = |id: &i32| !taken.contains(id) && !self.config.kafka.has(*id);
+        let free = |id: &i32| !taken.contains(id) && !self.config.kafka.contains(*id);
         let next = taken.iter().max().map_or(1, |id| id.saturating_add(1));
         let id = configured
             .or(preferred.filter(free))
@@ -215,8 +215,8 @@ impl Node {
             ));
         }
         if self.metadata.image().node(id).is_some_and(|b| !b.fenced) {
-            let why = format!("node {id} can be replaced once its session has expired");
-            return Err(Error::new(Code::REQUEST_TIMED_OUT, why));
+            let reason = format!("node {id} can be replaced once its session has expired");
+            return Err(Error::new(Code::REQUEST_TIMED_OUT, reason));
         }
         Ok(())
     }
@@ -227,12 +227,12 @@ impl Node {
         peer: &Peer,
         applicant: &Applicant,
     ) -> Result<JoinResponse> {
-        let fatal = |why: String| Ok(JoinResponse::Refused { why, fatal: true });
+        let fatal = |reason: String| Ok(JoinResponse::Refused { why: reason, fatal: true });
         let directory = TopicId::parse(&applicant.directory)
             .ok_or_else(|| Error::invalid_arg("the node's directory has no id"))?;
-        let (id, spots) = (applicant.node, seen_from(&applicant.spots, &peer.remote));
-        let for_nodes = inter_broker(&spots, applicant.inter_broker_listener.as_deref());
-        let new = member(id, directory, for_nodes);
+        let (id, endpoints) = (applicant.node, resolve_wildcards(&applicant.spots, &peer.remote));
+        let inter_broker_endpoints = inter_broker(&endpoints, applicant.inter_broker_listener.as_deref());
+        let new = member(id, directory, inter_broker_endpoints);
         let status = cluster.quorum.status();
         let recorded = status.members().find(|m| m.directory_id == directory);
         if let Some(other) = recorded.map(|m| m.node_id).filter(|other| *other != id) {
@@ -242,13 +242,13 @@ impl Node {
         }
         // Every node checks this, because each would send the original's traffic to the copy.
         if let Some(old) = recorded.filter(|old| **old != new)
-            && cluster.moved_to(old) != addresses(for_nodes)
+            && cluster.changed_addresses(old) != addresses(inter_broker_endpoints)
             && let Some(original) = original_of(cluster, old, applicant).await
         {
             return fatal(copy_refusal(id, &original));
         }
         if let Some(redirect) = self.redirect(cluster, peer) {
-            cluster.note_moves(Moved::from([(applicant.directory.clone(), for_nodes.to_vec())]));
+            cluster.record_address_changes(AddressChanges::from([(applicant.directory.clone(), inter_broker_endpoints.to_vec())]));
             return Ok(redirect);
         }
         let replaced = status.members().find(|m| m.node_id == id && m.directory_id != directory);
@@ -269,21 +269,21 @@ impl Node {
             }
         }
         if recorded != Some(&new) {
-            any_reachable(for_nodes, &peer.remote)?;
-            cluster.links.find(&addresses(for_nodes)).await.map_err(|why| {
+            any_reachable(inter_broker_endpoints, &peer.remote)?;
+            cluster.links.check_reachable(&addresses(inter_broker_endpoints)).await.map_err(|reason| {
                 Error::invalid_arg(format!(
-                    "the cluster cannot reach this node where it says that it is: {why}. Start it \
+                    "the cluster cannot reach this node where it says that it is: {reason}. Start it \
                      with --listen HOST:PORT, or advertised.listeners, where HOST is a name or \
                      address that the others reach"
                 ))
             })?;
-            cluster.quorum.add(new.clone()).await.map_err(refused)?;
+            cluster.quorum.add(new.clone()).await.map_err(quorum_error)?;
         }
-        let mut warnings = self.differences(applicant);
+        let mut warnings = self.config_mismatches(applicant);
         if let Some(old) = replaced {
             // The new directory is a learner: it has none of the old one's votes or log, and
             // `voters` promotes it once it has caught up.
-            cluster.quorum.remove(old).await.map_err(refused)?;
+            cluster.quorum.remove(old).await.map_err(quorum_error)?;
             let warning = format!(
                 "{new} replaces directory {}. Its replicas are refilled from the other nodes. A \
                  partition without another replica stays offline until its topic has \
@@ -295,11 +295,11 @@ impl Node {
             warnings.push(warning);
         }
         let remark = (!warnings.is_empty()).then(|| warnings.join(". "));
-        Ok(JoinResponse::Admitted { spots, remark })
+        Ok(JoinResponse::Admitted { spots: endpoints, remark })
     }
 
     /// Warnings on where the applicant's configuration differs from the controller's.
-    fn differences(&self, applicant: &Applicant) -> Vec<String> {
+    fn config_mismatches(&self, applicant: &Applicant) -> Vec<String> {
         let mut warnings = Vec::new();
         for (name, ours) in shared_settings(&self.config) {
             if let Some(theirs) = applicant.settings.get(&name).filter(|value| **value != ours) {
@@ -311,8 +311,8 @@ impl Node {
                 ));
             }
         }
-        let missing = |ours: &Spot| applicant.spots.iter().all(|s| s.listener != ours.listener);
-        warnings.extend(self.spots().into_iter().find(missing).map(|ours| {
+        let missing = |ours: &AdvertisedEndpoint| applicant.spots.iter().all(|s| s.listener != ours.listener);
+        warnings.extend(self.endpoints().into_iter().find(missing).map(|ours| {
             format!(
                 "clients that come by the listener {} of the other nodes do not see this one, \
                  which has none of that name: start it as the others are, with --tls and --login \
@@ -324,7 +324,7 @@ impl Node {
     }
 
     /// Takes out a node that was stopped and holds nothing, with its vote.
-    pub(crate) async fn take_out(&self, cluster: &Arc<Cluster>, id: i32) -> Result<()> {
+    pub(crate) async fn unregister_node(&self, cluster: &Arc<Cluster>, id: i32) -> Result<()> {
         let status = cluster.quorum.status();
         let member =
             status.voters.iter().chain(&status.learners).find(|m| m.node_id == id).cloned();
@@ -334,14 +334,14 @@ impl Node {
             done => done?,
         }
         let Some(member) = member else { return Ok(()) };
-        let there = self.metadata.image().nodes().filter(|b| b.active()).map(|b| b.id).collect();
-        voters::let_go(&cluster.quorum, &member, &there).await.map_err(refused)
+        let active = self.metadata.image().nodes().filter(|b| b.active()).map(|b| b.id).collect();
+        voters::remove_member(&cluster.quorum, &member, &active).await.map_err(quorum_error)
     }
 }
 
 /// Where a process with this member's directory answers.
 async fn running_at(cluster: &Cluster, member: &Member) -> Option<Address> {
-    let (links, place) = (cluster.links.as_guest(), Place::of_member(member));
+    let (links, place) = (cluster.links.as_guest(), NodeAddress::of_member(member));
     let found = find_running(&links, &place.addresses, |p| p.directory == member.directory_id);
     found.await.map(|(_, address)| address)
 }
@@ -368,19 +368,19 @@ fn is_loopback(host: &str) -> bool {
 }
 
 /// Other nodes need one listener that they can reach; the rest may be for local clients.
-fn any_reachable(spots: &[Spot], other: &Endpoint) -> Result<()> {
-    let mut why = "a node of a cluster listens somewhere".to_owned();
-    for spot in spots {
-        let Err(unreachable) = reachable(spot, other) else { return Ok(()) };
-        why = unreachable;
+fn any_reachable(endpoints: &[AdvertisedEndpoint], other: &Endpoint) -> Result<()> {
+    let mut reason = "a node of a cluster listens somewhere".to_owned();
+    for endpoint in endpoints {
+        let Err(unreachable) = reachable(endpoint, other) else { return Ok(()) };
+        reason = unreachable;
     }
     Err(Error::invalid_arg(format!(
-        "{why}. Start that node with --listen HOST:PORT, where HOST is a name or address that the \
+        "{reason}. Start that node with --listen HOST:PORT, where HOST is a name or address that the \
          others reach"
     )))
 }
 
-fn refused(e: wellhead_quorum::Refused) -> Error {
+fn quorum_error(e: wellhead_quorum::Refused) -> Error {
     let code = match e {
         wellhead_quorum::Refused::NotLeader(_) | wellhead_quorum::Refused::Unknown(_) => {
             Code::NOT_CONTROLLER
@@ -391,15 +391,15 @@ fn refused(e: wellhead_quorum::Refused) -> Error {
     Error::new(code, e.to_string())
 }
 
-fn spot(a: &Address) -> Option<Spot> {
+fn endpoint_of(a: &Address) -> Option<AdvertisedEndpoint> {
     match a {
-        Address::Tcp { host, port } => Some(Spot {
+        Address::Tcp { host, port } => Some(AdvertisedEndpoint {
             listener: "PLAINTEXT".to_owned(),
             host: Some(host.clone()),
             port: *port,
             protocol: 0,
         }),
-        Address::Tls { host, port } => Some(Spot {
+        Address::Tls { host, port } => Some(AdvertisedEndpoint {
             listener: "SSL".to_owned(),
             host: Some(host.clone()),
             port: *port,
@@ -411,26 +411,26 @@ fn spot(a: &Address) -> Option<Spot> {
 
 /// The listeners with the host filled in where a node listens on every address: the one by which it
 /// and `end`, its side of the connection, are connected.
-fn seen_from(spots: &[Spot], end: &Endpoint) -> Vec<Spot> {
+fn resolve_wildcards(endpoints: &[AdvertisedEndpoint], end: &Endpoint) -> Vec<AdvertisedEndpoint> {
     let host = match end {
         Endpoint::Tcp(a) => Some(a.ip().to_canonical().to_string()),
         Endpoint::Embedded(_) => None,
     };
     let fill =
-        |s: &Spot| Some(Spot { host: Some(s.host.clone().or_else(|| host.clone())?), ..s.clone() });
-    spots.iter().filter_map(fill).collect()
+        |s: &AdvertisedEndpoint| Some(AdvertisedEndpoint { host: Some(s.host.clone().or_else(|| host.clone())?), ..s.clone() });
+    endpoints.iter().filter_map(fill).collect()
 }
 
 /// A node that tells a loopback address is found by this machine alone.
-fn reachable(spot: &Spot, other: &Endpoint) -> std::result::Result<(), String> {
-    let far = match other {
+fn reachable(endpoint: &AdvertisedEndpoint, other: &Endpoint) -> std::result::Result<(), String> {
+    let is_remote = match other {
         Endpoint::Tcp(a) => !a.ip().to_canonical().is_loopback(),
         Endpoint::Embedded(_) => false,
     };
-    match &spot.host {
-        Some(host) if far && is_loopback(host) => Err(format!(
+    match &endpoint.host {
+        Some(host) if is_remote && is_loopback(host) => Err(format!(
             "a node says that it is at {host}:{}, where only its own machine finds it",
-            spot.port
+            endpoint.port
         )),
         _ => Ok(()),
     }
@@ -442,7 +442,7 @@ mod tests {
 
     #[test]
     fn a_node_on_every_address_is_where_its_connection_comes_from() {
-        let spot = |host: Option<&str>| Spot {
+        let endpoint = |host: Option<&str>| AdvertisedEndpoint {
             listener: "PLAINTEXT".into(),
             host: host.map(str::to_owned),
             port: 9092,
@@ -450,19 +450,19 @@ mod tests {
         };
         let from = |text: &str| Endpoint::Tcp(text.parse().unwrap());
         assert_eq!(
-            seen_from(&[spot(None)], &from("[::ffff:10.0.0.2]:4000")),
-            [spot(Some("10.0.0.2"))]
+            resolve_wildcards(&[endpoint(None)], &from("[::ffff:10.0.0.2]:4000")),
+            [endpoint(Some("10.0.0.2"))]
         );
         assert_eq!(
-            seen_from(&[spot(Some("a.example"))], &from("10.0.0.2:4000")),
-            [spot(Some("a.example"))]
+            resolve_wildcards(&[endpoint(Some("a.example"))], &from("10.0.0.2:4000")),
+            [endpoint(Some("a.example"))]
         );
-        assert!(seen_from(&[spot(None)], &Endpoint::Embedded("d".into())).is_empty());
+        assert!(resolve_wildcards(&[endpoint(None)], &Endpoint::Embedded("d".into())).is_empty());
     }
 
     #[test]
     fn a_loopback_address_is_refused_where_the_other_side_is_not_on_this_machine() {
-        let at = |host: &str| Spot {
+        let at = |host: &str| AdvertisedEndpoint {
             listener: "PLAINTEXT".into(),
             host: Some(host.into()),
             port: 9092,

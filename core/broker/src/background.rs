@@ -3,11 +3,11 @@
 //! itself runs on a thread that may block, one partition after the other, so that it never takes
 //! more than one core from the clients.
 
-use crate::cluster::keepers::Keepers;
-use crate::config::{int_now, log_config, millis_now, text_now};
-use crate::login::owner;
+use crate::cluster::quorum::MetadataQuorum;
+use crate::config::{dynamic_int, log_config, dynamic_millis, dynamic_text};
+use crate::authentication::owner;
 use crate::node::Node;
-use crate::security::Door;
+use crate::security::ListenerSecurity;
 use std::collections::HashSet;
 use std::path::Path;
 use std::sync::{Arc, Weak};
@@ -19,7 +19,7 @@ use wellhead_quorum::QUORUM_TOPIC;
 use wellhead_state::image::{METADATA_TOPIC, OFFSETS_TOPIC};
 
 /// Files with keys and certificates are looked at so often.
-const KEYS_LOOK: Duration = Duration::from_secs(10);
+const KEY_RELOAD_INTERVAL: Duration = Duration::from_secs(10);
 /// How often the scrub checks whether a pass is due, and how much it reads at once.
 const SCRUB_CHECK: Duration = Duration::from_secs(2);
 const SCRUB_STEP_BYTES: u64 = 1 << 20;
@@ -42,18 +42,18 @@ pub fn start(node: &Arc<Node>) -> Vec<JoinHandle<()>> {
         })
     };
     let mut tasks =
-        vec![every(retention_period, retain), node.runtime.spawn(keep_fresh(Arc::downgrade(node)))];
+        vec![every(retention_period, apply_retention), node.runtime.spawn(reload_keys(Arc::downgrade(node)))];
     if node.config.bool("log.cleaner.enable") {
-        tasks.push(node.runtime.spawn(compactions(node.clone())));
+        tasks.push(node.runtime.spawn(run_log_cleaner(node.clone())));
     }
     tasks.push(node.runtime.spawn(scrub(node.clone())));
-    say_strays(node);
+    warn_stray_partitions(node);
     report_missing(node);
     // A member tells its controller (`cluster::places`).
-    if node.dirs.several() && !node.member() {
+    if node.dirs.is_jbod() && !node.member() {
         let noting = node.clone();
         tasks.push(node.runtime.spawn(async move {
-            if let Err(e) = noting.note_places().await {
+            if let Err(e) = noting.record_dir_assignments().await {
                 tracing::warn!("which directory has which partition could not be noted: {e}");
             }
         }));
@@ -62,7 +62,7 @@ pub fn start(node: &Arc<Node>) -> Vec<JoinHandle<()>> {
         node.set_recovering(true);
         let (blocking, threads) = (
             node.clone(),
-            int_now(&node.config, &node.metadata.image(), "num.recovery.threads.per.data.dir")
+            dynamic_int(&node.config, &node.metadata.image(), "num.recovery.threads.per.data.dir")
                 .max(1) as usize,
         );
         tasks.push(node.spawn_blocking(move || {
@@ -82,12 +82,12 @@ fn retention_period(node: &Node) -> Duration {
 }
 
 fn compaction_period(node: &Node) -> Duration {
-    millis_now(&node.config, &node.metadata.image(), "log.cleaner.backoff.ms")
+    dynamic_millis(&node.config, &node.metadata.image(), "log.cleaner.backoff.ms")
 }
 
 /// Directories of partitions that no topic has: left by a deletion that a crash cut short, or the
 /// metadata is not theirs. They are kept, since the second case would lose data.
-fn say_strays(node: &Node) {
+fn warn_stray_partitions(node: &Node) {
     let image = node.metadata.image();
     let known = |topic: &str, partition: i32| {
         topic == METADATA_TOPIC
@@ -155,7 +155,7 @@ fn logs(node: &Node, wanted: impl Fn(&LogConfig) -> bool) -> Vec<Arc<PartitionLo
         .collect()
 }
 
-fn retain(node: &Node) {
+fn apply_retention(node: &Node) {
     for log in logs(node, |_| true) {
         if node.stopping() {
             return;
@@ -182,7 +182,7 @@ fn retain(node: &Node) {
 
 /// Compacts what is due, one log after the other, at the pace of
 /// `log.cleaner.io.max.bytes.per.second`.
-async fn compactions(node: Arc<Node>) {
+async fn run_log_cleaner(node: Arc<Node>) {
     loop {
         tokio::time::sleep(compaction_period(&node).max(Duration::from_millis(10))).await;
         let finding = node.clone();
@@ -197,12 +197,12 @@ async fn compactions(node: Arc<Node>) {
                 // A failed join is a panic in one partition's work; the others go on.
                 let done = node.spawn_blocking(move || compact(&working, &log)).await;
                 let (bytes, left) = done.unwrap_or((0, false));
-                let rate = text_now(
+                let rate = dynamic_text(
                     &node.config,
                     &node.metadata.image(),
                     "log.cleaner.io.max.bytes.per.second",
                 );
-                let pause = pause(bytes, rate.parse().unwrap_or(f64::MAX));
+                let pause = throttle_time(bytes, rate.parse().unwrap_or(f64::MAX));
                 if !pause.is_zero() {
                     tokio::time::sleep(pause).await;
                 }
@@ -214,7 +214,7 @@ async fn compactions(node: Arc<Node>) {
 
 /// Verifies a cluster member's logs at the pace of `wellhead.scrub.bytes.per.second`.
 async fn scrub(node: Arc<Node>) {
-    let setting = |name| int_now(&node.config, &node.metadata.image(), name).max(0) as u64;
+    let setting = |name| dynamic_int(&node.config, &node.metadata.image(), name).max(0) as u64;
     let mut finished: Option<Instant> = None;
     loop {
         let interval = Duration::from_millis(setting("wellhead.scrub.interval.ms"));
@@ -243,7 +243,7 @@ async fn scrub(node: Arc<Node>) {
                 let Ok((Ok(Some(bytes)), next)) = step.await else { break };
                 cursor = next;
                 node.repairs.scrubbed_bytes.add(bytes);
-                tokio::time::sleep(pause(bytes, rate as f64)).await;
+                tokio::time::sleep(throttle_time(bytes, rate as f64)).await;
             }
         }
         finished = Some(Instant::now());
@@ -252,7 +252,7 @@ async fn scrub(node: Arc<Node>) {
 
 /// Snapshots keep these files small, so they are read in one step.
 async fn scrub_metadata(node: &Node) {
-    let Some(Keepers::Ours(quorum)) = node.cluster().map(|c| &*c.quorum) else { return };
+    let Some(MetadataQuorum::Native(quorum)) = node.cluster().map(|c| &*c.quorum) else { return };
     match quorum.scrub().await {
         Ok(repaired) => node.repairs.repaired.add(u64::from(repaired)),
         Err(_) if node.stopping() => {}
@@ -265,7 +265,7 @@ async fn scrub_metadata(node: &Node) {
 
 /// How long so many bytes keep the cleaner busy at this rate a second. A day at most, since the
 /// rate may change.
-fn pause(bytes: u64, rate: f64) -> Duration {
+fn throttle_time(bytes: u64, rate: f64) -> Duration {
     Duration::from_secs_f64((bytes as f64 / rate.max(1.0)).min(86_400.0))
 }
 
@@ -304,25 +304,25 @@ fn compact(node: &Node, log: &PartitionLog) -> (u64, bool) {
 }
 
 /// Looks after files of keys and certificates that change, until the node is gone.
-async fn keep_fresh(node: Weak<Node>) {
+async fn reload_keys(node: Weak<Node>) {
     loop {
-        tokio::time::sleep(KEYS_LOOK).await;
+        tokio::time::sleep(KEY_RELOAD_INTERVAL).await;
         let Some(node) = node.upgrade() else { return };
-        if !node.config.doors.iter().any(Door::has_keys) {
+        if !node.config.listener_security.iter().any(ListenerSecurity::has_keys) {
             return;
         }
         let looking = node.clone();
         let _ = node
             .spawn_blocking(move || {
-                let dir = Path::new(looking.home());
+                let dir = Path::new(looking.embedded_name());
                 if let Err(e) = crate::cluster::certificate::refresh(&looking, dir) {
                     tracing::warn!("cannot reissue the certificate: {e}");
                 }
                 looking.config.renew_certificates(&looking.metadata.image());
                 owner::publish(dir, &looking);
-                for (door, listener) in looking.config.doors.iter().zip(&looking.config.listeners) {
-                    if let Some(b) = &door.bearer {
-                        b.renew(&listener.text);
+                for (security, listener) in looking.config.listener_security.iter().zip(&looking.config.listeners) {
+                    if let Some(b) = &security.bearer {
+                        b.refresh(&listener.text);
                     }
                 }
             })
@@ -336,8 +336,8 @@ mod tests {
 
     #[test]
     fn the_cleaner_pauses_for_what_it_read_and_wrote() {
-        assert_eq!(pause(3_000_000, 1_000_000.0), Duration::from_secs(3));
-        assert_eq!(pause(u64::MAX, f64::MAX), Duration::ZERO);
-        assert_eq!(pause(u64::MAX, 0.0), Duration::from_secs(86_400));
+        assert_eq!(throttle_time(3_000_000, 1_000_000.0), Duration::from_secs(3));
+        assert_eq!(throttle_time(u64::MAX, f64::MAX), Duration::ZERO);
+        assert_eq!(throttle_time(u64::MAX, 0.0), Duration::from_secs(86_400));
     }
 }

@@ -10,14 +10,14 @@ use crate::cluster::certificate::{self, Ca, Certificate};
 use crate::cluster::join::{self, block_on};
 use crate::cluster::rotation;
 use crate::config::Config;
-use crate::contact::address_file;
-use crate::contact::hello::Me;
-use crate::dial::Sockets;
-use crate::listeners::Spot;
+use crate::inter_broker::address_file;
+use crate::inter_broker::handshake::NodeCredentials;
+use crate::dial::TcpDialer;
+use crate::listeners::AdvertisedEndpoint;
 use crate::listeners::bind::{listen, listen_error};
-use crate::login::owner::{self, Access};
+use crate::authentication::owner::{self, Access};
 use crate::node::{Node, NodeService};
-use crate::open::Env;
+use crate::lifecycle::Env;
 use crate::registry;
 use parking_lot::Mutex;
 use std::collections::HashSet;
@@ -35,7 +35,7 @@ use wellhead_log::{CommitMode, LogError, open_files_limit, real_disk};
 use wellhead_net::{Server, ServerOptions, born_here, in_process, runtime};
 
 /// How long a new node waits until it takes part in its cluster.
-const JOINED_WITHIN: Duration = Duration::from_secs(10);
+const JOIN_WAIT: Duration = Duration::from_secs(10);
 /// How long requests under way may take when the broker is closed.
 const CLOSE_GRACE: Duration = Duration::from_secs(5);
 /// The same where its disk has failed: most of them wait for that.
@@ -62,7 +62,7 @@ struct Running {
 }
 
 impl Running {
-    async fn end(self, node: &Arc<Node>, grace: Duration) -> Result<(), LogError> {
+    async fn shut_down(self, node: &Arc<Node>, grace: Duration) -> Result<(), LogError> {
         node.hand_over().await;
         node.begin_stop();
         if let Some(server) = &self.controller_server {
@@ -75,10 +75,10 @@ impl Running {
 
 /// Ends the broker when its node cannot go on, and then tells why: a port that refuses is what the
 /// others go by.
-async fn end_when_failed(
+async fn shut_down_on_failure(
     node: Weak<Node>,
     running: Weak<Mutex<Option<Running>>>,
-    tell: watch::Sender<Option<Error>>,
+    sender: watch::Sender<Option<Error>>,
 ) {
     let Some(mut failure) = node.upgrade().map(|n| n.failure()) else { return };
     // An error says that the node is gone.
@@ -89,10 +89,10 @@ async fn end_when_failed(
     else {
         return;
     };
-    if let Err(e) = running.end(&node, FAILED_GRACE).await {
+    if let Err(e) = running.shut_down(&node, FAILED_GRACE).await {
         tracing::warn!("the data directories were not closed cleanly: {e}");
     }
-    tell.send_replace(failure.borrow().clone());
+    sender.send_replace(failure.borrow().clone());
 }
 
 impl Broker {
@@ -113,7 +113,7 @@ impl Broker {
     }
 
     fn open_with(dir: &Path, mut config: Config) -> Result<Broker> {
-        ports_free(&config)?;
+        check_ports_free(&config)?;
         let runtime = runtime()?;
         join::prepare(dir, &mut config, &runtime)?;
         let env = Env {
@@ -124,7 +124,7 @@ impl Broker {
             blocking: Blocking::Threads,
             commit: CommitMode::Thread,
             open_files: open_files_limit(),
-            dial: Arc::new(Sockets),
+            dial: Arc::new(TcpDialer),
         };
         let node = Node::open(dir, config, env)?;
         node.dirs.all().iter().for_each(|d| warn_if_writable_by_others(&d.path));
@@ -140,16 +140,16 @@ impl Broker {
             warn_about_security(&node);
             let name = canonical(dir);
             server.listen_in_process(in_process::listen(&name)?);
-            let (mut listening, mut spots) = (Vec::new(), Vec::new());
+            let (mut listening, mut endpoints) = (Vec::new(), Vec::new());
             for (number, l) in node.config.listeners.iter().enumerate() {
                 let bound = listen(&server, number, l)?;
-                spots.extend(bound.first().map(|a| Spot::of(number, l, *a)));
+                endpoints.extend(bound.first().map(|a| AdvertisedEndpoint::of(number, l, *a)));
                 listening.extend(bound);
             }
             let (here, home) = (node.clone(), name.clone());
-            block_on(&runtime, async move { here.listens(&home, spots).await })?;
+            block_on(&runtime, async move { here.listens(&home, endpoints).await })?;
             // A member of our quorum records its addresses once it is admitted with them.
-            if node.cluster().is_none_or(|c| c.quorum.kafkas()) {
+            if node.cluster().is_none_or(|c| c.quorum.is_kafka()) {
                 address_file::write(&node);
             }
             let admin = node
@@ -184,8 +184,8 @@ impl Broker {
                 return Err(e);
             }
         };
-        if opened_first(&name) {
-            node.coordinator.outlives_its_clients();
+        if is_first_open(&name) {
+            node.coordinator.evict_embedded_members_on_load();
         }
         let mut tasks = node.start();
         let (admin, answering) = admin.unzip();
@@ -196,11 +196,11 @@ impl Broker {
         owner::publish(dir, &node);
         let running = Arc::new(Mutex::new(Some(Running { server, controller_server, tasks })));
         // It ends with the node, which it does not own.
-        let (tell, failed) = watch::channel(None);
-        runtime.spawn(end_when_failed(Arc::downgrade(&node), Arc::downgrade(&running), tell));
+        let (sender, failed) = watch::channel(None);
+        runtime.spawn(shut_down_on_failure(Arc::downgrade(&node), Arc::downgrade(&running), sender));
         let broker =
             Broker { node, name, listening, admin, registry, running, failed, born: ForkGeneration::current() };
-        if broker.node.config.joins.is_some() {
+        if broker.node.config.joining_cluster_id.is_some() {
             broker.join(&runtime);
             // It has a new certificate now.
             owner::publish(dir, &broker.node);
@@ -212,15 +212,15 @@ impl Broker {
     /// knows them when it starts again. Where that takes longer it goes on trying, and says why.
     fn join(&self, runtime: &Handle) {
         let node = self.node.clone();
-        let there = async move {
-            while node.cluster().is_some_and(|c| !c.takes_part())
+        let joined = async move {
+            while node.cluster().is_some_and(|c| !c.was_unfenced())
                 && node.failure().borrow().is_none()
             {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
         };
         let _ =
-            block_on(runtime, async move { Ok(tokio::time::timeout(JOINED_WITHIN, there).await) });
+            block_on(runtime, async move { Ok(tokio::time::timeout(JOIN_WAIT, joined).await) });
     }
 
     /// Looks at data directories and leaves them as they are: the error with which [`Self::open`]
@@ -247,7 +247,7 @@ impl Broker {
 
     /// `HOST:PORT` of the first listener that the node in `dir` last advertised.
     pub fn last_address(dir: &Path) -> Option<String> {
-        let Spot { host, port, .. } = address_file::read(&*real_disk(), dir).into_iter().next()?;
+        let AdvertisedEndpoint { host, port, .. } = address_file::read(&*real_disk(), dir).into_iter().next()?;
         let host = host.unwrap_or_else(|| "localhost".to_owned());
         Some(wellhead_net::Address::Tcp { host, port }.to_string())
     }
@@ -255,7 +255,7 @@ impl Broker {
     /// Name and password by which the owner of a data directory logs in at its node where clients
     /// have to (SCRAM or PLAIN), and may do everything.
     pub fn owner_login(dir: &Path) -> Result<(String, String)> {
-        owner::login(dir)
+        owner::credentials(dir)
     }
     /// What a client's configuration takes to reach the node in `dir` as its owner; None where it
     /// asks for nothing.
@@ -321,7 +321,7 @@ impl Broker {
     }
     /// The port that each listener advertises, in the order of `listeners`.
     pub fn advertised_ports(&self) -> Vec<u16> {
-        self.node.spots().iter().map(|spot| spot.port).collect()
+        self.node.endpoints().iter().map(|endpoint| endpoint.port).collect()
     }
     /// Where /metrics, /healthz and /readyz are answered, if `wellhead.admin.listener` says so.
     pub fn admin_addr(&self) -> Option<SocketAddr> {
@@ -369,7 +369,7 @@ impl Broker {
         let node = self.node.clone();
         let (done, wait) = std::sync::mpsc::sync_channel(1);
         self.node.runtime.spawn(async move {
-            let _ = done.send(running.end(&node, CLOSE_GRACE).await);
+            let _ = done.send(running.shut_down(&node, CLOSE_GRACE).await);
         });
         let closed = wait.recv().map_err(|_| {
             Error::new(Code::FAIL, "the runtime ended before the broker was closed")
@@ -401,10 +401,10 @@ fn serve_controller_listeners(node: &Arc<Node>) -> Result<Option<Server>> {
     if listeners.is_empty() {
         return Ok(None);
     }
-    let (asked, answering) = (node.clone(), node.clone());
-    let me = move || match asked.cluster() {
-        Some(cluster) => Some(cluster.links.me()),
-        None => Me::load(&asked).ok()?,
+    let (requested, answering) = (node.clone(), node.clone());
+    let me = move || match requested.cluster() {
+        Some(cluster) => Some(cluster.links.credentials()),
+        None => NodeCredentials::load(&requested).ok()?,
     };
     if me().is_none() {
         return Ok(None);
@@ -432,7 +432,7 @@ fn seed() -> Result<u64> {
 
 /// Whether this process opens the directory for the first time. Whoever shared a process with the
 /// broker that had it before has ended with that process, since the directory was locked.
-fn opened_first(name: &str) -> bool {
+fn is_first_open(name: &str) -> bool {
     static OPENED: PerProcess<Mutex<HashSet<String>>> = PerProcess::new();
     OPENED.get_or_init(Mutex::default).lock().insert(name.to_owned())
 }
@@ -455,7 +455,7 @@ fn server_options(config: &Config) -> ServerOptions {
             .unwrap_or(usize::MAX >> 16),
         idle: u64::try_from(config.int("connections.max.idle.ms")).ok().map(Duration::from_millis),
         half_frame: config.millis("wellhead.partial.request.ms"),
-        connections_max: connections_fitting(
+        connections_max: connection_limit(
             config.admission().connections_max,
             usize::try_from(open_files_limit()).unwrap_or(usize::MAX),
         ),
@@ -484,7 +484,7 @@ fn warn_if_writable_by_others(dir: &Path) {
 /// Connections must leave descriptors to the logs: a log that cannot open its next segment stops
 /// its partition, a refused connection is tried again. So they get at most a third of what the
 /// process may open.
-fn connections_fitting(wanted: usize, open_files: usize) -> usize {
+fn connection_limit(wanted: usize, open_files: usize) -> usize {
     let fitting = (open_files / 3).max(1);
     if wanted > fitting {
         tracing::info!(
@@ -498,7 +498,7 @@ fn connections_fitting(wanted: usize, open_files: usize) -> usize {
 
 /// A port that somebody has is the commonest reason not to start: it is told before the data
 /// directory is recovered for nothing.
-fn ports_free(config: &Config) -> Result<()> {
+fn check_ports_free(config: &Config) -> Result<()> {
     for l in config.listeners.iter().chain(&config.controller_listeners) {
         for address in l.addresses.iter().filter(|a| a.port() != 0) {
             match TcpListener::bind(address) {
@@ -532,7 +532,7 @@ mod tests {
 
     #[test]
     fn connections_leave_descriptors_to_the_logs() {
-        assert_eq!(connections_fitting(10_000, 1_024), 341);
-        assert_eq!(connections_fitting(10, 1), 1);
+        assert_eq!(connection_limit(10_000, 1_024), 341);
+        assert_eq!(connection_limit(10, 1), 1);
     }
 }

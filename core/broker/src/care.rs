@@ -11,7 +11,7 @@ pub use recovery::{RecoveryOptions, RecoveryReport, recover, rejoin};
 pub use shrink::Outcome;
 
 use crate::config::Config;
-use crate::dirs::Places;
+use crate::log_dirs::LogDirPaths;
 use crate::identity::{MEMBER_FORMAT, backup, data_format};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -24,8 +24,8 @@ use wellhead_state::image::METADATA_TOPIC;
 
 /// The directories that a node opens when it is given `dir` and these properties.
 pub fn directories(dir: &Path, properties: &[(String, String)]) -> Result<Vec<PathBuf>> {
-    let Places { mut dirs, metadata } =
-        Places::new(dir, &Config::read(properties.iter().map(|(k, v)| (k, v)))?);
+    let LogDirPaths { mut dirs, metadata } =
+        LogDirPaths::new(dir, &Config::read(properties.iter().map(|(k, v)| (k, v)))?);
     if !dirs.contains(&metadata) {
         dirs.push(metadata);
     }

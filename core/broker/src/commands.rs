@@ -3,9 +3,9 @@
 //! before and after a command on its disk. Does not own: the decisions (`state::image`), the
 //! metadata log (`metadata`), the controller (`cluster`).
 
-use crate::cluster::{Membership, ask, internal};
-use crate::local::Local;
-use crate::metadata::Applied;
+use crate::cluster::{Membership, controller_client, internal_topics};
+use crate::local::LocalNode;
+use crate::metadata::AppliedRecords;
 use std::collections::HashMap;
 use std::sync::Arc;
 use tokio::task::JoinHandle;
@@ -27,21 +27,21 @@ pub(crate) async fn run<R: Send + 'static>(
         }
         let metadata = &membership.local.metadata;
         // It may become a member while others have their turn.
-        let turn = if membership.cluster().is_none() { Some(metadata.turn().await) } else { None };
+        let guard = if membership.cluster().is_none() { Some(metadata.lock_commands().await) } else { None };
         if let Some(cluster) = membership.cluster() {
-            drop(turn);
+            drop(guard);
             return cluster.decide(|_, _, image, rng| decide(image, rng)).await;
         }
-        let Some(turn) = turn else {
+        let Some(guard) = guard else {
             return Err(Error::new(Code::UNKNOWN, "no member, and no turn"));
         };
         let (before, after) = (membership.local.clone(), membership.clone());
         metadata
             .execute(
-                turn,
+                guard,
                 decide,
-                move |image, records| make_way(&before, image, records),
-                move |applied| follow(&after, applied),
+                move |image, records| prepare_directories(&before, image, records),
+                move |applied| after_commit(&after, applied),
             )
             .await
     });
@@ -52,23 +52,23 @@ pub(crate) async fn run<R: Send + 'static>(
 /// deletion left that a power cut interrupted. It may have lost its topic id, and then it would
 /// pass for the new topic's own once the topic exists. Where there are several directories each
 /// new partition gets one.
-fn make_way(local: &Local, image: &Image, records: &mut [Record]) -> Result<()> {
+fn prepare_directories(local: &LocalNode, image: &Image, records: &mut [Record]) -> Result<()> {
     let mut names: HashMap<TopicId, String> = HashMap::new();
     let mut new: Vec<(String, i32)> = Vec::new();
-    let mut places = Vec::new();
-    if local.dirs.several() {
-        places = local
+    let mut directories = Vec::new();
+    if local.dirs.is_jbod() {
+        directories = local
             .dirs
-            .place(image, records.iter().filter(|r| matches!(r, Record::Partition { .. })).count());
+            .assign_new(image, records.iter().filter(|r| matches!(r, Record::Partition { .. })).count());
     }
-    let mut places = places.into_iter();
+    let mut directories = directories.into_iter();
     for r in records {
         match r {
             Record::Topic { name, id } => {
                 names.insert(*id, name.clone());
             }
             Record::Partition { topic, partition, state } => {
-                if let Some(directory) = places.next() {
+                if let Some(directory) = directories.next() {
                     state.directories = [directory].into();
                 }
                 let name = names
@@ -80,7 +80,7 @@ fn make_way(local: &Local, image: &Image, records: &mut [Record]) -> Result<()> 
             _ => {}
         }
     }
-    let clear = || local.dirs.clear(&new);
+    let clear = || local.dirs.set_aside(&new);
     if new.is_empty() {
         Ok(())
     } else {
@@ -90,7 +90,7 @@ fn make_way(local: &Local, image: &Image, records: &mut [Record]) -> Result<()> 
 
 /// What follows from a command. The work that it returns is over before the next command, so that a
 /// topic made again under a name that was just deleted does not meet the old one's logs.
-fn follow(membership: &Membership, applied: Applied) -> Option<JoinHandle<()>> {
+fn after_commit(membership: &Membership, applied: AppliedRecords) -> Option<JoinHandle<()>> {
     membership.settings_changed(&applied);
     if applied.removed.is_empty() {
         return None;
@@ -108,7 +108,7 @@ pub(crate) async fn create_missing(
     let local = &membership.local;
     let topics = names.into_iter().map(|name| new_topic(local, name)).collect();
     match membership.cluster() {
-        Some(cluster) => ask::create_missing(local, cluster, topics).await,
+        Some(cluster) => controller_client::create_missing(local, cluster, topics).await,
         None => create_topics(membership, CreateTopics { topics, validate_only: false }).await,
     }
 }
@@ -120,10 +120,10 @@ pub(crate) async fn create_topics(
     run(membership, move |image, rng| image.create_topics(&command, rng)).await
 }
 
-fn new_topic(local: &Local, name: String) -> NewTopic {
+fn new_topic(local: &LocalNode, name: String) -> NewTopic {
     let config = |k: &str, v: String| (k.to_owned(), Some(v));
     let compact = || config("cleanup.policy", "compact".into());
-    let factor = || internal::offsets_factor(&local.config, &local.metadata.image());
+    let factor = || internal_topics::offsets_factor(&local.config, &local.metadata.image());
     let (num_partitions, replication_factor, configs) = match &*name {
         image::OFFSETS_TOPIC => (
             local.config.int("offsets.topic.num.partitions") as i32,

@@ -7,12 +7,12 @@ mod resolve;
 pub(crate) mod seeds;
 
 pub use crate::listeners::Listener;
-use crate::listeners::{self, Protocol, Texts};
+use crate::listeners::{self, SecurityProtocol, ListenerProperties};
 use crate::security::audit::{self, AuditLog};
 use crate::security::kafka_nodes::{self, KafkaNodes};
-use crate::security::rights::Authorizer;
-use crate::security::{self, Door};
-use crate::throttle::{Side, Throttles};
+use crate::security::authorizer::Authorizer;
+use crate::security::{self, ListenerSecurity};
+use crate::throttle::{ThrottleSide, ReplicationThrottles};
 use parking_lot::RwLock;
 pub use resolve::*;
 use std::net::{IpAddr, ToSocketAddrs};
@@ -30,12 +30,12 @@ pub struct Config {
     pub node_id: i32,
     /// The cluster that an empty directory belongs to from now on, once one of its nodes has
     /// agreed.
-    pub joins: Option<String>,
+    pub joining_cluster_id: Option<String>,
     /// Where the metadata end with which it goes on without Apache Kafka's controllers: the offset
     /// of the next record, and an epoch.
-    pub takes_over: Option<(i64, i32)>,
+    pub takeover_snapshot: Option<(i64, i32)>,
     /// The seed list.
-    pub join: Vec<Address>,
+    pub seeds: Vec<Address>,
     /// The property that `join` comes from.
     pub(crate) seed_property: &'static str,
     /// Listeners that serve only joining nodes.
@@ -54,7 +54,7 @@ pub struct Config {
     pub rack_aware: bool,
     pub listeners: Vec<Listener>,
     /// Who may come in by each of them, in the same order.
-    pub doors: Vec<Door>,
+    pub listener_security: Vec<ListenerSecurity>,
     pub authorizer: Authorizer,
     /// `log.dirs`, else `log.dir`. The directory that a broker is opened with goes before them,
     /// unless it is one of them.
@@ -68,7 +68,7 @@ pub struct Config {
     /// Who may connect, as it was last set.
     admission: RwLock<Arc<Admission>>,
     /// How fast replicas are filled that are being moved.
-    pub throttles: Throttles,
+    pub throttles: ReplicationThrottles,
 }
 
 /// Classes that would refuse some topics and settings.
@@ -84,8 +84,8 @@ impl Config {
     pub fn read<K: AsRef<str>, V: AsRef<str>>(
         pairs: impl IntoIterator<Item = (K, V)>,
     ) -> Result<Config> {
-        let (mut kept, mut idle) = (Vec::new(), std::collections::BTreeSet::new());
-        let (mut of_listeners, mut invalid) = (security::Texts::default(), Vec::new());
+        let (mut kept, mut ineffective) = (Vec::new(), std::collections::BTreeSet::new());
+        let (mut overrides, mut invalid) = (security::ListenerOverrides::default(), Vec::new());
         for (name, value) in pairs {
             let (name, value) = (name.as_ref().trim(), value.as_ref().trim());
             let known = broker::look_up(name, value)?;
@@ -102,20 +102,20 @@ impl Config {
                     continue;
                 }
                 PropertyLookup::Row(p) if POLICIES.contains(&p.name) => {}
-                PropertyLookup::Row(p) => drop(idle.insert(p.name.to_owned())),
+                PropertyLookup::Row(p) => drop(ineffective.insert(p.name.to_owned())),
                 PropertyLookup::Listener => {
-                    of_listeners.add(name, value);
+                    overrides.add(name, value);
                     continue;
                 }
                 PropertyLookup::Foreign => {
-                    idle.insert(name.to_owned());
+                    ineffective.insert(name.to_owned());
                     continue;
                 }
             }
             kept.push((name.to_owned(), value.to_owned()));
         }
         let properties = Properties::read(&[broker::TABLE, broker::UNUSED], kept)?;
-        let config = Self::of(properties, &of_listeners)?;
+        let config = Self::of(properties, &overrides)?;
         let authenticates = config.listeners.iter().any(|l| l.protocol.sasl);
         for (name, error) in invalid {
             // Release 0.1.0 had no SASL, and a default must not replace a limit on sessions.
@@ -125,14 +125,14 @@ impl Config {
             tracing::warn!("{}. The value is ignored", error.message());
         }
         let unused = |name: &&str| config.given(name).is_some() && *name != config.seed_property;
-        idle.extend(seeds::KAFKA_QUORUM.into_iter().filter(unused).map(str::to_owned));
-        config.say_what_is_idle(&idle.into_iter().collect::<Vec<_>>());
+        ineffective.extend(seeds::KAFKA_QUORUM.into_iter().filter(unused).map(str::to_owned));
+        config.warn_ineffective(&ineffective.into_iter().collect::<Vec<_>>());
         Ok(config)
     }
 
-    fn of(properties: Properties, of_listeners: &security::Texts) -> Result<Config> {
-        let read = Reading(&properties);
-        let texts = Texts {
+    fn of(properties: Properties, overrides: &security::ListenerOverrides) -> Result<Config> {
+        let read = PropertyReader(&properties);
+        let texts = ListenerProperties {
             listeners: read.text("listeners"),
             advertised: read.text("advertised.listeners"),
             protocols: read.text("listener.security.protocol.map"),
@@ -156,11 +156,11 @@ impl Config {
             tracing::warn!("{REFUSES_ALL}");
         }
         let listeners = listeners::read(&texts)?;
-        let doors: Vec<Door> = listeners
+        let listener_security: Vec<ListenerSecurity> = listeners
             .iter()
-            .map(|l| security::read(l, of_listeners, &|name| read.text(name)))
+            .map(|l| security::read(l, overrides, &|name| read.text(name)))
             .collect::<Result<_>>()?;
-        let by_http = |name: &'static str, usual: Protocol| -> Result<Vec<Listener>> {
+        let by_http = |name: &'static str, usual: SecurityProtocol| -> Result<Vec<Listener>> {
             let text = read.text(name);
             let all: Vec<Listener> = text
                 .split(',')
@@ -168,22 +168,22 @@ impl Config {
                 .filter(|l| !l.is_empty())
                 .map(|l| Listener::of_http(name, l, usual))
                 .collect::<Result<_>>()?;
-            if all.iter().any(|l| l.protocol.tls) && doors.iter().all(|d| d.tls().is_none()) {
-                let why = format!(
+            if all.iter().any(|l| l.protocol.tls) && listener_security.iter().all(|d| d.tls().is_none()) {
+                let reason = format!(
                     "{name}={text}: https shows the certificate of a listener with TLS, and there \
                      is none (wellhead serve --tls)"
                 );
-                return Err(Error::invalid_arg(why));
+                return Err(Error::invalid_arg(reason));
             }
             Ok(all)
         };
         // What counts for those who write records counts for those who write schemas.
-        let guarded = Protocol {
+        let secured = SecurityProtocol {
             tls: listeners.iter().any(|l| l.protocol.tls),
             sasl: listeners.iter().any(|l| l.protocol.sasl),
         };
-        let registry = by_http("registry.listeners", guarded)?;
-        let mut admin = by_http("wellhead.admin.listener", Protocol::default())?;
+        let registry = by_http("registry.listeners", secured)?;
+        let mut admin = by_http("wellhead.admin.listener", SecurityProtocol::default())?;
         if admin.len() > 1 {
             return Err(Error::invalid_arg("wellhead.admin.listener takes one address"));
         }
@@ -198,9 +198,9 @@ impl Config {
         let seeds = seeds::Seeds::read(&read, &texts, &listeners, inter_broker)?;
         Ok(Config {
             node_id: read.int("node.id") as i32,
-            joins: None,
-            takes_over: None,
-            join: seeds.addresses,
+            joining_cluster_id: None,
+            takeover_snapshot: None,
+            seeds: seeds.addresses,
             seed_property: seeds.property,
             controller_listeners: seeds.controller_listeners,
             inter_broker_listener: inter_broker.and_then(|l| l.name.clone()),
@@ -212,7 +212,7 @@ impl Config {
             rack: given("broker.rack"),
             rack_aware: read.text("replica.selector.class").ends_with(".RackAwareReplicaSelector"),
             listeners,
-            doors,
+            listener_security,
             authorizer,
             log_dirs: given("log.dirs")
                 .or_else(|| given("log.dir"))
@@ -221,13 +221,13 @@ impl Config {
             admin: admin.pop(),
             registry,
             admission: RwLock::new(Arc::new(admission)),
-            throttles: Throttles::default(),
+            throttles: ReplicationThrottles::default(),
             properties,
         })
     }
 
     /// Says once what was set and changes nothing.
-    fn say_what_is_idle(&self, names: &[String]) {
+    fn warn_ineffective(&self, names: &[String]) {
         for policy in POLICIES {
             if let Some(class) = self.given(policy) {
                 tracing::warn!(
@@ -246,8 +246,8 @@ impl Config {
         self.admission.read().clone()
     }
     /// Takes note of properties that were changed while the node runs, or before it was started.
-    pub fn changed(&self, image: &Image) {
-        match admission(|name| text_now(self, image, name)) {
+    pub fn apply_dynamic(&self, image: &Image) {
+        match admission(|name| dynamic_text(self, image, name)) {
             // No admin client could connect to undo this setting.
             Ok(new) if refuses_all(&new) && !refuses_all(&self.admission()) => {
                 tracing::warn!("the bounds of connections stay as they were: {REFUSES_ALL}");
@@ -257,29 +257,29 @@ impl Config {
         }
         self.renew_certificates(image);
         self.authorizer.image_loaded(image);
-        for side in [Side::Leader, Side::Follower] {
-            self.throttles.set(side, int_now(self, image, side.rate()));
+        for side in [ThrottleSide::Leader, ThrottleSide::Follower] {
+            self.throttles.set(side, dynamic_int(self, image, side.rate()));
         }
     }
     /// Takes on keys and certificates whose files have changed, and others that the metadata name.
     pub(crate) fn renew_certificates(&self, image: &Image) {
-        security::renew(&self.doors, &self.listeners, image.broker_configs(Some(self.node_id)));
+        security::reload_certificates(&self.listener_security, &self.listeners, image.broker_configs(Some(self.node_id)));
     }
 
     /// The value of a whole-number property; -1 where it has none. `name` must be in the table.
     pub fn int(&self, name: &str) -> i64 {
-        Reading(&self.properties).int(name)
+        PropertyReader(&self.properties).int(name)
     }
     /// The value of a number of milliseconds as a duration.
     pub fn millis(&self, name: &str) -> std::time::Duration {
         std::time::Duration::from_millis(self.int(name).max(0) as u64)
     }
     pub fn bool(&self, name: &str) -> bool {
-        Reading(&self.properties).bool(name)
+        PropertyReader(&self.properties).bool(name)
     }
     /// The value set, or the default.
     pub fn text(&self, name: &str) -> String {
-        Reading(&self.properties).text(name)
+        PropertyReader(&self.properties).text(name)
     }
     /// The value that was set, if one was.
     pub fn given(&self, name: &str) -> Option<&str> {
@@ -288,8 +288,8 @@ impl Config {
 }
 
 /// Typed reading of checked properties.
-struct Reading<'a>(&'a Properties);
-impl Reading<'_> {
+struct PropertyReader<'a>(&'a Properties);
+impl PropertyReader<'_> {
     fn text(&self, name: &str) -> String {
         let row = broker::find(name).expect("callers name rows of the table");
         self.0.text(row)
@@ -330,10 +330,10 @@ fn admission(text: impl Fn(&str) -> String) -> Result<Admission> {
 fn connections_per_ip(text: &str) -> Result<Vec<(IpAddr, usize)>> {
     let mut out = Vec::new();
     for entry in text.split(',').filter(|e| !e.is_empty()) {
-        let bad = |why: &str| {
+        let bad = |reason: &str| {
             Error::invalid_arg(format!(
                 "Invalid value \"{entry}\" for configuration property \
-                 \"max.connections.per.ip.overrides\": {why}"
+                 \"max.connections.per.ip.overrides\": {reason}"
             ))
         };
         let (host, number) =
@@ -482,7 +482,7 @@ mod tests {
             );
             assert!(decision.response[0].result.is_ok(), "{:?}", decision.response);
             decision.records.iter().for_each(|r| image.replay(r).unwrap());
-            millis_now(&config, &image, "log.cleaner.backoff.ms").as_millis()
+            dynamic_millis(&config, &image, "log.cleaner.backoff.ms").as_millis()
         };
         assert_eq!(set("", Some("8")), 8);
         assert_eq!(set("1", Some("9")), 9);
@@ -509,7 +509,7 @@ mod tests {
             ("broker.id", "7"),
         ])
         .unwrap();
-        let told: Vec<_> = c.listeners.iter().map(|l| l.endpoint(l.addresses[0])).collect();
-        assert_eq!((c.node_id, told), (7, vec![("::1".into(), 19092)]));
+        let response: Vec<_> = c.listeners.iter().map(|l| l.endpoint(l.addresses[0])).collect();
+        assert_eq!((c.node_id, response), (7, vec![("::1".into(), 19092)]));
     }
 }

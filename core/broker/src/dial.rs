@@ -9,7 +9,7 @@ use std::time::Duration;
 use wellhead_net::{Address, ConnectOptions, Connection, NetError, tls};
 
 /// Makes connections to other nodes.
-pub trait Dial: Send + Sync {
+pub trait Dialer: Send + Sync {
     /// A connection to who listens there, whoever that is. It takes as long as the network takes.
     /// Encrypted, where `tls` says how.
     fn dial(
@@ -32,16 +32,16 @@ pub trait Dial: Send + Sync {
 
 /// By TCP, and within the process.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Sockets;
+pub struct TcpDialer;
 
 /// Longer than any caller waits for a connection.
-const SETUP: Duration = Duration::from_secs(10);
+const SETUP_TIMEOUT: Duration = Duration::from_secs(10);
 const RESPONSE_BYTES_MAX: usize = 128 * 1024 * 1024;
 /// A follower may wait for its leader's answer for half a minute, so that TCP itself has to notice
 /// that the other machine is gone.
-const ABSENCE: Duration = Duration::from_secs(3);
+const DEAD_PEER_TIMEOUT: Duration = Duration::from_secs(3);
 
-impl Dial for Sockets {
+impl Dialer for TcpDialer {
     fn any_address(&self) -> Option<String> {
         interfaces::ipv4_addresses().into_iter().min_by_key(|ip| ip.starts_with("127."))
     }
@@ -54,9 +54,9 @@ impl Dial for Sockets {
         let to = to.clone();
         Box::pin(async move {
             let options = ConnectOptions {
-                setup_timeout: SETUP,
+                setup_timeout: SETUP_TIMEOUT,
                 response_bytes_max: RESPONSE_BYTES_MAX,
-                absence: Some(ABSENCE),
+                absence: Some(DEAD_PEER_TIMEOUT),
                 tls,
                 ..ConnectOptions::default()
             };

@@ -31,32 +31,32 @@ use wellhead_base::process::CloseOnFork;
 use wellhead_base::{Code, Error, Result};
 use wellhead_net::tls;
 
-const HEAD_BYTES_MAX: usize = 16 * 1024;
+const HEADER_BYTES_MAX: usize = 16 * 1024;
 
 /// An answer on its way.
-pub type Answering = Pin<Box<dyn Future<Output = Response<Full<Bytes>>> + Send>>;
+pub type ResponseFuture = Pin<Box<dyn Future<Output = Response<Full<Bytes>>> + Send>>;
 
 /// What answers on a listener. It is behind a pointer so that the code of a connection is there
 /// once.
-pub struct Door {
+pub struct HttpService {
     /// For messages: what is answered here.
-    pub what: &'static str,
+    pub name: &'static str,
     /// Connections at once; a further one replaces an idle one, or is refused.
     pub connections_max: usize,
     /// A request's head must come within this, the first one and each that follows on the
     /// connection.
-    pub head: Duration,
+    pub header_timeout: Duration,
     /// A connection ends after this whatever it does.
-    pub connection: Duration,
+    pub connection_lifetime: Duration,
     /// The certificate that is shown now; None for plain HTTP.
     pub tls: Option<Box<dyn Fn() -> Option<tls::Server> + Send + Sync>>,
     /// The [`Client`] is among the request's extensions.
-    pub answer: Box<dyn Fn(Request<Incoming>) -> Answering + Send + Sync>,
+    pub handler: Box<dyn Fn(Request<Incoming>) -> ResponseFuture + Send + Sync>,
 }
 
 /// Who is at the other side of a connection.
 #[derive(Clone)]
-pub struct Client {
+pub struct HttpClient {
     pub address: IpAddr,
     /// Of the certificate that it has shown.
     pub subject: Option<String>,
@@ -67,7 +67,7 @@ pub struct Client {
 pub fn listen(
     runtime: &Handle,
     listener: &Listener,
-    door: Door,
+    http: HttpService,
 ) -> Result<(SocketAddr, JoinHandle<()>)> {
     let address = listener
         .addresses
@@ -75,35 +75,35 @@ pub fn listen(
         .copied()
         .ok_or_else(|| Error::invalid_arg(format!("{} has no address", listener.text)))?;
     let failed = |e: std::io::Error| {
-        Error::new(Code::FAIL, format!("cannot listen on {address} for {}: {e}", door.what))
+        Error::new(Code::FAIL, format!("cannot listen on {address} for {}: {e}", http.name))
     };
     let std_listener = std::net::TcpListener::bind(address).map_err(failed)?;
     std_listener.set_nonblocking(true).map_err(failed)?;
     let bound = std_listener.local_addr().map_err(failed)?;
     let _context = runtime.enter();
     let listener = CloseOnFork::new(TcpListener::from_std(std_listener).map_err(failed)?);
-    let task = runtime.spawn(accept(Arc::new(door), listener));
+    let task = runtime.spawn(accept(Arc::new(http), listener));
     Ok((bound, task))
 }
 
-async fn accept(door: Arc<Door>, listener: CloseOnFork<TcpListener>) {
-    let mut open = Connections::new(door.what, door.connections_max);
+async fn accept(http: Arc<HttpService>, listener: CloseOnFork<TcpListener>) {
+    let mut open = Connections::new(http.name, http.connections_max);
     loop {
         match listener.io.accept().await {
             Ok((stream, from)) => {
-                if let Err(why) = open.reserve(from).await {
-                    if door.tls.is_none() {
-                        refuse(stream, &why);
+                if let Err(reason) = open.reserve(from).await {
+                    if http.tls.is_none() {
+                        refuse(stream, &reason);
                     }
                     continue;
                 }
-                let (door, activity) = (door.clone(), Activity::new());
+                let (http, activity) = (http.clone(), Activity::new());
                 open.add(
                     activity.clone(),
                     tokio::spawn(async move {
                         let _ = tokio::time::timeout(
-                            door.connection,
-                            greet(&door, stream, from, activity),
+                            http.connection_lifetime,
+                            handshake(&http, stream, from, activity),
                         )
                         .await;
                     }),
@@ -111,7 +111,7 @@ async fn accept(door: Arc<Door>, listener: CloseOnFork<TcpListener>) {
             }
             // Out of descriptors, perhaps: others need them more.
             Err(e) => {
-                tracing::warn!("a connection for {} could not be accepted: {e}", door.what);
+                tracing::warn!("a connection for {} could not be accepted: {e}", http.name);
                 tokio::time::sleep(Duration::from_millis(500)).await;
             }
         }
@@ -119,14 +119,14 @@ async fn accept(door: Arc<Door>, listener: CloseOnFork<TcpListener>) {
 }
 
 /// Sends a 503 without waiting for the peer; the socket is non-blocking.
-fn refuse(stream: TcpStream, why: &str) {
+fn refuse(stream: TcpStream, reason: &str) {
     let Ok(mut stream) = stream.into_std() else { return };
     // Closing a socket with unread bytes resets the connection.
-    let _ = stream.read(&mut [0; HEAD_BYTES_MAX]);
+    let _ = stream.read(&mut [0; HEADER_BYTES_MAX]);
     let response = format!(
         "HTTP/1.1 503 Service Unavailable\r\nconnection: close\r\nretry-after: 1\r\n\
-         content-type: text/plain\r\ncontent-length: {}\r\n\r\n{why}",
-        why.len()
+         content-type: text/plain\r\ncontent-length: {}\r\n\r\n{reason}",
+        reason.len()
     );
     let _ = stream.write_all(response.as_bytes());
 }
@@ -135,56 +135,56 @@ fn refuse(stream: TcpStream, why: &str) {
 trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Socket for S {}
 
-async fn greet(door: &Arc<Door>, stream: TcpStream, from: SocketAddr, activity: Activity) {
+async fn handshake(http: &Arc<HttpService>, stream: TcpStream, from: SocketAddr, activity: Activity) {
     let on_loopback = stream.local_addr().is_ok_and(|a| a.ip().is_loopback());
-    let client = |subject| Client { address: from.ip(), subject };
-    let Some(tls) = &door.tls else {
-        return serve(door, Box::new(stream), client(None), on_loopback, activity).await;
+    let client = |subject| HttpClient { address: from.ip(), subject };
+    let Some(tls) = &http.tls else {
+        return serve(http, Box::new(stream), client(None), on_loopback, activity).await;
     };
     let Some(tls) = tls() else { return };
-    match tokio::time::timeout(door.head, tls::accept(&tls, stream)).await {
+    match tokio::time::timeout(http.header_timeout, tls::accept(&tls, stream)).await {
         Ok(Ok((stream, subject))) => {
-            serve(door, Box::new(stream), client(subject), on_loopback, activity).await;
+            serve(http, Box::new(stream), client(subject), on_loopback, activity).await;
         }
-        Ok(Err(why)) => tracing::debug!("{from} asks for {}: {why}", door.what),
+        Ok(Err(reason)) => tracing::debug!("{from} asks for {}: {reason}", http.name),
         Err(_) => {}
     }
 }
 
 async fn serve(
-    door: &Arc<Door>,
+    http: &Arc<HttpService>,
     stream: Box<dyn Socket>,
-    from: Client,
+    from: HttpClient,
     on_loopback: bool,
     activity: Activity,
 ) {
-    let of = door.clone();
+    let of = http.clone();
     let service = service_fn(move |mut request: Request<Incoming>| {
         request.extensions_mut().insert(from.clone());
-        let foreign = on_loopback && !request.headers().get(HOST).is_none_or(is_this_machine);
-        let answer: Answering = if foreign {
-            let why = "This listens on this machine's own address; ask for it by localhost or its \
+        let foreign = on_loopback && !request.headers().get(HOST).is_none_or(is_local_host);
+        let answer: ResponseFuture = if foreign {
+            let reason = "This listens on this machine's own address; ask for it by localhost or its \
                        number.\n";
             Box::pin(
-                async move { with_type(StatusCode::FORBIDDEN, why, "text/plain; charset=utf-8") },
+                async move { response(StatusCode::FORBIDDEN, reason, "text/plain; charset=utf-8") },
             )
         } else {
-            (of.answer)(request)
+            (of.handler)(request)
         };
         activity.clone().during(async move { Ok::<_, Infallible>(answer.await) })
     });
     let served = http1::Builder::new()
         .timer(TokioTimer::new())
-        .header_read_timeout(door.head)
-        .max_buf_size(HEAD_BYTES_MAX)
+        .header_read_timeout(http.header_timeout)
+        .max_buf_size(HEADER_BYTES_MAX)
         .serve_connection(TokioIo::new(stream), service)
         .await;
     if let Err(e) = served {
-        tracing::debug!("a connection for {}: {e}", door.what);
+        tracing::debug!("a connection for {}: {e}", http.name);
     }
 }
 
-pub fn with_type(
+pub fn response(
     status: StatusCode,
     text: impl Into<Bytes>,
     kind: &'static str,
@@ -196,7 +196,7 @@ pub fn with_type(
 }
 
 /// A number, or a name without a dot, with or without a port: nobody else's domain is such a name.
-fn is_this_machine(host: &HeaderValue) -> bool {
+fn is_local_host(host: &HeaderValue) -> bool {
     let Ok(host) = host.to_str() else { return false };
     host.parse::<SocketAddr>().is_ok() || {
         let name = host
@@ -229,7 +229,7 @@ mod tests {
             ("evil.:1", false),
             ("", false),
         ] {
-            assert_eq!(is_this_machine(&HeaderValue::from_static(host)), ours, "{host}");
+            assert_eq!(is_local_host(&HeaderValue::from_static(host)), ours, "{host}");
         }
     }
 }

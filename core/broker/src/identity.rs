@@ -26,12 +26,12 @@ const FILE_VERSIONS: [&str; 2] = ["0", "1"];
 
 /// What the file says.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
-pub struct Identity {
+pub struct DirIdentity {
     pub cluster: Option<String>,
     pub node: Option<i32>,
     pub directory: Option<TopicId>,
     /// Kafka wrote it when it kept the cluster's metadata in ZooKeeper.
-    pub zookeepers: bool,
+    pub from_zookeeper: bool,
     /// The node is, or is about to be, a member of a cluster.
     pub member: bool,
 }
@@ -55,10 +55,10 @@ pub fn data_format(dir: &Path, meta: &BTreeMap<String, String>) -> Result<u32> {
     }
 }
 
-impl Identity {
+impl DirIdentity {
     /// Reads the properties of the directory `dir`. The error says why this version, or this node,
     /// must not open it.
-    pub fn read(dir: &Path, meta: &BTreeMap<String, String>, node_id: i32) -> Result<Identity> {
+    pub fn read(dir: &Path, meta: &BTreeMap<String, String>, node_id: i32) -> Result<DirIdentity> {
         let member = data_format(dir, meta)? == MEMBER_FORMAT;
         let get = |key: &str| meta.get(key).filter(|v| !v.is_empty());
         let refused = |what: String| {
@@ -82,12 +82,12 @@ impl Identity {
         }
         // One that is none is made anew.
         let directory = get("directory.id").and_then(|text| TopicId::parse(text));
-        let zookeepers = !meta.is_empty() && !meta.contains_key("node.id");
-        Ok(Identity {
+        let from_zookeeper = !meta.is_empty() && !meta.contains_key("node.id");
+        Ok(DirIdentity {
             cluster: get("cluster.id").cloned(),
             node: node.map(|_| node_id),
             directory,
-            zookeepers,
+            from_zookeeper,
             member,
         })
     }
@@ -97,7 +97,7 @@ impl Identity {
         let whole = self.cluster.is_some()
             && self.node.is_some()
             && self.directory.is_some()
-            && !self.zookeepers;
+            && !self.from_zookeeper;
         let mut new = meta.clone();
         let mut set =
             |key: &str, value: Option<String>| value.map(|v| new.insert(key.to_owned(), v));

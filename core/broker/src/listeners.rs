@@ -16,20 +16,20 @@ use wellhead_base::{Error, Result};
 
 /// What a listener speaks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Protocol {
+pub struct SecurityProtocol {
     pub tls: bool,
     /// Clients log in.
     pub sasl: bool,
 }
 
-impl Protocol {
-    const ALL: [(&'static str, Protocol); 4] = [
-        ("PLAINTEXT", Protocol { tls: false, sasl: false }),
-        ("SSL", Protocol { tls: true, sasl: false }),
-        ("SASL_PLAINTEXT", Protocol { tls: false, sasl: true }),
-        ("SASL_SSL", Protocol { tls: true, sasl: true }),
+impl SecurityProtocol {
+    const ALL: [(&'static str, SecurityProtocol); 4] = [
+        ("PLAINTEXT", SecurityProtocol { tls: false, sasl: false }),
+        ("SSL", SecurityProtocol { tls: true, sasl: false }),
+        ("SASL_PLAINTEXT", SecurityProtocol { tls: false, sasl: true }),
+        ("SASL_SSL", SecurityProtocol { tls: true, sasl: true }),
     ];
-    fn find(name: &str) -> Option<Protocol> {
+    fn find(name: &str) -> Option<SecurityProtocol> {
         Self::ALL.into_iter().find(|(n, _)| *n == name).map(|(_, p)| p)
     }
     /// As in `security.protocol`.
@@ -48,7 +48,7 @@ pub struct Listener {
     pub text: String,
     /// In capitals, as Kafka compares them.
     pub name: Option<String>,
-    pub protocol: Protocol,
+    pub protocol: SecurityProtocol,
     pub addresses: Vec<SocketAddr>,
     /// What its clients are told.
     advertised: Option<Advertised>,
@@ -64,14 +64,14 @@ struct Advertised {
 impl Listener {
     /// Reads `HOST:PORT`, with `http://` or `https://` before it, for what has no name and is not
     /// advertised. `usual` is what it speaks where the text does not say it.
-    pub fn of_http(property: &str, text: &str, usual: Protocol) -> Result<Listener> {
+    pub fn of_http(property: &str, text: &str, usual: SecurityProtocol) -> Result<Listener> {
         let entry = Entry::read(property, text)?;
         let tls = match entry.name.as_deref() {
             None => usual.tls,
             Some("HTTP" | "PLAINTEXT") => false,
             Some("HTTPS") => true,
             Some(name) => {
-                return Err(bad(
+                return Err(invalid_value(
                     property,
                     text,
                     &format!(
@@ -80,7 +80,7 @@ impl Listener {
                 ));
             }
         };
-        entry.open(Protocol { tls, ..usual }, None)
+        entry.open(SecurityProtocol { tls, ..usual }, None)
     }
 
     /// Every host that [`Self::endpoint`] can return, all of which a certificate has to cover.
@@ -118,15 +118,15 @@ impl Listener {
 
     /// Where a client that connected to `local` finds this node.
     pub fn endpoint(&self, local: SocketAddr) -> (String, i32) {
-        let told = self.advertised.as_ref();
-        let host = told.and_then(|a| a.host.clone()).unwrap_or_else(|| local.ip().to_string());
-        (host, i32::from(told.and_then(|a| a.port).unwrap_or(local.port())))
+        let matching = self.advertised.as_ref();
+        let host = matching.and_then(|a| a.host.clone()).unwrap_or_else(|| local.ip().to_string());
+        (host, i32::from(matching.and_then(|a| a.port).unwrap_or(local.port())))
     }
 }
 
 /// The texts of the properties that say something about listeners.
 #[derive(Debug, Default)]
-pub struct Texts {
+pub struct ListenerProperties {
     pub listeners: String,
     pub advertised: String,
     pub protocols: String,
@@ -135,7 +135,7 @@ pub struct Texts {
 }
 
 /// The listeners that serve clients; see [`read_controllers`] for the others.
-pub fn read(texts: &Texts) -> Result<Vec<Listener>> {
+pub fn read(texts: &ListenerProperties) -> Result<Vec<Listener>> {
     let controllers: Vec<String> = items(&texts.controllers).map(str::to_ascii_uppercase).collect();
     let entries = |property: &str, text: &str| -> Result<Vec<Entry>> {
         let all: Result<Vec<Entry>> = items(text).map(|t| Entry::read(property, t)).collect();
@@ -147,17 +147,17 @@ pub fn read(texts: &Texts) -> Result<Vec<Listener>> {
     let listeners = entries("listeners", &texts.listeners)?;
     let advertised = entries("advertised.listeners", &texts.advertised)?;
     if listeners.is_empty() && items(&texts.listeners).next().is_some() {
-        let why = "controller.listener.names has all of them, so that no client could connect; add \
+        let reason = "controller.listener.names has all of them, so that no client could connect; add \
                    one for clients";
-        return Err(bad("listeners", &texts.listeners, why));
+        return Err(invalid_value("listeners", &texts.listeners, reason));
     }
     let protocols = protocols(&texts.protocols, &listeners)?;
     // Without a name everything may be meant.
     if !listeners.is_empty() && listeners.iter().all(|l| l.name.is_some()) {
         let names: Vec<&str> = listeners.iter().filter_map(|l| l.name.as_deref()).collect();
         let known = |property: &str, text: &str, name: &str| {
-            let why = || format!("there is no listener {name}; listeners has {}", names.join(", "));
-            if names.contains(&name) { Ok(()) } else { Err(bad(property, text, &why())) }
+            let reason = || format!("there is no listener {name}; listeners has {}", names.join(", "));
+            if names.contains(&name) { Ok(()) } else { Err(invalid_value(property, text, &reason())) }
         };
         for a in &advertised {
             a.name.as_deref().map_or(Ok(()), |n| known("advertised.listeners", &a.text, n))?;
@@ -176,27 +176,27 @@ pub fn read(texts: &Texts) -> Result<Vec<Listener>> {
         .map(|l| {
             let nth = seen.entry(l.name.clone()).or_default();
             // Two of one name, which Kafka refuses, take what is advertised under it one by one.
-            let told: Vec<&Entry> = advertised
+            let matching: Vec<&Entry> = advertised
                 .iter()
                 .filter(|a| l.name.is_none() || a.name.is_none() || a.name == l.name)
                 .collect();
-            let told = told.get(*nth).or(told.first()).map(|a| a.advertised());
+            let matching = matching.get(*nth).or(matching.first()).map(|a| a.advertised());
             *nth += 1;
-            let protocol = speaks(&l, &protocols)?;
-            l.open(protocol, told)
+            let protocol = protocol_of(&l, &protocols)?;
+            l.open(protocol, matching)
         })
         .collect()
 }
 
 /// The listeners of `controller.listener.names`. As in Kafka they are plaintext unless mapped.
-pub(crate) fn read_controllers(texts: &Texts) -> Result<Vec<Listener>> {
+pub(crate) fn read_controllers(texts: &ListenerProperties) -> Result<Vec<Listener>> {
     let entries: Result<Vec<Entry>> =
         items(&texts.listeners).map(|t| Entry::read("listeners", t)).collect();
     let mut entries = entries?;
     entries.retain(|e| items(&texts.controllers).any(|n| e.name == Some(n.to_ascii_uppercase())));
     let protocols = protocols(&texts.protocols, &entries)?;
     let open = |entry: Entry| {
-        let protocol = speaks(&entry, &protocols).unwrap_or_default();
+        let protocol = protocol_of(&entry, &protocols).unwrap_or_default();
         entry.open(protocol, None)
     };
     entries.into_iter().map(open).collect()
@@ -206,22 +206,22 @@ fn items(list: &str) -> impl Iterator<Item = &str> {
     list.split(',').map(str::trim).filter(|s| !s.is_empty())
 }
 
-fn bad(property: &str, text: &str, why: &str) -> Error {
+fn invalid_value(property: &str, text: &str, reason: &str) -> Error {
     Error::invalid_arg(format!(
-        "Invalid value \"{text}\" for configuration property \"{property}\": {why}"
+        "Invalid value \"{text}\" for configuration property \"{property}\": {reason}"
     ))
 }
 
 /// Which protocol each name stands for. A protocol's own name stands for it unless the map says
 /// otherwise. A malformed entry is an error if it could be meant for one of the `listeners`, which
 /// must not fall back to plaintext. Others get a warning: release 0.1.0 ignored this property.
-fn protocols(map: &str, listeners: &[Entry]) -> Result<BTreeMap<String, Protocol>> {
-    let names = Protocol::ALL.map(|(name, _)| name).join(", ");
-    let mut out: BTreeMap<String, Protocol> =
-        Protocol::ALL.into_iter().map(|(name, p)| (name.to_owned(), p)).collect();
+fn protocols(map: &str, listeners: &[Entry]) -> Result<BTreeMap<String, SecurityProtocol>> {
+    let names = SecurityProtocol::ALL.map(|(name, _)| name).join(", ");
+    let mut out: BTreeMap<String, SecurityProtocol> =
+        SecurityProtocol::ALL.into_iter().map(|(name, p)| (name.to_owned(), p)).collect();
     for pair in items(map) {
         let upper = pair.to_ascii_uppercase();
-        let why = match upper.rsplit_once(':').map(|(n, p)| (n.trim(), Protocol::find(p.trim()))) {
+        let reason = match upper.rsplit_once(':').map(|(n, p)| (n.trim(), SecurityProtocol::find(p.trim()))) {
             Some((name, Some(protocol))) => {
                 out.insert(name.to_owned(), protocol);
                 continue;
@@ -229,7 +229,7 @@ fn protocols(map: &str, listeners: &[Entry]) -> Result<BTreeMap<String, Protocol
             Some(_) => format!("expected one of {names} behind the colon"),
             None => "expected NAME:PROTOCOL".to_owned(),
         };
-        let error = bad("listener.security.protocol.map", pair, &why);
+        let error = invalid_value("listener.security.protocol.map", pair, &reason);
         if listeners.iter().filter_map(|l| l.name.as_deref()).any(|name| upper.starts_with(name)) {
             return Err(error);
         }
@@ -238,15 +238,15 @@ fn protocols(map: &str, listeners: &[Entry]) -> Result<BTreeMap<String, Protocol
     Ok(out)
 }
 
-fn speaks(l: &Entry, protocols: &BTreeMap<String, Protocol>) -> Result<Protocol> {
-    let Some(name) = l.name.as_deref() else { return Ok(Protocol::default()) };
-    let why = || {
+fn protocol_of(l: &Entry, protocols: &BTreeMap<String, SecurityProtocol>) -> Result<SecurityProtocol> {
+    let Some(name) = l.name.as_deref() else { return Ok(SecurityProtocol::default()) };
+    let reason = || {
         format!(
             "nothing says what {name} speaks; add {name}:PLAINTEXT, or another protocol, to \
              listener.security.protocol.map"
         )
     };
-    protocols.get(name).copied().ok_or_else(|| bad("listeners", &l.text, &why()))
+    protocols.get(name).copied().ok_or_else(|| invalid_value("listeners", &l.text, &reason()))
 }
 
 /// `NAME://HOST:PORT` or `HOST:PORT`, taken apart.
@@ -265,23 +265,23 @@ impl Entry {
             None => (None, text),
         };
         let (host, port) =
-            rest.rsplit_once(':').ok_or_else(|| bad(property, text, "expected HOST:PORT"))?;
+            rest.rsplit_once(':').ok_or_else(|| invalid_value(property, text, "expected HOST:PORT"))?;
         let host = host.strip_prefix('[').and_then(|h| h.strip_suffix(']')).unwrap_or(host);
         let port = port
             .parse::<u16>()
-            .map_err(|_| bad(property, text, "expected a port from 0 to 65535"))?;
+            .map_err(|_| invalid_value(property, text, "expected a port from 0 to 65535"))?;
         Ok(Entry { text: text.to_owned(), name, host: host.to_owned(), port })
     }
 
     /// An address of every interface is nowhere to connect to; the one that the client found is.
     fn advertised(&self) -> Advertised {
-        let nowhere = self.host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified());
-        let host = (!self.host.is_empty() && !nowhere).then(|| self.host.clone());
+        let wildcard = self.host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified());
+        let host = (!self.host.is_empty() && !wildcard).then(|| self.host.clone());
         Advertised { host, port: (self.port != 0).then_some(self.port) }
     }
 
     /// Looks up the addresses of the host.
-    fn open(self, protocol: Protocol, advertised: Option<Advertised>) -> Result<Listener> {
+    fn open(self, protocol: SecurityProtocol, advertised: Option<Advertised>) -> Result<Listener> {
         let Entry { text, host, port, name } = self;
         // Kafka reads no host as every interface.
         let host = if host.is_empty() { "0.0.0.0" } else { &host };
@@ -307,7 +307,7 @@ impl Entry {
 
 /// One of a node's listeners, as others reach it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Spot {
+pub struct AdvertisedEndpoint {
     pub listener: String,
     /// None: the address that the connection comes from or goes to.
     pub host: Option<String>,
@@ -317,11 +317,11 @@ pub struct Spot {
     pub protocol: i16,
 }
 
-impl Spot {
+impl AdvertisedEndpoint {
     /// What `listener`, the one of this number, is to other nodes when it is bound to `bound`.
-    pub(crate) fn of(number: usize, listener: &Listener, bound: SocketAddr) -> Spot {
+    pub(crate) fn of(number: usize, listener: &Listener, bound: SocketAddr) -> AdvertisedEndpoint {
         let (host, port) = listener.endpoint(bound);
-        let anywhere = host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified());
+        let wildcard = host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified());
         let name = listener
             .text
             .split_once("://")
@@ -332,9 +332,9 @@ impl Spot {
         } else {
             format!("{name}-{}", number + 1)
         };
-        Spot {
+        AdvertisedEndpoint {
             listener,
-            host: (!anywhere).then_some(host),
+            host: (!wildcard).then_some(host),
             port: u16::try_from(port).unwrap_or(0),
             protocol,
         }
@@ -348,18 +348,18 @@ impl Spot {
 mod tests {
     use super::*;
 
-    fn texts(listeners: &str, advertised: &str, protocols: &str) -> Texts {
+    fn texts(listeners: &str, advertised: &str, protocols: &str) -> ListenerProperties {
         let text = str::to_owned;
-        Texts {
+        ListenerProperties {
             listeners: text(listeners),
             advertised: text(advertised),
             protocols: text(protocols),
             controllers: text("CONTROLLER"),
-            ..Texts::default()
+            ..ListenerProperties::default()
         }
     }
     /// What the clients of each listener are told when they connect to 10.0.0.1:7.
-    fn told(texts: &Texts) -> Result<Vec<String>> {
+    fn told(texts: &ListenerProperties) -> Result<Vec<String>> {
         let local = "10.0.0.1:7".parse().unwrap();
         Ok(read(texts)?
             .iter()
@@ -413,13 +413,13 @@ mod tests {
         let ids: Vec<_> =
             all.iter().map(|l| (l.name.as_deref().unwrap_or_default(), l.protocol.id())).collect();
         assert_eq!(ids, [("EXTERNAL", 3), ("SSL", 0), ("SASL_PLAINTEXT", 2), ("", 0)]);
-        let guarded = Protocol { tls: true, sasl: true };
+        let guarded = SecurityProtocol { tls: true, sasl: true };
         for (text, tls) in
             [("127.0.0.1:1", true), ("http://127.0.0.1:1", false), ("HTTPS://127.0.0.1:1", true)]
         {
             assert_eq!(
                 Listener::of_http("registry.listeners", text, guarded).unwrap().protocol,
-                Protocol { tls, sasl: true },
+                SecurityProtocol { tls, sasl: true },
                 "{text}"
             );
         }
@@ -443,11 +443,11 @@ mod tests {
             ("nonsense", "", "", "HOST:PORT"),
             ("h:70000", "", "", "65535"),
         ] {
-            let said = read(&texts(listeners, advertised, map)).unwrap_err().to_string();
-            assert!(said.contains(part), "{listeners}: {said}");
+            let message = read(&texts(listeners, advertised, map)).unwrap_err().to_string();
+            assert!(message.contains(part), "{listeners}: {message}");
         }
         let wrong =
-            Texts { inter_broker: "INTERNAL".into(), ..texts("PLAINTEXT://127.0.0.1:1", "", "") };
+            ListenerProperties { inter_broker: "INTERNAL".into(), ..texts("PLAINTEXT://127.0.0.1:1", "", "") };
         assert_eq!(read(&wrong).expect("release 0.1.0 started with it").len(), 1);
         let unused = texts("PLAINTEXT://127.0.0.1:1", "", "EXTERNAL:TLS,OTHER");
         assert_eq!(read(&unused).expect("release 0.1.0 started with it").len(), 1);

@@ -8,13 +8,13 @@
 
 use crate::blocking::Blocking;
 use crate::config::{Config, log_config};
-use crate::dial::Dial;
-use crate::dirs::{Dirs, Noted};
+use crate::dial::Dialer;
+use crate::log_dirs::{LogDirs, ReplicaDir};
 use crate::identity::new_id;
-use crate::listeners::Spot;
-use crate::metadata::Metadata;
+use crate::listeners::AdvertisedEndpoint;
+use crate::metadata::MetadataStore;
 use crate::partitions::{Partition, Partitions};
-use crate::remarks::remarks;
+use crate::warnings::config_warnings;
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -28,13 +28,13 @@ use wellhead_log::LogConfig;
 use wellhead_state::image::{Image, Record, Resource, Topic};
 
 /// See the module.
-pub struct Local {
+pub struct LocalNode {
     pub config: Config,
     pub clock: Arc<dyn Clock>,
-    pub dirs: Dirs,
-    pub metadata: Metadata,
+    pub dirs: LogDirs,
+    pub metadata: MetadataStore,
     pub partitions: Partitions,
-    pub repairs: RepairMeters,
+    pub repairs: RepairMetrics,
     /// Orders role changes: the metadata and replica repair both apply them.
     pub(crate) assigning: Mutex<()>,
     /// The process's runtime.
@@ -43,18 +43,18 @@ pub struct Local {
     /// Kafka's id of the directory with the metadata.
     pub directory_id: TopicId,
     pub(crate) rng: Mutex<Rng>,
-    pub(crate) dial: Arc<dyn Dial>,
+    pub(crate) dial: Arc<dyn Dialer>,
     /// A partition is told its role, as in a cluster, and is not led just because it is here.
-    roles_told: AtomicBool,
+    roles_assigned: AtomicBool,
     stopping: AtomicBool,
     /// Why it has to end though nobody asked for that; see [`Self::fail`].
     failure: watch::Sender<Option<Error>>,
     /// This life of the process, for the controller.
     pub(crate) incarnation: TopicId,
     /// The name under which it is found in its own process.
-    home: OnceLock<String>,
+    embedded_name: OnceLock<String>,
     /// Where other nodes find it.
-    spots: Mutex<Vec<Spot>>,
+    endpoints: Mutex<Vec<AdvertisedEndpoint>>,
     /// The bound address of the first schema registry listener.
     pub(crate) registry_address: OnceLock<std::net::SocketAddr>,
     /// When this process last stopped accepting an old cluster secret.
@@ -63,7 +63,7 @@ pub struct Local {
 
 /// What replica repair and the scrub have done since the start.
 #[derive(Default)]
-pub struct RepairMeters {
+pub struct RepairMetrics {
     /// Replicas that are damaged now.
     pub damaged: AtomicU64,
     /// Damaged replicas that were truncated, to be fetched again.
@@ -72,31 +72,31 @@ pub struct RepairMeters {
 }
 
 /// What a node is made of.
-pub struct Parts {
+pub struct NodeParts {
     pub config: Config,
     pub clock: Arc<dyn Clock>,
-    pub dirs: Dirs,
-    pub metadata: Metadata,
+    pub dirs: LogDirs,
+    pub metadata: MetadataStore,
     pub runtime: Handle,
     pub blocking: Blocking,
     pub rng: Rng,
-    pub dial: Arc<dyn Dial>,
+    pub dial: Arc<dyn Dialer>,
 }
 
-impl Local {
-    pub(crate) fn new(parts: Parts) -> Local {
-        let Parts { config, clock, dirs, metadata, runtime, blocking, mut rng, dial } = parts;
-        config.changed(&metadata.image());
-        Local {
+impl LocalNode {
+    pub(crate) fn new(parts: NodeParts) -> LocalNode {
+        let NodeParts { config, clock, dirs, metadata, runtime, blocking, mut rng, dial } = parts;
+        config.apply_dynamic(&metadata.image());
+        LocalNode {
             incarnation: new_id(&mut rng),
             directory_id: dirs.metadata().1,
-            roles_told: AtomicBool::new(dirs.of_member()),
+            roles_assigned: AtomicBool::new(dirs.is_member()),
             config,
             clock,
             dirs,
             metadata,
             partitions: Partitions::default(),
-            repairs: RepairMeters::default(),
+            repairs: RepairMetrics::default(),
             assigning: Mutex::default(),
             runtime,
             blocking,
@@ -104,8 +104,8 @@ impl Local {
             dial,
             stopping: AtomicBool::new(false),
             failure: watch::Sender::new(None),
-            home: OnceLock::new(),
-            spots: Mutex::default(),
+            embedded_name: OnceLock::new(),
+            endpoints: Mutex::default(),
             registry_address: OnceLock::new(),
             secret_retired: OnceLock::new(),
         }
@@ -115,25 +115,25 @@ impl Local {
         self.config.node_id
     }
 
-    pub(crate) fn found_at(&self, home: &str, spots: Vec<Spot>) {
-        let _ = self.home.set(home.to_owned());
-        self.set_spots(spots);
+    pub(crate) fn set_addresses(&self, embedded_name: &str, endpoints: Vec<AdvertisedEndpoint>) {
+        let _ = self.embedded_name.set(embedded_name.to_owned());
+        self.set_endpoints(endpoints);
     }
-    pub(crate) fn home(&self) -> &str {
-        self.home.get().map_or("", |h| h)
+    pub(crate) fn embedded_name(&self) -> &str {
+        self.embedded_name.get().map_or("", |h| h)
     }
-    pub(crate) fn spots(&self) -> Vec<Spot> {
-        self.spots.lock().clone()
+    pub(crate) fn endpoints(&self) -> Vec<AdvertisedEndpoint> {
+        self.endpoints.lock().clone()
     }
-    pub(crate) fn set_spots(&self, spots: Vec<Spot>) {
-        *self.spots.lock() = spots;
+    pub(crate) fn set_endpoints(&self, endpoints: Vec<AdvertisedEndpoint>) {
+        *self.endpoints.lock() = endpoints;
     }
 
     /// The node cannot go on: who opened it is told and closes it. The first reason counts.
-    pub(crate) fn fail(&self, why: Error) {
-        let news = |now: &mut Option<Error>| now.is_none() && now.replace(why.clone()).is_none();
-        if self.failure.send_if_modified(news) {
-            tracing::error!("{why}");
+    pub(crate) fn fail(&self, reason: Error) {
+        let set_once = |now: &mut Option<Error>| now.is_none() && now.replace(reason.clone()).is_none();
+        if self.failure.send_if_modified(set_once) {
+            tracing::error!("{reason}");
         }
     }
     /// What [`Self::fail`] was told, and when.
@@ -158,13 +158,13 @@ impl Local {
 
     /// A partition that is opened from now on waits to be told its role.
     pub(crate) fn expect_roles(&self) {
-        self.roles_told.store(true, Ordering::Release);
+        self.roles_assigned.store(true, Ordering::Release);
     }
 
     /// Whether the image has caught up with this process's registration. Before that a member may
     /// be replaying the past, which must not change any partition's files.
     pub(crate) fn is_current(&self, image: &Image) -> bool {
-        !self.dirs.of_member()
+        !self.dirs.is_member()
             || image.node(self.node_id()).is_some_and(|b| b.incarnation == self.incarnation)
     }
 
@@ -181,7 +181,7 @@ impl Local {
             let topic = image.topic(topic).ok_or(Code::UNKNOWN_TOPIC_OR_PART)?;
             self.partition_of(&image, topic, partition)?
         };
-        self.recovered(&found);
+        self.ensure_recovered(&found);
         Ok(found)
     }
 
@@ -195,13 +195,13 @@ impl Local {
                 self.partition_of(&image, topic, partition)?
             }
         };
-        self.recovered(&found);
+        self.ensure_recovered(&found);
         Ok(found)
     }
 
     /// After an unclean stop a partition's first use recovers it, here and with no lock held. After
     /// a clean one that is a matter of microseconds and happens where it is needed.
-    fn recovered(&self, partition: &Partition) {
+    fn ensure_recovered(&self, partition: &Partition) {
         if !self.dirs.was_clean() {
             partition.recover(self.blocking);
         }
@@ -223,19 +223,19 @@ impl Local {
                 &topic.name,
                 partition,
                 topic.id,
-                Noted::of(state, self.config.node_id),
+                ReplicaDir::of(state, self.config.node_id),
                 self.log_config(image, topic),
             )
         };
         let found = if let Some(found) = self.partitions.get(topic.id, partition) {
             Ok(found)
-        } else if self.roles_told.load(Ordering::Acquire) {
+        } else if self.roles_assigned.load(Ordering::Acquire) {
             if !state.replicas.contains(&self.config.node_id) {
                 return Err(Code::NOT_LEADER_FOR_PARTITION);
             }
             // Opening would set aside the folder of a later topic with the same name.
             if !self.is_current(image)
-                && self.dirs.has_namesake(&**self.metadata.disk(), topic, partition)
+                && self.dirs.has_topic_id_mismatch(&**self.metadata.disk(), topic, partition)
             {
                 return Err(Code::NOT_LEADER_FOR_PARTITION);
             }
@@ -257,8 +257,8 @@ impl Local {
     /// Takes on the settings that these records, which are in the image by now, have changed.
     pub(crate) fn reconfigure(&self, records: &[Record]) {
         self.config.authorizer.records_applied(&self.metadata.image());
-        for said in remarks(records) {
-            tracing::warn!("{said}");
+        for warning in config_warnings(records) {
+            tracing::warn!("{warning}");
         }
         let mut all = false;
         let mut topics = std::collections::BTreeSet::new();
@@ -275,7 +275,7 @@ impl Local {
         if all || !topics.is_empty() {
             let image = self.metadata.image();
             if all {
-                self.config.changed(&image);
+                self.config.apply_dynamic(&image);
             }
             for (id, _, p) in self.partitions.all() {
                 if let Some(topic) = image.topic_by_id(id)

@@ -44,7 +44,7 @@ const SNAPSHOT_FOOTER: i16 = 4;
 const SNAPSHOT_BATCH_RECORDS: usize = 10_000;
 
 /// The image and its log.
-pub struct Metadata {
+pub struct MetadataStore {
     image: Arc<RwLock<Image>>,
     pub(crate) revocation: Revocation,
     partition: Partition,
@@ -58,17 +58,17 @@ pub struct Metadata {
     snapshot_bytes: u64,
     applied: AtomicI64,
     /// There are access control entries.
-    guarded: AtomicBool,
+    has_acls: AtomicBool,
     /// There are quotas.
-    limited: AtomicBool,
+    has_quotas: AtomicBool,
     sealed: AtomicBool,
 }
 
 /// Held by who may run a command.
-pub struct Turn<'a>(tokio::sync::MutexGuard<'a, u64>);
+pub struct CommandGuard<'a>(tokio::sync::MutexGuard<'a, u64>);
 
 /// The records of an applied command, and the topics that they removed.
-pub struct Applied {
+pub struct AppliedRecords {
     pub records: Vec<Record>,
     /// Name, id and number of partitions.
     pub removed: Vec<(Arc<str>, TopicId, usize)>,
@@ -83,10 +83,10 @@ pub struct LogState {
 }
 
 /// What the metadata log and its snapshot come to.
-pub struct Replayed {
+pub struct ReplayedMetadata {
     pub image: Image,
     /// Kafka's controller wrote some of it.
-    pub kafkas: bool,
+    pub written_by_kafka: bool,
     /// The data directories that Kafka's broker had.
     pub directories: BTreeSet<TopicId>,
     /// Where the snapshot ends, the log begins and ends; and the bytes between.
@@ -94,10 +94,10 @@ pub struct Replayed {
     bytes: u64,
 }
 
-impl Replayed {
+impl ReplayedMetadata {
     /// Nothing was looked at: `image` is empty.
     pub fn unknown(image: Image) -> Self {
-        Replayed { image, kafkas: false, directories: BTreeSet::new(), span: (0, 0, 0), bytes: 0 }
+        ReplayedMetadata { image, written_by_kafka: false, directories: BTreeSet::new(), span: (0, 0, 0), bytes: 0 }
     }
     /// There is no record at all: a new cluster.
     pub fn is_empty(&self) -> bool {
@@ -107,7 +107,7 @@ impl Replayed {
 
 /// How long the log and its segments may become.
 #[derive(Debug, Clone, Copy)]
-pub struct Bounds {
+pub struct MetadataLogLimits {
     pub segment_bytes: u64,
     pub snapshot_bytes: u64,
 }
@@ -115,9 +115,9 @@ pub struct Bounds {
 /// The cluster's metadata log as this node has it.
 pub type MetadataLog = Arc<PartitionLog>;
 
-pub(crate) fn open_log(log_dir: &LogDir, bounds: Bounds) -> Result<Arc<PartitionLog>> {
+pub(crate) fn open_log(log_dir: &LogDir, limits: MetadataLogLimits) -> Result<Arc<PartitionLog>> {
     let config = LogConfig {
-        segment_bytes: bounds.segment_bytes,
+        segment_bytes: limits.segment_bytes,
         segment_ms: i64::MAX,
         retention_ms: -1,
         max_message_bytes: BATCH_BYTES_MAX as u64,
@@ -132,9 +132,9 @@ pub fn replay(
     log_dir: &LogDir,
     disk: &dyn Disk,
     settings: Settings,
-    bounds: Bounds,
-) -> Result<Replayed> {
-    let log = open_log(log_dir, bounds)?;
+    limits: MetadataLogLimits,
+) -> Result<ReplayedMetadata> {
+    let log = open_log(log_dir, limits)?;
     let dir = log_dir.path().join(format!("{METADATA_TOPIC}-0"));
     let mut replay = Replay::new(Image::new(settings));
     let mut next = 0;
@@ -175,58 +175,58 @@ pub fn replay(
             .map_or(next, |b| b.last_offset() + 1);
         replayed += bytes.len() as u64;
     }
-    let (kafkas, directories) = (replay.kafkas(), replay.directories().clone());
-    let image = replay.finish().map_err(|e| refused(log_dir.path(), &e.to_string()))?;
-    Ok(Replayed { image, kafkas, directories, span, bytes: replayed })
+    let (written_by_kafka, directories) = (replay.kafkas(), replay.directories().clone());
+    let image = replay.finish().map_err(|e| cannot_serve(log_dir.path(), &e.to_string()))?;
+    Ok(ReplayedMetadata { image, written_by_kafka, directories, span, bytes: replayed })
 }
 
-impl Metadata {
+impl MetadataStore {
     /// Opens the log that `seen` was read from; if it is not the same any more it is read again.
     /// Blocks on the disk.
     pub fn open(
         log_dir: &LogDir,
         disk: Arc<dyn Disk>,
         clock: Arc<dyn Clock>,
-        seen: Replayed,
-        bounds: Bounds,
+        replayed: ReplayedMetadata,
+        limits: MetadataLogLimits,
         rng: Rng,
-    ) -> Result<Metadata> {
-        let log = open_log(log_dir, bounds)?;
+    ) -> Result<MetadataStore> {
+        let log = open_log(log_dir, limits)?;
         let dir = log_dir.path().join(format!("{METADATA_TOPIC}-0"));
         let (offsets, snapshot) =
             (log.offsets()?, newest_snapshot(&*disk, &dir)?.map_or(0, |s| s.0));
-        let seen = if seen.span == (snapshot, offsets.log_start, offsets.log_end) {
-            seen
+        let replayed = if replayed.span == (snapshot, offsets.log_start, offsets.log_end) {
+            replayed
         } else {
-            replay(log_dir, &*disk, seen.image.settings().clone(), bounds)?
+            replay(log_dir, &*disk, replayed.image.settings().clone(), limits)?
         };
-        Self::over(log, log_dir, disk, clock, seen, bounds, rng)
+        Self::with_log(log, log_dir, disk, clock, replayed, limits, rng)
     }
 
-    fn over(
+    fn with_log(
         log: MetadataLog,
         log_dir: &LogDir,
         disk: Arc<dyn Disk>,
         clock: Arc<dyn Clock>,
-        seen: Replayed,
-        bounds: Bounds,
+        replayed: ReplayedMetadata,
+        limits: MetadataLogLimits,
         rng: Rng,
-    ) -> Result<Metadata> {
+    ) -> Result<MetadataStore> {
         let dir = log_dir.path().join(format!("{METADATA_TOPIC}-0"));
         // What we append follows on what a controller of Kafka's appended, if one did.
         let epoch = log.latest_epoch().unwrap_or(0);
-        Ok(Metadata {
-            guarded: AtomicBool::new(!seen.image.acls().is_empty()),
-            limited: AtomicBool::new(!seen.image.quotas().is_empty()),
-            image: Arc::new(RwLock::new(seen.image)),
+        Ok(MetadataStore {
+            has_acls: AtomicBool::new(!replayed.image.acls().is_empty()),
+            has_quotas: AtomicBool::new(!replayed.image.quotas().is_empty()),
+            image: Arc::new(RwLock::new(replayed.image)),
             revocation: Revocation::default(),
             partition: Partition::new(log, epoch),
             clock,
             disk,
             dir,
             rng: Mutex::new(rng),
-            running: tokio::sync::Mutex::new(seen.bytes),
-            snapshot_bytes: bounds.snapshot_bytes,
+            running: tokio::sync::Mutex::new(replayed.bytes),
+            snapshot_bytes: limits.snapshot_bytes,
             sealed: AtomicBool::new(false),
             applied: AtomicI64::new(-1),
         })
@@ -239,16 +239,16 @@ impl Metadata {
         disk: Arc<dyn Disk>,
         clock: Arc<dyn Clock>,
         image: Image,
-        bounds: Bounds,
+        limits: MetadataLogLimits,
         rng: Rng,
-    ) -> Result<Metadata> {
-        Self::over(
-            open_log(log_dir, bounds)?,
+    ) -> Result<MetadataStore> {
+        Self::with_log(
+            open_log(log_dir, limits)?,
             log_dir,
             disk,
             clock,
-            Replayed::unknown(image),
-            bounds,
+            ReplayedMetadata::unknown(image),
+            limits,
             rng,
         )
     }
@@ -265,17 +265,17 @@ impl Metadata {
         self.image.clone()
     }
 
-    fn restricts(&self, image: &Image) {
-        self.guarded.store(!image.acls().is_empty(), Ordering::Release);
-        self.limited.store(!image.quotas().is_empty(), Ordering::Release);
+    fn update_flags(&self, image: &Image) {
+        self.has_acls.store(!image.acls().is_empty(), Ordering::Release);
+        self.has_quotas.store(!image.quotas().is_empty(), Ordering::Release);
     }
     /// Whether clients may take so much and no more.
-    pub fn limited(&self) -> bool {
-        self.limited.load(Ordering::Acquire)
+    pub fn has_quotas(&self) -> bool {
+        self.has_quotas.load(Ordering::Acquire)
     }
     /// Whether access control entries say who may do what.
-    pub fn guarded(&self) -> bool {
-        self.guarded.load(Ordering::Acquire)
+    pub fn has_acls(&self) -> bool {
+        self.has_acls.load(Ordering::Acquire)
     }
     pub fn disk(&self) -> &Arc<dyn Disk> {
         &self.disk
@@ -285,15 +285,15 @@ impl Metadata {
     }
 
     /// Waits until no command runs, and holds up the next one.
-    pub async fn turn(&self) -> Turn<'_> {
-        Turn(self.running.lock().await)
+    pub async fn lock_commands(&self) -> CommandGuard<'_> {
+        CommandGuard(self.running.lock().await)
     }
 
     /// Everything is as this image says.
     /// The last record in it is the one at `offset`.
     pub fn install(&self, image: Image, offset: i64) {
         let mut current = self.image.write();
-        self.restricts(&image);
+        self.update_flags(&image);
         self.revocation.snapshot_installed(&current, &image);
         *current = image;
         drop(current);
@@ -309,7 +309,7 @@ impl Metadata {
 
     /// Replays records that are durable. An error says that they do not fit, after which the image
     /// is of no use.
-    pub fn apply(&self, records: Vec<Record>) -> std::result::Result<Applied, String> {
+    pub fn apply(&self, records: Vec<Record>) -> std::result::Result<AppliedRecords, String> {
         let mut image = self.image.write();
         let removed = records
             .iter()
@@ -324,9 +324,9 @@ impl Metadata {
             image.replay(r).map_err(|e| e.to_string())?;
         }
         self.revocation.records_applied(&image, &records);
-        self.restricts(&image);
+        self.update_flags(&image);
         drop(image);
-        Ok(Applied { records, removed })
+        Ok(AppliedRecords { records, removed })
     }
 
     /// The log as those who replicate it would see it.
@@ -350,13 +350,13 @@ impl Metadata {
     /// of its own, which a caller that goes away does not cancel.
     pub async fn execute<R>(
         &self,
-        turn: Turn<'_>,
+        guard: CommandGuard<'_>,
         decide: impl FnOnce(&Image, &mut Rng) -> Decision<R>,
         before: impl FnOnce(&Image, &mut [Record]) -> Result<()>,
-        applied: impl FnOnce(Applied) -> Option<JoinHandle<()>>,
+        applied: impl FnOnce(AppliedRecords) -> Option<JoinHandle<()>>,
     ) -> Result<R> {
         self.check_unsealed()?;
-        let mut since_snapshot = turn.0;
+        let mut since_snapshot = guard.0;
         let Decision { mut records, response } = decide(&self.image.read(), &mut self.rng.lock());
         if records.is_empty() {
             return Ok(response);
@@ -370,7 +370,7 @@ impl Metadata {
         let mut batch = encode_batch(&records, 0, self.clock.wall_ms())?;
         let appended = self.partition.append(&mut batch, Origin::Coordinator, &*self.clock)?;
         if !bugs::on(Bug::MetadataBeforeDurable) {
-            self.durable(appended.last_offset).await?;
+            self.wait_durable(appended.last_offset).await?;
         }
         // Decided on this very image: a record that does not fit it is a defect of ours. Going on
         // would serve an image that a restart would not give.
@@ -393,9 +393,9 @@ impl Metadata {
 
     /// Waits until `offset` is durable, however long: the image must not fall behind records that
     /// may yet become durable.
-    async fn durable(&self, offset: i64) -> Result<()> {
+    async fn wait_durable(&self, offset: i64) -> Result<()> {
         loop {
-            match self.partition.visible(offset, Instant::now() + COMMAND_WAIT).await {
+            match self.partition.wait_committed(offset, Instant::now() + COMMAND_WAIT).await {
                 Ok(()) => return Ok(()),
                 Err(Code::REQUEST_TIMED_OUT) => tracing::warn!(
                     "the disk has not made a metadata command durable for {} s",
@@ -466,16 +466,16 @@ impl Metadata {
     }
 }
 
-fn unreadable(path: &Path, why: &str) -> Error {
+fn unreadable(path: &Path, reason: &str) -> Error {
     Error::new(
         Code::KAFKA_STORAGE_ERROR,
-        format!("the cluster metadata in {} cannot be read: {why}", path.display()),
+        format!("the cluster metadata in {} cannot be read: {reason}", path.display()),
     )
 }
 
 /// Why a directory that can be read is not served.
-pub fn refused(dir: &Path, why: &str) -> Error {
-    Error::invalid_arg(format!("the data directory {} cannot be served: {why}", dir.display()))
+pub fn cannot_serve(dir: &Path, reason: &str) -> Error {
+    Error::invalid_arg(format!("the data directory {} cannot be served: {reason}", dir.display()))
 }
 
 /// The bytes of a snapshot. Kafka reads one only with a header and a footer around the records.
@@ -611,8 +611,8 @@ mod tests {
         while node.metadata.image.try_read().is_some() {
             std::thread::yield_now();
         }
-        let (again, (told, looked)) = (node.clone(), sync_channel(1));
-        std::thread::spawn(move || told.send(again.metadata.image().topics().len()));
+        let (again, (response, looked)) = (node.clone(), sync_channel(1));
+        std::thread::spawn(move || response.send(again.metadata.image().topics().len()));
         looked.recv_timeout(Duration::from_secs(60)).expect("it looks again");
         drop(held);
         change.join().unwrap();

@@ -8,8 +8,8 @@
 pub use crate::waiters::{Wait, Waiters};
 
 use crate::blocking::Blocking;
-use crate::news::Followers;
-use crate::seat::{Seat, Standing};
+use crate::changes::FollowerSessions;
+use crate::replica_state::{ReplicaState, LeaderState};
 use parking_lot::RwLock;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -32,8 +32,8 @@ pub struct Partition {
     /// Woken when what is visible moved, or who leads.
     pub waiters: Arc<Waiters>,
     /// Told also of records that are not visible yet.
-    pub followers: Arc<Followers>,
-    pub(crate) seat: Arc<Seat>,
+    pub followers: Arc<FollowerSessions>,
+    pub(crate) replica_state: Arc<ReplicaState>,
     /// Since it was opened: records and bytes of producers, and bytes that readers were sent.
     pub records_in: Counter,
     pub bytes_in: Counter,
@@ -43,16 +43,16 @@ pub struct Partition {
 
 impl Partition {
     pub fn new(log: Arc<PartitionLog>, leader_epoch: i32) -> Partition {
-        let (waiters, followers) = (Arc::new(Waiters::default()), Arc::new(Followers::default()));
-        let seat = Arc::new(Seat::new(leader_epoch, waiters.clone(), followers.clone()));
-        let (hook, weak) = (seat.clone(), Arc::downgrade(&log));
-        log.set_on_advance(Arc::new(move || hook.advanced(&weak)));
+        let (waiters, followers) = (Arc::new(Waiters::default()), Arc::new(FollowerSessions::default()));
+        let replica_state = Arc::new(ReplicaState::new(leader_epoch, waiters.clone(), followers.clone()));
+        let (hook, weak) = (replica_state.clone(), Arc::downgrade(&log));
+        log.set_on_advance(Arc::new(move || hook.on_log_advance(&weak)));
         Partition {
             log,
             leader_epoch,
             waiters,
             followers,
-            seat,
+            replica_state,
             records_in: Counter::default(),
             bytes_in: Counter::default(),
             bytes_out: Counter::default(),
@@ -71,25 +71,25 @@ impl Partition {
     }
 
     /// What this node is to the partition now. Costs one atomic load.
-    pub fn standing(&self) -> Standing {
-        self.seat.standing()
+    pub fn leader_state(&self) -> LeaderState {
+        self.replica_state.leader_state()
     }
     /// Whether this node leads it: NOT_LEADER_OR_FOLLOWER if not. Costs one atomic load.
-    pub fn leads(&self) -> Result<(), Code> {
-        if self.standing().leads() { Ok(()) } else { Err(Code::NOT_LEADER_FOR_PARTITION) }
+    pub fn check_leader(&self) -> Result<(), Code> {
+        if self.leader_state().is_leader() { Ok(()) } else { Err(Code::NOT_LEADER_FOR_PARTITION) }
     }
     /// The leader epoch that this node was told last.
     pub fn leader_epoch(&self) -> i32 {
-        self.standing().leader_epoch()
+        self.leader_state().leader_epoch()
     }
     /// Whether this node leads it, and still in this very epoch.
-    pub fn leads_in(&self, epoch: i32) -> bool {
-        let standing = self.standing();
-        standing.leads() && standing.leader_epoch() == epoch
+    pub fn is_leader_in(&self, epoch: i32) -> bool {
+        let leader_state = self.leader_state();
+        leader_state.is_leader() && leader_state.leader_epoch() == epoch
     }
     /// Whether another replica could lead as well as this one does.
     pub fn others_in_sync(&self) -> bool {
-        matches!(&self.seat.state.lock().replica, Replica::Leader(l) if l.role().isr.len() > 1)
+        matches!(&self.replica_state.state.lock().replica, Replica::Leader(l) if l.role().isr.len() > 1)
     }
 
     /// Appends batches in place; see `PartitionLog::append`. Takes microseconds and does not wait
@@ -100,26 +100,26 @@ impl Partition {
         origin: Origin,
         clock: &dyn Clock,
     ) -> Result<Appended, AppendError> {
-        self.append_as(self.standing(), batches, origin, clock)
+        self.append_as(self.leader_state(), batches, origin, clock)
     }
     /// The same of what was decided in this leader epoch, and holds in no other.
-    pub(crate) fn append_in(
+    pub(crate) fn append_in_epoch(
         &self,
         epoch: i32,
         batches: &mut [u8],
         origin: Origin,
         clock: &dyn Clock,
     ) -> Result<Appended, AppendError> {
-        self.append_as(Standing::new(epoch, self.leads_in(epoch), true), batches, origin, clock)
+        self.append_as(LeaderState::new(epoch, self.is_leader_in(epoch), true), batches, origin, clock)
     }
     fn append_as(
         &self,
-        standing: Standing,
+        leader_state: LeaderState,
         batches: &mut [u8],
         origin: Origin,
         clock: &dyn Clock,
     ) -> Result<Appended, AppendError> {
-        if !standing.leads() {
+        if !leader_state.is_leader() {
             let message = "this node does not lead the partition".to_owned();
             return Err(AppendError {
                 code: Code::NOT_LEADER_FOR_PARTITION,
@@ -128,11 +128,11 @@ impl Partition {
             });
         }
         let info =
-            AppendInfo { leader_epoch: standing.leader_epoch(), origin, now_ms: clock.wall_ms() };
+            AppendInfo { leader_epoch: leader_state.leader_epoch(), origin, now_ms: clock.wall_ms() };
         let appended = self.log.append(batches, info).map_err(|e| {
             // Another replica leads in a moment (`cluster::room`): the producer is to ask again.
-            let passes = e.is_full() && self.others_in_sync();
-            if passes { AppendError { code: Code::KAFKA_STORAGE_ERROR, ..e } } else { e }
+            let retriable = e.is_full() && self.others_in_sync();
+            if retriable { AppendError { code: Code::KAFKA_STORAGE_ERROR, ..e } } else { e }
         })?;
         if !appended.duplicate {
             self.records_in
@@ -147,17 +147,17 @@ impl Partition {
     pub fn acknowledged(&self, offset: i64, leader_epoch: i32) -> Option<Result<(), Code>> {
         let visible = self.log.high_watermark() > offset;
         // After it: another leadership is known here before the log changes for it.
-        let standing: Standing = self.standing();
-        Some(if !standing.leads() {
+        let leader_state: LeaderState = self.leader_state();
+        Some(if !leader_state.is_leader() {
             Err(Code::NOT_LEADER_FOR_PARTITION)
         } else if visible {
             // Another leader may have put another record there meanwhile.
-            let same = standing.leader_epoch() == leader_epoch
+            let same = leader_state.leader_epoch() == leader_epoch
                 || self.log.epoch_of(offset) == leader_epoch;
             if same { Ok(()) } else { Err(Code::NOT_LEADER_FOR_PARTITION) }
         } else if let Some(e) = self.log.failed() {
             Err(e.code())
-        } else if !standing.enough() {
+        } else if !leader_state.has_min_isr() {
             Err(Code::NOT_ENOUGH_REPLICAS_AFTER_APPEND)
         } else {
             return None;
@@ -165,11 +165,11 @@ impl Partition {
     }
 
     /// Waits until `offset` is visible, this node leads no more, the log failed, or `deadline`.
-    pub async fn visible(&self, offset: i64, deadline: Instant) -> Result<(), Code> {
-        self.visible_of(offset, self.standing().leader_epoch(), deadline).await
+    pub async fn wait_committed(&self, offset: i64, deadline: Instant) -> Result<(), Code> {
+        self.wait_committed_in(offset, self.leader_state().leader_epoch(), deadline).await
     }
     /// The same of a record that was written in this leader epoch.
-    pub async fn visible_of(
+    pub async fn wait_committed_in(
         &self,
         offset: i64,
         leader_epoch: i32,
@@ -193,9 +193,9 @@ impl Partition {
 
 /// What was appended to some partitions at one moment and was not visible yet.
 #[derive(Default)]
-pub struct Unsettled(Vec<(Arc<Partition>, i64)>);
+pub struct PendingAppends(Vec<(Arc<Partition>, i64)>);
 
-impl Unsettled {
+impl PendingAppends {
     /// Adds what is appended to `partition` by now.
     pub fn add(&mut self, partition: &Arc<Partition>) {
         if let Ok(o) = partition.log.offsets()
@@ -210,10 +210,10 @@ impl Unsettled {
     /// Waits until all of it is visible, or cannot become so, or `SETTLE_MS_MAX` passed. A producer
     /// with acks=1 is answered at its append; who then asks where the log ends is told an end that
     /// has the record, as by a Kafka broker without followers.
-    pub async fn settle(self) {
+    pub async fn wait_committed(self) {
         let deadline = Instant::now() + Duration::from_millis(DURABILITY_WAIT_MS_MAX);
         for (partition, last) in self.0 {
-            let _ = partition.visible(last, deadline).await;
+            let _ = partition.wait_committed(last, deadline).await;
         }
     }
 }
@@ -237,7 +237,7 @@ impl Partitions {
         leader_epoch: i32,
         open: impl FnOnce() -> Result<Arc<PartitionLog>, LogError>,
     ) -> Result<Arc<Partition>, LogError> {
-        self.get_or_make(topic, partition, || Ok(Partition::new(open()?, leader_epoch)))
+        self.get_or_insert(topic, partition, || Ok(Partition::new(open()?, leader_epoch)))
     }
     /// The same in a cluster: this node leads it once [`Partition::assign`] has said so, and not
     /// before.
@@ -248,13 +248,13 @@ impl Partitions {
         leader_epoch: i32,
         open: impl FnOnce() -> Result<Arc<PartitionLog>, LogError>,
     ) -> Result<Arc<Partition>, LogError> {
-        self.get_or_make(topic, partition, || {
+        self.get_or_insert(topic, partition, || {
             let p = Partition::new(open()?, leader_epoch);
-            p.seat.idle(leader_epoch);
+            p.replica_state.set_leaderless(leader_epoch);
             Ok(p)
         })
     }
-    fn get_or_make(
+    fn get_or_insert(
         &self,
         topic: TopicId,
         partition: i32,

@@ -2,10 +2,10 @@
 //! connections (`http`), the answers and which node gives them (`schemas`).
 
 use crate::config::Listener;
-use crate::http::{self, Door, with_type};
-use crate::login::{AuthError, web};
+use crate::http::{self, HttpService, response};
+use crate::authentication::{AuthError, http_request};
 use crate::node::{Node, StaleMetadata};
-use crate::schemas::{Question, interrupted, no_right, refused};
+use crate::schema_registry::{RegistryRequest, interrupted, forbidden, error_response};
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper::header::{ALLOW, CONTENT_TYPE, HeaderValue, WWW_AUTHENTICATE};
@@ -20,35 +20,35 @@ use wellhead_registry::{Answer, TOPIC};
 
 const CONNECTIONS_MAX: usize = 512;
 /// Clients keep connections for later; one that rests for longer is closed.
-const HEAD: Duration = Duration::from_secs(120);
+const HEADER_TIMEOUT: Duration = Duration::from_secs(120);
 /// Long enough for none to end while it is in use.
-const CONNECTION: Duration = Duration::from_secs(24 * 3600);
+const CONNECTION_LIFETIME: Duration = Duration::from_secs(24 * 3600);
 /// A request's body must come within this.
-const BODY: Duration = Duration::from_secs(30);
+const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 const BODY_BYTES_MAX: usize = 4 << 20;
 
 const JSON: &str = "application/vnd.schemaregistry.v1+json";
 
 /// Answers on the listener until the task is aborted.
 pub fn listen(node: &Arc<Node>, listener: &Listener) -> Result<(SocketAddr, JoinHandle<()>)> {
-    let (asked, guarded) = (node.clone(), listener.protocol.sasl);
-    let answer = move |request: Request<Incoming>| -> http::Answering {
-        Box::pin(answer(asked.clone(), guarded, request))
+    let (shared, requires_auth) = (node.clone(), listener.protocol.sasl);
+    let response = move |request: Request<Incoming>| -> http::ResponseFuture {
+        Box::pin(handle(shared.clone(), requires_auth, request))
     };
-    let door = Door {
-        what: "the schema registry",
+    let service = HttpService {
+        name: "the schema registry",
         connections_max: CONNECTIONS_MAX,
-        head: HEAD,
-        connection: CONNECTION,
+        header_timeout: HEADER_TIMEOUT,
+        connection_lifetime: CONNECTION_LIFETIME,
         tls: node.certificate_of(listener),
-        answer: Box::new(answer),
+        handler: Box::new(response),
     };
-    http::listen(&node.runtime, listener, door)
+    http::listen(&node.runtime, listener, service)
 }
 
-fn response(answer: Answer) -> Response<Full<Bytes>> {
+fn to_http_response(answer: Answer) -> Response<Full<Bytes>> {
     let status = StatusCode::from_u16(answer.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-    with_type(status, answer.body, JSON)
+    response(status, answer.body, JSON)
 }
 
 /// Whether a body is one of a client: a web page of elsewhere can send others without being asked.
@@ -65,21 +65,21 @@ fn is_json(request: &Request<Incoming>) -> bool {
 }
 
 /// `guarded`: whether clients log in.
-async fn answer(
+async fn handle(
     node: Arc<Node>,
-    guarded: bool,
+    requires_auth: bool,
     request: Request<Incoming>,
 ) -> Response<Full<Bytes>> {
-    let rights = match web::authenticate(&node, &request, guarded).await {
-        Ok(rights) => rights,
-        Err(AuthError::Stale) => return response(refused(503, StaleMetadata::MESSAGE)),
+    let authorizer = match http_request::authenticate(&node, &request, requires_auth).await {
+        Ok(authorizer) => authorizer,
+        Err(AuthError::Stale) => return to_http_response(error_response(503, StaleMetadata::MESSAGE)),
         Err(AuthError::Rejected { message, .. }) => {
-            let mut response = response(refused(401, message));
+            let mut response = to_http_response(error_response(401, message));
             response.headers_mut().insert(
                 WWW_AUTHENTICATE,
                 HeaderValue::from_static("Basic realm=\"schema registry\", charset=\"UTF-8\""),
             );
-            if node.config.doors.iter().any(|door| door.bearer.is_some()) {
+            if node.config.listener_security.iter().any(|service| service.bearer.is_some()) {
                 let bearer = HeaderValue::from_static("Bearer realm=\"schema registry\"");
                 response.headers_mut().append(WWW_AUTHENTICATE, bearer);
             }
@@ -90,43 +90,43 @@ async fn answer(
     let method = request.method().as_str().to_owned();
     let target = request.uri().path_and_query().map_or("/", |p| p.as_str()).to_owned();
     if matches!(*request.method(), Method::POST | Method::PUT) && !is_json(&request) {
-        return response(refused(
+        return to_http_response(error_response(
             415,
             format!("HTTP 415 Unsupported Media Type: send Content-Type: {JSON}"),
         ));
     }
     let body = match tokio::time::timeout(
-        BODY,
+        BODY_TIMEOUT,
         Limited::new(request.into_body(), BODY_BYTES_MAX).collect(),
     )
     .await
     {
         Ok(Ok(body)) => body.to_bytes(),
         Ok(Err(e)) if e.is::<LengthLimitError>() => {
-            return response(refused(
+            return to_http_response(error_response(
                 413,
                 format!("a request's body has at most {BODY_BYTES_MAX} bytes"),
             ));
         }
         Ok(Err(_)) | Err(_) => {
-            return response(refused(
+            return to_http_response(error_response(
                 408,
-                format!("the request's body did not come within {} s", BODY.as_secs()),
+                format!("the request's body did not come within {} s", BODY_TIMEOUT.as_secs()),
             ));
         }
     };
-    let may_write = rights.permits(Operation::Write, Kind::Topic, TOPIC);
-    if !may_write && !rights.may(Operation::Read, Kind::Topic, TOPIC) {
-        return response(no_right("read"));
+    let may_write = authorizer.permits(Operation::Write, Kind::Topic, TOPIC);
+    if !may_write && !authorizer.authorize(Operation::Read, Kind::Topic, TOPIC) {
+        return to_http_response(forbidden("read"));
     }
     // What was begun is brought to its end, whether or not the client waits for it.
-    let answered = node.schemas.clone().answer(Question { method, target, body, may_write });
+    let answered = node.schemas.clone().handle(RegistryRequest { method, target, body, may_write });
     let answer = node.runtime.spawn(answered).await.unwrap_or_else(|_| interrupted());
     if answer.status == StatusCode::FORBIDDEN.as_u16() {
         // Only the registry knows which requests write. Checking again logs the denial.
-        rights.may(Operation::Write, Kind::Topic, TOPIC);
+        authorizer.authorize(Operation::Write, Kind::Topic, TOPIC);
     }
-    let mut response = response(answer);
+    let mut response = to_http_response(answer);
     if is_options {
         let methods = HeaderValue::from_static("GET, HEAD, POST, PUT, DELETE, OPTIONS");
         response.headers_mut().insert(ALLOW, methods);

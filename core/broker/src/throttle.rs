@@ -13,26 +13,26 @@ use wellhead_state::image::Image;
 /// No rate is set.
 const UNLIMITED: i64 = i64::MAX;
 /// A rate is looked at again after this time at the latest.
-const LOOK_MS: i64 = 1_000;
+const RECHECK_MS: i64 = 1_000;
 
 /// Which end of the copying counts its bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Side {
+pub enum ThrottleSide {
     Leader,
     Follower,
 }
 
-impl Side {
+impl ThrottleSide {
     pub fn rate(self) -> &'static str {
         match self {
-            Side::Leader => "leader.replication.throttled.rate",
-            Side::Follower => "follower.replication.throttled.rate",
+            ThrottleSide::Leader => "leader.replication.throttled.rate",
+            ThrottleSide::Follower => "follower.replication.throttled.rate",
         }
     }
     fn replicas(self) -> &'static str {
         match self {
-            Side::Leader => "leader.replication.throttled.replicas",
-            Side::Follower => "follower.replication.throttled.replicas",
+            ThrottleSide::Leader => "leader.replication.throttled.replicas",
+            ThrottleSide::Follower => "follower.replication.throttled.replicas",
         }
     }
 }
@@ -40,7 +40,7 @@ impl Side {
 /// What may pass: up to the bytes of a second at once. A batch goes whole, and what it takes too
 /// much is waited for afterwards.
 #[derive(Debug)]
-struct Quota {
+struct TokenBucket {
     /// Bytes in a second.
     rate: i64,
     /// In thousandths of a byte, which a millisecond brings as many of as the rate has bytes.
@@ -48,9 +48,9 @@ struct Quota {
     at_ms: i64,
 }
 
-impl Quota {
-    fn new() -> Quota {
-        Quota { rate: UNLIMITED, left: 0, at_ms: 0 }
+impl TokenBucket {
+    fn new() -> TokenBucket {
+        TokenBucket { rate: UNLIMITED, left: 0, at_ms: 0 }
     }
     fn set(&mut self, rate: i64) {
         if self.rate != rate {
@@ -59,7 +59,7 @@ impl Quota {
         }
     }
     /// Bytes that may pass now, or how many milliseconds nothing may.
-    fn room(&mut self, now_ms: i64) -> Result<i64, i64> {
+    fn available(&mut self, now_ms: i64) -> Result<i64, i64> {
         if self.rate == UNLIMITED {
             return Ok(UNLIMITED);
         }
@@ -69,10 +69,10 @@ impl Quota {
         if self.left >= 1_000 {
             return Ok(i64::try_from(self.left / 1_000).unwrap_or(i64::MAX));
         }
-        let wait = if rate == 0 { i128::from(LOOK_MS) } else { (1_000 - self.left) / rate + 1 };
-        Err(i64::try_from(wait).unwrap_or(LOOK_MS).min(LOOK_MS))
+        let wait = if rate == 0 { i128::from(RECHECK_MS) } else { (1_000 - self.left) / rate + 1 };
+        Err(i64::try_from(wait).unwrap_or(RECHECK_MS).min(RECHECK_MS))
     }
-    fn spend(&mut self, bytes: usize) {
+    fn record(&mut self, bytes: usize) {
         if self.rate != UNLIMITED {
             self.left -= bytes as i128 * 1_000;
         }
@@ -81,45 +81,45 @@ impl Quota {
 
 /// A node's two quotas.
 #[derive(Debug)]
-pub struct Throttles {
-    leader: Mutex<Quota>,
-    follower: Mutex<Quota>,
+pub struct ReplicationThrottles {
+    leader: Mutex<TokenBucket>,
+    follower: Mutex<TokenBucket>,
 }
 
-impl Default for Throttles {
-    fn default() -> Throttles {
-        Throttles { leader: Mutex::new(Quota::new()), follower: Mutex::new(Quota::new()) }
+impl Default for ReplicationThrottles {
+    fn default() -> ReplicationThrottles {
+        ReplicationThrottles { leader: Mutex::new(TokenBucket::new()), follower: Mutex::new(TokenBucket::new()) }
     }
 }
 
-impl Throttles {
-    fn quota(&self, side: Side) -> &Mutex<Quota> {
+impl ReplicationThrottles {
+    fn quota(&self, side: ThrottleSide) -> &Mutex<TokenBucket> {
         match side {
-            Side::Leader => &self.leader,
-            Side::Follower => &self.follower,
+            ThrottleSide::Leader => &self.leader,
+            ThrottleSide::Follower => &self.follower,
         }
     }
     /// The rate in bytes a second.
-    pub fn set(&self, side: Side, rate: i64) {
+    pub fn set(&self, side: ThrottleSide, rate: i64) {
         self.quota(side).lock().set(rate);
     }
     /// Whether any rate is set: without one nobody need look at a topic's settings.
-    pub fn limits(&self, side: Side) -> bool {
+    pub fn is_limited(&self, side: ThrottleSide) -> bool {
         self.quota(side).lock().rate != UNLIMITED
     }
     /// Bytes that may pass now, or how long nothing may.
-    pub fn room(&self, side: Side, now_ms: i64) -> Result<i64, Duration> {
-        self.quota(side).lock().room(now_ms).map_err(|ms| Duration::from_millis(ms.max(1) as u64))
+    pub fn available(&self, side: ThrottleSide, now_ms: i64) -> Result<i64, Duration> {
+        self.quota(side).lock().available(now_ms).map_err(|ms| Duration::from_millis(ms.max(1) as u64))
     }
-    pub fn spend(&self, side: Side, bytes: usize) {
-        self.quota(side).lock().spend(bytes);
+    pub fn record(&self, side: ThrottleSide, bytes: usize) {
+        self.quota(side).lock().record(bytes);
     }
 }
 
 /// Whether the replica that `follower` fills counts here, on node `me`.
-pub fn counts(
+pub fn is_throttled(
     image: &Image,
-    side: Side,
+    side: ThrottleSide,
     (topic, partition): (TopicId, i32),
     me: i32,
     follower: i32,
@@ -138,13 +138,13 @@ mod tests {
     use super::*;
 
     /// Copies as fast as it may for so long, in pieces of this size at most.
-    fn copied(q: &mut Quota, piece: i64, from_ms: i64, to_ms: i64) -> i64 {
+    fn copied(q: &mut TokenBucket, piece: i64, from_ms: i64, to_ms: i64) -> i64 {
         let (mut now, mut all) = (from_ms, 0);
         while now < to_ms {
-            match q.room(now) {
+            match q.available(now) {
                 Ok(room) => {
                     let bytes = if room < piece { piece } else { room.min(piece * 3) };
-                    q.spend(bytes as usize);
+                    q.record(bytes as usize);
                     all += bytes;
                 }
                 Err(wait) => now += wait,
@@ -156,7 +156,7 @@ mod tests {
     #[test]
     fn a_rate_is_kept_whatever_the_size_of_a_batch() {
         for (rate, piece) in [(1_000, 10), (1_000, 5_000), (7, 1), (50_000_000, 1_000_000)] {
-            let mut q = Quota::new();
+            let mut q = TokenBucket::new();
             q.set(rate);
             let all = copied(&mut q, piece, 0, 100_000);
             assert!((rate * 98..=rate * 102 + piece * 3).contains(&all), "{rate} {piece}: {all}");
@@ -165,15 +165,15 @@ mod tests {
 
     #[test]
     fn no_rate_holds_nothing_back_and_0_everything() {
-        let mut q = Quota::new();
-        q.spend(usize::MAX);
-        assert_eq!(q.room(5), Ok(UNLIMITED));
+        let mut q = TokenBucket::new();
+        q.record(usize::MAX);
+        assert_eq!(q.available(5), Ok(UNLIMITED));
         q.set(0);
-        assert_eq!((q.room(1_000_000), q.room(2_000_000)), (Err(LOOK_MS), Err(LOOK_MS)));
+        assert_eq!((q.available(1_000_000), q.available(2_000_000)), (Err(RECHECK_MS), Err(RECHECK_MS)));
         // The debt of a rate that was too low is forgotten with it.
         q.set(10);
-        q.spend(1_000_000);
+        q.record(1_000_000);
         q.set(1_000);
-        assert!(q.room(2_001_000).is_ok());
+        assert!(q.available(2_001_000).is_ok());
     }
 }

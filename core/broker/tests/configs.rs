@@ -113,8 +113,8 @@ fn a_list_without_keys_asks_for_all() {
     assert_eq!((levels.len(), levels[0].0.as_str()), (7, "root"));
     assert!(levels.iter().all(|(_, level, _)| level.is_some()));
     // The log is this test's, not the broker's to change.
-    let (code, said) = c.alter(BROKER_LOGGER, "1", "wellhead_log", Some("DEBUG"));
-    assert!(code == Code::INVALID_CONFIG && said.contains("belong to the program"), "{said}");
+    let (code, message) = c.alter(BROKER_LOGGER, "1", "wellhead_log", Some("DEBUG"));
+    assert!(code == Code::INVALID_CONFIG && message.contains("belong to the program"), "{message}");
 }
 
 #[test]
@@ -171,19 +171,19 @@ fn a_topics_settings_are_checked_and_unknown_ones_can_go() {
         replication_factor: 1,
         ..Default::default()
     };
-    let made = c
+    let created = c
         .call(
             7,
             &CreateTopicsRequest { topics: vec![topic], timeout_ms: 1000, validate_only: false },
         )
         .unwrap();
-    assert_eq!(made.topics[0].error_code, 0);
+    assert_eq!(created.topics[0].error_code, 0);
     assert_eq!(c.alter(TOPIC, "t", "no.such.thing", None), DONE);
     for (name, value) in
         [("cleanup.policy", "detele"), ("compression.gzip.level", "10"), ("retention.ms", "-2")]
     {
-        let (code, said) = c.alter(TOPIC, "t", name, Some(value));
-        assert!(code == Code::INVALID_CONFIG && said.contains(name), "{name}: {said}");
+        let (code, message) = c.alter(TOPIC, "t", name, Some(value));
+        assert!(code == Code::INVALID_CONFIG && message.contains(name), "{name}: {message}");
     }
     // Release 0.1.0 accepted these, and the broker warns of them.
     for (name, value) in [

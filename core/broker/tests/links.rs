@@ -7,9 +7,9 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 use wellhead_base::{Code, TopicId};
 use wellhead_broker::Broker;
-use wellhead_broker::api::{At, TABLE, Who};
-use wellhead_broker::cluster::hello::{MECHANISM, Me};
-use wellhead_broker::cluster::links::{Lane, LinkError, Links, Place};
+use wellhead_broker::api::{Route, TABLE, Audience};
+use wellhead_broker::cluster::handshake::{MECHANISM, NodeCredentials};
+use wellhead_broker::cluster::links::{Lane, LinkError, ConnectionPool, NodeAddress};
 use wellhead_broker::cluster::secret::{self, Secret, Token};
 use wellhead_net::{Address, ConnectOptions, Connection, runtime};
 use wellhead_wire::headers::{decode_response, encode_request, encode_request_header};
@@ -24,11 +24,11 @@ fn open(dir: &Path, listener: &str) -> Broker {
 }
 
 /// A broker with a secret, and how another node of its cluster makes itself known.
-fn first() -> (tempfile::TempDir, Broker, Me) {
+fn first() -> (tempfile::TempDir, Broker, NodeCredentials) {
     let dir = tempfile::tempdir().expect("a directory");
-    let secret = secret::make(dir.path()).expect("a secret");
+    let secret = secret::read_or_create(dir.path()).expect("a secret");
     let broker = open(dir.path(), "127.0.0.1:0");
-    let me = Me {
+    let me = NodeCredentials {
         secret,
         alternate: None,
         cluster: broker.cluster_id(),
@@ -41,13 +41,13 @@ fn first() -> (tempfile::TempDir, Broker, Me) {
 fn tcp(at: SocketAddr) -> Address {
     Address::Tcp { host: at.ip().to_string(), port: at.port() }
 }
-fn place(at: SocketAddr) -> Place {
-    Place { node: 5, addresses: vec![tcp(at)] }
+fn place(at: SocketAddr) -> NodeAddress {
+    NodeAddress { node: 5, addresses: vec![tcp(at)] }
 }
 
-async fn topics(links: &Links, to: &Place, within: Duration) -> Result<usize, LinkError> {
+async fn topics(links: &ConnectionPool, to: &NodeAddress, within: Duration) -> Result<usize, LinkError> {
     links
-        .ask(to, Lane::Control, &MetadataRequest::default(), 12, within)
+        .request(to, Lane::Control, &MetadataRequest::default(), 12, within)
         .await
         .map(|r| r.topics.len())
 }
@@ -61,17 +61,17 @@ fn all_who_ask_share_one_connection_for_each_lane_and_it_heals() {
     let (dir, broker, me) = first();
     let at = broker.listen_addrs()[0];
     runtime().unwrap().block_on(async {
-        let links = Links::of(me);
+        let links = ConnectionPool::of(me);
         let to = place(at);
         let request = ListGroupsRequest::default();
         let mut asks = Vec::new();
         for lane in [Lane::Control, Lane::Votes] {
             for _ in 0..50 {
-                asks.push(links.ask(&to, lane, &request, 4, SOON));
+                asks.push(links.request(&to, lane, &request, 4, SOON));
             }
         }
-        for answer in futures_all(asks).await {
-            assert_eq!(answer.unwrap().error_code, 0);
+        for response in futures_all(asks).await {
+            assert_eq!(response.unwrap().error_code, 0);
         }
         assert_eq!(asked(&broker, ApiKey::SaslHandshake), 2, "one for each lane");
 
@@ -114,18 +114,18 @@ fn who_is_silent_is_lost_and_not_refused() {
     let (_dir, _broker, me) = first();
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     runtime().unwrap().block_on(async {
-        let links = Links::of(me);
+        let links = ConnectionPool::of(me);
         let e = topics(&links, &place(silent.local_addr().unwrap()), Duration::from_millis(50))
             .await
             .unwrap_err();
-        assert!(matches!(&e, LinkError::Lost(why) if why.contains("50 ms")), "{e:?}");
+        assert!(matches!(&e, LinkError::Lost(reason) if reason.contains("50 ms")), "{e:?}");
         // One of its addresses refuses, the other one is silent: nobody has proven to be dead.
         let refusing = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
         let both =
-            Place { node: 6, addresses: vec![tcp(refusing), tcp(silent.local_addr().unwrap())] };
+            NodeAddress { node: 6, addresses: vec![tcp(refusing), tcp(silent.local_addr().unwrap())] };
         assert!(matches!(topics(&links, &both, SOON).await, Err(LinkError::Lost(_))));
         assert!(matches!(
-            topics(&links, &Place { node: 8, addresses: vec![tcp(refusing)] }, SOON).await,
+            topics(&links, &NodeAddress { node: 8, addresses: vec![tcp(refusing)] }, SOON).await,
             Err(LinkError::Refused(_))
         ));
     });
@@ -138,19 +138,19 @@ fn each_stranger_gets_a_sentence_that_says_what_to_do() {
     let without = tempfile::tempdir().unwrap();
     let alone = open(without.path(), "127.0.0.1:0");
     runtime().unwrap().block_on(async {
-        let other = Me { secret: Secret::new([1; 32]), ..me.clone() };
-        let elsewhere = Me { cluster: "elsewhere".into(), ..me.clone() };
+        let other = NodeCredentials { secret: Secret::new([1; 32]), ..me.clone() };
+        let elsewhere = NodeCredentials { cluster: "elsewhere".into(), ..me.clone() };
         for (me, to, want) in [
             (&other, place(at), "wellhead cluster token"),
             (&elsewhere, place(at), "of the cluster elsewhere"),
-            (&me, Place { node: 6, ..place(at) }, "advertised.listeners"),
+            (&me, NodeAddress { node: 6, ..place(at) }, "advertised.listeners"),
             (&me, place(alone.listen_addrs()[0]), "wellhead cluster token"),
         ] {
-            let e = topics(&Links::of(me.clone()), &to, SOON).await.unwrap_err();
-            assert!(matches!(&e, LinkError::Stranger(why) if why.contains(want)), "{want}: {e:?}");
+            let e = topics(&ConnectionPool::of(me.clone()), &to, SOON).await.unwrap_err();
+            assert!(matches!(&e, LinkError::Authentication(reason) if reason.contains(want)), "{want}: {e:?}");
         }
         assert_eq!(
-            topics(&Links::of(me), &place(at), SOON).await,
+            topics(&ConnectionPool::of(me), &place(at), SOON).await,
             Ok(0),
             "and the others are served"
         );
@@ -167,13 +167,13 @@ fn a_token_is_enough_to_ask_and_not_to_be_a_node() {
                 .unwrap();
         let wrong = Token { secret: Secret::new([1; 32]), cluster: me.cluster };
         let join = |token: Token| async move {
-            Links::of_newcomer(&token).join(&[tcp(at)], Bytes::from_static(b"{}")).await
+            ConnectionPool::for_token(&token).join(&[tcp(at)], Bytes::from_static(b"{}")).await
         };
         assert!(
-            matches!(join(wrong).await, Err(LinkError::Stranger(why)) if why.contains("token"))
+            matches!(join(wrong).await, Err(LinkError::Authentication(reason)) if reason.contains("token"))
         );
-        let answer = join(token).await;
-        assert!(!matches!(answer, Err(LinkError::Stranger(_))), "{answer:?}");
+        let response = join(token).await;
+        assert!(!matches!(response, Err(LinkError::Authentication(_))), "{response:?}");
     });
 }
 
@@ -189,8 +189,8 @@ fn no_stranger_can_use_what_is_between_nodes() {
     runtime().unwrap().block_on(async {
         let before = broker.node().metadata.offset();
         let mut keys: Vec<(i16, i16)> = Vec::new();
-        for row in TABLE.iter().filter(|r| r.who == Who::Nodes) {
-            assert!(row.at == At::Here);
+        for row in TABLE.iter().filter(|r| r.audience == Audience::Nodes) {
+            assert!(row.route == Route::Local);
             keys.extend((row.key.api().min..=row.key.api().max).map(|v| (row.key as i16, v)));
         }
         assert!(keys.iter().any(|(k, _)| *k == ApiKey::Envelope as i16), "{keys:?}");
@@ -202,31 +202,31 @@ fn no_stranger_can_use_what_is_between_nodes() {
             encode_request_header(&mut w, key, version, 1, Some("stranger")).unwrap();
             // Whatever its fields are, the API is not asked.
             w.raw(&[0; 200]);
-            let answer = client.call(vec![w.into_bytes()]).await;
-            assert!(answer.is_err(), "API {key} version {version} answers a stranger: {answer:?}");
+            let response = client.call(vec![w.into_bytes()]).await;
+            assert!(response.is_err(), "API {key} version {version} answers a stranger: {response:?}");
         }
         // A replica's fetch is a client's API with a field that only nodes may set.
         let client = as_client(at).await;
         let fetch = FetchRequest { replica_id: 1, ..FetchRequest::default() };
-        let answer = client.call(vec![encode_request(&fetch, 11, 1, None).unwrap()]).await;
-        let refused = answer.is_err()
-            || decode_response::<FetchResponse>(&answer.unwrap(), 11).unwrap().1.error_code
+        let response = client.call(vec![encode_request(&fetch, 11, 1, None).unwrap()]).await;
+        let refused = response.is_err()
+            || decode_response::<FetchResponse>(&response.unwrap(), 11).unwrap().1.error_code
                 == Code::CLUSTER_AUTHORIZATION_FAILED.get();
         assert!(refused);
         assert_eq!(broker.node().metadata.offset(), before, "nothing was done");
 
         let client = as_client(at).await;
-        let answer = client
+        let response = client
             .call(vec![encode_request(&ApiVersionsRequest::default(), 0, 1, None).unwrap()])
             .await
             .unwrap();
-        let versions = decode_response::<ApiVersionsResponse>(&answer, 0).unwrap().1;
+        let versions = decode_response::<ApiVersionsResponse>(&response, 0).unwrap().1;
         let told: Vec<i16> = versions.api_keys.iter().map(|a| a.api_key).collect();
         assert_eq!(
             told,
             TABLE
                 .iter()
-                .filter(|r| r.who == Who::Anybody)
+                .filter(|r| r.audience == Audience::Clients)
                 .map(|r| r.key as i16)
                 .collect::<Vec<_>>()
         );
@@ -248,14 +248,14 @@ fn clients_that_want_sasl_are_answered_as_by_a_kafka_without_it() {
                 None,
             )
             .unwrap();
-            let answer = decode_response::<SaslHandshakeResponse>(
+            let response = decode_response::<SaslHandshakeResponse>(
                 &client.call(vec![request]).await.unwrap(),
                 1,
             )
             .unwrap()
             .1;
             assert_eq!(
-                (answer.error_code, answer.mechanisms.len()),
+                (response.error_code, response.mechanisms.len()),
                 (Code::ILLEGAL_SASL_STATE.get(), 0),
                 "{mechanism}"
             );
@@ -268,9 +268,9 @@ fn clients_that_want_sasl_are_answered_as_by_a_kafka_without_it() {
                 None,
             )
             .unwrap();
-            let answer = client.call(vec![request]);
+            let response = client.call(vec![request]);
             async {
-                decode_response::<SaslAuthenticateResponse>(&answer.await.unwrap(), 2).unwrap().1
+                decode_response::<SaslAuthenticateResponse>(&response.await.unwrap(), 2).unwrap().1
             }
         };
         assert_eq!(
@@ -294,7 +294,7 @@ fn clients_that_want_sasl_are_answered_as_by_a_kafka_without_it() {
             Code::SASL_AUTHENTICATION_FAILED.get()
         );
         tokio::time::timeout(SOON, client.ended()).await.expect("the connection is closed");
-        assert_eq!(topics(&Links::of(me), &place(at), SOON).await, Ok(0));
+        assert_eq!(topics(&ConnectionPool::of(me), &place(at), SOON).await, Ok(0));
     });
 }
 
@@ -318,10 +318,10 @@ async fn create(client: &Connection, id: i32, name: &str, timeout_ms: i32) -> (i
         ..Default::default()
     };
     let request = CreateTopicsRequest { topics: vec![topic], timeout_ms, validate_only: false };
-    let answer =
+    let response =
         client.call(vec![encode_request(&request, 7, id, Some("admin")).unwrap()]).await.unwrap();
-    let (id, answer) = decode_response::<CreateTopicsResponse>(&answer, 7).unwrap();
-    (id, Code(answer.topics[0].error_code))
+    let (id, response) = decode_response::<CreateTopicsResponse>(&response, 7).unwrap();
+    (id, Code(response.topics[0].error_code))
 }
 
 async fn knows(client: &Connection, id: i32, name: &str) -> bool {
@@ -332,8 +332,8 @@ async fn knows(client: &Connection, id: i32, name: &str) -> bool {
         allow_auto_topic_creation: false,
         ..Default::default()
     };
-    let answer = client.call(vec![encode_request(&request, 9, id, None).unwrap()]).await.unwrap();
-    decode_response::<MetadataResponse>(&answer, 9).unwrap().1.topics[0].error_code == 0
+    let response = client.call(vec![encode_request(&request, 9, id, None).unwrap()]).await.unwrap();
+    decode_response::<MetadataResponse>(&response, 9).unwrap().1.topics[0].error_code == 0
 }
 
 #[test]
@@ -378,9 +378,9 @@ fn any_node_makes_a_topic_and_knows_it_when_it_says_so() {
 }
 
 async fn call<R: Request>(client: &Connection, id: i32, request: &R, version: i16) -> R::Response {
-    let answer =
+    let response =
         client.call(vec![encode_request(request, version, id, None).unwrap()]).await.unwrap();
-    decode_response::<R::Response>(&answer, version).unwrap().1
+    decode_response::<R::Response>(&response, version).unwrap().1
 }
 
 /// What a broker of Apache Kafka's asks first of all, from this epoch and offset on.
@@ -410,7 +410,7 @@ fn metadata_from(
 #[test]
 fn a_named_address_speaks_for_its_broker_of_apache_kafkas_and_for_nobody_else() {
     let dir = tempfile::tempdir().expect("a directory");
-    secret::make(dir.path()).expect("a secret");
+    secret::read_or_create(dir.path()).expect("a secret");
     let properties = [
         ("node.id", "5"),
         ("listeners", "127.0.0.1:0"),
@@ -426,12 +426,12 @@ fn a_named_address_speaks_for_its_broker_of_apache_kafkas_and_for_nobody_else() 
         let (mut epoch, began) = (0, Instant::now());
         let found = loop {
             assert!(began.elapsed() < SOON, "the node leads the cluster that it began");
-            let told = call(&client, 2, &metadata_from(101, epoch, 0, 0), 17).await;
-            if let Some(p) = told.responses.first().map(|t| &t.partitions[0]) {
+            let response = call(&client, 2, &metadata_from(101, epoch, 0, 0), 17).await;
+            if let Some(p) = response.responses.first().map(|t| &t.partitions[0]) {
                 epoch = p.current_leader.leader_epoch;
                 if p.error_code == 0 {
                     assert_eq!(
-                        (p.current_leader.leader_id, told.node_endpoints[0].node_id),
+                        (p.current_leader.leader_id, response.node_endpoints[0].node_id),
                         (5, 5)
                     );
                     break p.clone();
@@ -455,7 +455,7 @@ fn a_named_address_speaks_for_its_broker_of_apache_kafkas_and_for_nobody_else() 
                 name: "__cluster_metadata".into(),
                 partitions: vec![partition],
             }];
-            let told = call(
+            let response = call(
                 &client,
                 3,
                 &FetchSnapshotRequest {
@@ -467,7 +467,7 @@ fn a_named_address_speaks_for_its_broker_of_apache_kafkas_and_for_nobody_else() 
                 1,
             )
             .await;
-            let piece = &told.topics[0].partitions[0];
+            let piece = &response.topics[0].partitions[0];
             assert_eq!((piece.error_code, piece.position), (0, bytes.len() as i64));
             bytes.extend_from_slice(&piece.unaligned_records);
             if bytes.len() as i64 == piece.size {
@@ -498,12 +498,12 @@ fn a_named_address_speaks_for_its_broker_of_apache_kafkas_and_for_nobody_else() 
             (register(101, 1), Code::NO_ERROR),
         ] {
             // A leader of the quorum decides a moment after it is known.
-            let mut told = Code::NOT_CONTROLLER;
-            while told == Code::NOT_CONTROLLER {
+            let mut response = Code::NOT_CONTROLLER;
+            while response == Code::NOT_CONTROLLER {
                 assert!(began.elapsed() < SOON, "the node decides");
-                told = Code(call(&client, 4, &request, 3).await.error_code);
+                response = Code(call(&client, 4, &request, 3).await.error_code);
             }
-            assert_eq!(told, code, "{request:?}");
+            assert_eq!(response, code, "{request:?}");
         }
         // What only a proven node may say ends the connection.
         let mut w = Writer::with_capacity(64);

@@ -16,7 +16,7 @@ use std::net::TcpStream;
 use std::time::{Duration, Instant};
 use wellhead_base::{Code, TopicId};
 use wellhead_broker::Broker;
-use wellhead_broker::api::Who;
+use wellhead_broker::api::Audience;
 use wellhead_net::{Address, in_process};
 use wellhead_record::{BatchBuilder, BatchRef, Batches, BuilderOptions, NO_HEADERS};
 use wellhead_wire::headers::{decode_response, encode_request};
@@ -607,8 +607,8 @@ fn unknown_versions_and_apis_are_answered_as_kafka_does() {
     let mut s = node.socket();
     // ApiVersions in a version of the future, with the flexible header it would have.
     s.send(&[&[0, 18, 0, 99, 0, 0, 0, 7, 0, 1, b'a', 0][..], &[0]].concat());
-    let answer = s.receive().expect("an answer");
-    let (id, r) = decode_response::<ApiVersionsResponse>(&answer, 0).expect("version 0");
+    let response = s.receive().expect("an answer");
+    let (id, r) = decode_response::<ApiVersionsResponse>(&response, 0).expect("version 0");
     assert_eq!((id, Code(r.error_code)), (7, Code::UNSUPPORTED_VERSION));
     let advertised: Vec<_> =
         r.api_keys.iter().map(|a| (a.api_key, a.min_version, a.max_version)).collect();
@@ -653,7 +653,7 @@ fn golden_requests_whole_and_damaged_never_hurt_the_node() {
     let mut rng = wellhead_base::env::Rng::seeded(seed);
     let served: Vec<ApiKey> = wellhead_broker::api::TABLE
         .iter()
-        .filter(|r| r.who == Who::Anybody)
+        .filter(|r| r.audience == Audience::Clients)
         .map(|r| r.key)
         .collect();
     let mut tried = 0;
@@ -694,12 +694,12 @@ fn golden_requests_whole_and_damaged_never_hurt_the_node() {
                     s.0.set_read_timeout(Some(Duration::from_millis(20))).unwrap();
                 }
                 s.send(&frame);
-                let answer = s.receive();
+                let response = s.receive();
                 if damage == 0 && !slow {
-                    let answer = answer.unwrap_or_else(|| {
+                    let response = response.unwrap_or_else(|| {
                         panic!("{} v{version} was not answered: {hex}", api.name)
                     });
-                    assert_eq!(answer[..4], 4242i32.to_be_bytes(), "{} v{version}", api.name);
+                    assert_eq!(response[..4], 4242i32.to_be_bytes(), "{} v{version}", api.name);
                 }
             }
         }

@@ -14,8 +14,8 @@ use wellhead_wire::messages::{
 async fn ask<R: Request>(at: &Address, client: &str, version: i16, request: R) -> R::Response {
     let connection = Connection::connect(at, &ConnectOptions::default()).await.expect("connecting");
     let frame = encode_request(&request, version, 1, Some(client)).expect("a request");
-    let answer = connection.call(vec![frame]).await.expect("an answer");
-    decode_response::<R::Response>(&answer, version).expect("an answer that can be read").1
+    let response = connection.call(vec![frame]).await.expect("an answer");
+    decode_response::<R::Response>(&response, version).expect("an answer that can be read").1
 }
 
 fn create(name: &str, num_partitions: i32, validate_only: bool) -> CreateTopicsRequest {
@@ -38,21 +38,21 @@ fn partitions_count_when_they_are_made_and_when_they_are_deleted() {
         let rate =
             quotas::OpData { key: "controller_mutation_rate".into(), value: 1.0, remove: false };
         let entry = quotas::EntryData { entity: vec![everybody], ops: vec![rate] };
-        let told = ask(
+        let response = ask(
             &at,
             "owner",
             1,
             AlterClientQuotasRequest { entries: vec![entry], validate_only: false },
         )
         .await;
-        assert_eq!(told.entries[0].error_code, 0);
+        assert_eq!(response.entries[0].error_code, 0);
         assert_eq!(
             ask(&at, "asks", 7, create("t", 5, true)).await.throttle_time_ms,
             0,
             "nothing was made"
         );
-        let made = ask(&at, "makes", 7, create("t", 5, false)).await;
-        assert!(made.topics[0].error_code == 0 && made.throttle_time_ms > 0, "{made:?}");
+        let created = ask(&at, "makes", 7, create("t", 5, false)).await;
+        assert!(created.topics[0].error_code == 0 && created.throttle_time_ms > 0, "{created:?}");
         let grow = CreatePartitionsTopic { name: "t".into(), count: 9, assignments: None };
         let grown = ask(
             &at,

@@ -57,7 +57,7 @@ impl World {
         self.run_until("the first node serves its early record", |w| {
             let node = w.machines[0].node().filter(|n| n.metadata.image().nodes().len() > 1);
             let early = node.and_then(|n| n.partition(EARLY, 0).ok());
-            early.is_some_and(|p| p.leads().is_ok() && p.log.high_watermark() == 1)
+            early.is_some_and(|p| p.check_leader().is_ok() && p.log.high_watermark() == 1)
         })?;
         // It has one replica, which later faults may destroy.
         self.run_until("the early topic is deleted", |w| {

@@ -101,14 +101,14 @@ pub fn gauges(node: &Node) -> Vec<Gauge> {
 /// Why this node should not be stopped now, one reason per line.
 pub fn restart_safety(node: &Node) -> Result<(), String> {
     let Some(cluster) = node.cluster() else { return Ok(()) };
-    if !has_controller(node) || cluster.unsure() {
+    if !has_controller(node) || cluster.metadata_unsettled() {
         return Err("the node has no current metadata from a controller".to_owned());
     }
     let (me, voters) = (node.node_id(), voters(node));
     let changing = cluster.quorum.status().changing;
     let image = node.metadata.image();
     let mut reasons = partition_risks(&image, me);
-    if !image.node(me).is_some_and(|b| b.active() && b.epoch == cluster.epoch()) {
+    if !image.node(me).is_some_and(|b| b.active() && b.epoch == cluster.broker_epoch()) {
         reasons.push("the node is fenced".to_owned());
     }
     let others_up = voters.iter().filter(|id| **id != me && image.active(**id)).count();
@@ -161,14 +161,14 @@ fn out_of_sync(p: &Partition, node: i32) -> bool {
 
 fn has_controller(node: &Node) -> bool {
     let Some(cluster) = node.cluster() else { return !node.member() };
-    cluster.quorum.leader().is_some() && !cluster.perhaps_replaced() && !cluster.cut_off()
+    cluster.quorum.leader().is_some() && !cluster.lease_expired() && !cluster.lost_majority()
 }
 
 /// Empty under Apache Kafka's controllers, whose health a broker does not know.
 fn voters(node: &Node) -> Vec<i32> {
     match node.cluster() {
         None => vec![node.node_id()],
-        Some(cluster) if cluster.quorum.kafkas() => Vec::new(),
+        Some(cluster) if cluster.quorum.is_kafka() => Vec::new(),
         Some(cluster) => cluster.quorum.status().voters.iter().map(|v| v.node_id).collect(),
     }
 }

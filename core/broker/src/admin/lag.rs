@@ -1,7 +1,7 @@
 //! Consumer lag. A group's coordinator knows the committed offsets, and asks each partition's
 //! leader how far behind they are: one request per leader and scrape.
 
-use crate::contact::links::{Kind, Lane};
+use crate::inter_broker::links::{RpcKind, Lane};
 use crate::node::Node;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -18,7 +18,7 @@ const LIST_OFFSETS_VERSION: i16 = 5;
 
 /// A committed offset.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Position {
+pub struct CommittedOffset {
     pub topic: String,
     pub partition: i32,
     pub offset: i64,
@@ -33,8 +33,8 @@ pub struct Lag {
 }
 
 /// The lag of each position for which a replica answers.
-pub async fn measure(node: &Arc<Node>, positions: BTreeSet<Position>) -> BTreeMap<Position, Lag> {
-    let mut by_source: BTreeMap<i32, Vec<Position>> = BTreeMap::new();
+pub async fn measure(node: &Arc<Node>, positions: BTreeSet<CommittedOffset>) -> BTreeMap<CommittedOffset, Lag> {
+    let mut by_source: BTreeMap<i32, Vec<CommittedOffset>> = BTreeMap::new();
     for position in positions {
         by_source.entry(source(node, &position)).or_default().push(position);
     }
@@ -44,10 +44,10 @@ pub async fn measure(node: &Arc<Node>, positions: BTreeSet<Position>) -> BTreeMa
         requests.spawn(async move {
             let lags = if source == node.node_id() {
                 read_local(&node, positions.clone()).await
-            } else if answers_lag_requests(&node, source) {
-                ask_leader(&node, source, &positions).await
+            } else if supports_lag_requests(&node, source) {
+                request_lag(&node, source, &positions).await
             } else {
-                ask_end_offsets(&node, source, &positions).await
+                request_end_offsets(&node, source, &positions).await
             };
             positions.into_iter().zip(lags.unwrap_or_default())
         });
@@ -57,29 +57,29 @@ pub async fn measure(node: &Arc<Node>, positions: BTreeSet<Position>) -> BTreeMa
 }
 
 /// Answers another node's request; with nothing if it is malformed.
-pub async fn answer(node: Arc<Node>, request: Bytes) -> Bytes {
+pub async fn handle_request(node: Arc<Node>, request: Bytes) -> Bytes {
     let Ok(positions) = serde_json::from_slice(&request) else { return Bytes::new() };
     serde_json::to_vec(&read_local(&node, positions).await).unwrap_or_default().into()
 }
 
 /// This node if its replica is in sync, else the leader; -1 without one.
-fn source(node: &Node, position: &Position) -> i32 {
+fn source(node: &Node, position: &CommittedOffset) -> i32 {
     let (me, image) = (node.node_id(), node.metadata.image());
     let partition = image.partition(&position.topic, position.partition);
     partition.map_or(-1, |p| if p.isr.contains(&me) { me } else { p.leader })
 }
 
-fn answers_lag_requests(node: &Node, leader: i32) -> bool {
-    let own_quorum = node.cluster().is_some_and(|cluster| !cluster.quorum.kafkas());
+fn supports_lag_requests(node: &Node, leader: i32) -> bool {
+    let own_quorum = node.cluster().is_some_and(|cluster| !cluster.quorum.is_kafka());
     own_quorum && node.metadata.image().node(leader).is_some_and(|b| b.knows("wellhead.version", 1))
 }
 
 /// One entry per position, or None if the source did not answer.
 type Lags = Option<Vec<Option<Lag>>>;
 
-async fn read_local(node: &Arc<Node>, positions: Vec<Position>) -> Lags {
+async fn read_local(node: &Arc<Node>, positions: Vec<CommittedOffset>) -> Lags {
     let local = node.clone();
-    let read = move |position: &Position| {
+    let read = move |position: &CommittedOffset| {
         let p = local.partition(&position.topic, position.partition).ok()?;
         let offsets = p.log.offsets().ok()?;
         // A consumer whose offset is before the log's start continues there.
@@ -95,18 +95,18 @@ async fn read_local(node: &Arc<Node>, positions: Vec<Position>) -> Lags {
     node.spawn_blocking(move || positions.iter().map(read).collect()).await.ok()
 }
 
-async fn ask_leader(node: &Node, leader: i32, positions: &[Position]) -> Lags {
+async fn request_lag(node: &Node, leader: i32, positions: &[CommittedOffset]) -> Lags {
     let cluster = node.cluster()?;
-    let (place, request) = (cluster.place(leader)?, serde_json::to_vec(positions).ok()?.into());
-    let call = cluster.links.own(Kind::ConsumerLag, &place, Lane::Metrics, request, LEADER_TIMEOUT);
+    let (address, request) = (cluster.address_of(leader)?, serde_json::to_vec(positions).ok()?.into());
+    let call = cluster.links.send_internal(RpcKind::ConsumerLag, &address, Lane::Metrics, request, LEADER_TIMEOUT);
     serde_json::from_slice(&call.await.ok()?).ok()
 }
 
 /// For Apache Kafka's brokers and older nodes: ListOffsets gives the lag in records only.
-async fn ask_end_offsets(node: &Node, leader: i32, positions: &[Position]) -> Lags {
+async fn request_end_offsets(node: &Node, leader: i32, positions: &[CommittedOffset]) -> Lags {
     let cluster = node.cluster()?;
-    let place = cluster.place(leader)?;
-    let topic = |positions: &[Position]| ListOffsetsTopic {
+    let address = cluster.address_of(leader)?;
+    let topic = |positions: &[CommittedOffset]| ListOffsetsTopic {
         name: positions[0].topic.clone(),
         partitions: positions
             .chunk_by(|a, b| a.partition == b.partition)
@@ -120,14 +120,14 @@ async fn ask_end_offsets(node: &Node, leader: i32, positions: &[Position]) -> La
     let topics = positions.chunk_by(|a, b| a.topic == b.topic).map(topic).collect();
     let request = ListOffsetsRequest { replica_id: -1, topics, ..ListOffsetsRequest::default() };
     let call =
-        cluster.links.ask(&place, Lane::Metrics, &request, LIST_OFFSETS_VERSION, LEADER_TIMEOUT);
+        cluster.links.request(&address, Lane::Metrics, &request, LIST_OFFSETS_VERSION, LEADER_TIMEOUT);
     let response = call.await.ok()?;
     let mut ends = BTreeMap::new();
     for topic in &response.topics {
         let known = topic.partitions.iter().filter(|p| p.error_code == 0);
         ends.extend(known.map(|p| ((topic.name.as_str(), p.partition_index), p.offset)));
     }
-    let lag = |position: &Position| {
+    let lag = |position: &CommittedOffset| {
         let end = ends.get(&(position.topic.as_str(), position.partition))?;
         let records = end.saturating_sub(position.offset.max(0)).max(0);
         Some(Lag { records, seconds: (records == 0).then_some(0.0) })

@@ -8,11 +8,11 @@
 
 mod cluster;
 pub(crate) mod lag;
-mod page;
-mod text;
+mod snapshot;
+mod openmetrics;
 
 use crate::config::Listener;
-use crate::http::{self, Door, with_type};
+use crate::http::{self, HttpService, response};
 use crate::node::Node;
 use bytes::Bytes;
 use http_body_util::Full;
@@ -29,8 +29,8 @@ use wellhead_base::Result;
 const CONNECTIONS_MAX: usize = 32;
 /// A request's head must come within this, and a connection ends after `CONNECTION` whatever it
 /// does.
-const HEAD: Duration = Duration::from_secs(10);
-const CONNECTION: Duration = Duration::from_secs(300);
+const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
+const CONNECTION_LIFETIME: Duration = Duration::from_secs(300);
 
 /// Binds the listener's first address and answers on it until the task is aborted, its connections
 /// with it.
@@ -39,24 +39,24 @@ pub fn listen(
     listener: &Listener,
     connections: watch::Receiver<usize>,
 ) -> Result<(SocketAddr, JoinHandle<()>)> {
-    let of = node.clone();
-    let answer = move |request: Request<Incoming>| -> http::Answering {
-        let (node, connections) = (of.clone(), *connections.borrow());
-        Box::pin(async move { answer(&node, &request, connections).await })
+    let handler_node = node.clone();
+    let response = move |request: Request<Incoming>| -> http::ResponseFuture {
+        let (node, connections) = (handler_node.clone(), *connections.borrow());
+        Box::pin(async move { handle(&node, &request, connections).await })
     };
     let tls = node.certificate_of(listener);
-    let door = Door {
-        what: "/metrics",
+    let service = HttpService {
+        name: "/metrics",
         connections_max: CONNECTIONS_MAX,
-        head: HEAD,
-        connection: CONNECTION,
+        header_timeout: HEADER_TIMEOUT,
+        connection_lifetime: CONNECTION_LIFETIME,
         tls,
-        answer: Box::new(answer),
+        handler: Box::new(response),
     };
-    http::listen(&node.runtime, listener, door)
+    http::listen(&node.runtime, listener, service)
 }
 
-async fn answer(
+async fn handle(
     node: &Arc<Node>,
     request: &Request<Incoming>,
     connections: usize,
@@ -70,9 +70,9 @@ async fn answer(
         "/metrics" => {
             let by_topic =
                 request.uri().query().is_some_and(|q| q.split('&').any(|p| p == "by=topic"));
-            let page = page::gather(node, connections, by_topic).await;
-            match text::write(page) {
-                Ok(text) => with_type(
+            let page = snapshot::gather(node, connections, by_topic).await;
+            match openmetrics::write(page) {
+                Ok(text) => response(
                     StatusCode::OK,
                     text,
                     "application/openmetrics-text; version=1.0.0; charset=utf-8",
@@ -82,9 +82,9 @@ async fn answer(
                 }
             }
         }
-        "/healthz" => state(health(node)),
-        "/readyz" => state(health(node).and_then(|()| ready(node))),
-        "/restartz" => state(
+        "/healthz" => probe_response(health(node)),
+        "/readyz" => probe_response(health(node).and_then(|()| ready(node))),
+        "/restartz" => probe_response(
             health(node).and_then(|()| ready(node)).and_then(|()| cluster::restart_safety(node)),
         ),
         "/" => plain(
@@ -105,10 +105,10 @@ fn ready(node: &Node) -> Result<(), String> {
     if node.stopping() {
         return Err("the node is stopping".into());
     }
-    if node.cluster().is_some_and(|c| !c.takes_part()) {
+    if node.cluster().is_some_and(|c| !c.was_unfenced()) {
         return Err("the node does not take part in its cluster yet".into());
     }
-    if node.cluster().is_some_and(|c| !c.gives_way_to().is_empty()) {
+    if node.cluster().is_some_and(|c| !c.unreachable_followers().is_empty()) {
         return Err("the node is cut off from its cluster".into());
     }
     if let Some(full) = node.dirs.full() {
@@ -122,13 +122,13 @@ fn ready(node: &Node) -> Result<(), String> {
     Ok(())
 }
 
-fn state(state: Result<(), String>) -> Response<Full<Bytes>> {
+fn probe_response(state: Result<(), String>) -> Response<Full<Bytes>> {
     match state {
         Ok(()) => plain(StatusCode::OK, "ok\n"),
-        Err(why) => plain(StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n")),
+        Err(reason) => plain(StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")),
     }
 }
 
 fn plain(status: StatusCode, text: impl Into<Bytes>) -> Response<Full<Bytes>> {
-    with_type(status, text, "text/plain; charset=utf-8")
+    response(status, text, "text/plain; charset=utf-8")
 }

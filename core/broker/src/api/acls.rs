@@ -2,8 +2,8 @@
 //! mean nothing: then this node says that it has no authorizer, as a Kafka without one does.
 
 use super::audited;
-use super::codes::{code_and_message, wire_code, words};
-use super::request::{Body, RequestContext};
+use super::codes::{code_and_message, wire_code, default_message};
+use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
 use crate::security::audit::clip;
 use std::collections::BTreeMap;
@@ -30,17 +30,17 @@ const ANY: i8 = 1;
 const MATCH: i8 = 2;
 
 /// Whether the client may ask at all.
-fn allowed(node: &Node, context: &RequestContext, operation: Operation) -> Result<(), Error> {
-    if node.config.authorizer.knows_nobody(&node.metadata, &node.config.doors) {
-        let why = "No Authorizer is configured: nobody says who he is here. A listener with logins \
+fn authorize(node: &Node, context: &RequestContext, operation: Operation) -> Result<(), Error> {
+    if node.config.authorizer.is_security_disabled(&node.metadata, &node.config.listener_security) {
+        let reason = "No Authorizer is configured: nobody says who he is here. A listener with logins \
                    or certificates (SASL_SSL), or authorizer.class.name, changes that.";
-        return Err(Error::new(Code::SECURITY_DISABLED, why));
+        return Err(Error::new(Code::SECURITY_DISABLED, reason));
     }
-    context.rights(node).cluster(operation).map_err(|code| Error::new(code, words(code)))
+    context.authorizer(node).cluster(operation).map_err(|code| Error::new(code, default_message(code)))
 }
 
 /// A filter's numbers: any, or one that is known. Err: a later Kafka's, which matches nothing here.
-fn one<T>(id: i8, of: impl Fn(i8) -> Option<T>, what: &str) -> Result<Option<T>, Error> {
+fn filter_field<T>(id: i8, of: impl Fn(i8) -> Option<T>, what: &str) -> Result<Option<T>, Error> {
     match id {
         ANY => Ok(None),
         id => of(id).map(Some).ok_or_else(|| {
@@ -61,29 +61,29 @@ fn filter(
 ) -> Result<Filter, Error> {
     let patterns = match pattern {
         MATCH => PatternFilter::Match,
-        id => one(id, Pattern::of_id, "pattern type")?.map_or(PatternFilter::Any, PatternFilter::Only),
+        id => filter_field(id, Pattern::of_id, "pattern type")?.map_or(PatternFilter::Any, PatternFilter::Only),
     };
     Ok(Filter {
-        kind: one(kind, Kind::of_id, "resource type")?,
+        kind: filter_field(kind, Kind::of_id, "resource type")?,
         name,
         patterns,
         principal,
         host,
-        operation: one(operation, Operation::of_id, "operation")?,
-        permission: one(permission, Permission::of_id, "permission type")?,
+        operation: filter_field(operation, Operation::of_id, "operation")?,
+        permission: filter_field(permission, Permission::of_id, "permission type")?,
     })
 }
 
 pub(super) fn describe(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let r: DescribeAclsRequest = body.decode(&context)?;
     // Before version 1 there were literal names alone.
     let pattern =
         if context.version() == 0 { Pattern::Literal as i8 } else { r.pattern_type_filter };
-    let wanted = allowed(node, &context, Operation::Describe).and_then(|()| {
+    let wanted = authorize(node, &context, Operation::Describe).and_then(|()| {
         filter(
             r.resource_type_filter,
             r.resource_name_filter,
@@ -98,7 +98,7 @@ pub(super) fn describe(
         Ok(wanted) => wanted,
         Err(e) => {
             let (error_code, error_message) = code_and_message(&Err(e));
-            return Ok(context.answer(&DescribeAclsResponse {
+            return Ok(context.respond(&DescribeAclsResponse {
                 error_code,
                 error_message,
                 ..DescribeAclsResponse::default()
@@ -107,13 +107,13 @@ pub(super) fn describe(
     };
     let mut resources: BTreeMap<(Kind, String, Pattern), Vec<AclDescription>> = BTreeMap::new();
     for (_, a) in node.metadata.image().acls().iter().filter(|(_, a)| wanted.matches(a)) {
-        let told = AclDescription {
+        let description = AclDescription {
             principal: a.principal.clone(),
             host: a.host.clone(),
             operation: a.operation as i8,
             permission_type: a.permission as i8,
         };
-        resources.entry((a.kind, a.name.clone(), a.pattern)).or_default().push(told);
+        resources.entry((a.kind, a.name.clone(), a.pattern)).or_default().push(description);
     }
     let resources =
         resources.into_iter().map(|((kind, resource_name, pattern), acls)| DescribeAclsResource {
@@ -122,14 +122,14 @@ pub(super) fn describe(
             pattern_type: pattern as i8,
             acls,
         });
-    Ok(context.answer(&DescribeAclsResponse {
+    Ok(context.respond(&DescribeAclsResponse {
         error_message: None,
         resources: resources.collect(),
         ..DescribeAclsResponse::default()
     }))
 }
 
-fn wanted(c: AclCreation, version: i16) -> Result<Acl, Error> {
+fn parse_acl(c: AclCreation, version: i16) -> Result<Acl, Error> {
     let bad =
         |what: &str, id: i8| Error::new(Code::INVALID_REQUEST, format!("Invalid {what} {id}"));
     let pattern = if version == 0 { Pattern::Literal as i8 } else { c.resource_pattern_type };
@@ -148,7 +148,7 @@ fn wanted(c: AclCreation, version: i16) -> Result<Acl, Error> {
 pub(super) fn create(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: CreateAclsRequest = body.decode(&context)?;
     let result = |r: &Result<(), Error>| {
@@ -157,16 +157,16 @@ pub(super) fn create(
     };
     let count = request.creations.len();
     let all = move |e: &Error| vec![result(&Err(e.clone())); count];
-    if let Err(e) = allowed(node, &context, Operation::Alter) {
-        return Ok(context.answer(&CreateAclsResponse { throttle_time_ms: 0, results: all(&e) }));
+    if let Err(e) = authorize(node, &context, Operation::Alter) {
+        return Ok(context.respond(&CreateAclsResponse { throttle_time_ms: 0, results: all(&e) }));
     }
     let (node, version) = (node.clone(), context.version());
-    let asked: Vec<_> = request.creations.into_iter().map(|c| wanted(c, version)).collect();
-    asked.iter().flatten().for_each(|acl| warn_if_unmatchable(&node, acl));
+    let requested: Vec<_> = request.creations.into_iter().map(|c| parse_acl(c, version)).collect();
+    requested.iter().flatten().for_each(|acl| warn_if_unmatchable(&node, acl));
     let peer = context.peer.clone();
-    Ok(context.alone(async move {
+    Ok(context.respond_exclusive(async move {
         let results =
-            match audited::command(&node, &peer, move |image, rng| image.create_acls(asked, rng))
+            match audited::command(&node, &peer, move |image, rng| image.create_acls(requested, rng))
                 .await
             {
                 Ok(results) => results.iter().map(result).collect(),
@@ -178,7 +178,7 @@ pub(super) fn create(
 
 /// Kafka accepts such ACLs too, so tools that copy ACLs must not get an error.
 fn warn_if_unmatchable(node: &Node, acl: &Acl) {
-    let why = if !acl.principal.starts_with("User:") {
+    let reason = if !acl.principal.starts_with("User:") {
         "the principal must be User:NAME"
     } else if acl.host != "*" && host::canonical(&acl.host).parse::<IpAddr>().is_err() {
         "the host must be one IP address or *"
@@ -186,14 +186,14 @@ fn warn_if_unmatchable(node: &Node, acl: &Acl) {
         return;
     };
     let (principal, host) = (clip(&acl.principal), clip(&acl.host));
-    let message = format!("the ACL for {principal:?} from {host:?} matches no client: {why}");
+    let message = format!("the ACL for {principal:?} from {host:?} matches no client: {reason}");
     node.config.authorizer.audit.warn(&message);
 }
 
 pub(super) fn delete(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: DeleteAclsRequest = body.decode(&context)?;
     let refused = |e: &Error| DeleteAclsFilterResult {
@@ -201,9 +201,9 @@ pub(super) fn delete(
         error_message: Some(e.message().to_owned()),
         ..DeleteAclsFilterResult::default()
     };
-    if let Err(e) = allowed(node, &context, Operation::Alter) {
+    if let Err(e) = authorize(node, &context, Operation::Alter) {
         let filter_results = request.filters.iter().map(|_| refused(&e)).collect();
-        return Ok(context.answer(&DeleteAclsResponse { throttle_time_ms: 0, filter_results }));
+        return Ok(context.respond(&DeleteAclsResponse { throttle_time_ms: 0, filter_results }));
     }
     let literal = context.version() == 0;
     let filters: Vec<Result<Filter, Error>> = request
@@ -224,18 +224,18 @@ pub(super) fn delete(
         .collect();
     let node = node.clone();
     let peer = context.peer.clone();
-    Ok(context.alone(async move {
+    Ok(context.respond_exclusive(async move {
         let known: Vec<Filter> = filters.iter().filter_map(|f| f.clone().ok()).collect();
-        let gone = audited::command(&node, &peer, move |image, _| image.delete_acls(&known)).await;
-        let mut gone = gone.and_then(|deleted| deleted).map(Vec::into_iter);
+        let deleted_acls = audited::command(&node, &peer, move |image, _| image.delete_acls(&known)).await;
+        let mut deleted_acls = deleted_acls.and_then(|deleted| deleted).map(Vec::into_iter);
         let filter_results = filters
             .iter()
-            .map(|f| match (f, &mut gone) {
+            .map(|f| match (f, &mut deleted_acls) {
                 (Err(e), _) => refused(e),
                 (_, Err(e)) => refused(e),
-                (Ok(_), Ok(gone)) => DeleteAclsFilterResult {
+                (Ok(_), Ok(deleted_acls)) => DeleteAclsFilterResult {
                     error_message: None,
-                    matching_acls: gone.next().unwrap_or_default().into_iter().map(told).collect(),
+                    matching_acls: deleted_acls.next().unwrap_or_default().into_iter().map(matching_acl).collect(),
                     ..DeleteAclsFilterResult::default()
                 },
             })
@@ -244,7 +244,7 @@ pub(super) fn delete(
     }))
 }
 
-fn told(a: Acl) -> DeleteAclsMatchingAcl {
+fn matching_acl(a: Acl) -> DeleteAclsMatchingAcl {
     DeleteAclsMatchingAcl {
         error_code: 0,
         error_message: None,

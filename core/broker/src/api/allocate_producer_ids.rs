@@ -2,7 +2,7 @@
 //! one. Answered by the controller, for nodes alone.
 
 use super::codes::wire_code;
-use super::request::{Body, RequestContext};
+use super::request::{RequestBody, RequestContext};
 use crate::cluster::Cluster;
 use crate::node::Node;
 use std::sync::Arc;
@@ -14,15 +14,15 @@ use wellhead_wire::messages::{AllocateProducerIdsRequest, AllocateProducerIdsRes
 pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: AllocateProducerIdsRequest = body.decode(&context)?;
     let sender = (request.broker_id, request.broker_epoch);
     let cluster = match Cluster::for_node(node, &context.peer, sender.0) {
         Ok(cluster) => cluster,
-        Err(e) => return Ok(context.answer(&response(Err(e)))),
+        Err(e) => return Ok(context.respond(&response(Err(e)))),
     };
-    Ok(context.later(async move {
+    Ok(context.respond_later(async move {
         let done = cluster
             .decide(move |controller, _, image, _| controller.allocate_producer_ids(image, sender))
             .await;

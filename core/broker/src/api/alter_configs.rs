@@ -1,9 +1,9 @@
 //! AlterConfigs: replaces all that was set on a topic or a broker.
 
-use super::codes::{code_and_message, words};
-use super::request::{Body, RequestContext};
+use super::codes::{code_and_message, default_message};
+use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
-use crate::security::rights::Rights;
+use crate::security::authorizer::RequestAuthorizer;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;
 use wellhead_base::{Code, Error};
@@ -16,19 +16,19 @@ use wellhead_wire::messages::{AlterConfigsRequest, AlterConfigsResponse};
 pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: AlterConfigsRequest = body.decode(&context)?;
-    let rights = context.rights(node);
+    let authorizer = context.authorizer(node);
     let (allowed, refused): (Vec<_>, Vec<_>) = request
         .resources
         .into_iter()
-        .partition(|r| may_alter(&rights, r.resource_type, &r.resource_name).is_ok());
+        .partition(|r| authorize_alter(&authorizer, r.resource_type, &r.resource_name).is_ok());
     let refused: Vec<_> = refused
         .into_iter()
-        .map(|r| (may_alter(&rights, r.resource_type, &r.resource_name), r))
+        .map(|r| (authorize_alter(&authorizer, r.resource_type, &r.resource_name), r))
         .collect();
-    let asked: Vec<(i8, String)> =
+    let requested: Vec<(i8, String)> =
         allowed.iter().map(|r| (r.resource_type, r.resource_name.clone())).collect();
     let resources: Vec<_> = allowed
         .into_iter()
@@ -40,9 +40,9 @@ pub(super) fn handle(
         })
         .collect();
     let (node, validate_only) = (node.clone(), request.validate_only);
-    Ok(context.alone(async move {
+    Ok(context.respond_exclusive(async move {
         let responses =
-            outcome(&node, asked, move |image| image.alter_configs(&resources, validate_only))
+            apply_changes(&node, requested, move |image| image.alter_configs(&resources, validate_only))
                 .await
                 .into_iter()
                 .chain(
@@ -65,27 +65,27 @@ pub(super) fn handle(
 }
 
 /// Whether a client may change the settings of this resource.
-pub(super) fn may_alter(rights: &Rights, resource_type: i8, name: &str) -> Result<(), Error> {
+pub(super) fn authorize_alter(authorizer: &RequestAuthorizer, resource_type: i8, name: &str) -> Result<(), Error> {
     const TOPIC: i8 = 2;
     const GROUP: i8 = 32;
     let allowed = match resource_type {
-        TOPIC => rights.topic(Operation::AlterConfigs, name),
-        GROUP => rights.group(Operation::AlterConfigs, name),
-        _ => rights.cluster(Operation::AlterConfigs),
+        TOPIC => authorizer.topic(Operation::AlterConfigs, name),
+        GROUP => authorizer.group(Operation::AlterConfigs, name),
+        _ => authorizer.cluster(Operation::AlterConfigs),
     };
-    allowed.map_err(|code| Error::new(code, words(code)))
+    allowed.map_err(|code| Error::new(code, default_message(code)))
 }
 
 /// Runs the command and gives each resource asked for its result, once; those of a type that has no
 /// configs here are refused.
-pub(super) async fn outcome(
+pub(super) async fn apply_changes(
     node: &Arc<Node>,
-    asked: Vec<(i8, String)>,
+    requested: Vec<(i8, String)>,
     decide: impl FnOnce(&Image) -> Decision<Vec<ResourceResult>> + Send + 'static,
 ) -> Vec<(i8, String, Result<(), Error>)> {
     let results = node.command(move |image, _| decide(image)).await;
     let mut out: Vec<(i8, String, Result<(), Error>)> = Vec::new();
-    for (resource_type, name) in asked {
+    for (resource_type, name) in requested {
         if out.iter().any(|(t, n, _)| *t == resource_type && *n == name) {
             continue;
         }

@@ -2,7 +2,7 @@
 //! nodes alone.
 
 use super::codes::wire_code;
-use super::request::{Body, RequestContext};
+use super::request::{RequestBody, RequestContext};
 use crate::cluster::Cluster;
 use crate::node::Node;
 use std::sync::Arc;
@@ -22,34 +22,34 @@ const VERSION_WITH_EPOCHS: i16 = 3;
 pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: AlterPartitionRequest = body.decode(&context)?;
     let sender = (request.broker_id, request.broker_epoch);
     let cluster = match Cluster::for_node(node, &context.peer, sender.0) {
         Ok(cluster) => cluster,
-        Err(e) => return Ok(context.answer(&refused(&e))),
+        Err(e) => return Ok(context.respond(&error_response(&e))),
     };
     let with_epochs = context.version() >= VERSION_WITH_EPOCHS;
-    let asked = request
+    let requested = request
         .topics
         .iter()
-        .flat_map(|t| t.partitions.iter().map(|p| asked(t.topic_id, p, with_epochs)))
+        .flat_map(|t| t.partitions.iter().map(|p| to_command(t.topic_id, p, with_epochs)))
         .collect::<Vec<_>>();
-    Ok(context.later(async move {
+    Ok(context.respond_later(async move {
         let done = cluster
             .decide(move |controller, _, image, _| {
-                controller.alter_partitions(image, sender, &asked)
+                controller.alter_partitions(image, sender, &requested)
             })
             .await;
         match done.and_then(|r| r) {
             Ok(results) => response(&request.topics, results),
-            Err(e) => refused(&e),
+            Err(e) => error_response(&e),
         }
     }))
 }
 
-fn asked(topic: TopicId, p: &Asked, with_epochs: bool) -> AlterPartition {
+fn to_command(topic: TopicId, p: &Asked, with_epochs: bool) -> AlterPartition {
     let isr = if with_epochs {
         p.new_isr_with_epochs.iter().map(|b| (b.broker_id, b.broker_epoch)).collect()
     } else {
@@ -74,7 +74,7 @@ fn response(topics: &[AskedTopic], results: Vec<Result<Altered, Error>>) -> Alte
             .partitions
             .iter()
             .zip(results.by_ref())
-            .map(|(p, r)| answer(p.partition_index, r))
+            .map(|(p, r)| partition_response(p.partition_index, r))
             .collect();
         TopicData { topic_id: t.topic_id, partitions }
     };
@@ -85,11 +85,11 @@ fn response(topics: &[AskedTopic], results: Vec<Result<Altered, Error>>) -> Alte
     }
 }
 
-fn refused(e: &Error) -> AlterPartitionResponse {
+fn error_response(e: &Error) -> AlterPartitionResponse {
     AlterPartitionResponse { error_code: wire_code(e).get(), ..AlterPartitionResponse::default() }
 }
 
-fn answer(partition_index: i32, result: Result<Altered, Error>) -> PartitionData {
+fn partition_response(partition_index: i32, result: Result<Altered, Error>) -> PartitionData {
     match result {
         Ok(a) => PartitionData {
             partition_index,

@@ -1,8 +1,8 @@
 //! AlterPartitionReassignments: partitions get other replicas. With one node a partition can only
 //! be assigned to what holds it; in a cluster the controller begins the move.
 
-use super::codes::{code_and_message, wire_code, words};
-use super::request::{Body, RequestContext};
+use super::codes::{code_and_message, wire_code, default_message};
+use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;
@@ -23,29 +23,29 @@ use wellhead_wire::messages::{
 pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: AlterPartitionReassignmentsRequest = body.decode(&context)?;
     let factor_may_change = request.allow_replication_factor_change;
-    if let Err(code) = context.rights(node).cluster(Operation::Alter) {
-        return Ok(context.answer(&AlterPartitionReassignmentsResponse {
+    if let Err(code) = context.authorizer(node).cluster(Operation::Alter) {
+        return Ok(context.respond(&AlterPartitionReassignmentsResponse {
             allow_replication_factor_change: factor_may_change,
             error_code: code.get(),
-            error_message: Some(words(code)),
+            error_message: Some(default_message(code)),
             ..AlterPartitionReassignmentsResponse::default()
         }));
     }
     let Some(cluster) = node.cluster().cloned() else {
         let image = node.metadata.image();
-        let results = moves(&request.topics)
+        let results = reassignments(&request.topics)
             .iter()
             .map(|m| image.reassign(&m.topic, m.partition, m.replicas.as_deref()))
             .collect();
         drop(image);
-        return Ok(context.answer(&response(request, results)));
+        return Ok(context.respond(&response(request, results)));
     };
-    Ok(context.alone(async move {
-        let moves = moves(&request.topics);
+    Ok(context.respond_exclusive(async move {
+        let moves = reassignments(&request.topics);
         match cluster
             .decide(move |controller, _, image, _| {
                 controller.reassign(image, &moves, !factor_may_change)
@@ -63,7 +63,7 @@ pub(super) fn handle(
     }))
 }
 
-fn moves(topics: &[ReassignableTopic]) -> Vec<Move> {
+fn reassignments(topics: &[ReassignableTopic]) -> Vec<Move> {
     let of = |t: &ReassignableTopic| {
         let one = |p: &ReassignablePartition| Move {
             topic: t.name.clone(),

@@ -1,8 +1,8 @@
 //! ApiVersions: what is served. A client sends it first, perhaps in a version that is not known
 //! here; it is answered in the oldest form then, which every client reads.
 
-use super::request::{Body, RequestContext};
-use super::{TABLE, Who};
+use super::request::{RequestBody, RequestContext};
+use super::{TABLE, Audience};
 use crate::node::Node;
 use std::sync::Arc;
 use wellhead_base::Code;
@@ -17,7 +17,7 @@ use wellhead_wire::messages::{ApiVersionsRequest, ApiVersionsResponse};
 pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: ApiVersionsRequest = body.decode(&context)?;
     let valid = context.version() < 3
@@ -31,10 +31,10 @@ pub(super) fn handle(
         version = request.client_software_version,
         "client"
     );
-    let mut response = response(code, node.is_a_node(&context.peer));
+    let mut response = response(code, node.is_cluster_peer(&context.peer));
     if code.is_ok() {
         if let Some(cluster) = node.cluster() {
-            cluster.met(context.peer.id);
+            cluster.client_connected(context.peer.id);
         }
         if let Some(software) = software(&request) {
             let _ = context.peer.software.set(software);
@@ -54,7 +54,7 @@ pub(super) fn handle(
             });
         }
     }
-    Ok(context.answer(&response))
+    Ok(context.respond(&response))
 }
 
 fn software(request: &ApiVersionsRequest) -> Option<Software> {
@@ -82,7 +82,7 @@ pub(super) fn unsupported(context: RequestContext) -> Answer {
 fn response(code: Code, to_a_node: bool) -> ApiVersionsResponse {
     let api_keys = TABLE
         .iter()
-        .filter(|row| row.who == Who::Anybody || to_a_node)
+        .filter(|row| row.audience == Audience::Clients || to_a_node)
         .map(|row| {
             let api = row.key.api();
             ApiVersion {

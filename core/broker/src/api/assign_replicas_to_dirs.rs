@@ -2,7 +2,7 @@
 //! Answered by the controller, for nodes alone.
 
 use super::codes::wire_code;
-use super::request::{Body, RequestContext};
+use super::request::{RequestBody, RequestContext};
 use crate::cluster::Cluster;
 use crate::node::Node;
 use std::sync::Arc;
@@ -19,13 +19,13 @@ use wellhead_wire::messages::{AssignReplicasToDirsRequest, AssignReplicasToDirsR
 pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: AssignReplicasToDirsRequest = body.decode(&context)?;
     let sender = (request.broker_id, request.broker_epoch);
     let cluster = match Cluster::for_node(node, &context.peer, sender.0) {
         Ok(cluster) => cluster,
-        Err(e) => return Ok(context.answer(&refused(&e))),
+        Err(e) => return Ok(context.respond(&error_response(&e))),
     };
     let of = |d: &Asked| {
         let one = |topic, partition, directory| Placed { topic, partition, directory };
@@ -35,7 +35,7 @@ pub(super) fn handle(
             .collect::<Vec<_>>()
     };
     let placed: Vec<Placed> = request.directories.iter().flat_map(of).collect();
-    Ok(context.later(async move {
+    Ok(context.respond_later(async move {
         let done = cluster
             .decide(move |controller, _, image, _| {
                 controller.assign_directories(image, sender, &placed)
@@ -43,16 +43,16 @@ pub(super) fn handle(
             .await;
         match done.and_then(|r| r) {
             Ok(results) => response(&request.directories, results),
-            Err(e) => refused(&e),
+            Err(e) => error_response(&e),
         }
     }))
 }
 
 /// `results` are those of the request's replicas, in order.
-fn response(asked: &[Asked], results: Vec<Result<(), Error>>) -> AssignReplicasToDirsResponse {
+fn response(requested: &[Asked], results: Vec<Result<(), Error>>) -> AssignReplicasToDirsResponse {
     let mut codes = results.into_iter().map(|r| r.map_or_else(|e| wire_code(&e).get(), |()| 0));
-    let mut directories = Vec::with_capacity(asked.len());
-    for d in asked {
+    let mut directories = Vec::with_capacity(requested.len());
+    for d in requested {
         let mut topics = Vec::with_capacity(d.topics.len());
         for t in &d.topics {
             let partitions = t.partitions.iter().zip(codes.by_ref());
@@ -69,7 +69,7 @@ fn response(asked: &[Asked], results: Vec<Result<(), Error>>) -> AssignReplicasT
     AssignReplicasToDirsResponse { directories, ..AssignReplicasToDirsResponse::default() }
 }
 
-fn refused(e: &Error) -> AssignReplicasToDirsResponse {
+fn error_response(e: &Error) -> AssignReplicasToDirsResponse {
     AssignReplicasToDirsResponse {
         error_code: wire_code(e).get(),
         ..AssignReplicasToDirsResponse::default()

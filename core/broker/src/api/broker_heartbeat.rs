@@ -2,7 +2,7 @@
 //! Answered by the controller, for nodes alone.
 
 use super::codes::wire_code;
-use super::request::{Body, RequestContext};
+use super::request::{RequestBody, RequestContext};
 use crate::cluster::Cluster;
 use crate::node::Node;
 use std::sync::Arc;
@@ -15,12 +15,12 @@ use wellhead_wire::messages::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
 pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: BrokerHeartbeatRequest = body.decode(&context)?;
     let cluster = match Cluster::for_node(node, &context.peer, request.broker_id) {
         Ok(cluster) => cluster,
-        Err(e) => return Ok(context.answer(&response(Err(e)))),
+        Err(e) => return Ok(context.respond(&response(Err(e)))),
     };
     let beat = Heartbeat {
         id: request.broker_id,
@@ -30,7 +30,7 @@ pub(super) fn handle(
         want_stop: request.want_shut_down,
     };
     let failed = request.offline_log_dirs;
-    Ok(context.later(async move {
+    Ok(context.respond_later(async move {
         let done = cluster
             .decide(move |controller, at, image, _| controller.heartbeat(at, image, beat, &failed))
             .await;

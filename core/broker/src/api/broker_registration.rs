@@ -2,7 +2,7 @@
 //! the answer has no room for words, so that the reason of a refusal is in the controller's log.
 
 use super::codes::wire_code;
-use super::request::{Body, RequestContext};
+use super::request::{RequestBody, RequestContext};
 use crate::cluster::Cluster;
 use crate::node::Node;
 use std::sync::Arc;
@@ -16,22 +16,22 @@ use wellhead_wire::messages::{BrokerRegistrationRequest, BrokerRegistrationRespo
 pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: BrokerRegistrationRequest = body.decode(&context)?;
     let id = request.broker_id;
     let cluster = match Cluster::for_node(node, &context.peer, id) {
         Ok(cluster) => cluster,
-        Err(e) => return Ok(context.answer(&response(Err(e)))),
+        Err(e) => return Ok(context.respond(&response(Err(e)))),
     };
     let mut new = registration(request);
-    let kafkas = context.peer.node.get().is_none();
-    if kafkas {
+    let is_kafka_broker = context.peer.node.get().is_none();
+    if is_kafka_broker {
         new.features.push(Levels::of_kafkas());
     }
-    Ok(context.later(async move {
+    Ok(context.respond_later(async move {
         let done = cluster.decide(move |controller, at, image, _| {
-            let decision = match too_many_directories(&new).filter(|_| kafkas) {
+            let decision = match too_many_directories(&new).filter(|_| is_kafka_broker) {
                 Some(e) => Decision { records: Vec::new(), response: Err(e) },
                 None => controller.register(at, image, new),
             };
@@ -50,13 +50,13 @@ pub(super) fn handle(
 /// would be told apart.
 fn too_many_directories(new: &Register) -> Option<Error> {
     let n = new.directories.len();
-    let why = || {
+    let reason = || {
         format!(
             "it has {n} data directories, and a broker of Apache Kafka takes part with one: let \
              its log.dirs name one"
         )
     };
-    (n != 1).then(|| Error::new(Code::INVALID_REGISTRATION, why()))
+    (n != 1).then(|| Error::new(Code::INVALID_REGISTRATION, reason()))
 }
 
 fn registration(r: BrokerRegistrationRequest) -> Register {

@@ -2,8 +2,8 @@
 //! (`security::quotas`).
 
 use super::audited;
-use super::codes::{code_and_message, words};
-use super::request::{Body, RequestContext};
+use super::codes::{code_and_message, default_message};
+use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use wellhead_wire::messages::{
 };
 
 /// An entity's types and names.
-type Parts = Vec<(String, Option<String>)>;
+type EntityParts = Vec<(String, Option<String>)>;
 
 /// How a component matches: one name, the default entity, any entity with a name.
 const EXACT: i8 = 0;
@@ -30,13 +30,13 @@ const ANY: i8 = 2;
 pub(super) fn describe(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: DescribeClientQuotasRequest = body.decode(&context)?;
     let allowed = context
-        .rights(node)
+        .authorizer(node)
         .cluster(Operation::DescribeConfigs)
-        .map_err(|code| (code, words(code)));
+        .map_err(|code| (code, default_message(code)));
     let response = match allowed.and_then(|()| check(&request.components)) {
         Ok(()) => {
             let image = node.metadata.image();
@@ -62,39 +62,39 @@ pub(super) fn describe(
                 ..DescribeClientQuotasResponse::default()
             }
         }
-        Err((code, why)) => DescribeClientQuotasResponse {
+        Err((code, reason)) => DescribeClientQuotasResponse {
             error_code: code.get(),
-            error_message: Some(why),
+            error_message: Some(reason),
             entries: None,
             ..DescribeClientQuotasResponse::default()
         },
     };
-    Ok(context.answer(&response))
+    Ok(context.respond(&response))
 }
 
-fn matches(entity: &Entity, asked: &DescribeClientQuotasRequest) -> bool {
+fn matches(entity: &Entity, requested: &DescribeClientQuotasRequest) -> bool {
     let one = |c: &ComponentData| match (entity.get(&c.entity_type), c.match_type) {
         (None, _) => false,
         (Some(name), EXACT) => *name == c.r#match,
         (Some(name), DEFAULT) => name.is_none(),
         (Some(_), _) => true,
     };
-    asked.components.iter().all(one) && (!asked.strict || entity.len() == asked.components.len())
+    requested.components.iter().all(one) && (!requested.strict || entity.len() == requested.components.len())
 }
 
 pub(super) fn alter(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: AlterClientQuotasRequest = body.decode(&context)?;
-    let entities: Vec<Parts> = request
+    let entities: Vec<EntityParts> = request
         .entries
         .iter()
         .map(|e| e.entity.iter().map(|p| (p.entity_type.clone(), p.entity_name.clone())).collect())
         .collect();
-    let told = move |results: Vec<Result<(), Error>>| {
-        let entry = |(entity, r): (Parts, Result<(), Error>)| {
+    let respond = move |results: Vec<Result<(), Error>>| {
+        let entry = |(entity, r): (EntityParts, Result<(), Error>)| {
             let (error_code, error_message) = code_and_message(&r);
             let part = |(entity_type, entity_name)| alter_client_quotas_response::EntityData {
                 entity_type,
@@ -112,14 +112,14 @@ pub(super) fn alter(
         }
     };
     let count = request.entries.len();
-    if let Err(code) = context.rights(node).cluster(Operation::AlterConfigs) {
-        return Ok(context.answer(&told(vec![Err(Error::new(code, words(code))); count])));
+    if let Err(code) = context.authorizer(node).cluster(Operation::AlterConfigs) {
+        return Ok(context.respond(&respond(vec![Err(Error::new(code, default_message(code))); count])));
     }
     let change = |o: &wellhead_wire::messages::alter_client_quotas_request::OpData| AlterQuota {
         key: o.key.clone(),
         value: (!o.remove).then_some(Rate(o.value)),
     };
-    let asked: Vec<_> = request
+    let requested: Vec<_> = request
         .entries
         .iter()
         .map(|e| {
@@ -134,21 +134,21 @@ pub(super) fn alter(
         .collect();
     let (node, validate_only) = (node.clone(), request.validate_only);
     let peer = context.peer.clone();
-    Ok(context.alone(async move {
+    Ok(context.respond_exclusive(async move {
         match audited::command(&node, &peer, move |image, _| {
-            image.alter_quotas(&asked, validate_only)
+            image.alter_quotas(&requested, validate_only)
         })
         .await
         {
-            Ok(results) => told(results),
-            Err(e) => told(vec![Err(e); count]),
+            Ok(results) => respond(results),
+            Err(e) => respond(vec![Err(e); count]),
         }
     }))
 }
 
 /// Kafka's rules for the components of a filter.
 fn check(components: &[ComponentData]) -> Result<(), (Code, String)> {
-    let bad = |why: String| Err((Code::INVALID_REQUEST, why));
+    let bad = |reason: String| Err((Code::INVALID_REQUEST, reason));
     let mut types = HashSet::new();
     for c in components {
         let kind = c.entity_type.as_str();

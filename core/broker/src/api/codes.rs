@@ -3,7 +3,7 @@
 use wellhead_base::{Code, Error};
 
 /// What Kafka's brokers say of an error by itself; the client's words begin with whose error it is.
-pub(super) fn words(code: Code) -> String {
+pub(super) fn default_message(code: Code) -> String {
     let text = code.description();
     format!("{}.", text.strip_prefix("Broker: ").unwrap_or(text))
 }
@@ -22,8 +22,8 @@ pub(super) fn wire_code(e: &Error) -> Code {
 }
 
 /// Kafka's answer to `current_leader_epoch` of a request against our leader epoch.
-pub(super) fn check_leader_epoch(asked: i32, ours: i32) -> Result<(), Code> {
-    match asked {
+pub(super) fn check_leader_epoch(requested: i32, ours: i32) -> Result<(), Code> {
+    match requested {
         a if a < 0 || a == ours => Ok(()),
         a if a < ours => Err(Code::FENCED_LEADER_EPOCH),
         _ => Err(Code::UNKNOWN_LEADER_EPOCH),

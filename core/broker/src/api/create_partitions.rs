@@ -1,7 +1,7 @@
 //! CreatePartitions: more partitions for topics that exist.
 
-use super::codes::{code_and_message, wire_code, words};
-use super::request::{Body, RequestContext};
+use super::codes::{code_and_message, wire_code, default_message};
+use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
 use crate::security::quotas::QuotaType;
 use std::collections::HashMap;
@@ -17,13 +17,13 @@ use wellhead_wire::messages::{CreatePartitionsRequest, CreatePartitionsResponse}
 pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: CreatePartitionsRequest = body.decode(&context)?;
-    let rights = context.rights(node);
-    let (asked, refused): (Vec<_>, Vec<_>) =
-        request.topics.into_iter().partition(|t| rights.topic(Operation::Alter, &t.name).is_ok());
-    let topics: Vec<GrowTopic> = asked
+    let authorizer = context.authorizer(node);
+    let (requested, refused): (Vec<_>, Vec<_>) =
+        request.topics.into_iter().partition(|t| authorizer.topic(Operation::Alter, &t.name).is_ok());
+    let topics: Vec<GrowTopic> = requested
         .into_iter()
         .map(|t| GrowTopic {
             name: t.name,
@@ -33,7 +33,7 @@ pub(super) fn handle(
         .collect();
     let (node, validate_only) = (node.clone(), request.validate_only);
     let (client, peer) = (context.client_id().to_owned(), context.peer.clone());
-    Ok(context.alone(async move {
+    Ok(context.respond_exclusive(async move {
         let names: Vec<String> = topics.iter().map(|t| t.name.clone()).collect();
         let new = new_partitions(&node, &topics);
         let mut results: Vec<CreatePartitionsTopicResult> = match node
@@ -56,17 +56,17 @@ pub(super) fn handle(
                 })
                 .collect(),
         };
-        let made: usize = results
+        let created: usize = results
             .iter()
             .filter(|r| r.error_code == 0 && !validate_only)
             .filter_map(|r| new.get(&r.name))
             .sum();
-        let throttle_time_ms = node.charge(&peer, &client, QuotaType::Mutation, made as f64);
+        let throttle_time_ms = node.charge(&peer, &client, QuotaType::Mutation, created as f64);
         let code = Code::TOPIC_AUTHORIZATION_FAILED;
         let refusal = |name| CreatePartitionsTopicResult {
             name,
             error_code: code.get(),
-            error_message: Some(words(code)),
+            error_message: Some(default_message(code)),
         };
         results.extend(refused.into_iter().map(|t| refusal(t.name)));
         CreatePartitionsResponse { throttle_time_ms, results }

@@ -1,11 +1,11 @@
 //! CreateTopics.
 
 use super::codes::{code_and_message, wire_code};
-use super::request::{Body, RequestContext};
+use super::request::{RequestBody, RequestContext};
 use crate::config::{Source, topic_synonyms};
 use crate::node::Node;
 use crate::security::quotas::QuotaType;
-use crate::security::rights::Rights;
+use crate::security::authorizer::RequestAuthorizer;
 use std::sync::Arc;
 use wellhead_auth::acl::{self, CLUSTER, Operation};
 use wellhead_base::props::topic;
@@ -21,16 +21,16 @@ use wellhead_wire::messages::{CreateTopicsRequest, CreateTopicsResponse};
 pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: CreateTopicsRequest = body.decode(&context)?;
-    let rights = context.rights(node);
-    let everything = rights.permits(Operation::Create, acl::Kind::Cluster, CLUSTER);
-    let (asked, refused): (Vec<_>, Vec<_>) = request
+    let authorizer = context.authorizer(node);
+    let everything = authorizer.permits(Operation::Create, acl::Kind::Cluster, CLUSTER);
+    let (requested, refused): (Vec<_>, Vec<_>) = request
         .topics
         .into_iter()
-        .partition(|t| everything || rights.topic(Operation::Create, &t.name).is_ok());
-    let topics: Vec<NewTopic> = asked
+        .partition(|t| everything || authorizer.topic(Operation::Create, &t.name).is_ok());
+    let topics: Vec<NewTopic> = requested
         .into_iter()
         .map(|t| NewTopic {
             name: t.name,
@@ -46,7 +46,7 @@ pub(super) fn handle(
         .collect();
     let (node, validate_only) = (node.clone(), request.validate_only);
     let (client, peer) = (context.client_id().to_owned(), context.peer.clone());
-    Ok(context.alone(async move {
+    Ok(context.respond_exclusive(async move {
         let names: Vec<String> = topics.iter().map(|t| t.name.clone()).collect();
         let code = Code::TOPIC_AUTHORIZATION_FAILED;
         let refusal = |name| CreatableTopicResult {
@@ -59,19 +59,19 @@ pub(super) fn handle(
         let mut results: Vec<CreatableTopicResult> =
             refused.into_iter().map(|t| refusal(t.name)).collect();
         match node.create_topics(CreateTopics { topics, validate_only }).await {
-            Ok(made) => results.extend(made.into_iter().map(|t| {
+            Ok(created) => results.extend(created.into_iter().map(|t| {
                 let (error_code, error_message) =
                     code_and_message(&t.result.as_ref().map(|_| ()).map_err(Clone::clone));
                 match t.result {
-                    Ok(made) => CreatableTopicResult {
-                        topic_config_error_code: hidden(&rights, &t.name).get(),
-                        topic_id: made.id,
+                    Ok(created) => CreatableTopicResult {
+                        topic_config_error_code: describe_configs_error(&authorizer, &t.name).get(),
+                        topic_id: created.id,
                         error_message,
-                        num_partitions: made.num_partitions,
-                        replication_factor: made.replication_factor,
-                        configs: hidden(&rights, &t.name)
+                        num_partitions: created.num_partitions,
+                        replication_factor: created.replication_factor,
+                        configs: describe_configs_error(&authorizer, &t.name)
                             .is_ok()
-                            .then(|| configs(&node, &t.name, &made)),
+                            .then(|| configs(&node, &t.name, &created)),
                         name: t.name,
                         ..CreatableTopicResult::default()
                     },
@@ -91,36 +91,36 @@ pub(super) fn handle(
                 ..CreatableTopicResult::default()
             })),
         }
-        let made: i32 = results
+        let created: i32 = results
             .iter()
             .filter(|r| r.error_code == 0 && !validate_only)
             .map(|r| r.num_partitions.max(0))
             .sum();
-        let throttle_time_ms = node.charge(&peer, &client, QuotaType::Mutation, f64::from(made));
+        let throttle_time_ms = node.charge(&peer, &client, QuotaType::Mutation, f64::from(created));
         CreateTopicsResponse { throttle_time_ms, topics: results }
     }))
 }
 
 /// Whether this client may see the settings of what it made.
-fn hidden(rights: &Rights, name: &str) -> Code {
-    let visible = rights.permits(Operation::DescribeConfigs, acl::Kind::Topic, name);
+fn describe_configs_error(authorizer: &RequestAuthorizer, name: &str) -> Code {
+    let visible = authorizer.permits(Operation::DescribeConfigs, acl::Kind::Topic, name);
     if visible { Code::NO_ERROR } else { Code::TOPIC_AUTHORIZATION_FAILED }
 }
 
 /// Every config of the new topic, as it is in effect.
-fn configs(node: &Node, name: &str, made: &TopicCreated) -> Vec<CreatableTopicConfigs> {
+fn configs(node: &Node, name: &str, created: &TopicCreated) -> Vec<CreatableTopicConfigs> {
     let as_topic = Topic {
         name: name.into(),
         id: TopicId::ZERO,
         partitions: Vec::new(),
-        configs: made.configs.clone(),
+        configs: created.configs.clone(),
     };
     let image = node.metadata.image();
     topic::TABLE
         .iter()
         .filter_map(|p| {
             let s = topic_synonyms(&node.config, &image, Some(&as_topic), p).into_iter().next()?;
-            debug_assert!(s.source != Source::Topic || made.configs.contains_key(p.name));
+            debug_assert!(s.source != Source::Topic || created.configs.contains_key(p.name));
             Some(CreatableTopicConfigs {
                 name: p.name.to_owned(),
                 value: Some(s.value),

@@ -2,10 +2,10 @@
 //! have one: it lets others in as him for a while.
 
 use super::audited;
-use super::request::{Body, RequestContext};
-use crate::login::tokens;
+use super::request::{RequestBody, RequestContext};
+use crate::authentication::tokens;
 use crate::node::Node;
-use crate::security::rights::is_operator;
+use crate::security::authorizer::is_operator;
 use std::sync::Arc;
 use wellhead_auth::Principal;
 use wellhead_auth::acl::{Kind, Operation};
@@ -26,19 +26,19 @@ use wellhead_wire::messages::{
 const RENEWERS_MAX: usize = 100;
 
 /// The principal, if it may use these APIs: a user, or the owner of a node that has users.
-fn asker(node: &Node, peer: &Peer) -> Result<Principal, Code> {
-    let who = peer.principal();
-    let known = who.kind() == "User" && who != Principal::anonymous() && !who.token_authenticated;
-    let has_users = !node.config.authorizer.knows_nobody(&node.metadata, &node.config.doors);
-    if known || is_operator(&who) && has_users {
-        Ok(who)
+fn token_principal(node: &Node, peer: &Peer) -> Result<Principal, Code> {
+    let principal = peer.principal();
+    let known = principal.kind() == "User" && principal != Principal::anonymous() && !principal.token_authenticated;
+    let has_users = !node.config.authorizer.is_security_disabled(&node.metadata, &node.config.listener_security);
+    if known || is_operator(&principal) && has_users {
+        Ok(principal)
     } else {
         Err(Code::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED)
     }
 }
 
 /// Type and name of one that is written out.
-fn parts(principal: &str) -> (String, String) {
+fn split_principal(principal: &str) -> (String, String) {
     let (kind, name) = principal.split_once(':').unwrap_or(("User", principal));
     (kind.to_owned(), name.to_owned())
 }
@@ -46,7 +46,7 @@ fn parts(principal: &str) -> (String, String) {
 pub(super) fn create(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: CreateDelegationTokenRequest = body.decode(&context)?;
     let requester = context.peer.principal();
@@ -57,15 +57,15 @@ pub(super) fn create(
         (kind, Some(name)) => Principal::of(kind.as_deref().unwrap_or("User"), &name),
         (_, None) => requester.clone(),
     };
-    let rights = context.rights(node);
+    let authorizer = context.authorizer(node);
     let renewers: Vec<_> =
         request.renewers.iter().map(|r| (r.principal_type.as_str(), &r.principal_name)).collect();
-    let checked = asker(node, &context.peer).and_then(|_| {
+    let checked = token_principal(node, &context.peer).and_then(|_| {
         // The directory's owner is not a user, and can only create tokens for users.
         if is_operator(&owner) {
             return Err(Code::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED);
         }
-        if owner != requester && !rights.may(Operation::CreateTokens, Kind::User, owner.as_str()) {
+        if owner != requester && !authorizer.authorize(Operation::CreateTokens, Kind::User, owner.as_str()) {
             return Err(Code::DELEGATION_TOKEN_AUTHORIZATION_FAILED);
         }
         if owner.kind() != "User" || renewers.iter().any(|(kind, _)| *kind != "User") {
@@ -80,12 +80,12 @@ pub(super) fn create(
         lifetime_ms: request.max_lifetime_ms,
     };
     // From version 3 on the response tells owner and requester apart.
-    let told = if context.version() >= 3 { (requester.kind(), requester.name()) } else { ("", "") };
+    let requester_fields = if context.version() >= 3 { (requester.kind(), requester.name()) } else { ("", "") };
     let empty = CreateDelegationTokenResponse {
         principal_type: owner.kind().to_owned(),
         principal_name: owner.name().to_owned(),
-        token_requester_principal_type: told.0.to_owned(),
-        token_requester_principal_name: told.1.to_owned(),
+        token_requester_principal_type: requester_fields.0.to_owned(),
+        token_requester_principal_name: requester_fields.1.to_owned(),
         issue_timestamp_ms: -1,
         expiry_timestamp_ms: -1,
         max_timestamp_ms: -1,
@@ -93,25 +93,25 @@ pub(super) fn create(
     };
     if let Err(code) = checked {
         return Ok(
-            context.answer(&CreateDelegationTokenResponse { error_code: code.get(), ..empty })
+            context.respond(&CreateDelegationTokenResponse { error_code: code.get(), ..empty })
         );
     }
     let (node, peer) = (node.clone(), context.peer.clone());
-    Ok(context.alone(async move {
-        let made = match tokens::secret(&node).await {
+    Ok(context.respond_exclusive(async move {
+        let created = match tokens::secret(&node).await {
             None => Err(Code::DELEGATION_TOKEN_AUTH_DISABLED),
             Some(secret) => {
-                let (lives, now_ms) = (tokens::lifetimes(&node), node.clock.wall_ms());
-                let made = audited::command(&node, &peer, move |image, rng| {
-                    image.create_token(new, lives, now_ms, rng)
+                let (lifetimes, now_ms) = (tokens::lifetimes(&node), node.clock.wall_ms());
+                let created = audited::command(&node, &peer, move |image, rng| {
+                    image.create_token(new, lifetimes, now_ms, rng)
                 })
                 .await;
-                made.map_err(|e| e.code)
+                created.map_err(|e| e.code)
                     .and_then(|r| r)
                     .map(|(id, token)| (token_password(&secret, &id), id, token))
             }
         };
-        match made {
+        match created {
             Ok((password, token_id, token)) => CreateDelegationTokenResponse {
                 issue_timestamp_ms: token.issued_ms,
                 expiry_timestamp_ms: token.expires_ms,
@@ -126,19 +126,19 @@ pub(super) fn create(
 }
 
 /// Carries out what somebody wants with a token that he has: until when it is good then.
-async fn with(
+async fn renew_or_expire(
     node: &Arc<Node>,
     peer: &Peer,
     password: Vec<u8>,
     period_ms: i64,
     renew: bool,
 ) -> Result<i64, Code> {
-    let who = Some(asker(node, peer)?).filter(|who| !is_operator(who)).map(|who| who.to_string());
+    let principal = Some(token_principal(node, peer)?).filter(|principal| !is_operator(principal)).map(|principal| principal.to_string());
     let secret = tokens::secret(node).await.ok_or(Code::DELEGATION_TOKEN_AUTH_DISABLED)?;
-    let of = OfToken { secret, password, who, period_ms };
-    let (lives, now_ms) = (tokens::lifetimes(node), node.clock.wall_ms());
+    let of = OfToken { secret, password, who: principal, period_ms };
+    let (lifetimes, now_ms) = (tokens::lifetimes(node), node.clock.wall_ms());
     let done = audited::command(node, peer, move |image, _| {
-        if renew { image.renew_token(&of, lives, now_ms) } else { image.expire_token(&of, now_ms) }
+        if renew { image.renew_token(&of, lifetimes, now_ms) } else { image.expire_token(&of, now_ms) }
     })
     .await;
     done.map_err(|e| e.code)?
@@ -151,13 +151,13 @@ fn outcome(done: Result<i64, Code>) -> (i16, i64) {
 pub(super) fn renew(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: RenewDelegationTokenRequest = body.decode(&context)?;
     let (node, peer) = (node.clone(), context.peer.clone());
-    Ok(context.alone(async move {
+    Ok(context.respond_exclusive(async move {
         let (error_code, expiry_timestamp_ms) =
-            outcome(with(&node, &peer, request.hmac.to_vec(), request.renew_period_ms, true).await);
+            outcome(renew_or_expire(&node, &peer, request.hmac.to_vec(), request.renew_period_ms, true).await);
         RenewDelegationTokenResponse { error_code, expiry_timestamp_ms, throttle_time_ms: 0 }
     }))
 }
@@ -165,13 +165,13 @@ pub(super) fn renew(
 pub(super) fn expire(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: ExpireDelegationTokenRequest = body.decode(&context)?;
     let (node, peer) = (node.clone(), context.peer.clone());
-    Ok(context.alone(async move {
+    Ok(context.respond_exclusive(async move {
         let (error_code, expiry_timestamp_ms) = outcome(
-            with(&node, &peer, request.hmac.to_vec(), request.expiry_time_period_ms, false).await,
+            renew_or_expire(&node, &peer, request.hmac.to_vec(), request.expiry_time_period_ms, false).await,
         );
         ExpireDelegationTokenResponse { error_code, expiry_timestamp_ms, throttle_time_ms: 0 }
     }))
@@ -180,18 +180,18 @@ pub(super) fn expire(
 pub(super) fn describe(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: DescribeDelegationTokenRequest = body.decode(&context)?;
-    let (node, who, rights, tells_requester) =
-        (node.clone(), asker(node, &context.peer), context.rights(node), context.version() >= 3);
-    Ok(context.alone(async move {
+    let (node, principal, authorizer, has_requester_fields) =
+        (node.clone(), token_principal(node, &context.peer), context.authorizer(node), context.version() >= 3);
+    Ok(context.respond_exclusive(async move {
         let refused = |code: Code| DescribeDelegationTokenResponse {
             error_code: code.get(),
             ..DescribeDelegationTokenResponse::default()
         };
-        let who = match who {
-            Ok(who) => who,
+        let principal = match principal {
+            Ok(principal) => principal,
             Err(code) => return refused(code),
         };
         let Some(secret) = tokens::secret(&node).await else {
@@ -203,17 +203,17 @@ pub(super) fn describe(
         let image = node.metadata.image();
         let tokens = image.tokens(node.clock.wall_ms()).filter(|(id, t)| {
             owners.as_ref().is_none_or(|all| all.iter().any(|o| t.is_of(o)))
-                && (t.is_of(who.as_str())
-                    || rights.permits(Operation::Describe, Kind::DelegationToken, id)
-                    || rights.permits(Operation::DescribeTokens, Kind::User, &t.owner))
+                && (t.is_of(principal.as_str())
+                    || authorizer.permits(Operation::Describe, Kind::DelegationToken, id)
+                    || authorizer.permits(Operation::DescribeTokens, Kind::User, &t.owner))
         });
         let described = tokens.map(|(id, t)| {
             let ((principal_type, principal_name), requester) =
-                (parts(&t.owner), parts(&t.requester));
+                (split_principal(&t.owner), split_principal(&t.requester));
             let (token_requester_principal_type, token_requester_principal_name) =
-                if tells_requester { requester } else { Default::default() };
+                if has_requester_fields { requester } else { Default::default() };
             let renewer = |r: &String| {
-                let (principal_type, principal_name) = parts(r);
+                let (principal_type, principal_name) = split_principal(r);
                 DescribedDelegationTokenRenewer { principal_type, principal_name }
             };
             DescribedDelegationToken {

@@ -1,6 +1,6 @@
 //! DeleteGroups: empty groups with their offsets; answered when that is durable.
 
-use super::request::{Body, RequestContext};
+use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -15,16 +15,16 @@ use wellhead_wire::messages::{DeleteGroupsRequest, DeleteGroupsResponse};
 pub fn handle(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: DeleteGroupsRequest = body.decode(&context)?;
-    let rights = context.rights(node);
+    let authorizer = context.authorizer(node);
     let delete = |group_id: String| {
         let group = group_id.clone();
-        if let Err(code) = rights.group(Operation::Delete, &group_id) {
+        if let Err(code) = authorizer.group(Operation::Delete, &group_id) {
             return (group_id, Err(code));
         }
-        let done = node.coordinator.ask(&group_id, false, move |groups, _, token, _, fx| {
+        let done = node.coordinator.write(&group_id, false, move |groups, _, token, _, fx| {
             let code = groups.delete_group(token, &group, fx);
             if !code.is_ok() {
                 fx.replies.push((token, Reply::Done(code)));
@@ -35,7 +35,7 @@ pub fn handle(
     let mut seen = HashSet::new();
     let deleted: Vec<_> =
         request.groups_names.into_iter().filter(|g| seen.insert(g.clone())).map(delete).collect();
-    Ok(context.alone(async move {
+    Ok(context.respond_exclusive(async move {
         let mut response = DeleteGroupsResponse::default();
         for (group_id, done) in deleted {
             let done = match done {

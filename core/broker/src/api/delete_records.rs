@@ -1,10 +1,10 @@
 //! DeleteRecords: moves the start of partitions forward, up to what is visible or becomes so while
 //! it waits. The answer waits until the ISR has done the same (KIP-107).
 
-use super::request::{Body, RequestContext};
+use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
-use crate::partitions::Unsettled;
-use crate::security::rights::Rights;
+use crate::partitions::PendingAppends;
+use crate::security::authorizer::RequestAuthorizer;
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,7 +22,7 @@ use wellhead_wire::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
 pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let mut request: DeleteRecordsRequest = body.decode(&context)?;
     // As Kafka: of a partition that is named twice the last word counts, and a topic without
@@ -34,26 +34,26 @@ pub(super) fn handle(
         t.partitions.reverse();
     }
     request.topics.retain(|t| !t.partitions.is_empty());
-    let rights = context.rights(node);
-    let mut unsettled = Unsettled::default();
+    let authorizer = context.authorizer(node);
+    let mut pending = PendingAppends::default();
     for (t, p) in request.topics.iter().flat_map(|t| t.partitions.iter().map(move |p| (t, p))) {
         if let Ok(partition) = node.partition(&t.name, p.partition_index) {
-            unsettled.add(&partition);
+            pending.add(&partition);
         }
     }
     let node = node.clone();
     // Files are removed and a checkpoint is synced: not on a worker of the runtime.
-    Ok(context.alone(async move {
+    Ok(context.respond_exclusive(async move {
         let deadline = Instant::now() + Duration::from_millis(request.timeout_ms.max(0) as u64);
-        unsettled.settle().await;
+        pending.wait_committed().await;
         let blocking = node.clone();
         let mut topics = node
-            .spawn_blocking(move || delete(&blocking, &request, &rights))
+            .spawn_blocking(move || delete(&blocking, &request, &authorizer))
             .await
             .unwrap_or_default();
         for topic in &mut topics {
             for p in topic.partitions.iter_mut().filter(|p| p.error_code == 0) {
-                if let Err(code) = replicated(&node, &topic.name, p, deadline).await {
+                if let Err(code) = wait_for_isr(&node, &topic.name, p, deadline).await {
                     (p.error_code, p.low_watermark) = (code.get(), -1);
                 }
             }
@@ -62,7 +62,7 @@ pub(super) fn handle(
     }))
 }
 
-async fn replicated(
+async fn wait_for_isr(
     node: &Node,
     topic: &str,
     result: &DeleteRecordsPartitionResult,
@@ -84,7 +84,7 @@ async fn replicated(
 fn delete(
     node: &Node,
     request: &DeleteRecordsRequest,
-    rights: &Rights,
+    authorizer: &RequestAuthorizer,
 ) -> Vec<DeleteRecordsTopicResult> {
     request
         .topics
@@ -94,7 +94,7 @@ fn delete(
                 .partitions
                 .iter()
                 .map(|p| {
-                    let result = match rights.topic(Operation::Delete, &t.name) {
+                    let result = match authorizer.topic(Operation::Delete, &t.name) {
                         Ok(()) if is_internal(&t.name) => Err(Code::TOPIC_EXCEPTION),
                         Ok(()) => delete_one(node, &t.name, p.partition_index, p.offset),
                         Err(code) => Err(code),
@@ -113,7 +113,7 @@ fn delete(
 
 fn delete_one(node: &Node, topic: &str, partition: i32, offset: i64) -> Result<i64, Code> {
     let partition = node.partition(topic, partition)?;
-    partition.leads()?;
+    partition.check_leader()?;
     // As Kafka: a topic that is only compacted keeps its history. One without any clean-up is
     // cleaned by hand.
     let cleanup = partition.log.config().cleanup;

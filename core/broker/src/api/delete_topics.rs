@@ -1,7 +1,7 @@
 //! DeleteTopics, by name or by id.
 
-use super::codes::{code_and_message, wire_code, words};
-use super::request::{Body, RequestContext};
+use super::codes::{code_and_message, wire_code, default_message};
+use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
 use crate::security::quotas::QuotaType;
 use std::collections::HashMap;
@@ -17,7 +17,7 @@ use wellhead_wire::messages::{DeleteTopicsRequest, DeleteTopicsResponse};
 pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: DeleteTopicsRequest = body.decode(&context)?;
     let topics: Vec<DeleteTopic> = if context.version() >= 6 {
@@ -39,10 +39,10 @@ pub(super) fn handle(
             .into_iter()
             .map(|t| result(t.name, t.id, code, "Topic deletion is disabled."))
             .collect();
-        return Ok(context.answer(&DeleteTopicsResponse { throttle_time_ms: 0, responses }));
+        return Ok(context.respond(&DeleteTopicsResponse { throttle_time_ms: 0, responses }));
     }
     // Who may not know of a topic hears nothing of its name.
-    let rights = context.rights(node);
+    let authorizer = context.authorizer(node);
     let mut refused = Vec::new();
     let topics: Vec<DeleteTopic> = {
         let image = node.metadata.image();
@@ -50,19 +50,19 @@ pub(super) fn handle(
             let name =
                 t.name.clone().or_else(|| image.topic_by_id(t.id).map(|t| t.name.to_string()));
             let Some(name) = name else { return true };
-            let visible = rights.permits(Operation::Describe, Kind::Topic, &name);
+            let visible = authorizer.permits(Operation::Describe, Kind::Topic, &name);
             if visible
                 && image.topic(&name).is_none()
-                && !rights.permits(Operation::Delete, Kind::Topic, &name)
+                && !authorizer.permits(Operation::Delete, Kind::Topic, &name)
             {
                 let code = Code::UNKNOWN_TOPIC_OR_PART;
-                refused.push(result(Some(name), t.id, code, &words(code)));
+                refused.push(result(Some(name), t.id, code, &default_message(code)));
                 return false;
             }
-            let mut outcome = rights.topic(Operation::Delete, &name);
+            let mut outcome = authorizer.topic(Operation::Delete, &name);
             // As in Kafka, deleting by name also needs Describe, which a DENY can take away.
             if t.name.is_some() {
-                outcome = outcome.and_then(|()| rights.topic(Operation::Describe, &name));
+                outcome = outcome.and_then(|()| authorizer.topic(Operation::Describe, &name));
             }
             if let Err(code) = outcome {
                 let name = t.name.clone().or(visible.then_some(name));
@@ -76,9 +76,9 @@ pub(super) fn handle(
     };
     let (node, version) = (node.clone(), context.version());
     let (client, peer) = (context.client_id().to_owned(), context.peer.clone());
-    Ok(context.alone(async move {
-        let asked = topics.clone();
-        let sizes = sizes(&node, &asked);
+    Ok(context.respond_exclusive(async move {
+        let requested = topics.clone();
+        let sizes = sizes(&node, &requested);
         let mut responses: Vec<DeletableTopicResult> = match node.delete_topics(topics).await {
             Ok(results) => results
                 .into_iter()
@@ -89,7 +89,7 @@ pub(super) fn handle(
                     DeletableTopicResult { name, topic_id: t.id, error_code, error_message }
                 })
                 .collect(),
-            Err(e) => asked
+            Err(e) => requested
                 .into_iter()
                 .map(|t| result(t.name, t.id, wire_code(&e), e.message()))
                 .collect(),

@@ -1,8 +1,8 @@
 //! DescribeCluster: the nodes and the cluster's id.
 
-use super::brokers::{Brokers, Told};
+use super::broker_view::{BrokerView, BrokerInfo};
 use super::operations;
-use super::request::{Body, RequestContext};
+use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::{CLUSTER, Kind};
@@ -18,7 +18,7 @@ const BROKERS: i8 = 1;
 pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: DescribeClusterRequest = body.decode(&context)?;
     if request.endpoint_type != BROKERS {
@@ -30,13 +30,13 @@ pub(super) fn handle(
             ),
             _ => (Code::UNSUPPORTED_ENDPOINT_TYPE, "Unsupported endpoint type"),
         };
-        return Ok(context.answer(&DescribeClusterResponse {
+        return Ok(context.respond(&DescribeClusterResponse {
             error_code: code.get(),
             error_message: Some(message.to_owned()),
             ..DescribeClusterResponse::default()
         }));
     }
-    Ok(context.when_sure(node, move |node, context| response(node, context, &request)))
+    Ok(context.respond_when_settled(node, move |node, context| response(node, context, &request)))
 }
 
 fn response(
@@ -45,8 +45,8 @@ fn response(
     request: &DescribeClusterRequest,
 ) -> DescribeClusterResponse {
     let image = node.metadata.image();
-    let brokers = Brokers::seen(node, &image, &context.peer);
-    let broker = |b: Told| DescribeClusterBroker {
+    let brokers = BrokerView::for_client(node, &image, &context.peer);
+    let broker = |b: BrokerInfo| DescribeClusterBroker {
         broker_id: b.id,
         host: b.host,
         port: b.port,
@@ -62,9 +62,9 @@ fn response(
             brokers.active().map(broker).collect()
         },
         cluster_authorized_operations: if request.include_cluster_authorized_operations {
-            context.rights(node).operations(Kind::Cluster, CLUSTER, operations::CLUSTER)
+            context.authorizer(node).operations(Kind::Cluster, CLUSTER, operations::CLUSTER)
         } else {
-            operations::NOT_ASKED
+            operations::OMITTED
         },
         ..DescribeClusterResponse::default()
     }

@@ -1,8 +1,8 @@
 //! DescribeConfigs: every config of a topic or of this node, where its value comes from and what it
 //! means.
 
-use super::codes::words;
-use super::request::{Body, RequestContext};
+use super::codes::default_message;
+use super::request::{RequestBody, RequestContext};
 use crate::config::{Source, Synonym, broker_synonyms, topic_synonyms, type_id};
 use crate::node::Node;
 use std::sync::Arc;
@@ -28,12 +28,12 @@ const GROUP: i8 = 32;
 pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: DescribeConfigsRequest = body.decode(&context)?;
-    let form =
-        Form { synonyms: request.include_synonyms, documentation: request.include_documentation };
-    let rights = context.rights(node);
+    let options =
+        DescribeOptions { synonyms: request.include_synonyms, documentation: request.include_documentation };
+    let authorizer = context.authorizer(node);
     let results = request
         .resources
         .into_iter()
@@ -45,17 +45,17 @@ pub(super) fn handle(
                     .is_none_or(|keys| keys.is_empty() || keys.iter().any(|k| k == name))
             };
             let allowed = match r.resource_type {
-                TOPIC => rights.topic(Operation::DescribeConfigs, &r.resource_name),
-                GROUP => rights.group(Operation::DescribeConfigs, &r.resource_name),
-                _ => rights.cluster(Operation::DescribeConfigs),
+                TOPIC => authorizer.topic(Operation::DescribeConfigs, &r.resource_name),
+                GROUP => authorizer.group(Operation::DescribeConfigs, &r.resource_name),
+                _ => authorizer.cluster(Operation::DescribeConfigs),
             };
             let configs = match r.resource_type {
                 _ if allowed.is_err() => {
-                    allowed.map(|()| Vec::new()).map_err(|code| Error::new(code, words(code)))
+                    allowed.map(|()| Vec::new()).map_err(|code| Error::new(code, default_message(code)))
                 }
-                TOPIC => of_topic(node, &r.resource_name, wanted, form),
-                BROKER => of_broker(node, &r.resource_name, wanted, form),
-                BROKER_LOGGER => of_loggers(
+                TOPIC => describe_topic(node, &r.resource_name, wanted, options),
+                BROKER => describe_broker(node, &r.resource_name, wanted, options),
+                BROKER_LOGGER => describe_loggers(
                     node,
                     &r.resource_name,
                     r.configuration_keys.as_deref().unwrap_or_default(),
@@ -82,19 +82,19 @@ pub(super) fn handle(
             out
         })
         .collect();
-    Ok(context.answer(&DescribeConfigsResponse { throttle_time_ms: 0, results }))
+    Ok(context.respond(&DescribeConfigsResponse { throttle_time_ms: 0, results }))
 }
 
 /// What the client wants to see of each config.
 #[derive(Clone, Copy)]
-struct Form {
+struct DescribeOptions {
     synonyms: bool,
     documentation: bool,
 }
 
 type Described = Result<Vec<DescribeConfigsResourceResult>, Error>;
 
-fn of_topic(node: &Node, name: &str, wanted: impl Fn(&str) -> bool, form: Form) -> Described {
+fn describe_topic(node: &Node, name: &str, wanted: impl Fn(&str) -> bool, options: DescribeOptions) -> Described {
     let image = node.metadata.image();
     let Some(topic) = image.topic(name) else {
         let code = if wellhead_base::ids::topic_name_valid(name) {
@@ -105,18 +105,18 @@ fn of_topic(node: &Node, name: &str, wanted: impl Fn(&str) -> bool, form: Form) 
         return Err(Error::new(code, format!("Topic '{name}' does not exist.")));
     };
     let describe = |p: &'static Property| {
-        described(p, topic_synonyms(&node.config, &image, Some(topic), p), false, form)
+        config_entry(p, topic_synonyms(&node.config, &image, Some(topic), p), false, options)
     };
     Ok(topic::TABLE.iter().filter(|p| wanted(p.name)).map(describe).collect())
 }
 
 /// Every property of a broker, whether it has an effect here or not: tools ask for those that they
 /// know from Kafka.
-fn rows() -> impl Iterator<Item = &'static Property> {
+fn broker_properties() -> impl Iterator<Item = &'static Property> {
     broker::TABLE.iter().chain(broker::UNUSED)
 }
 
-fn of_broker(node: &Node, name: &str, wanted: impl Fn(&str) -> bool, form: Form) -> Described {
+fn describe_broker(node: &Node, name: &str, wanted: impl Fn(&str) -> bool, options: DescribeOptions) -> Described {
     let image = node.metadata.image();
     if name.is_empty() {
         // The cluster-wide defaults: only what was set.
@@ -126,9 +126,9 @@ fn of_broker(node: &Node, name: &str, wanted: impl Fn(&str) -> bool, form: Form)
                 .into_iter()
                 .filter(|s| s.source == Source::DynamicDefaultBroker)
                 .collect();
-            (!synonyms.is_empty()).then(|| described(p, synonyms, false, form))
+            (!synonyms.is_empty()).then(|| config_entry(p, synonyms, false, options))
         };
-        return Ok(rows()
+        return Ok(broker_properties()
             .filter(|p| set.is_some_and(|s| s.contains_key(p.name)) && wanted(p.name))
             .filter_map(describe)
             .collect());
@@ -146,7 +146,7 @@ fn of_broker(node: &Node, name: &str, wanted: impl Fn(&str) -> bool, form: Form)
     check_broker(node, name)?;
     let describe = |p: &'static Property| {
         let value = broker_synonyms(&node.config, &image, p);
-        described(p, value, !p.dynamic, form)
+        config_entry(p, value, !p.dynamic, options)
     };
     // Keys and certificates of listeners that were set while the node runs.
     let of_listeners =
@@ -161,16 +161,16 @@ fn of_broker(node: &Node, name: &str, wanted: impl Fn(&str) -> bool, form: Form)
                 };
                 Some(DescribeConfigsResourceResult {
                     name: name.clone(),
-                    ..described(p, vec![set], false, form)
+                    ..config_entry(p, vec![set], false, options)
                 })
             },
         );
-    Ok(rows().filter(|p| wanted(p.name)).map(describe).chain(of_listeners).collect())
+    Ok(broker_properties().filter(|p| wanted(p.name)).map(describe).chain(of_listeners).collect())
 }
 
 /// The name of a resource that belongs to this node only.
 pub(super) fn check_broker(node: &Node, name: &str) -> Result<(), Error> {
-    let why = match name.parse::<i32>() {
+    let reason = match name.parse::<i32>() {
         Ok(id) if id == node.node_id() => return Ok(()),
         Ok(_) => format!(
             "Unexpected broker id, expected {} or empty string, but received {name}",
@@ -178,11 +178,11 @@ pub(super) fn check_broker(node: &Node, name: &str) -> Result<(), Error> {
         ),
         Err(_) => format!("Broker id must be an integer, but it is: {name}"),
     };
-    Err(Error::new(Code::INVALID_REQUEST, why))
+    Err(Error::new(Code::INVALID_REQUEST, reason))
 }
 
 /// The levels as they are in force, whoever set them.
-fn of_loggers(node: &Node, broker: &str, keys: &[String]) -> Described {
+fn describe_loggers(node: &Node, broker: &str, keys: &[String]) -> Described {
     // Kafka's `ConfigSource` of a level.
     const LOGGER: i8 = 6;
     check_broker(node, broker)?;
@@ -230,11 +230,11 @@ fn levels() -> Vec<(&'static str, &'static str)> {
     loggers::NAMES.into_iter().zip(levels).collect()
 }
 
-fn described(
+fn config_entry(
     p: &'static Property,
     synonyms: Vec<Synonym>,
     read_only: bool,
-    form: Form,
+    options: DescribeOptions,
 ) -> DescribeConfigsResourceResult {
     let is_sensitive = p.kind == Kind::Secret || synonyms.iter().any(|s| url_has_secret(&s.text));
     let shown = |value: &str| (!is_sensitive).then(|| value.to_owned());
@@ -245,7 +245,7 @@ fn described(
         read_only,
         config_source: first.map_or(Source::Default, |s| s.source) as i8,
         is_sensitive,
-        synonyms: if form.synonyms {
+        synonyms: if options.synonyms {
             synonyms
                 .iter()
                 .map(|s| DescribeConfigsSynonym {
@@ -258,7 +258,7 @@ fn described(
             Vec::new()
         },
         config_type: type_id(p),
-        documentation: form.documentation.then(|| p.doc.to_owned()),
+        documentation: options.documentation.then(|| p.doc.to_owned()),
         // Of a version that is not served any more.
         is_default: false,
     }

@@ -1,7 +1,7 @@
 //! DescribeGroups: state, protocol, members and their assignments.
 
 use super::operations;
-use super::request::{Body, RequestContext};
+use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::{Kind, Operation};
@@ -13,21 +13,21 @@ use wellhead_wire::messages::{DescribeGroupsRequest, DescribeGroupsResponse};
 pub fn handle(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: DescribeGroupsRequest = body.decode(&context)?;
     let version = context.version();
-    let rights = context.rights(node);
+    let authorizer = context.authorizer(node);
     let describe = |id: String| {
         let group = id.clone();
-        if let Err(code) = rights.group(Operation::Describe, &id) {
+        if let Err(code) = authorizer.group(Operation::Describe, &id) {
             return (id, Err(code));
         }
         let found = node.coordinator.read(&id, move |groups, _| groups.describe(&group, version));
         (id, Ok(found))
     };
     let described: Vec<_> = request.groups.into_iter().map(describe).collect();
-    Ok(context.later(async move {
+    Ok(context.respond_later(async move {
         let mut response = DescribeGroupsResponse::default();
         for (group_id, found) in described {
             let found = match found {
@@ -41,9 +41,9 @@ pub fn handle(
                 }
             };
             group.authorized_operations = if request.include_authorized_operations {
-                rights.operations(Kind::Group, &group.group_id, group.authorized_operations)
+                authorizer.operations(Kind::Group, &group.group_id, group.authorized_operations)
             } else {
-                operations::NOT_ASKED
+                operations::OMITTED
             };
             response.groups.push(group);
         }

@@ -1,7 +1,7 @@
 //! DescribeLogDirs: the data directories and the sizes of the replicas in them.
 
-use super::request::{Body, RequestContext};
-use crate::dirs::DataDir;
+use super::request::{RequestBody, RequestContext};
+use crate::log_dirs::DataDir;
 use crate::node::Node;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,28 +18,28 @@ use wellhead_wire::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse};
 pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: DescribeLogDirsRequest = body.decode(&context)?;
-    if let Err(code) = context.rights(node).cluster(Operation::Describe) {
-        return Ok(context.answer(&DescribeLogDirsResponse {
+    if let Err(code) = context.authorizer(node).cluster(Operation::Describe) {
+        return Ok(context.respond(&DescribeLogDirsResponse {
             throttle_time_ms: 0,
             error_code: code.get(),
             results: Vec::new(),
         }));
     }
-    let asked = node.clone();
+    let shared = node.clone();
     // Logs that were not used since the start are opened for their size.
-    Ok(context.later(async move {
-        let node = asked.clone();
+    Ok(context.respond_later(async move {
+        let node = shared.clone();
         let results =
-            asked.spawn_blocking(move || describe(&node, &request)).await.unwrap_or_default();
+            shared.spawn_blocking(move || describe(&node, &request)).await.unwrap_or_default();
         DescribeLogDirsResponse { throttle_time_ms: 0, error_code: 0, results }
     }))
 }
 
 fn describe(node: &Node, request: &DescribeLogDirsRequest) -> Vec<DescribeLogDirsResult> {
-    let wanted = wanted(&node.metadata.image(), node.node_id(), request);
+    let wanted = requested_partitions(&node.metadata.image(), node.node_id(), request);
     node.dirs.all().iter().map(|dir| describe_one(node, dir, &wanted)).collect()
 }
 
@@ -72,7 +72,7 @@ fn describe_one(
         partitions: partitions.iter().filter_map(|p| size(name, *p)).collect(),
     });
     // Where there is one directory a topic without partitions that can be read is named, too.
-    let topics = topics.filter(|t| !node.dirs.several() || !t.partitions.is_empty()).collect();
+    let topics = topics.filter(|t| !node.dirs.is_jbod() || !t.partitions.is_empty()).collect();
     let (total_bytes, usable_bytes) = space(&dir.path);
     DescribeLogDirsResult {
         error_code: 0,
@@ -85,7 +85,7 @@ fn describe_one(
 }
 
 /// The partitions that were asked for and have a replica on this node.
-fn wanted(image: &Image, me: i32, request: &DescribeLogDirsRequest) -> BTreeMap<String, Vec<i32>> {
+fn requested_partitions(image: &Image, me: i32, request: &DescribeLogDirsRequest) -> BTreeMap<String, Vec<i32>> {
     let here = |topic: &str, partition: i32| {
         image.partition(topic, partition).is_some_and(|p| p.replicas.contains(&me))
     };

@@ -1,7 +1,7 @@
 //! DescribeProducers: the idempotent producers that a partition remembers.
 
-use super::codes::words;
-use super::request::{Body, RequestContext};
+use super::codes::default_message;
+use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;
@@ -17,10 +17,10 @@ use wellhead_wire::messages::{DescribeProducersRequest, DescribeProducersRespons
 pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: DescribeProducersRequest = body.decode(&context)?;
-    let rights = context.rights(node);
+    let authorizer = context.authorizer(node);
     let topics = request
         .topics
         .iter()
@@ -30,7 +30,7 @@ pub(super) fn handle(
                 .iter()
                 .map(|&partition_index| {
                     let valid = if topic_name_valid(&t.name) {
-                        rights.topic(Operation::Read, &t.name)
+                        authorizer.topic(Operation::Read, &t.name)
                     } else {
                         Err(Code::TOPIC_EXCEPTION)
                     };
@@ -54,7 +54,7 @@ pub(super) fn handle(
                                 .collect();
                         }
                         Err(code) => {
-                            (out.error_code, out.error_message) = (code.get(), Some(words(code)));
+                            (out.error_code, out.error_message) = (code.get(), Some(default_message(code)));
                         }
                     }
                     out
@@ -63,5 +63,5 @@ pub(super) fn handle(
             TopicResponse { name: t.name.clone(), partitions }
         })
         .collect();
-    Ok(context.answer(&DescribeProducersResponse { throttle_time_ms: 0, topics }))
+    Ok(context.respond(&DescribeProducersResponse { throttle_time_ms: 0, topics }))
 }

@@ -1,9 +1,9 @@
 //! DescribeQuorum: the metadata log, its leader and its voters. A node that is alone is all of
 //! them; in a cluster the leader answers, who knows how far the others are.
 
-use super::codes::words;
-use super::request::{Body, RequestContext};
-use crate::contact::links::unmarked;
+use super::codes::default_message;
+use super::request::{RequestBody, RequestContext};
+use crate::inter_broker::links::decode_listener_name;
 use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;
@@ -25,12 +25,12 @@ const VERSION_WITH_NODES: i16 = 2;
 pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: DescribeQuorumRequest = body.decode(&context)?;
-    if let Err(code) = context.rights(node).cluster(Operation::Describe) {
-        let error_message = Some(words(code));
-        return Ok(context.answer(&DescribeQuorumResponse {
+    if let Err(code) = context.authorizer(node).cluster(Operation::Describe) {
+        let error_message = Some(default_message(code));
+        return Ok(context.respond(&DescribeQuorumResponse {
             error_code: code.get(),
             error_message,
             ..DescribeQuorumResponse::default()
@@ -40,15 +40,15 @@ pub(super) fn handle(
         t.topic_name == METADATA_TOPIC && matches!(&t.partitions[..], [p] if p.partition_index == 0)
     };
     if !matches!(&request.topics[..], [t] if is_the_log(t)) {
-        return Ok(context.answer(&unknown(request.topics)));
+        return Ok(context.respond(&unknown_topics(request.topics)));
     }
     let now = node.clock.wall_ms();
     let (mut partition, mut nodes) = match node.cluster() {
         // One that is cut off still thinks that it leads.
         Some(cluster) => {
-            quorum(&Status { leads: cluster.quorum.followed(), ..cluster.quorum.status() }, now)
+            describe_quorum(&Status { leads: cluster.quorum.has_majority(), ..cluster.quorum.status() }, now)
         }
-        None => alone(node, &context, now),
+        None => describe_standalone(node, &context, now),
     };
     if context.version() < VERSION_WITH_NODES {
         nodes.clear();
@@ -56,7 +56,7 @@ pub(super) fn handle(
             r.replica_directory_id = ReplicaState::default().replica_directory_id;
         }
     }
-    Ok(context.answer(&DescribeQuorumResponse {
+    Ok(context.respond(&DescribeQuorumResponse {
         error_message: None,
         topics: vec![TopicData { topic_name: METADATA_TOPIC.into(), partitions: vec![partition] }],
         nodes,
@@ -64,7 +64,7 @@ pub(super) fn handle(
     }))
 }
 
-fn alone(node: &Node, context: &RequestContext, now: i64) -> (PartitionData, Vec<QuorumNode>) {
+fn describe_standalone(node: &Node, context: &RequestContext, now: i64) -> (PartitionData, Vec<QuorumNode>) {
     let mut partition = PartitionData {
         error_message: None,
         leader_id: node.node_id(),
@@ -93,14 +93,14 @@ fn alone(node: &Node, context: &RequestContext, now: i64) -> (PartitionData, Vec
 
 /// What the quorum's leader says of it. Offsets are those of the voters' own log, which has an
 /// entry for each metadata command and each change of the members.
-fn quorum(status: &Status, now: i64) -> (PartitionData, Vec<QuorumNode>) {
+fn describe_quorum(status: &Status, now: i64) -> (PartitionData, Vec<QuorumNode>) {
     let offset = |index: Option<u64>| index.map_or(0, |i| i as i64 + 1);
     let leader = status.leader.as_ref().filter(|_| status.leads);
     let Some(leader) = leader else {
         let code = Code::NOT_LEADER_FOR_PARTITION;
         let partition = PartitionData {
             error_code: code.get(),
-            error_message: Some(words(code)),
+            error_message: Some(default_message(code)),
             ..PartitionData::default()
         };
         return (partition, Vec::new());
@@ -134,7 +134,7 @@ fn quorum(status: &Status, now: i64) -> (PartitionData, Vec<QuorumNode>) {
         ..PartitionData::default()
     };
     let listener = |a: &wellhead_quorum::Address| Listener {
-        name: unmarked(&a.listener).to_owned(),
+        name: decode_listener_name(&a.listener).to_owned(),
         host: a.host.clone(),
         port: a.port,
     };
@@ -146,14 +146,14 @@ fn quorum(status: &Status, now: i64) -> (PartitionData, Vec<QuorumNode>) {
 }
 
 /// The answer about anything else.
-fn unknown(asked: Vec<Asked>) -> DescribeQuorumResponse {
+fn unknown_topics(requested: Vec<Asked>) -> DescribeQuorumResponse {
     let partition = |partition_index: i32| PartitionData {
         partition_index,
         error_code: Code::UNKNOWN_TOPIC_OR_PART.get(),
-        error_message: Some(words(Code::UNKNOWN_TOPIC_OR_PART)),
+        error_message: Some(default_message(Code::UNKNOWN_TOPIC_OR_PART)),
         ..PartitionData::default()
     };
-    let topics = asked
+    let topics = requested
         .into_iter()
         .map(|t| TopicData {
             partitions: t.partitions.iter().map(|p| partition(p.partition_index)).collect(),
@@ -195,7 +195,7 @@ mod tests {
             applied: Some(8),
             failed: None,
         };
-        let (p, nodes) = quorum(&status, 5);
+        let (p, nodes) = describe_quorum(&status, 5);
         let ends = |all: &[ReplicaState]| {
             all.iter()
                 .map(|r| (r.replica_id, r.log_end_offset, r.last_caught_up_timestamp))
@@ -211,9 +211,9 @@ mod tests {
             ["h1", "h2", "h3"]
         );
         status.becoming = vec![member(2)];
-        let (p, _) = quorum(&status, 5);
+        let (p, _) = describe_quorum(&status, 5);
         assert_eq!((p.current_voters.len(), p.observers.len()), (1, 2), "it does not count yet");
         status.leads = false;
-        assert_eq!(Code(quorum(&status, 5).0.error_code), Code::NOT_LEADER_FOR_PARTITION);
+        assert_eq!(Code(describe_quorum(&status, 5).0.error_code), Code::NOT_LEADER_FOR_PARTITION);
     }
 }

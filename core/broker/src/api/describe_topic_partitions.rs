@@ -1,9 +1,9 @@
 //! DescribeTopicPartitions: topics page by page, in the order of their names, with a cursor to go
 //! on from.
 
-use super::brokers::Brokers;
+use super::broker_view::BrokerView;
 use super::operations;
-use super::request::{Body, RequestContext};
+use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::{Kind, Operation};
@@ -23,7 +23,7 @@ const PARTITIONS_MAX: i32 = 2000;
 pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: DescribeTopicPartitionsRequest = body.decode(&context)?;
     // A cursor that no response gave out.
@@ -34,12 +34,12 @@ pub(super) fn handle(
             .iter()
             .map(|t| described(Code::INVALID_REQUEST, &t.name, TopicId::ZERO))
             .collect();
-        return Ok(context.answer(&DescribeTopicPartitionsResponse {
+        return Ok(context.respond(&DescribeTopicPartitionsResponse {
             topics,
             ..DescribeTopicPartitionsResponse::default()
         }));
     }
-    Ok(context.when_sure(node, move |node, context| page(node, context, &request)))
+    Ok(context.respond_when_settled(node, move |node, context| page(node, context, &request)))
 }
 
 fn page(
@@ -47,10 +47,10 @@ fn page(
     context: &RequestContext,
     request: &DescribeTopicPartitionsRequest,
 ) -> DescribeTopicPartitionsResponse {
-    let rights = context.rights(node);
-    let may = |name: &str| rights.topic(Operation::Describe, name).is_ok();
+    let authorizer = context.authorizer(node);
+    let may = |name: &str| authorizer.topic(Operation::Describe, name).is_ok();
     let image = node.metadata.image();
-    let brokers = Brokers::seen(node, &image, &context.peer);
+    let brokers = BrokerView::for_client(node, &image, &context.peer);
     let (first, first_partition) = request
         .cursor
         .as_ref()
@@ -62,7 +62,7 @@ fn page(
     names.dedup();
     let all = request.topics.is_empty();
     let known: Box<dyn Iterator<Item = (&str, Option<&Arc<Topic>>)>> = if all {
-        let listed = |t: &&Arc<Topic>| rights.permits(Operation::Describe, Kind::Topic, &t.name);
+        let listed = |t: &&Arc<Topic>| authorizer.permits(Operation::Describe, Kind::Topic, &t.name);
         Box::new(image.topics_from(first).filter(listed).map(|t| (&*t.name, Some(t))))
     } else {
         Box::new(names.into_iter().map(|n| (n, image.topic(n))))
@@ -113,7 +113,7 @@ fn page(
                 error_code: 0,
             })
             .collect();
-        out.topic_authorized_operations = rights.operations(Kind::Topic, name, operations::TOPIC);
+        out.topic_authorized_operations = authorizer.operations(Kind::Topic, name, operations::TOPIC);
         response.topics.push(out);
         if end < topic.partitions.len() {
             response.next_cursor =

@@ -2,7 +2,7 @@
 //! anywhere; in a cluster the controller holds it.
 
 use super::codes::wire_code;
-use super::request::{Body, RequestContext};
+use super::request::{RequestBody, RequestContext};
 use crate::cluster::Cluster;
 use crate::node::Node;
 use std::sync::Arc;
@@ -18,11 +18,11 @@ use wellhead_wire::messages::{ElectLeadersRequest, ElectLeadersResponse};
 pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: ElectLeadersRequest = body.decode(&context)?;
-    if let Err(code) = context.rights(node).cluster(Operation::Alter) {
-        return Ok(context.answer(&ElectLeadersResponse {
+    if let Err(code) = context.authorizer(node).cluster(Operation::Alter) {
+        return Ok(context.respond(&ElectLeadersResponse {
             error_code: code.get(),
             ..ElectLeadersResponse::default()
         }));
@@ -36,10 +36,10 @@ pub(super) fn handle(
     match (election, node.cluster()) {
         (Some(election), Some(cluster)) => {
             let cluster = cluster.clone();
-            Ok(context.alone(async move { elect(&cluster, request, election).await }))
+            Ok(context.respond_exclusive(async move { elect(&cluster, request, election).await }))
         }
         (election, _) => {
-            Ok(context.answer(&none_needed(&node.metadata.image(), request, election.is_some())))
+            Ok(context.respond(&election_not_needed(&node.metadata.image(), request, election.is_some())))
         }
     }
 }
@@ -56,11 +56,11 @@ async fn elect(
             partitions: (0..t.partitions.len() as i32).collect(),
         };
         let topics = request.topic_partitions.unwrap_or_else(|| image.topics().map(of).collect());
-        let asked: Vec<(String, i32)> = topics
+        let requested: Vec<(String, i32)> = topics
             .iter()
             .flat_map(|t| t.partitions.iter().map(|p| (t.topic.clone(), *p)))
             .collect();
-        controller.elect(image, &asked, election).map(|results| (topics, results, all))
+        controller.elect(image, &requested, election).map(|results| (topics, results, all))
     });
     let (topics, results, all) = match done.await {
         Ok(done) => done,
@@ -73,14 +73,14 @@ async fn elect(
     };
     let mut results = results.into_iter();
     // Where all partitions were asked for, those that have their leader are left out.
-    let told = |r: &PartitionResult| !all || r.error_code != Code::ELECTION_NOT_NEEDED.get();
+    let is_reported = |r: &PartitionResult| !all || r.error_code != Code::ELECTION_NOT_NEEDED.get();
     let of = |t: TopicPartitions| {
         let partition_result = t
             .partitions
             .iter()
             .zip(results.by_ref())
-            .map(|(p, r)| answer(*p, r))
-            .filter(told)
+            .map(|(p, r)| partition_result(*p, r))
+            .filter(is_reported)
             .collect();
         ReplicaElectionResult { topic: t.topic, partition_result }
     };
@@ -91,7 +91,7 @@ async fn elect(
     }
 }
 
-fn answer(partition_id: i32, result: Result<(), Error>) -> PartitionResult {
+fn partition_result(partition_id: i32, result: Result<(), Error>) -> PartitionResult {
     match result {
         Ok(()) => PartitionResult { partition_id, error_code: 0, error_message: None },
         Err(e) => PartitionResult {
@@ -103,7 +103,7 @@ fn answer(partition_id: i32, result: Result<(), Error>) -> PartitionResult {
 }
 
 /// What a node that is alone says, and what is said to an election that is `known` to nobody.
-fn none_needed(image: &Image, request: ElectLeadersRequest, known: bool) -> ElectLeadersResponse {
+fn election_not_needed(image: &Image, request: ElectLeadersRequest, known: bool) -> ElectLeadersResponse {
     let replica_election_results = match request.topic_partitions {
         // All there are: what has its leader is left out, and all have.
         None if known => image
@@ -119,13 +119,13 @@ fn none_needed(image: &Image, request: ElectLeadersRequest, known: bool) -> Elec
             .map(|t| {
                 let result = |partition: i32| {
                     if known {
-                        return answer(partition, Err(image.elect_leader(&t.topic, partition)));
+                        return partition_result(partition, Err(image.elect_leader(&t.topic, partition)));
                     }
-                    let why = format!(
+                    let reason = format!(
                         "There is no election of type {}: 0 is preferred, 1 is unclean.",
                         request.election_type
                     );
-                    answer(partition, Err(Error::new(Code::INVALID_REQUEST, why)))
+                    partition_result(partition, Err(Error::new(Code::INVALID_REQUEST, reason)))
                 };
                 let partition_result = t.partitions.iter().map(|p| result(*p)).collect();
                 ReplicaElectionResult { topic: t.topic, partition_result }

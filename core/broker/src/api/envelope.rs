@@ -4,9 +4,9 @@
 //! To Kafka's response a field is added that Kafka's readers pass over: how far the metadata log
 //! had come, so that the other node can wait until it knows what it confirms.
 
-use super::request::{Body, RequestContext};
+use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
-use crate::security::rights::is_operator;
+use crate::security::authorizer::is_operator;
 use bytes::{Bytes, BytesMut};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -18,18 +18,18 @@ use wellhead_wire::messages::{DefaultPrincipalData, EnvelopeRequest};
 use wellhead_wire::{ApiKey, DecodeError, EncodeError, Reader, Writer};
 
 /// The tag of the added field: an index of the quorum's log.
-const DECIDED: u32 = 10_000;
+const DECIDED_INDEX_TAG: u32 = 10_000;
 const KEY: i16 = ApiKey::Envelope as i16;
 
 /// What came of a request that was passed on.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Passed {
+pub(super) enum ForwardResult {
     /// The client's answer, and how far the quorum's log had come by then.
-    Answered { response: Bytes, decided: Option<u64> },
+    Response { response: Bytes, decided: Option<u64> },
     /// Another node is the controller by now.
-    Elsewhere,
+    NotController,
     /// It is no request that is passed on, or none at all.
-    Refused(Code),
+    Rejected(Code),
 }
 
 /// Wraps a client's frame.
@@ -42,43 +42,43 @@ pub(super) fn request(client: &Peer, frame: Bytes) -> EnvelopeRequest {
     };
     EnvelopeRequest {
         request_data: frame,
-        request_principal: principal(&client.principal()),
+        request_principal: encode_principal(&client.principal()),
         client_host_address: address.into(),
     }
 }
 
 /// Who asks, as Apache Kafka's controllers read it.
-fn principal(who: &Principal) -> Option<Bytes> {
-    let told = DefaultPrincipalData {
-        r#type: who.kind().into(),
-        name: who.name().into(),
-        token_authenticated: who.token_authenticated,
+fn encode_principal(principal: &Principal) -> Option<Bytes> {
+    let data = DefaultPrincipalData {
+        r#type: principal.kind().into(),
+        name: principal.name().into(),
+        token_authenticated: principal.token_authenticated,
     };
     let mut w = Writer::with_capacity(32);
     w.i16(0);
-    told.encode(&mut w, 0).ok().map(|()| w.into_bytes())
+    data.encode(&mut w, 0).ok().map(|()| w.into_bytes())
 }
 
 /// What another node says of its client. Only one of ours may say that he is the cluster's
 /// operator.
-fn client_of(said: Option<&Bytes>, by_ours: bool) -> Option<Principal> {
-    let mut r = Reader::new(said?);
+fn decode_principal(encoded: Option<&Bytes>, from_member: bool) -> Option<Principal> {
+    let mut r = Reader::new(encoded?);
     let version = r.i16().ok()?;
-    let told = DefaultPrincipalData::decode(&mut r, version).ok()?;
-    let mut who = Principal::of(&told.r#type, &told.name);
-    who.token_authenticated = told.token_authenticated;
-    Some(who).filter(|p| by_ours || !is_operator(p))
+    let data = DefaultPrincipalData::decode(&mut r, version).ok()?;
+    let mut principal = Principal::of(&data.r#type, &data.name);
+    principal.token_authenticated = data.token_authenticated;
+    Some(principal).filter(|p| from_member || !is_operator(p))
 }
 
 pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: EnvelopeRequest = body.decode(&context)?;
     let id = context.header.correlation_id;
     let Some(cluster) = node.cluster().filter(|c| c.is_controller()).cloned() else {
-        return Ok(answer(id, &Passed::Elsewhere));
+        return Ok(respond(id, &ForwardResult::NotController));
     };
     let ip = match request.client_host_address.len() {
         4 => <[u8; 4]>::try_from(&request.client_host_address[..]).ok().map(IpAddr::from),
@@ -88,51 +88,51 @@ pub(super) fn handle(
     let remote = ip.map_or_else(|| at.remote.clone(), |ip| Endpoint::Tcp(SocketAddr::new(ip, 0)));
     // Not a node's any more: the client asks.
     let client = Peer::new(at.id, remote, at.local.clone(), at.listener);
-    if let Some(who) = client_of(request.request_principal.as_ref(), at.node.get().is_some()) {
-        client.is(who);
+    if let Some(principal) = decode_principal(request.request_principal.as_ref(), at.node.get().is_some()) {
+        client.is(principal);
     }
     let client = Arc::new(client);
-    let answered = super::passed_on(node, &client, BytesMut::from(request.request_data));
+    let answered = super::handle_forwarded(node, &client, BytesMut::from(request.request_data));
     // Several go on at once, and to their end, whatever becomes of the connection.
     let task = node.runtime.spawn(async move {
         match resolve(answered).await {
-            Ok(response) => Passed::Answered { response, decided: cluster.quorum.status().last },
-            Err(why) => {
-                tracing::warn!("a request that another node passed on was refused: {why}");
-                Passed::Refused(Code::INVALID_REQUEST)
+            Ok(response) => ForwardResult::Response { response, decided: cluster.quorum.status().last },
+            Err(reason) => {
+                tracing::warn!("a request that another node passed on was refused: {reason}");
+                ForwardResult::Rejected(Code::INVALID_REQUEST)
             }
         }
     });
     Ok(Answer::Later(Box::pin(async move {
-        answer(id, &task.await.unwrap_or(Passed::Refused(Code::UNKNOWN)))
+        respond(id, &task.await.unwrap_or(ForwardResult::Rejected(Code::UNKNOWN)))
     })))
 }
 
-async fn resolve(mut answer: Answer) -> Result<Bytes, String> {
+async fn resolve(mut response: Answer) -> Result<Bytes, String> {
     loop {
-        match answer {
+        match response {
             Answer::Now(frame) | Answer::Last(frame, _) => {
                 return frame.into_bytes().map_err(|e| e.to_string());
             }
-            Answer::Later(later) | Answer::Alone(later) => answer = later.await,
+            Answer::Later(later) | Answer::Alone(later) => response = later.await,
             Answer::Silent => return Err("it has no answer".into()),
-            Answer::Close(why) => return Err(why.into_owned()),
+            Answer::Close(reason) => return Err(reason.into_owned()),
         }
     }
 }
 
-fn answer(id: i32, passed: &Passed) -> Answer {
-    match write(id, passed) {
+fn respond(id: i32, result: &ForwardResult) -> Answer {
+    match write(id, result) {
         Ok(bytes) => Answer::Now(Frame::from(bytes)),
         Err(e) => Answer::Close(format!("the response of Envelope cannot be encoded: {e}").into()),
     }
 }
 
-fn write(id: i32, passed: &Passed) -> Result<Bytes, EncodeError> {
-    let (response, code, decided) = match passed {
-        Passed::Answered { response, decided } => (Some(response), Code::NO_ERROR, *decided),
-        Passed::Elsewhere => (None, Code::NOT_CONTROLLER, None),
-        Passed::Refused(code) => (None, *code, None),
+fn write(id: i32, result: &ForwardResult) -> Result<Bytes, EncodeError> {
+    let (response, code, decided) = match result {
+        ForwardResult::Response { response, decided } => (Some(response), Code::NO_ERROR, *decided),
+        ForwardResult::NotController => (None, Code::NOT_CONTROLLER, None),
+        ForwardResult::Rejected(code) => (None, *code, None),
     };
     let mut w = Writer::with_capacity(64 + response.map_or(0, Bytes::len));
     encode_response_header(&mut w, KEY, 0, id);
@@ -140,7 +140,7 @@ fn write(id: i32, passed: &Passed) -> Result<Bytes, EncodeError> {
     w.i16(code.get());
     let tags = w.tags();
     if let Some(index) = decided {
-        let field = w.tag(tags, DECIDED);
+        let field = w.tag(tags, DECIDED_INDEX_TAG);
         w.i64(index as i64);
         w.end_tag(field)?;
     }
@@ -148,13 +148,13 @@ fn write(id: i32, passed: &Passed) -> Result<Bytes, EncodeError> {
 }
 
 /// Reads the response, header and all.
-pub(super) fn read(frame: &Bytes) -> Result<Passed, DecodeError> {
+pub(super) fn read(frame: &Bytes) -> Result<ForwardResult, DecodeError> {
     let mut r = Reader::new(frame);
     decode_response_header(&mut r, KEY, 0)?;
     let (response, code, mut decided) = (r.opt_bytes(true, true)?, Code(r.i16()?), None);
     let mut tags = r.tags()?;
     while let Some(tag) = r.next_tag(&mut tags)? {
-        if tag == DECIDED {
+        if tag == DECIDED_INDEX_TAG {
             decided = u64::try_from(r.i64()?).ok();
         } else {
             r.skip_tag();
@@ -162,9 +162,9 @@ pub(super) fn read(frame: &Bytes) -> Result<Passed, DecodeError> {
         r.end_tag(&tags)?;
     }
     Ok(match (code, response) {
-        (Code::NO_ERROR, Some(response)) => Passed::Answered { response, decided },
-        (Code::NOT_CONTROLLER, _) => Passed::Elsewhere,
-        (code, _) => Passed::Refused(code),
+        (Code::NO_ERROR, Some(response)) => ForwardResult::Response { response, decided },
+        (Code::NOT_CONTROLLER, _) => ForwardResult::NotController,
+        (code, _) => ForwardResult::Rejected(code),
     })
 }
 
@@ -177,16 +177,16 @@ mod tests {
     #[test]
     fn what_is_written_is_read_and_kafkas_readers_can_do_it_too() {
         let response = Bytes::from_static(b"the client's answer");
-        for passed in [
-            Passed::Answered { response: response.clone(), decided: Some(1 << 40) },
-            Passed::Answered { response, decided: None },
-            Passed::Elsewhere,
-            Passed::Refused(Code::INVALID_REQUEST),
+        for result in [
+            ForwardResult::Response { response: response.clone(), decided: Some(1 << 40) },
+            ForwardResult::Response { response, decided: None },
+            ForwardResult::NotController,
+            ForwardResult::Rejected(Code::INVALID_REQUEST),
         ] {
-            let frame = write(77, &passed).unwrap();
-            assert_eq!(read(&frame).unwrap(), passed);
+            let frame = write(77, &result).unwrap();
+            assert_eq!(read(&frame).unwrap(), result);
             let (id, kafkas) = decode_response::<EnvelopeResponse>(&frame, 0).unwrap();
-            let ok = matches!(passed, Passed::Answered { .. });
+            let ok = matches!(result, ForwardResult::Response { .. });
             assert_eq!((id, kafkas.response_data.is_some(), kafkas.error_code == 0), (77, ok, ok));
             for n in 0..frame.len() {
                 let _ = read(&frame.slice(..n));

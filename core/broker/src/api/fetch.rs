@@ -15,15 +15,15 @@
 
 use super::codes::check_leader_epoch;
 use super::metadata_log;
-use super::offset_for_leader_epoch::end_of;
-use super::request::{Body, RequestContext};
+use super::offset_for_leader_epoch::epoch_end;
+use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
 use crate::partitions::Partition;
-use crate::replicas::{Elsewhere, Standing};
+use crate::replica::{LeaderHint, LeaderState};
 use crate::security::quotas::{Quota, QuotaType};
-use crate::security::rights::Rights;
-use crate::sessions::{Asked, EPOCH_FINAL, Entry, Granted, TopicKey};
-use crate::throttle::{self, Side};
+use crate::security::authorizer::RequestAuthorizer;
+use crate::fetch_session::{SessionRequest, EPOCH_FINAL, CachedPartition, FetchContext, TopicKey};
+use crate::throttle::{self, ThrottleSide};
 use crate::waiters::Wait;
 use bytes::{Bytes, BytesMut};
 use std::sync::{Arc, Weak};
@@ -44,12 +44,12 @@ const INLINE_BYTES: u64 = 16 * 1024;
 const ANY_REPLICA_FROM: i16 = 11;
 /// So often all of a follower's partitions are heard within the time after which one is taken for
 /// behind.
-const HEARD_IN_LAG: i64 = 3;
+const FULL_UPDATES_PER_LAG_TIME: i64 = 3;
 /// A new watermark without records is told to a follower after this time.
 const WATERMARK_WAIT: Duration = Duration::from_millis(5);
 
 /// The request's limits, and who made it.
-struct Limits {
+struct FetchParams {
     min_bytes: i64,
     max_bytes: i64,
     read_committed: bool,
@@ -60,16 +60,16 @@ struct Limits {
     /// Where it is, if it may be sent to a replica there.
     rack: Option<Arc<str>>,
     /// What a consumer may read.
-    rights: Rights,
+    rights: RequestAuthorizer,
     /// A consumer's `consumer_byte_rate`.
     quota: Option<Quota>,
     /// The connection's session expired or was revoked while the fetch waited.
     unauthenticated: bool,
 }
 
-impl Limits {
-    fn of(node: &Arc<Node>, context: &RequestContext, view: &FetchRequestView<'_>) -> Limits {
-        Limits {
+impl FetchParams {
+    fn of(node: &Arc<Node>, context: &RequestContext, view: &FetchRequestView<'_>) -> FetchParams {
+        FetchParams {
             min_bytes: i64::from(view.min_bytes),
             max_bytes: i64::from(view.max_bytes.min(node.config.fetch_max_bytes)),
             read_committed: view.isolation_level == 1,
@@ -78,7 +78,7 @@ impl Limits {
             rack: Some(view.rack_id)
                 .filter(|rack| !rack.is_empty() && node.config.rack_aware)
                 .map(Into::into),
-            rights: context.rights(node),
+            rights: context.authorizer(node),
             quota: (view.replica_id < 0).then(|| context.quota(node, QuotaType::Fetch)).flatten(),
             unauthenticated: false,
         }
@@ -87,7 +87,7 @@ impl Limits {
     /// Access can end while a fetch waits, and the client chooses how long that is.
     fn reauthorize(&mut self, node: &Node, context: &RequestContext) {
         let peer = &context.peer;
-        self.rights = context.rights(node);
+        self.rights = context.authorizer(node);
         self.unauthenticated =
             peer.close_reason().is_some() || !peer.is_good(|| node.clock.mono_ms());
     }
@@ -103,26 +103,26 @@ impl Limits {
 }
 
 /// What one partition is answered with.
-struct Fetched {
+struct PartitionRead {
     /// Its place in a follower's session.
-    place: u64,
+    slot: u64,
     topic: TopicKey,
-    header: Header,
+    header: PartitionHeader,
     records: Vec<Part>,
     len: usize,
     /// There is more, and a limit of the request keeps it back.
     more: bool,
     /// A follower does not know this watermark, or where the log starts.
-    news: bool,
+    offsets_changed: bool,
     /// Its error waits for as long as the reader does: the reader knows more than this follower,
     /// which may hear of it any moment, or would come back at once to a node that gives way.
-    ahead: bool,
+    defer_error: bool,
     /// Where the records are from.
     partition: Option<Arc<Partition>>,
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Header {
+struct PartitionHeader {
     partition: i32,
     code: Code,
     high_watermark: i64,
@@ -130,28 +130,28 @@ struct Header {
     /// The epoch after whose end the follower's log is another, and where it ended.
     diverging: Option<(i32, i64)>,
     /// The replica to read from instead; -1: this one.
-    nearer: i32,
+    preferred_replica: i32,
 }
 
-impl Header {
+impl PartitionHeader {
     /// Says nothing of the log.
-    fn of(e: &Entry, code: Code) -> Header {
-        Header {
+    fn of(e: &CachedPartition, code: Code) -> PartitionHeader {
+        PartitionHeader {
             partition: e.partition,
             code,
             high_watermark: -1,
             log_start: -1,
             diverging: None,
-            nearer: -1,
+            preferred_replica: -1,
         }
     }
 
     /// Says where the log is: what a follower goes by where it gets no records, and who is sent to
     /// another replica.
-    fn placed(e: &Entry, code: Code, partition: &Partition, follower: bool) -> Header {
-        let header = Header::of(e, code);
+    fn with_offsets(e: &CachedPartition, code: Code, partition: &Partition, follower: bool) -> PartitionHeader {
+        let header = PartitionHeader::of(e, code);
         let offsets = partition.log.offsets().ok().filter(|_| follower || code.is_ok());
-        offsets.map_or(header, |o| Header {
+        offsets.map_or(header, |o| PartitionHeader {
             high_watermark: o.high_watermark,
             log_start: o.log_start,
             ..header
@@ -159,40 +159,40 @@ impl Header {
     }
 }
 
-impl Fetched {
+impl PartitionRead {
     /// Without records.
-    fn bare(e: &Entry, header: Header) -> Fetched {
-        Fetched {
+    fn empty(e: &CachedPartition, header: PartitionHeader) -> PartitionRead {
+        PartitionRead {
             topic: e.topic.clone(),
-            place: 0,
+            slot: 0,
             header,
             records: Vec::new(),
             len: 0,
             more: false,
-            news: false,
-            ahead: false,
+            offsets_changed: false,
+            defer_error: false,
             partition: None,
         }
     }
 
-    fn failed(e: &Entry, code: Code) -> Fetched {
-        Fetched::bare(e, Header::of(e, code))
+    fn failed(e: &CachedPartition, code: Code) -> PartitionRead {
+        PartitionRead::empty(e, PartitionHeader::of(e, code))
     }
 
-    fn of(e: &Entry, slice: ReadSlice, partition: Arc<Partition>, follower: bool) -> Fetched {
+    fn of(e: &CachedPartition, slice: ReadSlice, partition: Arc<Partition>, follower: bool) -> PartitionRead {
         let (len, high_watermark, log_start) = (slice.len(), slice.high_watermark, slice.log_start);
         let ranges = slice.parts.into_iter();
-        Fetched {
+        PartitionRead {
             topic: e.topic.clone(),
-            place: 0,
-            header: Header { high_watermark, log_start, ..Header::of(e, Code::NO_ERROR) },
+            slot: 0,
+            header: PartitionHeader { high_watermark, log_start, ..PartitionHeader::of(e, Code::NO_ERROR) },
             records: ranges
                 .map(|r| Part::File { file: r.file, offset: r.position, len: r.len })
                 .collect(),
             len: len as usize,
             more: slice.more,
-            news: follower && (high_watermark, log_start) != (e.high_watermark, e.log_start),
-            ahead: false,
+            offsets_changed: follower && (high_watermark, log_start) != (e.high_watermark, e.log_start),
+            defer_error: false,
             partition: (len > 0).then_some(partition),
         }
     }
@@ -201,63 +201,63 @@ impl Fetched {
 pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let (frame, start) = body.into_parts();
     let mut reader = Reader::from_slice(&frame).of_request();
     reader.skip(start)?;
     let view = FetchRequestView::parse(&mut reader, context.version())?;
-    let limits = Limits::of(node, &context, &view);
-    if view.replica_id >= 0 && !node.speaks_for(&context.peer, view.replica_id) {
+    let params = FetchParams::of(node, &context, &view);
+    if view.replica_id >= 0 && !node.is_broker(&context.peer, view.replica_id) {
         tracing::warn!(
             peer = %context.peer,
             replica = view.replica_id,
             "a fetch of a replica was refused: who asks has not proven to be that node"
         );
-        return Ok(answer(node, &context, Code::CLUSTER_AUTHORIZATION_FAILED, 0, &limits, &[]));
+        return Ok(respond(node, &context, Code::CLUSTER_AUTHORIZATION_FAILED, 0, &params, &[]));
     }
-    if limits.follower.is_some() && view.topics().any(|t| t.id == TopicId::METADATA) {
+    if params.follower.is_some() && view.topics().any(|t| t.id == TopicId::METADATA) {
         // Our own nodes have it from the quorum.
-        let request = Body::of(frame.freeze(), start).decode(&context)?;
+        let request = RequestBody::of(frame.freeze(), start).decode(&context)?;
         return Ok(metadata_log::fetch(node, context, request));
     }
-    let asked = asked(&view, context.version());
+    let requested = session_request(&view, context.version());
     let deadline = Instant::now() + Duration::from_millis(view.max_wait_ms.max(0) as u64);
-    let at_once = view.max_wait_ms <= 0;
+    let immediate = view.max_wait_ms <= 0;
     drop(frame);
-    let granted = node.sessions.lock().request(asked, node.clock.mono_ms(), &mut node.rng.lock());
-    let granted = match granted {
+    let fetch_context = node.sessions.lock().request(requested, node.clock.mono_ms(), &mut node.rng.lock());
+    let fetch_context = match fetch_context {
         Ok(g) => g,
-        Err(code) => return Ok(answer(node, &context, code, 0, &limits, &[])),
+        Err(code) => return Ok(respond(node, &context, code, 0, &params, &[])),
     };
-    if let Some((from, broker_epoch)) = limits.follower {
-        hear(node, &granted, from, broker_epoch);
+    if let Some((from, broker_epoch)) = params.follower {
+        update_follower_state(node, &fetch_context, from, broker_epoch);
     }
 
-    let fetched = look(node, &granted, &limits);
-    if at_once || enough(&fetched, &limits, granted.session.lock().is_empty()) {
-        return Ok(finish(node, &context, &granted, &limits, fetched, at_once));
+    let fetched = read_session(node, &fetch_context, &params);
+    if immediate || is_satisfied(&fetched, &params, fetch_context.session.lock().is_empty()) {
+        return Ok(finish(node, &context, &fetch_context, &params, fetched, immediate));
     }
-    Ok(Answer::Later(Box::pin(wait(node.clone(), context, granted, limits, deadline))))
+    Ok(Answer::Later(Box::pin(delayed_fetch(node.clone(), context, fetch_context, params, deadline))))
 }
 
 /// What the request says to its session.
-fn asked(view: &FetchRequestView<'_>, version: i16) -> Asked {
+fn session_request(view: &FetchRequestView<'_>, version: i16) -> SessionRequest {
     let key = |name: &str, id: TopicId| TopicKey { name: name.into(), id };
     let mut entries = Vec::new();
     for t in view.topics() {
         let topic = key(t.name, t.id);
         for p in t.partitions() {
-            let entry = Entry::new(
+            let entry = CachedPartition::new(
                 topic.clone(),
                 p.partition,
                 p.fetch_offset,
                 p.partition_max_bytes,
                 p.current_leader_epoch,
             );
-            entries.push(Entry {
+            entries.push(CachedPartition {
                 last_epoch: p.last_fetched_epoch,
-                held_from: p.log_start_offset,
+                follower_log_start: p.log_start_offset,
                 ..entry
             });
         }
@@ -270,24 +270,24 @@ fn asked(view: &FetchRequestView<'_>, version: i16) -> Asked {
     // Before sessions there were none to ask for.
     let (session_id, epoch) =
         if version < 7 { (0, EPOCH_FINAL) } else { (view.session_id, view.session_epoch) };
-    let (by_id, of_node) = (version >= 13, view.replica_id >= 0);
-    Asked { session_id, epoch, by_id, of_node, entries, forgotten }
+    let (by_id, from_follower) = (version >= 13, view.replica_id >= 0);
+    SessionRequest { session_id, epoch, by_id, from_follower, entries, forgotten }
 }
 
 /// Looks again whenever a partition has moved, and answers once there is enough or time is up.
-async fn wait(
+async fn delayed_fetch(
     node: Arc<Node>,
     context: RequestContext,
-    granted: Granted,
-    mut limits: Limits,
+    fetch_context: FetchContext,
+    mut params: FetchParams,
     deadline: Instant,
 ) -> Answer {
     let mut wait = Wait::new();
     wait.on(node.stop_waiters());
-    if limits.follower.is_some() {
-        wait.on(&granted.session.lock().news.waiters);
+    if params.follower.is_some() {
+        wait.on(&fetch_context.session.lock().changes.waiters);
     } else {
-        let mut session = granted.session.lock();
+        let mut session = fetch_context.session.lock();
         let handles: Vec<Arc<Partition>> =
             session.entries().filter_map(|e| e.handle.upgrade()).collect();
         drop(session);
@@ -299,22 +299,22 @@ async fn wait(
     loop {
         // A follower has more to say than it waits for: its next request is there, and reads
         // what this one would have.
-        if limits.follower.is_some() && granted.session.lock().epoch() != granted.epoch {
-            return answer(&node, &context, Code::NO_ERROR, granted.id, &limits, &[]);
+        if params.follower.is_some() && fetch_context.session.lock().epoch() != fetch_context.epoch {
+            return respond(&node, &context, Code::NO_ERROR, fetch_context.id, &params, &[]);
         }
-        limits.reauthorize(&node, &context);
-        let fetched = look(&node, &granted, &limits);
-        if enough(&fetched, &limits, false) || node.stopping() {
-            return finish(&node, &context, &granted, &limits, fetched, false);
+        params.reauthorize(&node, &context);
+        let fetched = read_session(&node, &fetch_context, &params);
+        if is_satisfied(&fetched, &params, false) || node.stopping() {
+            return finish(&node, &context, &fetch_context, &params, fetched, false);
         }
-        if until == deadline && fetched.iter().any(|f| f.news) {
+        if until == deadline && fetched.iter().any(|f| f.offsets_changed) {
             until = deadline.min(Instant::now() + WATERMARK_WAIT);
         }
         drop(fetched);
         if !wait.woken(until).await {
-            limits.reauthorize(&node, &context);
-            let fetched = look(&node, &granted, &limits);
-            return finish(&node, &context, &granted, &limits, fetched, true);
+            params.reauthorize(&node, &context);
+            let fetched = read_session(&node, &fetch_context, &params);
+            return finish(&node, &context, &fetch_context, &params, fetched, true);
         }
     }
 }
@@ -322,78 +322,78 @@ async fn wait(
 /// Whether the response may go out without waiting. `min_bytes` is for a reader at the end, who
 /// would fetch single records: where a limit keeps back what is there already, waiting would bring
 /// nothing, and a backlog would take `max_wait_ms` a fetch.
-fn enough(fetched: &[Fetched], limits: &Limits, nothing_asked: bool) -> bool {
+fn is_satisfied(fetched: &[PartitionRead], params: &FetchParams, no_partitions: bool) -> bool {
     let bytes: i64 = fetched.iter().map(|f| f.len as i64).sum();
-    let at_once = |f: &Fetched| {
+    let immediate = |f: &PartitionRead| {
         f.more
-            || (f.header.code != Code::NO_ERROR && !f.ahead)
+            || (f.header.code != Code::NO_ERROR && !f.defer_error)
             || f.header.diverging.is_some()
-            || f.header.nearer >= 0
+            || f.header.preferred_replica >= 0
     };
-    nothing_asked || bytes >= limits.min_bytes || fetched.iter().any(at_once)
+    no_partitions || bytes >= params.min_bytes || fetched.iter().any(immediate)
 }
 
 /// What a follower's fetch acknowledges, once for each request: all before the offsets from which
 /// it asks.
-fn hear(node: &Node, granted: &Granted, from: i32, broker_epoch: i64) {
+fn update_follower_state(node: &Node, fetch_context: &FetchContext, from: i32, broker_epoch: i64) {
     let now_ms = node.clock.mono_ms();
     if let Some(cluster) = node.cluster() {
         cluster.fetched_by(from, now_ms);
     }
-    let mut session = granted.session.lock();
-    for place in
-        session.to_hear(now_ms, (node.config.int("replica.lag.time.max.ms") / HEARD_IN_LAG).max(1))
+    let mut session = fetch_context.session.lock();
+    for slot in
+        session.slots_to_update(now_ms, (node.config.int("replica.lag.time.max.ms") / FULL_UPDATES_PER_LAG_TIME).max(1))
     {
-        let Some(e) = session.entry(place) else { continue };
+        let Some(e) = session.entry(slot) else { continue };
         let (leader_epoch, offset, last_epoch, log_start) =
-            (e.current_leader_epoch, e.fetch_offset, e.last_epoch, e.held_from);
+            (e.current_leader_epoch, e.fetch_offset, e.last_epoch, e.follower_log_start);
         let fetch =
             replica::Fetch { from, broker_epoch, leader_epoch, offset, last_epoch, log_start };
-        let heard = find(node, e).and_then(|p| p.fetched(now_ms, &fetch));
-        if std::mem::replace(&mut e.heard, heard) != heard {
-            session.owe(place);
+        let result = resolve_partition(node, e).and_then(|p| p.on_follower_fetch(now_ms, &fetch));
+        if std::mem::replace(&mut e.follower_result, result) != result {
+            session.mark_pending(slot);
         }
     }
 }
 
-fn look(node: &Node, granted: &Granted, limits: &Limits) -> Vec<Fetched> {
-    if limits.follower.is_some() {
-        read_news(node, granted, limits)
+fn read_session(node: &Node, fetch_context: &FetchContext, params: &FetchParams) -> Vec<PartitionRead> {
+    if params.follower.is_some() {
+        read_changed(node, fetch_context, params)
     } else {
-        read(node, granted, limits)
+        read_all(node, fetch_context, params)
     }
 }
 
 /// Reads those partitions of a follower's session that have something to say.
-fn read_news(node: &Node, granted: &Granted, limits: &Limits) -> Vec<Fetched> {
-    let mut session = granted.session.lock();
+fn read_changed(node: &Node, fetch_context: &FetchContext, params: &FetchParams) -> Vec<PartitionRead> {
+    let mut session = fetch_context.session.lock();
     let mut out = Vec::new();
-    let mut left = limits.max_bytes;
-    for place in session.owed() {
-        let Some(e) = session.entry(place) else {
-            session.settle(place);
+    let mut left = params.max_bytes;
+    for slot in session.pending() {
+        let Some(e) = session.entry(slot) else {
+            session.clear_pending(slot);
             continue;
         };
-        let Some(room) = room(node, limits, e) else { continue };
+        let Some(allowance) = throttle_allowance(node, params, e) else { continue };
         let f =
-            read_one(node, e, limits, left.min(room), left == limits.max_bytes || room < i64::MAX);
-        if room < i64::MAX {
-            node.config.throttles.spend(Side::Leader, f.len);
+            read_partition(node, e, params, left.min(allowance), left == params.max_bytes || allowance < i64::MAX);
+        if allowance < i64::MAX {
+            node.config.throttles.record(ThrottleSide::Leader, f.len);
         }
         if f.len == 0
             && !f.more
-            && !f.news
+            && !f.offsets_changed
             && f.header.code == Code::NO_ERROR
             && f.header.diverging.is_none()
         {
             // Whatever comes later is news again.
-            session.settle(place);
+            session.clear_pending(slot);
             continue;
         }
         left -= f.len as i64;
-        out.push(Fetched { place, ..f });
+        out.push(PartitionRead { slot, ..f });
         if left <= 0 {
-            session.go_on_at(place + 1);
+            session.resume_at(slot + 1);
             break;
         }
     }
@@ -402,20 +402,20 @@ fn read_news(node: &Node, granted: &Granted, limits: &Limits) -> Vec<Fetched> {
 
 /// How much of this partition may go to the follower that asks; None: nothing for now, and the
 /// partition stays owed.
-fn room(node: &Node, limits: &Limits, e: &Entry) -> Option<i64> {
+fn throttle_allowance(node: &Node, params: &FetchParams, e: &CachedPartition) -> Option<i64> {
     let throttles = &node.config.throttles;
-    let follower = limits.follower.filter(|_| throttles.limits(Side::Leader));
+    let follower = params.follower.filter(|_| throttles.is_limited(ThrottleSide::Leader));
     let counts = |(id, _): (i32, i64)| {
-        throttle::counts(
+        throttle::is_throttled(
             &node.metadata.image(),
-            Side::Leader,
+            ThrottleSide::Leader,
             (e.topic.id, e.partition),
             node.node_id(),
             id,
         )
     };
     if follower.is_some_and(counts) {
-        throttles.room(Side::Leader, node.clock.mono_ms()).ok()
+        throttles.available(ThrottleSide::Leader, node.clock.mono_ms()).ok()
     } else {
         Some(i64::MAX)
     }
@@ -424,13 +424,13 @@ fn room(node: &Node, limits: &Limits, e: &Entry) -> Option<i64> {
 /// Reads every partition of the session once, within the limits. The first batch of the first
 /// partition that has one comes whatever its size, so that no reader stands still before a large
 /// batch.
-fn read(node: &Node, granted: &Granted, limits: &Limits) -> Vec<Fetched> {
-    let mut session = granted.session.lock();
+fn read_all(node: &Node, fetch_context: &FetchContext, params: &FetchParams) -> Vec<PartitionRead> {
+    let mut session = fetch_context.session.lock();
     let mut out = Vec::with_capacity(session.len());
-    let allowance = limits.allowance();
+    let allowance = params.allowance();
     let (mut left, mut min_one) = (allowance.unwrap_or(0), allowance.is_some());
     for e in session.entries() {
-        let f = read_one(node, e, limits, left, min_one);
+        let f = read_partition(node, e, params, left, min_one);
         if f.len > 0 {
             min_one = false;
             left -= f.len as i64;
@@ -441,10 +441,10 @@ fn read(node: &Node, granted: &Granted, limits: &Limits) -> Vec<Fetched> {
 }
 
 /// The entry's partition, looked up the first time.
-fn find(node: &Node, e: &mut Entry) -> Result<Arc<Partition>, Code> {
+fn resolve_partition(node: &Node, e: &mut CachedPartition) -> Result<Arc<Partition>, Code> {
     // A repair replaces a damaged partition.
     if let Some(handle) =
-        e.handle.upgrade().filter(|p| p.leads().is_ok() || p.log.defect().is_none())
+        e.handle.upgrade().filter(|p| p.check_leader().is_ok() || p.log.defect().is_none())
     {
         return Ok(handle);
     }
@@ -455,8 +455,8 @@ fn find(node: &Node, e: &mut Entry) -> Result<Arc<Partition>, Code> {
     };
     match found {
         Ok(handle) => {
-            if let Some((news, place)) = &e.news {
-                handle.followers.add(news, *place);
+            if let Some((changed, slot)) = &e.changes {
+                handle.followers.add(changed, *slot);
             }
             (e.handle, e.found) = (Arc::downgrade(&handle), true);
             Ok(handle)
@@ -467,36 +467,36 @@ fn find(node: &Node, e: &mut Entry) -> Result<Arc<Partition>, Code> {
     }
 }
 
-fn read_one(node: &Node, e: &mut Entry, limits: &Limits, left: i64, min_one: bool) -> Fetched {
-    let follower = limits.follower.is_some();
+fn read_partition(node: &Node, e: &mut CachedPartition, params: &FetchParams, left: i64, min_one: bool) -> PartitionRead {
+    let follower = params.follower.is_some();
     if !follower
         && !e.topic.name.is_empty()
-        && let Err(code) = limits.rights.topic(Operation::Read, &e.topic.name)
+        && let Err(code) = params.rights.topic(Operation::Read, &e.topic.name)
     {
-        return Fetched::failed(e, code);
+        return PartitionRead::failed(e, code);
     }
     // A handle of a topic that was deleted is found anew once: the name may stand for another topic
     // now.
     for again in [true, false] {
-        let handle = match find(node, e) {
+        let handle = match resolve_partition(node, e) {
             Ok(h) => h,
-            Err(code) => return Fetched::failed(e, code),
+            Err(code) => return PartitionRead::failed(e, code),
         };
         if !follower
             && e.topic.name.is_empty()
-            && let Err(code) = limits.rights.topic(Operation::Read, handle.log.topic())
+            && let Err(code) = params.rights.topic(Operation::Read, handle.log.topic())
         {
-            return Fetched::failed(e, code);
+            return PartitionRead::failed(e, code);
         }
-        let standing = handle.standing();
-        if let Err(code) = served_here(&handle, standing, e, limits) {
-            return Fetched {
-                ahead: code == Code::OFFSET_NOT_AVAILABLE,
-                ..Fetched::failed(e, code)
+        let leader_state = handle.leader_state();
+        if let Err(code) = check_readable(&handle, leader_state, e, params) {
+            return PartitionRead {
+                defer_error: code == Code::OFFSET_NOT_AVAILABLE,
+                ..PartitionRead::failed(e, code)
             };
         }
-        if let Some(header) = instead_of_records(node, &handle, standing, e, limits) {
-            return Fetched::bare(e, header);
+        if let Some(header) = redirect_or_divergence(node, &handle, leader_state, e, params) {
+            return PartitionRead::empty(e, header);
         }
         let max = i64::from(e.bytes_max).min(left).max(0) as usize;
         let up_to = if follower { ReadUpTo::LogEnd } else { ReadUpTo::HighWatermark };
@@ -505,111 +505,111 @@ fn read_one(node: &Node, e: &mut Entry, limits: &Limits, left: i64, min_one: boo
             Ok(slice)
                 if !follower
                     && e.fetch_offset >= slice.high_watermark
-                    && node.gives_way(&handle) =>
+                    && node.is_self_fenced(&handle) =>
             {
-                return Fetched {
-                    ahead: true,
-                    ..Fetched::failed(e, Code::NOT_LEADER_FOR_PARTITION)
+                return PartitionRead {
+                    defer_error: true,
+                    ..PartitionRead::failed(e, Code::NOT_LEADER_FOR_PARTITION)
                 };
             }
             Ok(mut slice) => {
                 if follower {
                     slice.log_start = handle.start_for_followers(slice.log_start);
                 }
-                return Fetched::of(e, slice, handle, follower);
+                return PartitionRead::of(e, slice, handle, follower);
             }
             Err(ReadError::Log(LogError::Gone)) if again => e.handle = Weak::new(),
             Err(ReadError::Log(LogError::Gone)) => break,
-            Err(error) => return Fetched::bare(e, unread(node, &handle, e, follower, &error)),
+            Err(error) => return PartitionRead::empty(e, read_error_header(node, &handle, e, follower, &error)),
         }
     }
-    Fetched::failed(e, Code::UNKNOWN_TOPIC_OR_PART)
+    PartitionRead::failed(e, Code::UNKNOWN_TOPIC_OR_PART)
 }
 
 /// Whether this replica serves that reader, in its epoch and at its offset.
-fn served_here(
+fn check_readable(
     partition: &Partition,
-    standing: Standing,
-    e: &Entry,
-    limits: &Limits,
+    leader_state: LeaderState,
+    e: &CachedPartition,
+    params: &FetchParams,
 ) -> Result<(), Code> {
-    let end = if standing.leads() || !limits.any_replica {
-        partition.leads().map(|()| i64::MAX)
+    let end = if leader_state.is_leader() || !params.any_replica {
+        partition.check_leader().map(|()| i64::MAX)
     } else {
-        partition.readable()
+        partition.readable_offset()
     };
-    check_leader_epoch(e.current_leader_epoch, standing.leader_epoch())?;
+    check_leader_epoch(e.current_leader_epoch, leader_state.leader_epoch())?;
     if e.fetch_offset > end? { Err(Code::OFFSET_NOT_AVAILABLE) } else { Ok(()) }
 }
 
 /// What the reader has to hear before it gets records: a nearer replica, where its log parts from
 /// this one, or why a follower's fetch was not taken.
-fn instead_of_records(
+fn redirect_or_divergence(
     node: &Node,
     partition: &Partition,
-    standing: Standing,
-    e: &Entry,
-    limits: &Limits,
-) -> Option<Header> {
-    let follower = limits.follower.is_some();
-    let placed = |code: Code| Header::placed(e, code, partition, follower);
-    if let Some(rack) = limits.rack.as_deref().filter(|_| standing.leads() && !follower) {
-        let place = (&*e.topic.name, e.topic.id, e.partition);
-        let nearer = partition.nearer(&node.metadata.image(), place, rack, e.fetch_offset);
-        if let Some(nearer) = nearer {
-            return Some(Header { nearer, ..placed(Code::NO_ERROR) });
+    leader_state: LeaderState,
+    e: &CachedPartition,
+    params: &FetchParams,
+) -> Option<PartitionHeader> {
+    let follower = params.follower.is_some();
+    let with_offsets = |code: Code| PartitionHeader::with_offsets(e, code, partition, follower);
+    if let Some(rack) = params.rack.as_deref().filter(|_| leader_state.is_leader() && !follower) {
+        let slot = (&*e.topic.name, e.topic.id, e.partition);
+        let preferred = partition.preferred_read_replica(&node.metadata.image(), slot, rack, e.fetch_offset);
+        if let Some(preferred) = preferred {
+            return Some(PartitionHeader { preferred_replica: preferred, ..with_offsets(Code::NO_ERROR) });
         }
     }
-    let diverging = match e.heard {
-        _ if !follower => parted(partition, e)?,
+    let diverging = match e.follower_result {
+        _ if !follower => diverging_epoch(partition, e)?,
         Ok(replica::Fetched::Matches) => return None,
         Ok(replica::Fetched::Diverges(at)) => (at.epoch, at.end),
-        Err(code) => return Some(placed(code)),
+        Err(code) => return Some(with_offsets(code)),
     };
-    Some(Header { diverging: Some(diverging), ..placed(Code::NO_ERROR) })
+    Some(PartitionHeader { diverging: Some(diverging), ..with_offsets(Code::NO_ERROR) })
 }
 
 /// What is said where the log could not be read.
-fn unread(
+fn read_error_header(
     node: &Node,
     partition: &Partition,
-    e: &Entry,
+    e: &CachedPartition,
     follower: bool,
     error: &ReadError,
-) -> Header {
+) -> PartitionHeader {
     // Who leads by now may have more, and a reader who hears that its place is out of range begins
     // anew elsewhere.
     if let ReadError::OffsetOutOfRange { offset, log_end, .. } = error
         && !follower
         && offset > log_end
-        && node.cluster().is_some_and(|c| c.perhaps_replaced())
+        && node.cluster().is_some_and(|c| c.lease_expired())
     {
-        return Header::of(e, Code::NOT_LEADER_FOR_PARTITION);
+        return PartitionHeader::of(e, Code::NOT_LEADER_FOR_PARTITION);
     }
     if let ReadError::Log(error) = error {
         partition.log.report(error);
         // An intact replica takes over in a moment (`cluster::repair`), so the reader retries.
-        let replaceable = partition.others_in_sync() || partition.leads().is_err();
+        let replaceable = partition.others_in_sync() || partition.check_leader().is_err();
         if replaceable
             && partition.log.defect().is_some()
             && node.metadata.image().feature_level() > 0
         {
-            return Header::of(e, Code::NOT_LEADER_FOR_PARTITION);
+            return PartitionHeader::of(e, Code::NOT_LEADER_FOR_PARTITION);
         }
     }
     // Kafka's word for a damaged log: consumers tell their application, where they would wait out a
     // storage error.
     let damaged = matches!(error, ReadError::Log(LogError::Corrupt { .. }));
-    Header::placed(e, if damaged { Code::INVALID_MSG } else { error.code() }, partition, follower)
+    PartitionHeader::with_offsets(e, if damaged { Code::INVALID_MSG } else { error.code() }, partition, follower)
 }
 
 /// Where the log parts from what a consumer has read, which may say the epoch of its last record as
 /// a follower does.
-fn parted(partition: &Partition, e: &Entry) -> Option<(i32, i64)> {
+fn diverging_epoch(partition: &Partition, e: &CachedPartition) -> Option<(i32, i64)> {
     if e.last_epoch < 0 {
         return None;
     }
-    let ours = end_of(partition, e.last_epoch).ok()?;
+    let ours = epoch_end(partition, e.last_epoch).ok()?;
     (ours.epoch < e.last_epoch || ours.end_offset < e.fetch_offset)
         .then_some((ours.epoch, ours.end_offset))
 }
@@ -620,29 +620,29 @@ fn parted(partition: &Partition, e: &Entry) -> Option<(i32, i64)> {
 fn finish(
     node: &Node,
     context: &RequestContext,
-    granted: &Granted,
-    limits: &Limits,
-    mut fetched: Vec<Fetched>,
+    fetch_context: &FetchContext,
+    params: &FetchParams,
+    mut fetched: Vec<PartitionRead>,
     waited: bool,
 ) -> Answer {
-    if limits.follower.is_some() {
-        let mut session = granted.session.lock();
+    if params.follower.is_some() {
+        let mut session = fetch_context.session.lock();
         // What a newer request has looked at since is not for this one to settle.
-        let newest = session.epoch() == granted.epoch;
+        let newest = session.epoch() == fetch_context.epoch;
         for f in &fetched {
             if newest && !f.more {
-                session.settle(f.place);
+                session.clear_pending(f.slot);
             }
             // An older request does not know what a newer one has told; at worst it is told again.
-            if let Some(e) = session.entry(f.place).filter(|_| newest) {
+            if let Some(e) = session.entry(f.slot).filter(|_| newest) {
                 (e.high_watermark, e.log_start) = (f.header.high_watermark, f.header.log_start);
             }
         }
-    } else if granted.id != 0 {
-        let mut session = granted.session.lock();
+    } else if fetch_context.id != 0 {
+        let mut session = fetch_context.session.lock();
         // The entries stand in the order in which they were read, unless the session changed
         // meanwhile.
-        let mut news = Vec::with_capacity(fetched.len());
+        let mut changed = Vec::with_capacity(fetched.len());
         let mut at = 0;
         for e in session.entries() {
             let Some(f) =
@@ -652,21 +652,21 @@ fn finish(
             };
             at += 1;
             let h = &f.header;
-            let said = h.code != Code::NO_ERROR || h.diverging.is_some() || h.nearer >= 0;
+            let notable = h.code != Code::NO_ERROR || h.diverging.is_some() || h.preferred_replica >= 0;
             let new = f.len > 0
-                || said
+                || notable
                 || h.high_watermark != e.high_watermark
                 || h.log_start != e.log_start;
             (e.high_watermark, e.log_start) = (h.high_watermark, h.log_start);
-            news.push(new);
+            changed.push(new);
         }
         for f in fetched.iter().filter(|f| f.len > 0) {
-            session.to_end(&f.topic, f.header.partition);
+            session.move_to_end(&f.topic, f.header.partition);
         }
         drop(session);
-        if granted.incremental && news.len() == fetched.len() {
-            let mut news = news.into_iter();
-            fetched.retain(|f| news.next().unwrap_or(true) && (waited || !f.ahead));
+        if fetch_context.incremental && changed.len() == fetched.len() {
+            let mut changed = changed.into_iter();
+            fetched.retain(|f| changed.next().unwrap_or(true) && (waited || !f.defer_error));
         }
     }
     for f in fetched.iter_mut().filter(|f| f.len > 0 && f.len as u64 <= INLINE_BYTES) {
@@ -681,7 +681,7 @@ fn finish(
                     });
                 }
                 (f.records, f.len) = (Vec::new(), 0);
-                f.header = Header {
+                f.header = PartitionHeader {
                     code: Code::KAFKA_STORAGE_ERROR,
                     high_watermark: -1,
                     log_start: -1,
@@ -690,12 +690,12 @@ fn finish(
             }
         }
     }
-    for f in fetched.iter().filter(|_| limits.follower.is_none()) {
+    for f in fetched.iter().filter(|_| params.follower.is_none()) {
         if let Some(p) = &f.partition {
             p.bytes_out.add(f.len as u64);
         }
     }
-    answer(node, context, Code::NO_ERROR, granted.id, limits, &fetched)
+    respond(node, context, Code::NO_ERROR, fetch_context.id, params, &fetched)
 }
 
 fn inline(parts: &[Part], len: usize) -> std::io::Result<Bytes> {
@@ -712,20 +712,20 @@ fn inline(parts: &[Part], len: usize) -> std::io::Result<Bytes> {
     Ok(out.freeze())
 }
 
-fn answer(
+fn respond(
     node: &Node,
     context: &RequestContext,
     code: Code,
     session_id: i32,
-    limits: &Limits,
-    fetched: &[Fetched],
+    params: &FetchParams,
+    fetched: &[PartitionRead],
 ) -> Answer {
     let bytes: usize = fetched.iter().map(|f| f.len).sum();
-    let throttle_ms = limits.quota.as_ref().map_or(0, |quota| {
+    let throttle_ms = params.quota.as_ref().map_or(0, |quota| {
         quota.charge(bytes as f64);
         quota.throttle(&context.peer)
     });
-    match encode(node, context, code, session_id, (limits.read_committed, throttle_ms), fetched) {
+    match encode(node, context, code, session_id, (params.read_committed, throttle_ms), fetched) {
         Ok(parts) => Answer::Now(Frame(parts)),
         Err(e) => Answer::Close(
             format!("the response of Fetch v{} cannot be encoded: {e}", context.version()).into(),
@@ -739,7 +739,7 @@ fn encode(
     code: Code,
     session_id: i32,
     (read_committed, throttle_ms): (bool, i32),
-    fetched: &[Fetched],
+    fetched: &[PartitionRead],
 ) -> Result<Vec<Part>, EncodeError> {
     // Kafka makes the answers of partitions that it does not know elsewhere, and with an empty
     // list.
@@ -758,15 +758,15 @@ fn encode(
         w.topic(&run[0].topic.name, run[0].topic.id, run.len())?;
         for f in run {
             let h = &f.header;
-            let elsewhere = if Elsewhere::told_with(h.code) {
-                Elsewhere::of(
+            let leader_hint = if LeaderHint::applies_to(h.code) {
+                LeaderHint::of(
                     &node.metadata.image(),
                     &context.peer,
                     &f.topic.name,
                     f.topic.id,
                     h.partition,
                 )
-                .filter(|e| e.agrees(h.code, node.node_id()))
+                .filter(|e| e.is_consistent(h.code, node.node_id()))
             } else {
                 None
             };
@@ -779,11 +779,11 @@ fn encode(
                 log_start_offset: h.log_start,
                 aborted: (read_committed || unknown(h.code)).then_some(&[]),
                 diverging_epoch: h.diverging,
-                preferred_read_replica: h.nearer,
-                current_leader: elsewhere.as_ref().map(|l| (l.leader, l.leader_epoch)),
+                preferred_read_replica: h.preferred_replica,
+                current_leader: leader_hint.as_ref().map(|l| (l.leader, l.leader_epoch)),
             };
             if let Some(l) =
-                elsewhere.filter(|l| leaders.iter().all(|known| known.node_id != l.leader))
+                leader_hint.filter(|l| leaders.iter().all(|known| known.node_id != l.leader))
             {
                 leaders.push(NodeEndpoint {
                     node_id: l.leader,

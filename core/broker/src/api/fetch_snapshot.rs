@@ -2,7 +2,7 @@
 //! nodes alone.
 
 use super::metadata_log;
-use super::request::{Body, RequestContext};
+use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
 use std::sync::Arc;
 use wellhead_base::Code;
@@ -13,11 +13,11 @@ use wellhead_wire::messages::{FetchSnapshotRequest, FetchSnapshotResponse};
 pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: FetchSnapshotRequest = body.decode(&context)?;
-    if !node.speaks_for(&context.peer, request.replica_id) {
-        return Ok(context.answer(&FetchSnapshotResponse {
+    if !node.is_broker(&context.peer, request.replica_id) {
+        return Ok(context.respond(&FetchSnapshotResponse {
             error_code: Code::CLUSTER_AUTHORIZATION_FAILED.get(),
             ..Default::default()
         }));

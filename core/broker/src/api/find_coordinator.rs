@@ -2,9 +2,9 @@
 //! made where it is not there. Where that is this node the answer waits until the partition is
 //! loaded, so that the requests that follow are served at once.
 
-use super::brokers::{Brokers, Told};
-use super::request::{Body, RequestContext};
-use crate::coordinator::{Answered, partition_of};
+use super::broker_view::{BrokerView, BrokerInfo};
+use super::request::{RequestBody, RequestContext};
+use crate::coordinator::{CoordinatorResult, partition_of};
 use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;
@@ -23,16 +23,16 @@ const TRANSACTION: i8 = 1;
 pub fn handle(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: FindCoordinatorRequest = body.decode(&context)?;
     let version = context.version();
     let keys = if version < BATCHED_FROM { vec![request.key] } else { request.coordinator_keys };
-    let rights = context.rights(node);
+    let authorizer = context.authorizer(node);
     let ready: Vec<_> = match request.key_type {
         GROUP => keys
             .iter()
-            .map(|k| rights.group(Operation::Describe, k).ok().map(|()| node.coordinator.ready(k)))
+            .map(|k| authorizer.group(Operation::Describe, k).ok().map(|()| node.coordinator.ready(k)))
             .collect(),
         _ => keys.iter().map(|_| None).collect(),
     };
@@ -50,10 +50,10 @@ pub fn handle(
         );
     }
     let (node, peer) = (node.clone(), context.peer.clone());
-    Ok(context.later(async move {
-        let mut asked = Vec::with_capacity(keys.len());
+    Ok(context.respond_later(async move {
+        let mut requested = Vec::with_capacity(keys.len());
         for (key, ready) in keys.into_iter().zip(ready) {
-            asked.push((
+            requested.push((
                 key,
                 match ready {
                     None => None,
@@ -62,18 +62,18 @@ pub fn handle(
             ));
         }
         if let Some(cluster) = node.cluster() {
-            cluster.sure().await;
+            cluster.wait_until_settled().await;
         }
         let image = node.metadata.image();
-        let brokers = Brokers::seen(&node, &image, &peer);
-        let found = |(key, ready): (String, Option<Answered<()>>)| {
-            let place = match ready {
+        let brokers = BrokerView::for_client(&node, &image, &peer);
+        let found = |(key, ready): (String, Option<CoordinatorResult<()>>)| {
+            let coordinator = match ready {
                 None => Err((refusal.0, refusal.1)),
                 Some(ready) => {
-                    place(&image, &brokers, &key, ready).map_err(|code| (code, code.description()))
+                    coordinator_of(&image, &brokers, &key, ready).map_err(|code| (code, code.description()))
                 }
             };
-            match place {
+            match coordinator {
                 Ok(b) => Coordinator {
                     key,
                     node_id: b.id,
@@ -94,7 +94,7 @@ pub fn handle(
                 }
             }
         };
-        let mut coordinators: Vec<Coordinator> = asked.into_iter().map(found).collect();
+        let mut coordinators: Vec<Coordinator> = requested.into_iter().map(found).collect();
         if version >= BATCHED_FROM {
             return FindCoordinatorResponse { coordinators, ..FindCoordinatorResponse::default() };
         }
@@ -116,12 +116,12 @@ pub fn handle(
 }
 
 /// The broker that has the group. `ready` is what this node's own coordinator says.
-fn place<'b>(
+fn coordinator_of<'b>(
     image: &Image,
-    brokers: &'b Brokers,
+    brokers: &'b BrokerView,
     group: &str,
-    ready: Answered<()>,
-) -> Result<&'b Told, Code> {
+    ready: CoordinatorResult<()>,
+) -> Result<&'b BrokerInfo, Code> {
     match ready {
         // A partition that takes long to load has its coordinator here all the same.
         Ok(()) | Err(Code::COORDINATOR_LOAD_IN_PROGRESS | Code::NOT_COORDINATOR) => {}

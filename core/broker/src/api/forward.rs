@@ -5,11 +5,11 @@
 //! As with Kafka's brokers a request may be decided twice when the connection to the controller
 //! ends before the answer: a topic that was just made exists already.
 
-use super::envelope::{self, Passed};
-use super::request::{Body, Handler, RequestContext};
+use super::envelope::{self, ForwardResult};
+use super::request::{RequestBody, Handler, RequestContext};
 use super::throttling;
 use crate::cluster::Cluster;
-use crate::contact::links::{Lane, Place};
+use crate::inter_broker::links::{Lane, NodeAddress};
 use crate::node::Node;
 use bytes::Bytes;
 use std::sync::Arc;
@@ -21,22 +21,22 @@ use wellhead_wire::messages::*;
 
 /// How long a request waits while nobody leads: longer than an election takes, and not so long that
 /// clients give up on this node.
-const LEADER_WITHIN: Duration = Duration::from_secs(8);
+const CONTROLLER_WAIT: Duration = Duration::from_secs(8);
 /// How long the controller may take to answer. What it was asked it does all the same.
-const ANSWER_WITHIN: Duration = Duration::from_secs(30);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Between two tries, unless the quorum has news earlier.
-const PAUSE: Duration = Duration::from_millis(50);
+const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 /// What the controller decided is seen at this node before the client hears of it, if that does not
 /// take longer.
-const SEEN_WITHIN: Duration = Duration::from_secs(1);
+const APPLY_WAIT: Duration = Duration::from_secs(1);
 
 /// Has the controller answer. While there is none this node's own handler says so, in its API's
 /// form: NOT_CONTROLLER, upon which clients ask again.
-pub(super) fn pass(
+pub(super) fn to_controller(
     node: &Arc<Node>,
     cluster: &Arc<Cluster>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
     handler: Handler,
 ) -> Answer {
     let (node, cluster) = (node.clone(), cluster.clone());
@@ -50,32 +50,32 @@ pub(super) fn pass(
             }
             let status = cluster.quorum.status();
             // This node's own lead may have begun and not be ready yet.
-            if let Some(leader) = cluster.controller().filter(|l| l.node != cluster.me) {
-                match ask(&cluster, &leader, &context, &frame).await {
-                    Ok(Passed::Answered { response, decided }) => {
+            if let Some(leader) = cluster.controller().filter(|l| l.node != cluster.node_id) {
+                match send(&cluster, &leader, &context, &frame).await {
+                    Ok(ForwardResult::Response { response, decided }) => {
                         throttling::adopt_debt(&node, &context, &response);
-                        seen(&cluster, decided).await;
+                        wait_until_applied(&cluster, decided).await;
                         return Answer::Now(Frame::from(response));
                     }
-                    Ok(Passed::Elsewhere) => {}
-                    Ok(Passed::Refused(why)) => {
+                    Ok(ForwardResult::NotController) => {}
+                    Ok(ForwardResult::Rejected(reason)) => {
                         return Answer::Close(
-                            format!("the controller cannot read the request: {why}").into(),
+                            format!("the controller cannot read the request: {reason}").into(),
                         );
                     }
-                    Err(why) => {
-                        tracing::debug!("a request was not passed on to the controller: {why}");
+                    Err(reason) => {
+                        tracing::debug!("a request was not passed on to the controller: {reason}");
                     }
                 }
             }
             let own =
-                || own_time(&context, &frame, start).unwrap_or(LEADER_WITHIN).min(LEADER_WITHIN);
+                || request_timeout(&context, &frame, start).unwrap_or(CONTROLLER_WAIT).min(CONTROLLER_WAIT);
             let (now, until) = (Instant::now(), *until.get_or_insert_with(|| began + own()));
             if now >= until {
                 break;
             }
             if let Ok(Err(_)) =
-                timeout_at(until.min(now + PAUSE), cluster.quorum.changed(&status)).await
+                timeout_at(until.min(now + RETRY_BACKOFF), cluster.quorum.changed(&status)).await
             {
                 // This node hears of no controller any more.
                 break;
@@ -83,43 +83,43 @@ pub(super) fn pass(
         }
         let name = ApiKey::from_i16(context.header.api_key).map_or("?", ApiKey::name);
         let version = context.version();
-        handler(&node, context, Body::of(frame, start)).unwrap_or_else(|e| {
+        handler(&node, context, RequestBody::of(frame, start)).unwrap_or_else(|e| {
             Answer::Close(format!("a request of {name} v{version} that cannot be read: {e}").into())
         })
     }))
 }
 
-async fn ask(
+async fn send(
     cluster: &Cluster,
-    leader: &Place,
+    leader: &NodeAddress,
     context: &RequestContext,
     frame: &Bytes,
-) -> Result<Passed, String> {
+) -> Result<ForwardResult, String> {
     let request = envelope::request(&context.peer, frame.clone());
-    let (answer, _) = cluster
+    let (response, _) = cluster
         .links
-        .ask_frame(leader, Lane::Passed, &request, 0, ANSWER_WITHIN)
+        .request_frame(leader, Lane::Forwarding, &request, 0, RESPONSE_TIMEOUT)
         .await
         .map_err(|e| e.to_string())?;
-    envelope::read(&answer.freeze()).map_err(|e| e.to_string())
+    envelope::read(&response.freeze()).map_err(|e| e.to_string())
 }
 
 /// Waits until this node has everything up to the index `decided`: its next answer would else know
 /// nothing of what it just confirmed.
-async fn seen(cluster: &Cluster, decided: Option<u64>) {
+async fn wait_until_applied(cluster: &Cluster, decided: Option<u64>) {
     let caught_up = async {
         let mut status = cluster.quorum.status();
         while status.applied < decided {
-            let Ok(news) = cluster.quorum.changed(&status).await else { return };
-            status = news;
+            let Ok(latest) = cluster.quorum.changed(&status).await else { return };
+            status = latest;
         }
     };
-    let _ = tokio::time::timeout(SEEN_WITHIN, caught_up).await;
+    let _ = tokio::time::timeout(APPLY_WAIT, caught_up).await;
 }
 
 /// How long the client wants to wait, where its request says it.
-fn own_time(context: &RequestContext, frame: &Bytes, start: usize) -> Option<Duration> {
-    let body = || Body::of(frame.clone(), start);
+fn request_timeout(context: &RequestContext, frame: &Bytes, start: usize) -> Option<Duration> {
+    let body = || RequestBody::of(frame.clone(), start);
     let ms = match ApiKey::from_i16(context.header.api_key)? {
         ApiKey::CreateTopics => body().decode::<CreateTopicsRequest>(context).ok()?.timeout_ms,
         ApiKey::DeleteTopics => body().decode::<DeleteTopicsRequest>(context).ok()?.timeout_ms,

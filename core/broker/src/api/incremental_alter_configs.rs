@@ -1,9 +1,9 @@
 //! IncrementalAlterConfigs: sets, deletes, appends to or subtracts from single configs.
 
-use super::alter_configs::{may_alter, outcome};
+use super::alter_configs::{authorize_alter, apply_changes};
 use super::codes::code_and_message;
 use super::describe_configs::check_broker;
-use super::request::{Body, RequestContext};
+use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
 use std::sync::Arc;
 use wellhead_base::{Code, Error, loggers};
@@ -19,14 +19,14 @@ const BROKER_LOGGER: i8 = 8;
 pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: IncrementalAlterConfigsRequest = body.decode(&context)?;
-    let rights = context.rights(node);
+    let authorizer = context.authorizer(node);
     let (allowed, forbidden): (Vec<_>, Vec<_>) = request
         .resources
         .into_iter()
-        .partition(|r| may_alter(&rights, r.resource_type, &r.resource_name).is_ok());
+        .partition(|r| authorize_alter(&authorizer, r.resource_type, &r.resource_name).is_ok());
     let (of_log, others): (Vec<_>, Vec<_>) =
         allowed.into_iter().partition(|r| r.resource_type == BROKER_LOGGER);
     let mut leveled: Vec<_> = of_log
@@ -34,9 +34,9 @@ pub(super) fn handle(
         .map(|r| (BROKER_LOGGER, alter_levels(node, &r, request.validate_only), r.resource_name))
         .collect();
     leveled.extend(forbidden.into_iter().map(|r| {
-        (r.resource_type, may_alter(&rights, r.resource_type, &r.resource_name), r.resource_name)
+        (r.resource_type, authorize_alter(&authorizer, r.resource_type, &r.resource_name), r.resource_name)
     }));
-    let asked: Vec<(i8, String)> =
+    let requested: Vec<(i8, String)> =
         others.iter().map(|r| (r.resource_type, r.resource_name.clone())).collect();
     let (mut resources, mut refused) = (Vec::new(), Vec::new());
     for r in others {
@@ -60,11 +60,11 @@ pub(super) fn handle(
         }
     }
     let (node, validate_only) = (node.clone(), request.validate_only);
-    Ok(context.alone(async move {
-        let decided = if asked.is_empty() {
+    Ok(context.respond_exclusive(async move {
+        let decided = if requested.is_empty() {
             Vec::new()
         } else {
-            outcome(&node, asked, move |image| {
+            apply_changes(&node, requested, move |image| {
                 image.incremental_alter_configs(&resources, validate_only)
             })
             .await

@@ -3,7 +3,7 @@
 //! transactional id is refused in a way that clients do not repeat.
 
 use super::codes::wire_code;
-use super::request::{Body, RequestContext};
+use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,7 +16,7 @@ use wellhead_wire::messages::{InitProducerIdRequest, InitProducerIdResponse};
 pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: InitProducerIdRequest = body.decode(&context)?;
     if let Some(id) = &request.transactional_id {
@@ -25,33 +25,33 @@ pub(super) fn handle(
         } else {
             Code::TRANSACTIONAL_ID_AUTHORIZATION_FAILED
         };
-        say_once(&context, id);
-        return Ok(context.answer(&refused(code)));
+        warn_once(&context, id);
+        return Ok(context.respond(&error_response(code)));
     }
-    let rights = context.rights(node);
+    let authorizer = context.authorizer(node);
     // Who may write somewhere may do it in order.
-    if !rights.some_topic(Operation::Write) && rights.cluster(Operation::IdempotentWrite).is_err() {
-        return Ok(context.answer(&refused(Code::CLUSTER_AUTHORIZATION_FAILED)));
+    if !authorizer.permits_any_topic(Operation::Write) && authorizer.cluster(Operation::IdempotentWrite).is_err() {
+        return Ok(context.respond(&error_response(Code::CLUSTER_AUTHORIZATION_FAILED)));
     }
     // A producer that lost its place asks with what it had; it gets a new id, as from Kafka without
     // a transactional id.
     if (request.producer_id >= 0) != (request.producer_epoch >= 0) {
-        return Ok(context.answer(&refused(Code::INVALID_REQUEST)));
+        return Ok(context.respond(&error_response(Code::INVALID_REQUEST)));
     }
     let node = node.clone();
-    Ok(context.later(async move {
+    Ok(context.respond_later(async move {
         match node.next_producer_id().await {
             Ok(producer_id) => InitProducerIdResponse {
                 producer_id,
                 producer_epoch: 0,
                 ..InitProducerIdResponse::default()
             },
-            Err(e) => refused(wire_code(&e)),
+            Err(e) => error_response(wire_code(&e)),
         }
     }))
 }
 
-fn refused(code: Code) -> InitProducerIdResponse {
+fn error_response(code: Code) -> InitProducerIdResponse {
     InitProducerIdResponse {
         error_code: code.get(),
         producer_id: -1,
@@ -60,9 +60,9 @@ fn refused(code: Code) -> InitProducerIdResponse {
     }
 }
 
-fn say_once(context: &RequestContext, transactional_id: &str) {
-    static SAID: AtomicBool = AtomicBool::new(false);
-    if !SAID.swap(true, Ordering::Relaxed) {
+fn warn_once(context: &RequestContext, transactional_id: &str) {
+    static LOGGED: AtomicBool = AtomicBool::new(false);
+    if !LOGGED.swap(true, Ordering::Relaxed) {
         tracing::warn!(
             peer = %context.peer,
             transactional_id,

@@ -1,7 +1,7 @@
 //! JoinGroup: the answer comes when the generation is complete.
 
-use super::limits;
-use super::request::{Body, RequestContext};
+use super::limit_log;
+use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;
@@ -18,7 +18,7 @@ const NULL_PROTOCOL_FROM: i16 = 7;
 pub fn handle(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: JoinGroupRequest = body.decode(&context)?;
     let version = context.version();
@@ -27,16 +27,16 @@ pub fn handle(
     if request.protocols.iter().map(|p| p.name.len() + p.metadata.len()).sum::<usize>()
         > GROUP_MEMBER_METADATA_BYTES_MAX
     {
-        return Ok(context.answer(&failed(member, version, Code::MSG_SIZE_TOO_LARGE)));
+        return Ok(context.respond(&error_response(member, version, Code::MSG_SIZE_TOO_LARGE)));
     }
-    if let Err(code) = context.rights(node).group(Operation::Read, &group) {
-        return Ok(context.answer(&failed(member, version, code)));
+    if let Err(code) = context.authorizer(node).group(Operation::Read, &group) {
+        return Ok(context.respond(&error_response(member, version, code)));
     }
     // A request that is refused anyway does not make the offsets topic.
     let create = !group.is_empty();
-    let company = node.company_is_coming();
+    let company = node.other_clients_starting();
     let (node, named_client, named_group) = (node.clone(), client.id.clone(), group.clone());
-    let joined = node.coordinator.ask(&group, create, move |groups, now, token, rng, fx| {
+    let joined = node.coordinator.write(&group, create, move |groups, now, token, rng, fx| {
         groups.join(
             now,
             &Joining { token, request: &request, version, client: &client, company },
@@ -44,28 +44,28 @@ pub fn handle(
             fx,
         );
     });
-    Ok(context.later(async move {
+    Ok(context.respond_later(async move {
         match joined.await {
             Ok(Reply::Join(r)) => {
                 if r.error_code == Code::GROUP_MAX_SIZE_REACHED.get() {
-                    limits::GROUP_SIZE.refused(&node, &named_group, &named_client);
+                    limit_log::GROUP_SIZE.log_rejection(&node, &named_group, &named_client);
                 }
-                named(r, version)
+                with_protocol_name(r, version)
             }
-            Ok(_) => failed(member, version, Code::UNKNOWN),
-            Err(code) => failed(member, version, code),
+            Ok(_) => error_response(member, version, Code::UNKNOWN),
+            Err(code) => error_response(member, version, code),
         }
     }))
 }
 
-fn failed(member_id: String, version: i16, code: Code) -> JoinGroupResponse {
-    named(
+fn error_response(member_id: String, version: i16, code: Code) -> JoinGroupResponse {
+    with_protocol_name(
         JoinGroupResponse { error_code: code.get(), member_id, ..JoinGroupResponse::default() },
         version,
     )
 }
 
-fn named(mut response: JoinGroupResponse, version: i16) -> JoinGroupResponse {
+fn with_protocol_name(mut response: JoinGroupResponse, version: i16) -> JoinGroupResponse {
     if version < NULL_PROTOCOL_FROM && response.protocol_name.is_none() {
         response.protocol_name = Some(String::new());
     }

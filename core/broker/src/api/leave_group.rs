@@ -1,6 +1,6 @@
 //! LeaveGroup: one member (before version 3) or several.
 
-use super::request::{Body, RequestContext};
+use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;
@@ -17,7 +17,7 @@ const BATCHED_FROM: i16 = 3;
 pub fn handle(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let mut request: LeaveGroupRequest = body.decode(&context)?;
     let batched = context.version() >= BATCHED_FROM;
@@ -26,13 +26,13 @@ pub fn handle(
         request.members = vec![MemberIdentity { member_id, group_instance_id: None, reason: None }];
     }
     let group = request.group_id.clone();
-    if let Err(code) = context.rights(node).group(Operation::Read, &group) {
-        return Ok(context.answer(&failed(code)));
+    if let Err(code) = context.authorizer(node).group(Operation::Read, &group) {
+        return Ok(context.respond(&failed(code)));
     }
-    let left = node.coordinator.ask(&group, false, move |groups, now, token, _, fx| {
+    let left = node.coordinator.write(&group, false, move |groups, now, token, _, fx| {
         groups.leave(now, token, &request, fx);
     });
-    Ok(context.later(async move {
+    Ok(context.respond_later(async move {
         let mut response = match left.await {
             Ok(Reply::Leave(r)) => r,
             Ok(_) => failed(Code::UNKNOWN),

@@ -1,6 +1,6 @@
 //! ListConfigResources: what may have configs.
 
-use super::request::{Body, RequestContext};
+use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;
@@ -19,11 +19,11 @@ const GROUP: i8 = 32;
 pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: ListConfigResourcesRequest = body.decode(&context)?;
-    if let Err(code) = context.rights(node).cluster(Operation::DescribeConfigs) {
-        return Ok(context.answer(&ListConfigResourcesResponse {
+    if let Err(code) = context.authorizer(node).cluster(Operation::DescribeConfigs) {
+        return Ok(context.respond(&ListConfigResourcesResponse {
             error_code: code.get(),
             ..ListConfigResourcesResponse::default()
         }));
@@ -39,7 +39,7 @@ pub(super) fn handle(
     };
     if types.iter().any(|t| !matches!(*t, TOPIC | BROKER | BROKER_LOGGER | CLIENT_METRICS | GROUP))
     {
-        return Ok(context.answer(&ListConfigResourcesResponse {
+        return Ok(context.respond(&ListConfigResourcesResponse {
             error_code: Code::UNSUPPORTED_VERSION.get(),
             ..ListConfigResourcesResponse::default()
         }));
@@ -56,7 +56,7 @@ pub(super) fn handle(
             add(t, node.node_id().to_string());
         }
     }
-    Ok(context.answer(&ListConfigResourcesResponse {
+    Ok(context.respond(&ListConfigResourcesResponse {
         throttle_time_ms: 0,
         error_code: 0,
         config_resources,

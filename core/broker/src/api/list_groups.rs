@@ -1,6 +1,6 @@
 //! ListGroups: all groups, or those in given states or of given types.
 
-use super::request::{Body, RequestContext};
+use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::{CLUSTER, Kind, Operation};
@@ -15,13 +15,13 @@ const CLASSIC: &str = "classic";
 pub fn handle(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: ListGroupsRequest = body.decode(&context)?;
-    let rights = context.rights(node);
-    let all_of_them = rights.permits(Operation::Describe, Kind::Cluster, CLUSTER);
+    let authorizer = context.authorizer(node);
+    let all_of_them = authorizer.permits(Operation::Describe, Kind::Cluster, CLUSTER);
     let listed = node.coordinator.list();
-    Ok(context.later(async move {
+    Ok(context.respond_later(async move {
         let all = match listed.await {
             Ok(all) => all,
             Err(code) => {
@@ -40,7 +40,7 @@ pub fn handle(
                 wanted(&request.states_filter, g.state.name())
                     && wanted(&request.types_filter, CLASSIC)
             })
-            .filter(|g| all_of_them || rights.permits(Operation::Describe, Kind::Group, &g.group))
+            .filter(|g| all_of_them || authorizer.permits(Operation::Describe, Kind::Group, &g.group))
             .map(|g| ListedGroup {
                 group_id: g.group.to_string(),
                 protocol_type: g.protocol_type,

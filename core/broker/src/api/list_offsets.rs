@@ -3,10 +3,10 @@
 //! record.
 
 use super::codes::check_leader_epoch;
-use super::request::{Body, RequestContext};
+use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
-use crate::partitions::{Partition, Unsettled};
-use crate::security::rights::Rights;
+use crate::partitions::{Partition, PendingAppends};
+use crate::security::authorizer::RequestAuthorizer;
 use std::collections::HashSet;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;
@@ -29,29 +29,29 @@ const EARLIEST_PENDING_UPLOAD: i64 = -6;
 pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: ListOffsetsRequest = body.decode(&context)?;
     let version = context.version();
     // A node asks how far the log is, which a follower needs, and not what is visible.
-    let of_node = request.replica_id >= 0 && node.speaks_for(&context.peer, request.replica_id);
-    let rights = (!of_node).then(|| context.rights(node));
-    let mut unsettled = Unsettled::default();
+    let from_replica = request.replica_id >= 0 && node.is_broker(&context.peer, request.replica_id);
+    let authorizer = (!from_replica).then(|| context.authorizer(node));
+    let mut pending = PendingAppends::default();
     for (t, p) in request.topics.iter().flat_map(|t| t.partitions.iter().map(move |p| (t, p))) {
-        if !of_node
+        if !from_replica
             && !matches!(p.timestamp, EARLIEST | EARLIEST_LOCAL)
             && let Ok(partition) = node.partition(&t.name, p.partition_index)
         {
-            unsettled.add(&partition);
+            pending.add(&partition);
         }
     }
-    if unsettled.is_empty() {
-        return Ok(context.answer(&respond(node, &request, version, rights.as_ref())));
+    if pending.is_empty() {
+        return Ok(context.respond(&respond(node, &request, version, authorizer.as_ref())));
     }
     let node = node.clone();
-    Ok(context.later(async move {
-        unsettled.settle().await;
-        respond(&node, &request, version, rights.as_ref())
+    Ok(context.respond_later(async move {
+        pending.wait_committed().await;
+        respond(&node, &request, version, authorizer.as_ref())
     }))
 }
 
@@ -60,15 +60,15 @@ fn respond(
     node: &Arc<Node>,
     request: &ListOffsetsRequest,
     version: i16,
-    rights: Option<&Rights>,
+    authorizer: Option<&RequestAuthorizer>,
 ) -> ListOffsetsResponse {
-    let of_node = rights.is_none();
+    let from_replica = authorizer.is_none();
     // What is asked for twice is refused, once.
-    let (mut seen, mut twice, mut answered) = (HashSet::new(), HashSet::new(), HashSet::new());
+    let (mut seen, mut duplicates, mut answered) = (HashSet::new(), HashSet::new(), HashSet::new());
     for t in &request.topics {
         for p in &t.partitions {
             if !seen.insert((t.name.as_str(), p.partition_index)) {
-                twice.insert((t.name.as_str(), p.partition_index));
+                duplicates.insert((t.name.as_str(), p.partition_index));
             }
         }
     }
@@ -81,10 +81,10 @@ fn respond(
                 .iter()
                 .filter(|p| answered.insert((t.name.as_str(), p.partition_index)))
                 .map(|p| {
-                    let allowed = rights.map_or(Ok(()), |r| r.topic(Operation::Describe, &t.name));
+                    let allowed = authorizer.map_or(Ok(()), |r| r.topic(Operation::Describe, &t.name));
                     let found = if let Err(code) = allowed {
                         Err(code)
-                    } else if twice.contains(&(t.name.as_str(), p.partition_index)) {
+                    } else if duplicates.contains(&(t.name.as_str(), p.partition_index)) {
                         Err(Code::INVALID_REQUEST)
                     } else if !timestamp_known(p.timestamp, version) {
                         Err(Code::UNSUPPORTED_VERSION)
@@ -92,17 +92,17 @@ fn respond(
                         node.partition(&t.name, p.partition_index).and_then(|partition| {
                             check_leader_epoch(
                                 p.current_leader_epoch,
-                                partition.standing().leader_epoch(),
+                                partition.leader_state().leader_epoch(),
                             )?;
-                            partition.leads()?;
-                            let found = find(&partition, p.timestamp, of_node).map_err(|e| {
+                            partition.check_leader()?;
+                            let found = find(&partition, p.timestamp, from_replica).map_err(|e| {
                                 partition.log.report(&e);
                                 e.code()
                             })?;
-                            if !of_node && (p.timestamp == LATEST || found.offset < 0) {
+                            if !from_replica && (p.timestamp == LATEST || found.offset < 0) {
                                 // Up to version 4 clients know another word for it.
                                 let old = |code| code == Code::OFFSET_NOT_AVAILABLE && version < 5;
-                                partition.latest().map_err(|code| {
+                                partition.latest_offset().map_err(|code| {
                                     if old(code) { Code::LEADER_NOT_AVAILABLE } else { code }
                                 })?;
                             }
@@ -117,7 +117,7 @@ fn respond(
                         error_code: 0,
                     };
                     match found {
-                        Ok(Found { timestamp, offset, leader_epoch }) => {
+                        Ok(OffsetLookup { timestamp, offset, leader_epoch }) => {
                             (out.timestamp, out.offset) = (timestamp, offset);
                             if version >= 4 {
                                 out.leader_epoch = leader_epoch;
@@ -146,20 +146,20 @@ fn timestamp_known(timestamp: i64, version: i16) -> bool {
     }
 }
 
-struct Found {
+struct OffsetLookup {
     timestamp: i64,
     offset: i64,
     leader_epoch: i32,
 }
 
-fn find(partition: &Partition, timestamp: i64, of_node: bool) -> Result<Found, LogError> {
-    let (log, leader_epoch) = (&partition.log, partition.standing().leader_epoch());
-    let nothing = Found { timestamp: -1, offset: -1, leader_epoch: -1 };
+fn find(partition: &Partition, timestamp: i64, from_replica: bool) -> Result<OffsetLookup, LogError> {
+    let (log, leader_epoch) = (&partition.log, partition.leader_state().leader_epoch());
+    let nothing = OffsetLookup { timestamp: -1, offset: -1, leader_epoch: -1 };
     let offsets = log.offsets()?;
     Ok(match timestamp {
         LATEST => {
-            let offset = if of_node { offsets.log_end } else { offsets.high_watermark };
-            Found {
+            let offset = if from_replica { offsets.log_end } else { offsets.high_watermark };
+            OffsetLookup {
                 timestamp: -1,
                 offset,
                 leader_epoch: log.latest_epoch().unwrap_or(leader_epoch),
@@ -173,15 +173,15 @@ fn find(partition: &Partition, timestamp: i64, of_node: bool) -> Result<Found, L
             } else {
                 log.epoch_of(offsets.log_start)
             };
-            Found { timestamp: -1, offset: offsets.log_start, leader_epoch: epoch }
+            OffsetLookup { timestamp: -1, offset: offsets.log_start, leader_epoch: epoch }
         }
         LATEST_TIERED | EARLIEST_PENDING_UPLOAD => nothing,
-        MAX_TIMESTAMP => log.max_timestamp_offset()?.map_or(nothing, |t| Found {
+        MAX_TIMESTAMP => log.max_timestamp_offset()?.map_or(nothing, |t| OffsetLookup {
             timestamp: t.timestamp,
             offset: t.offset,
             leader_epoch: t.leader_epoch,
         }),
-        _ => log.offset_for_timestamp(timestamp)?.map_or(nothing, |t| Found {
+        _ => log.offset_for_timestamp(timestamp)?.map_or(nothing, |t| OffsetLookup {
             timestamp: t.timestamp,
             offset: t.offset,
             leader_epoch: t.leader_epoch,

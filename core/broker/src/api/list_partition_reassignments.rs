@@ -1,7 +1,7 @@
 //! ListPartitionReassignments: the moves under way. With one node there never is one.
 
-use super::codes::words;
-use super::request::{Body, RequestContext};
+use super::codes::default_message;
+use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,24 +17,24 @@ use wellhead_wire::messages::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
 };
 
-type Asked = request::ListPartitionReassignmentsTopics;
+type RequestedTopic = request::ListPartitionReassignmentsTopics;
 
 pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: ListPartitionReassignmentsRequest = body.decode(&context)?;
-    if let Err(code) = context.rights(node).cluster(Operation::Describe) {
-        let error_message = Some(words(code));
-        return Ok(context.answer(&ListPartitionReassignmentsResponse {
+    if let Err(code) = context.authorizer(node).cluster(Operation::Describe) {
+        let error_message = Some(default_message(code));
+        return Ok(context.respond(&ListPartitionReassignmentsResponse {
             error_code: code.get(),
             error_message,
             ..Default::default()
         }));
     }
-    let topics = under_way(&node.metadata.image(), request.topics);
-    Ok(context.answer(&ListPartitionReassignmentsResponse {
+    let topics = ongoing(&node.metadata.image(), request.topics);
+    Ok(context.respond(&ListPartitionReassignmentsResponse {
         error_message: None,
         topics,
         ..ListPartitionReassignmentsResponse::default()
@@ -42,7 +42,7 @@ pub(super) fn handle(
 }
 
 /// The moves of all partitions, or of those asked for; what does not exist has none.
-fn under_way(image: &Image, asked: Option<Vec<Asked>>) -> Vec<OngoingTopicReassignment> {
+fn ongoing(image: &Image, requested: Option<Vec<RequestedTopic>>) -> Vec<OngoingTopicReassignment> {
     let moves = |topic: &Topic, partitions: &mut dyn Iterator<Item = usize>| {
         let one = |i: usize| {
             let p = topic
@@ -60,12 +60,12 @@ fn under_way(image: &Image, asked: Option<Vec<Asked>>) -> Vec<OngoingTopicReassi
         (!partitions.is_empty())
             .then(|| OngoingTopicReassignment { name: topic.name.to_string(), partitions })
     };
-    let Some(asked) = asked else {
+    let Some(requested) = requested else {
         return image.topics().filter_map(|t| moves(t, &mut (0..t.partitions.len()))).collect();
     };
     // Each once, however often it is named.
     let mut named: BTreeMap<String, std::collections::BTreeSet<usize>> = BTreeMap::new();
-    for t in asked {
+    for t in requested {
         named
             .entry(t.name)
             .or_default()
@@ -107,14 +107,14 @@ mod tests {
             partition(1, moving),
         ];
         let image = Image::restore(settings, &records).unwrap();
-        let indexes = |asked| {
-            under_way(&image, asked)
+        let indexes = |requested| {
+            ongoing(&image, requested)
                 .into_iter()
                 .flat_map(|t| t.partitions)
                 .map(|p| p.partition_index)
                 .collect::<Vec<_>>()
         };
-        let ask = |name: &str, partitions: &[i32]| Asked {
+        let ask = |name: &str, partitions: &[i32]| RequestedTopic {
             name: name.into(),
             partition_indexes: partitions.to_vec(),
         };
@@ -124,9 +124,9 @@ mod tests {
             [1]
         );
         assert_eq!(indexes(Some(vec![ask("t", &[0])])), [0; 0]);
-        let told = under_way(&image, None);
+        let response = ongoing(&image, None);
         assert_eq!(
-            (&told[0].partitions[0].adding_replicas, &told[0].partitions[0].removing_replicas),
+            (&response[0].partitions[0].adding_replicas, &response[0].partitions[0].removing_replicas),
             (&vec![2], &vec![1])
         );
     }

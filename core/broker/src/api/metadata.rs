@@ -1,10 +1,10 @@
 //! Metadata: topics, their partitions and leaders, the brokers' addresses. A topic that does not
 //! exist is made first when the client and the node allow it, so that one request is enough.
 
-use super::brokers::Brokers;
+use super::broker_view::BrokerView;
 use super::codes::wire_code;
 use super::operations;
-use super::request::{Body, RequestContext};
+use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -25,28 +25,28 @@ const LISTENER_ERROR_FROM: i16 = 6;
 pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: MetadataRequest = body.decode(&context)?;
     let (missing, refused) = missing_topics(node, &context, &request);
     if missing.is_empty() {
-        let told = move |node: &_, context: &_| response(node, context, &request, &refused);
-        return Ok(context.when_sure(node, told));
+        let respond = move |node: &_, context: &_| response(node, context, &request, &refused);
+        return Ok(context.respond_when_settled(node, respond));
     }
-    let (node, asked) = (node.clone(), context.clone());
-    Ok(context.later(async move {
+    let (node, requested) = (node.clone(), context.clone());
+    Ok(context.respond_later(async move {
         if let Some(cluster) = node.cluster() {
-            cluster.sure().await;
+            cluster.wait_until_settled().await;
         }
         let mut failed = match node.create_missing(missing.clone()).await {
-            Ok(made) => made
+            Ok(created) => created
                 .into_iter()
                 .filter_map(|t| t.result.err().map(|e| (t.name, wire_code(&e))))
                 .collect(),
             Err(e) => missing.into_iter().map(|name| (name, wire_code(&e))).collect::<Vec<_>>(),
         };
         failed.extend(refused);
-        response(&node, &asked, &request, &failed)
+        response(&node, &requested, &request, &failed)
     }))
 }
 
@@ -63,7 +63,7 @@ fn missing_topics(
     else {
         return Default::default();
     };
-    let rights = context.rights(node);
+    let authorizer = context.authorizer(node);
     let image = node.metadata.image();
     let (mut out, mut refused): (Vec<String>, Vec<(String, Code)>) = Default::default();
     for t in topics {
@@ -73,10 +73,10 @@ fn missing_topics(
             && name != TRANSACTIONS_TOPIC
             && image.topic(name).is_none()
             && !out.contains(name)
-            && rights.permits(Operation::Describe, Kind::Topic, name)
+            && authorizer.permits(Operation::Describe, Kind::Topic, name)
         {
-            if rights.permits(Operation::Create, Kind::Cluster, CLUSTER)
-                || rights.may(Operation::Create, Kind::Topic, name)
+            if authorizer.permits(Operation::Create, Kind::Cluster, CLUSTER)
+                || authorizer.authorize(Operation::Create, Kind::Topic, name)
             {
                 out.push(name.clone());
             } else {
@@ -94,12 +94,12 @@ fn response(
     failed: &[(String, Code)],
 ) -> MetadataResponse {
     let version = context.version();
-    let rights = context.rights(node);
-    let operations = |asked: bool, kind: Kind, name: &str, all: i32| {
-        if asked { rights.operations(kind, name, all) } else { operations::NOT_ASKED }
+    let authorizer = context.authorizer(node);
+    let operations = |requested: bool, kind: Kind, name: &str, all: i32| {
+        if requested { authorizer.operations(kind, name, all) } else { operations::OMITTED }
     };
-    let may = |name: &str| rights.may(Operation::Describe, Kind::Topic, name);
-    let listed = |name: &str| rights.permits(Operation::Describe, Kind::Topic, name);
+    let may = |name: &str| authorizer.authorize(Operation::Describe, Kind::Topic, name);
+    let listed = |name: &str| authorizer.permits(Operation::Describe, Kind::Topic, name);
     let topic_operations = |name: &str| {
         operations(
             request.include_topic_authorized_operations,
@@ -109,7 +109,7 @@ fn response(
         )
     };
     let image = node.metadata.image();
-    let brokers = Brokers::seen(node, &image, &context.peer);
+    let brokers = BrokerView::for_client(node, &image, &context.peer);
     let found = |t: &Topic| topic(t, &brokers, version, topic_operations(&t.name));
     let mut seen = HashSet::new();
     let topics = match &request.topics {
@@ -121,20 +121,20 @@ fn response(
         }
         Some(list) => list
             .iter()
-            .filter(|asked| seen.insert((&asked.name, asked.topic_id)))
-            .map(|asked| match &asked.name {
-                name if version < 12 && (name.is_none() || !asked.topic_id.is_zero()) => error(
+            .filter(|requested| seen.insert((&requested.name, requested.topic_id)))
+            .map(|requested| match &requested.name {
+                name if version < 12 && (name.is_none() || !requested.topic_id.is_zero()) => error(
                     Code::INVALID_REQUEST,
                     Some(name.clone().unwrap_or_default()),
-                    asked.topic_id,
+                    requested.topic_id,
                 ),
                 // With an id the name means nothing: Java's admin client sends "" and not null.
-                _ if !asked.topic_id.is_zero() => match image.topic_by_id(asked.topic_id) {
+                _ if !requested.topic_id.is_zero() => match image.topic_by_id(requested.topic_id) {
                     Some(t) if may(&t.name) => found(t),
-                    Some(_) => error(Code::TOPIC_AUTHORIZATION_FAILED, None, asked.topic_id),
-                    None => error(Code::UNKNOWN_TOPIC_ID, None, asked.topic_id),
+                    Some(_) => error(Code::TOPIC_AUTHORIZATION_FAILED, None, requested.topic_id),
+                    None => error(Code::UNKNOWN_TOPIC_ID, None, requested.topic_id),
                 },
-                None => error(Code::UNKNOWN_TOPIC_ID, None, asked.topic_id),
+                None => error(Code::UNKNOWN_TOPIC_ID, None, requested.topic_id),
                 Some(name) if !may(name) => {
                     error(Code::TOPIC_AUTHORIZATION_FAILED, Some(name.clone()), TopicId::ZERO)
                 }
@@ -164,7 +164,7 @@ fn response(
         cluster_id: Some(image.cluster_id().to_owned()),
         controller_id: brokers.controller,
         brokers: brokers
-            .lately()
+            .active_or_recently_fenced()
             .map(|b| MetadataResponseBroker {
                 node_id: b.id,
                 host: b.host,
@@ -185,7 +185,7 @@ fn response(
 
 fn topic(
     t: &Topic,
-    brokers: &Brokers,
+    brokers: &BrokerView,
     version: i16,
     topic_authorized_operations: i32,
 ) -> MetadataResponseTopic {

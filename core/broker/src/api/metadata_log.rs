@@ -39,7 +39,7 @@ const BYTES_MAX: i32 = 8 * 1024 * 1024;
 /// Answers a Fetch of the metadata log. Who asks speaks for a broker.
 pub(super) fn fetch(node: &Arc<Node>, context: RequestContext, request: FetchRequest) -> Answer {
     let (node, peer, version) = (node.clone(), context.peer.clone(), context.version());
-    context.later(async move {
+    context.respond_later(async move {
         let failed =
             |code: Code| FetchResponse { error_code: code.get(), ..FetchResponse::default() };
         if version < FETCH_BY_ID {
@@ -84,7 +84,7 @@ async fn cluster_of(node: &Arc<Node>, peer: &Peer) -> Result<Arc<Cluster>, Code>
         // It is still starting.
         return Err(Code::BROKER_NOT_AVAILABLE);
     }
-    node.become_first(peer).await.map_err(|e| {
+    node.found_cluster(peer).await.map_err(|e| {
         tracing::warn!(
             %peer,
             "a broker of Apache Kafka asks for this cluster's metadata, and this node cannot begin \
@@ -102,8 +102,8 @@ async fn read(
     request: &FetchRequest,
 ) -> Result<(Option<Member>, Partition), Code> {
     let [topic] = &request.topics[..] else { return Err(Code::INVALID_REQUEST) };
-    let [asked] = &topic.partitions[..] else { return Err(Code::INVALID_REQUEST) };
-    if asked.partition != 0 || asked.fetch_offset < 0 {
+    let [requested] = &topic.partitions[..] else { return Err(Code::INVALID_REQUEST) };
+    if requested.partition != 0 || requested.fetch_offset < 0 {
         return Err(Code::INVALID_REQUEST);
     }
     if request.cluster_id.as_deref().is_some_and(|id| id != node.dirs.cluster_id()) {
@@ -114,8 +114,8 @@ async fn read(
     let until = Instant::now() + wait;
     loop {
         let status = cluster.quorum.status();
-        let mut found = match standing(&cluster, &status, asked.current_leader_epoch)? {
-            Ok(()) => look(node, &cluster, asked, request.max_bytes.clamp(1, BYTES_MAX)).await?,
+        let mut found = match check_leadership(&cluster, &status, requested.current_leader_epoch)? {
+            Ok(()) => read_log(node, &cluster, requested, request.max_bytes.clamp(1, BYTES_MAX)).await?,
             Err(code) => Partition {
                 error_code: code.get(),
                 high_watermark: -1,
@@ -125,14 +125,14 @@ async fn read(
         };
         (found.current_leader.leader_id, found.current_leader.leader_epoch) =
             (status.leader.as_ref().map_or(-1, |l| l.node_id), epoch(&status));
-        let nobody =
+        let leaderless =
             found.error_code == Code::NOT_LEADER_FOR_PARTITION.get() && status.leader.is_none();
-        let news = found.records.as_ref().is_some_and(|r| !r.is_empty())
-            || found.error_code != 0 && !nobody
+        let changed = found.records.as_ref().is_some_and(|r| !r.is_empty())
+            || found.error_code != 0 && !leaderless
             || found.snapshot_id.end_offset >= 0
             || found.diverging_epoch.epoch >= 0
-            || asked.high_watermark < found.high_watermark;
-        if news
+            || requested.high_watermark < found.high_watermark;
+        if changed
             || node.stopping()
             || !matches!(timeout_at(until, cluster.quorum.changed(&status)).await, Ok(Ok(_)))
         {
@@ -147,7 +147,7 @@ fn epoch(status: &Status) -> i32 {
 
 /// Whether this node serves an observer that knows this epoch; the inner error is told with the
 /// leader. The outer one makes it try another node.
-fn standing(cluster: &Cluster, status: &Status, known: i32) -> Result<Result<(), Code>, Code> {
+fn check_leadership(cluster: &Cluster, status: &Status, known: i32) -> Result<Result<(), Code>, Code> {
     let epoch = epoch(status);
     if known != epoch {
         return Ok(Err(if known < epoch {
@@ -159,14 +159,14 @@ fn standing(cluster: &Cluster, status: &Status, known: i32) -> Result<Result<(),
     if !status.leads {
         return Ok(Err(Code::NOT_LEADER_FOR_PARTITION));
     }
-    if cluster.quorum.followed() { Ok(Ok(())) } else { Err(Code::BROKER_NOT_AVAILABLE) }
+    if cluster.quorum.has_majority() { Ok(Ok(())) } else { Err(Code::BROKER_NOT_AVAILABLE) }
 }
 
 /// What the log has for an observer that stands there.
-async fn look(
+async fn read_log(
     node: &Node,
     cluster: &Cluster,
-    asked: &FetchPartition,
+    requested: &FetchPartition,
     bytes_max: i32,
 ) -> Result<Partition, Code> {
     let log = node.metadata.log();
@@ -175,17 +175,17 @@ async fn look(
         Code::KAFKA_STORAGE_ERROR
     };
     let offsets = log.offsets().map_err(|e| failed(&e))?;
-    let (from, end) = (asked.fetch_offset, offsets.log_end);
+    let (from, end) = (requested.fetch_offset, offsets.log_end);
     let mut out = Partition {
         high_watermark: end,
         log_start_offset: offsets.log_start,
         records: Some(Bytes::new()),
         ..Partition::default()
     };
-    let ours = log.offset_for_leader_epoch(asked.last_fetched_epoch).map_err(|e| failed(&e))?;
+    let ours = log.offset_for_leader_epoch(requested.last_fetched_epoch).map_err(|e| failed(&e))?;
     // At the log's start nothing is left to compare with: what was before is in the snapshot.
     let other = from > offsets.log_start
-        && (ours.epoch != asked.last_fetched_epoch || ours.end_offset < from);
+        && (ours.epoch != requested.last_fetched_epoch || ours.end_offset < from);
     if from < offsets.log_start || other && ours.epoch < 0 {
         let newest = cluster.quorum.newest_snapshot().await.map_err(|e| {
             tracing::warn!("the newest snapshot of the metadata cannot be read: {e}");
@@ -223,8 +223,8 @@ pub(super) fn fetch_snapshot(
     request: FetchSnapshotRequest,
 ) -> Answer {
     let (node, version) = (node.clone(), context.version());
-    context.later(async move {
-        match piece(&node, &request).await {
+    context.respond_later(async move {
+        match snapshot_chunk(&node, &request).await {
             Ok((leader, partition)) => FetchSnapshotResponse {
                 topics: vec![fetch_snapshot_response::TopicSnapshot {
                     name: METADATA_TOPIC.into(),
@@ -251,13 +251,13 @@ pub(super) fn fetch_snapshot(
     })
 }
 
-async fn piece(
+async fn snapshot_chunk(
     node: &Node,
     request: &FetchSnapshotRequest,
 ) -> Result<(Option<Member>, fetch_snapshot_response::PartitionSnapshot), Code> {
     let [topic] = &request.topics[..] else { return Err(Code::INVALID_REQUEST) };
-    let [asked] = &topic.partitions[..] else { return Err(Code::INVALID_REQUEST) };
-    if topic.name != METADATA_TOPIC || asked.partition != 0 {
+    let [requested] = &topic.partitions[..] else { return Err(Code::INVALID_REQUEST) };
+    if topic.name != METADATA_TOPIC || requested.partition != 0 {
         return Err(Code::INVALID_REQUEST);
     }
     if request.cluster_id.as_deref().is_some_and(|id| id != node.dirs.cluster_id()) {
@@ -269,8 +269,8 @@ async fn piece(
     (out.current_leader.leader_id, out.current_leader.leader_epoch) =
         (status.leader.as_ref().map_or(-1, |l| l.node_id), epoch(&status));
     (out.snapshot_id.end_offset, out.snapshot_id.epoch) =
-        (asked.snapshot_id.end_offset, asked.snapshot_id.epoch);
-    if let Err(code) = standing(cluster, &status, asked.current_leader_epoch)? {
+        (requested.snapshot_id.end_offset, requested.snapshot_id.epoch);
+    if let Err(code) = check_leadership(cluster, &status, requested.current_leader_epoch)? {
         out.error_code = code.get();
         return Ok((status.leader, out));
     }
@@ -279,20 +279,20 @@ async fn piece(
         Code::KAFKA_STORAGE_ERROR
     })?;
     let newest = newest
-        .filter(|s| (s.offset, s.epoch) == (asked.snapshot_id.end_offset, asked.snapshot_id.epoch));
+        .filter(|s| (s.offset, s.epoch) == (requested.snapshot_id.end_offset, requested.snapshot_id.epoch));
     let Some(newest) = newest else {
         // A newer one has taken its place: the observer asks for that.
         out.error_code = Code::SNAPSHOT_NOT_FOUND.get();
         return Ok((status.leader, out));
     };
-    let Some(from) = usize::try_from(asked.position).ok().filter(|at| *at < newest.bytes.len())
+    let Some(from) = usize::try_from(requested.position).ok().filter(|at| *at < newest.bytes.len())
     else {
         out.error_code = Code::POSITION_OUT_OF_RANGE.get();
         return Ok((status.leader, out));
     };
     let to =
         from.saturating_add(request.max_bytes.clamp(1, BYTES_MAX) as usize).min(newest.bytes.len());
-    (out.size, out.position) = (newest.bytes.len() as i64, asked.position);
+    (out.size, out.position) = (newest.bytes.len() as i64, requested.position);
     out.unaligned_records = newest.bytes.slice(from..to);
     Ok((status.leader, out))
 }

@@ -22,7 +22,7 @@ mod assign_replicas_to_dirs;
 mod audited;
 mod broker_heartbeat;
 mod broker_registration;
-mod brokers;
+mod broker_view;
 mod client_quotas;
 mod codes;
 mod create_partitions;
@@ -49,20 +49,20 @@ mod incremental_alter_configs;
 mod init_producer_id;
 mod join_group;
 mod leave_group;
-mod limits;
+mod limit_log;
 mod list_config_resources;
 mod list_groups;
 mod list_offsets;
 mod list_partition_reassignments;
 mod metadata;
 mod metadata_log;
-mod node;
+mod internal_rpc;
 mod offset_commit;
 mod offset_delete;
 mod offset_fetch;
 mod offset_for_leader_epoch;
 mod operations;
-mod own_settings;
+mod local_configs;
 mod produce;
 mod request;
 mod sasl;
@@ -74,13 +74,13 @@ mod transactions;
 mod unregister_broker;
 mod update_features;
 
-pub use crate::security::rights::Need;
-pub use request::{Body, Handler, RequestContext};
+pub use crate::security::authorizer::RequiredPermission;
+pub use request::{RequestBody, Handler, RequestContext};
 
-use crate::contact::links;
+use crate::inter_broker::links;
 use crate::node::{Node, StaleMetadata};
 use crate::security::quotas::QuotaType;
-use crate::security::rights::Rights;
+use crate::security::authorizer::RequestAuthorizer;
 use bytes::BytesMut;
 use std::sync::Arc;
 use std::time::Duration;
@@ -90,8 +90,8 @@ use wellhead_wire::{Api, ApiKey, Reader, RequestHeader};
 
 /// Who may ask.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Who {
-    Anybody,
+pub enum Audience {
+    Clients,
     /// Nodes of this cluster, on any listener. ApiVersions names it to Apache Kafka's brokers
     /// alone.
     Nodes,
@@ -99,32 +99,32 @@ pub enum Who {
 
 /// Which node of a cluster answers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum At {
+pub enum Route {
     /// The one that is asked.
-    Here,
+    Local,
     /// The controller: any other node passes the request on to it.
     Controller,
 }
 
 /// An API that is served.
-pub struct Row {
+pub struct ApiHandler {
     pub key: ApiKey,
-    pub who: Who,
-    pub at: At,
+    pub audience: Audience,
+    pub route: Route,
     /// What a client must be allowed to do, as Kafka's documentation has it; of several one may be
     /// enough, or each concerns another part of the request.
-    pub needs: &'static [Need],
+    pub permissions: &'static [RequiredPermission],
     handler: Handler,
 }
 
-const fn any(key: ApiKey, needs: &'static [Need], handler: Handler) -> Row {
-    Row { key, who: Who::Anybody, at: At::Here, needs, handler }
+const fn any(key: ApiKey, permissions: &'static [RequiredPermission], handler: Handler) -> ApiHandler {
+    ApiHandler { key, audience: Audience::Clients, route: Route::Local, permissions, handler }
 }
-const fn controller(key: ApiKey, needs: &'static [Need], handler: Handler) -> Row {
-    Row { key, who: Who::Anybody, at: At::Controller, needs, handler }
+const fn controller(key: ApiKey, permissions: &'static [RequiredPermission], handler: Handler) -> ApiHandler {
+    ApiHandler { key, audience: Audience::Clients, route: Route::Controller, permissions, handler }
 }
-const fn nodes(key: ApiKey, handler: Handler) -> Row {
-    Row { key, who: Who::Nodes, at: At::Here, needs: &[(ClusterAction, Cluster)], handler }
+const fn nodes(key: ApiKey, handler: Handler) -> ApiHandler {
+    ApiHandler { key, audience: Audience::Nodes, route: Route::Local, permissions: &[(ClusterAction, Cluster)], handler }
 }
 
 use Kind::{Cluster, DelegationToken, Group, Topic, TransactionalId, User};
@@ -134,16 +134,16 @@ use Operation::{
 };
 
 /// Whoever may ask for these is told about himself or the broker alone.
-const NOTHING: &[Need] = &[];
-const READ_GROUP: &[Need] = &[(Read, Group)];
-const DESCRIBE_CLUSTER: &[Need] = &[(Describe, Cluster)];
-const ALTER_CLUSTER: &[Need] = &[(Alter, Cluster)];
-const ALTER_CONFIGS: &[Need] =
+const NO_PERMISSIONS: &[RequiredPermission] = &[];
+const READ_GROUP: &[RequiredPermission] = &[(Read, Group)];
+const DESCRIBE_CLUSTER: &[RequiredPermission] = &[(Describe, Cluster)];
+const ALTER_CLUSTER: &[RequiredPermission] = &[(Alter, Cluster)];
+const ALTER_CONFIGS: &[RequiredPermission] =
     &[(AlterConfigs, Topic), (AlterConfigs, Cluster), (AlterConfigs, Group)];
 
 /// The APIs that are served, by key: `any` node answers, the `controller` does, or it is for
 /// `nodes` alone.
-pub const TABLE: &[Row] = &[
+pub const TABLE: &[ApiHandler] = &[
     any(ApiKey::Produce, &[(Write, Topic)], produce::handle),
     any(ApiKey::Fetch, &[(Read, Topic)], fetch::handle),
     any(ApiKey::ListOffsets, &[(Describe, Topic)], list_offsets::handle),
@@ -165,8 +165,8 @@ pub const TABLE: &[Row] = &[
     any(ApiKey::SyncGroup, READ_GROUP, sync_group::handle),
     any(ApiKey::DescribeGroups, &[(Describe, Group)], describe_groups::handle),
     any(ApiKey::ListGroups, &[(Describe, Cluster), (Describe, Group)], list_groups::handle),
-    any(ApiKey::SaslHandshake, NOTHING, sasl::handshake),
-    any(ApiKey::ApiVersions, NOTHING, api_versions::handle),
+    any(ApiKey::SaslHandshake, NO_PERMISSIONS, sasl::handshake),
+    any(ApiKey::ApiVersions, NO_PERMISSIONS, api_versions::handle),
     controller(
         ApiKey::CreateTopics,
         &[(Create, Cluster), (Create, Topic), (DescribeConfigs, Topic)],
@@ -190,11 +190,11 @@ pub const TABLE: &[Row] = &[
     ),
     controller(ApiKey::AlterConfigs, ALTER_CONFIGS, alter_configs::handle),
     any(ApiKey::DescribeLogDirs, DESCRIBE_CLUSTER, describe_log_dirs::handle),
-    any(ApiKey::SaslAuthenticate, NOTHING, sasl::authenticate),
+    any(ApiKey::SaslAuthenticate, NO_PERMISSIONS, sasl::authenticate),
     controller(ApiKey::CreatePartitions, &[(Alter, Topic)], create_partitions::handle),
     controller(ApiKey::CreateDelegationToken, &[(CreateTokens, User)], delegation_tokens::create),
-    controller(ApiKey::RenewDelegationToken, NOTHING, delegation_tokens::renew),
-    controller(ApiKey::ExpireDelegationToken, NOTHING, delegation_tokens::expire),
+    controller(ApiKey::RenewDelegationToken, NO_PERMISSIONS, delegation_tokens::renew),
+    controller(ApiKey::ExpireDelegationToken, NO_PERMISSIONS, delegation_tokens::expire),
     any(
         ApiKey::DescribeDelegationToken,
         &[(Describe, DelegationToken), (DescribeTokens, User)],
@@ -223,7 +223,7 @@ pub const TABLE: &[Row] = &[
     controller(ApiKey::UpdateFeatures, ALTER_CLUSTER, update_features::handle),
     nodes(ApiKey::Envelope, envelope::handle),
     nodes(ApiKey::FetchSnapshot, fetch_snapshot::handle),
-    any(ApiKey::DescribeCluster, NOTHING, describe_cluster::handle),
+    any(ApiKey::DescribeCluster, NO_PERMISSIONS, describe_cluster::handle),
     any(ApiKey::DescribeProducers, &[(Read, Topic)], describe_producers::handle),
     nodes(ApiKey::BrokerRegistration, broker_registration::handle),
     nodes(ApiKey::BrokerHeartbeat, broker_heartbeat::handle),
@@ -236,17 +236,17 @@ pub const TABLE: &[Row] = &[
     any(ApiKey::DescribeTopicPartitions, &[(Describe, Topic)], describe_topic_partitions::handle),
 ];
 
-fn row(key: ApiKey) -> Option<&'static Row> {
+fn find_handler(key: ApiKey) -> Option<&'static ApiHandler> {
     // Sorted by key; a test holds it.
     TABLE.binary_search_by_key(&(key as i16), |r| r.key as i16).ok().map(|i| &TABLE[i])
 }
 
 impl RequestContext {
     /// What this client may do, of what its API needs.
-    pub fn rights(&self, node: &Node) -> Rights {
+    pub fn authorizer(&self, node: &Node) -> RequestAuthorizer {
         let needs =
-            ApiKey::from_i16(self.header.api_key).and_then(row).map_or(NOTHING, |r| r.needs);
-        node.config.authorizer.rights(&node.metadata, &self.peer, needs)
+            ApiKey::from_i16(self.header.api_key).and_then(find_handler).map_or(NO_PERMISSIONS, |r| r.permissions);
+        node.config.authorizer.for_peer(&node.metadata, &self.peer, needs)
     }
 }
 
@@ -256,23 +256,23 @@ pub fn dispatch(node: &Arc<Node>, peer: &Arc<Peer>, frame: BytesMut) -> Answer {
         return Answer::Close(reason.to_owned().into());
     }
     if let Some(pause) = peer.held(|| node.clock.mono_ms()) {
-        return held_back(node.clone(), peer.clone(), frame, pause);
+        return delay(node.clone(), peer.clone(), frame, pause);
     }
-    if peer.is_stranger() && node.logins.raw(peer) {
+    if peer.is_stranger() && node.sasl_exchanges.raw(peer) {
         return sasl::raw(node, peer, frame);
     }
-    let (context, start) = match context(peer, &frame) {
+    let (context, start) = match parse_header(peer, &frame) {
         Ok(read) => read,
         Err(why) => return why,
     };
     let (key, version) = (context.header.api_key, context.version());
     let Some(api) = Api::find(key) else {
         return match key {
-            links::KEY => node::handle(node, context, frame.freeze().slice(start..)),
+            links::INTERNAL_API_KEY => internal_rpc::handle(node, context, frame.freeze().slice(start..)),
             _ => Answer::Close(format!("a request of the unknown API {key}").into()),
         };
     };
-    let Some(row) = row(api.key) else {
+    let Some(row) = find_handler(api.key) else {
         return Answer::Close(
             format!("a request of the API {}, which is not served", api.name).into(),
         );
@@ -280,7 +280,7 @@ pub fn dispatch(node: &Arc<Node>, peer: &Arc<Peer>, frame: BytesMut) -> Answer {
     if Node::has_unknown_directory(peer) {
         return Answer::Close("a request of a node that is known by another data directory".into());
     }
-    if row.who == Who::Nodes && !node.is_a_node(peer) {
+    if row.audience == Audience::Nodes && !node.is_cluster_peer(peer) {
         return Answer::Close(
             format!(
                 "a request of {}, which is for the cluster's nodes, from who has not proven to be \
@@ -290,9 +290,9 @@ pub fn dispatch(node: &Arc<Node>, peer: &Arc<Peer>, frame: BytesMut) -> Answer {
             .into(),
         );
     }
-    let login =
+    let is_handshake =
         matches!(api.key, ApiKey::ApiVersions | ApiKey::SaslHandshake | ApiKey::SaslAuthenticate);
-    if !login && peer.is_stranger() {
+    if !is_handshake && peer.is_stranger() {
         return Answer::Close(
             format!(
                 "it asks for {} and has not logged in: the client needs security.protocol=SASL_...",
@@ -301,7 +301,7 @@ pub fn dispatch(node: &Arc<Node>, peer: &Arc<Peer>, frame: BytesMut) -> Answer {
             .into(),
         );
     }
-    if !login && !peer.is_good(|| node.clock.mono_ms()) {
+    if !is_handshake && !peer.is_good(|| node.clock.mono_ms()) {
         let principal = peer.principal();
         let reason = format!(
             "the session of {:?} has expired with its credential or connections.max.reauth.ms, and \
@@ -318,43 +318,43 @@ pub fn dispatch(node: &Arc<Node>, peer: &Arc<Peer>, frame: BytesMut) -> Answer {
             format!("a request of {} version {version}, which is not served", api.name).into(),
         );
     }
-    if node.membership.starting() && row.who == Who::Anybody && !login {
+    if node.membership.starting() && row.audience == Audience::Clients && !is_handshake {
         return once_started(node.clone(), peer.clone(), frame);
     }
-    if let Some(pause) = node.probation_delay(peer).filter(|_| !login) {
-        return held_back(node.clone(), peer.clone(), frame, pause);
+    if let Some(pause) = node.probation_delay(peer).filter(|_| !is_handshake) {
+        return delay(node.clone(), peer.clone(), frame, pause);
     }
     if must_catch_up(node, peer, row) {
         return once_caught_up(node.clone(), peer.clone(), frame);
     }
-    if !login
+    if !is_handshake
         && let Some(quota) = context.quota(node, QuotaType::Request)
         && let Ok(ms @ 1..) = u64::try_from(quota.throttle(peer))
     {
-        return held_back(node.clone(), peer.clone(), frame, Duration::from_millis(ms));
+        return delay(node.clone(), peer.clone(), frame, Duration::from_millis(ms));
     }
-    node.saw_request(peer.id, context.client_id(), api.key);
-    let body = Body { frame, start };
+    node.track_new_connection(peer.id, context.client_id(), api.key);
+    let body = RequestBody { frame, start };
     if let Some(quota) = throttling::mutation_quota(node, &context) {
         let node = node.clone();
-        return throttling::queue_mutation(quota, move || decide(&node, row, context, body));
+        return throttling::queue_mutation(quota, move || route(&node, row, context, body));
     }
-    match own_settings::find(node, row, &context, &body) {
-        Some(own) => own.first(node, row, context, body),
-        None => decide(node, row, context, body),
+    match local_configs::find(node, row, &context, &body) {
+        Some(own) => own.apply_or_forward(node, row, context, body),
+        None => route(node, row, context, body),
     }
 }
 
 /// Has the controller answer what is his to decide, and this node's handlers the rest.
-fn decide(node: &Arc<Node>, row: &'static Row, context: RequestContext, body: Body) -> Answer {
-    match node.cluster().filter(|_| row.at == At::Controller) {
-        Some(cluster) => forward::pass(node, cluster, context, body, row.handler),
+fn route(node: &Arc<Node>, row: &'static ApiHandler, context: RequestContext, body: RequestBody) -> Answer {
+    match node.cluster().filter(|_| row.route == Route::Controller) {
+        Some(cluster) => forward::to_controller(node, cluster, context, body, row.handler),
         None => handle(node, row, context, body),
     }
 }
 
 /// Delays a request, as when the client took more than its quota.
-fn held_back(node: Arc<Node>, peer: Arc<Peer>, frame: BytesMut, pause: Duration) -> Answer {
+fn delay(node: Arc<Node>, peer: Arc<Peer>, frame: BytesMut, pause: Duration) -> Answer {
     Answer::Alone(Box::pin(async move {
         tokio::time::sleep(pause).await;
         dispatch(&node, &peer, frame)
@@ -377,10 +377,10 @@ fn once_started(node: Arc<Node>, peer: Arc<Peer>, frame: BytesMut) -> Answer {
 
 /// Whether the request would be authorized with ACLs that may be stale. Nodes, the owner and super
 /// users need none, so a node without a quorum can still be diagnosed and rejoin.
-fn must_catch_up(node: &Node, peer: &Peer, row: &Row) -> bool {
+fn must_catch_up(node: &Node, peer: &Peer, row: &ApiHandler) -> bool {
     !(node.can_decide_access()
-        || row.needs.is_empty()
-        || node.is_a_node(peer)
+        || row.permissions.is_empty()
+        || node.is_cluster_peer(peer)
         || node.config.authorizer.is_exempt(&peer.principal()))
 }
 
@@ -394,14 +394,14 @@ fn once_caught_up(node: Arc<Node>, peer: Arc<Peer>, frame: BytesMut) -> Answer {
 }
 
 /// Answers what another node passed on to this one, the controller.
-fn passed_on(node: &Arc<Node>, client: &Arc<Peer>, frame: BytesMut) -> Answer {
-    let (context, start) = match context(client, &frame) {
+fn handle_forwarded(node: &Arc<Node>, client: &Arc<Peer>, frame: BytesMut) -> Answer {
+    let (context, start) = match parse_header(client, &frame) {
         Ok(read) => read,
-        Err(why) => return why,
+        Err(reason) => return reason,
     };
     let (key, version) = (context.header.api_key, context.version());
-    match Api::find(key).filter(|api| api.serves(version)).and_then(|api| row(api.key)) {
-        Some(row) if row.at == At::Controller => handle(node, row, context, Body { frame, start }),
+    match Api::find(key).filter(|api| api.serves(version)).and_then(|api| find_handler(api.key)) {
+        Some(row) if row.route == Route::Controller => handle(node, row, context, RequestBody { frame, start }),
         _ => Answer::Close(
             format!("a request of the API {key} version {version}, which nobody passes on").into(),
         ),
@@ -409,7 +409,7 @@ fn passed_on(node: &Arc<Node>, client: &Arc<Peer>, frame: BytesMut) -> Answer {
 }
 
 /// A request's header, and where its body begins.
-fn context(peer: &Arc<Peer>, frame: &BytesMut) -> Result<(RequestContext, usize), Answer> {
+fn parse_header(peer: &Arc<Peer>, frame: &BytesMut) -> Result<(RequestContext, usize), Answer> {
     let mut reader = Reader::from_slice(frame);
     match RequestHeader::decode(&mut reader) {
         Ok(header) => Ok((RequestContext { header, peer: peer.clone() }, reader.position())),
@@ -417,7 +417,7 @@ fn context(peer: &Arc<Peer>, frame: &BytesMut) -> Result<(RequestContext, usize)
     }
 }
 
-fn handle(node: &Arc<Node>, row: &Row, context: RequestContext, body: Body) -> Answer {
+fn handle(node: &Arc<Node>, row: &ApiHandler, context: RequestContext, body: RequestBody) -> Answer {
     let version = context.version();
     let quota = context.quota(node, QuotaType::Request);
     let run = || {
@@ -434,19 +434,19 @@ fn handle(node: &Arc<Node>, row: &Row, context: RequestContext, body: Body) -> A
 
 /// The answer to a produce request of which only the beginning was kept, as it is larger than
 /// `max`.
-pub fn refuse_large(peer: &Arc<Peer>, head: &[u8], bytes: usize, max: usize) -> Answer {
+pub fn reject_oversized(peer: &Arc<Peer>, head: &[u8], bytes: usize, max: usize) -> Answer {
     let mut reader = Reader::from_slice(head);
-    let why = format!(
+    let reason = format!(
         "the request has {bytes} bytes, and the broker's socket.request.max.bytes is {max}"
     );
-    let answer = RequestHeader::decode(&mut reader)
+    let response = RequestHeader::decode(&mut reader)
         .ok()
         .filter(|h| h.api_key == ApiKey::Produce as i16)
         .and_then(|header| {
             let context = RequestContext { header, peer: peer.clone() };
-            produce::refuse_large(&context, &mut reader, &why)
+            produce::reject_oversized(&context, &mut reader, &reason)
         });
-    answer.unwrap_or_else(|| Answer::Close(why.into()))
+    response.unwrap_or_else(|| Answer::Close(reason.into()))
 }
 
 #[cfg(test)]

@@ -1,9 +1,9 @@
 //! OffsetCommit: answered when the offsets are durable.
 
-use super::limits;
-use super::request::{Body, RequestContext};
+use super::limit_log;
+use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
-use crate::security::rights::Rights;
+use crate::security::authorizer::RequestAuthorizer;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;
 use wellhead_base::Code;
@@ -23,22 +23,22 @@ const TOPIC_IDS_FROM: i16 = 10;
 pub fn handle(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: OffsetCommitRequest = body.decode(&context)?;
     let version = context.version();
-    let rights = context.rights(node);
-    let group = rights.group(Operation::Read, &request.group_id);
-    let Sorted { mut response, offsets, places } =
-        sort(&node.metadata.image(), request.topics, version >= TOPIC_IDS_FROM, &rights, group);
+    let authorizer = context.authorizer(node);
+    let group = authorizer.group(Operation::Read, &request.group_id);
+    let ValidatedOffsets { mut response, offsets, response_indexes } =
+        validate(&node.metadata.image(), request.topics, version >= TOPIC_IDS_FROM, &authorizer, group);
     if offsets.is_empty() {
-        return Ok(context.answer(&response));
+        return Ok(context.respond(&response));
     }
     let group = request.group_id.clone();
     let (generation, member_id, instance_id) =
         (request.generation_id_or_member_epoch, request.member_id, request.group_instance_id);
     let retention_ms = request.retention_time_ms;
-    let committed = node.coordinator.ask(
+    let committed = node.coordinator.write(
         &request.group_id,
         generation < 0,
         move |groups, now, token, _, fx| {
@@ -56,17 +56,17 @@ pub fn handle(
     );
     let timeout = node.coordinator.commit_timeout();
     let (node, client) = (node.clone(), context.client_id().to_owned());
-    Ok(context.later(async move {
+    Ok(context.respond_later(async move {
         let codes = match tokio::time::timeout(timeout, committed).await {
             Ok(Ok(Reply::Commit(codes))) => codes,
-            Ok(Ok(_)) => vec![Code::UNKNOWN; places.len()],
-            Ok(Err(code)) => vec![code; places.len()],
-            Err(_) => vec![Code::REQUEST_TIMED_OUT; places.len()],
+            Ok(Ok(_)) => vec![Code::UNKNOWN; response_indexes.len()],
+            Ok(Err(code)) => vec![code; response_indexes.len()],
+            Err(_) => vec![Code::REQUEST_TIMED_OUT; response_indexes.len()],
         };
         if codes.contains(&Code::OFFSET_METADATA_TOO_LARGE) {
-            limits::OFFSET_METADATA.refused(&node, &request.group_id, &client);
+            limit_log::OFFSET_METADATA.log_rejection(&node, &request.group_id, &client);
         }
-        for ((topic, partition), code) in places.into_iter().zip(codes) {
+        for ((topic, partition), code) in response_indexes.into_iter().zip(codes) {
             response.topics[topic].partitions[partition].error_code = code.get();
         }
         response
@@ -74,41 +74,41 @@ pub fn handle(
 }
 
 /// A request's partitions, sorted into those that are refused here and those for the group.
-struct Sorted {
+struct ValidatedOffsets {
     /// With the codes of those that are refused.
     response: OffsetCommitResponse,
     offsets: Vec<NewOffset>,
     /// Where the code of each of `offsets` goes: topic and partition in the response.
-    places: Vec<(usize, usize)>,
+    response_indexes: Vec<(usize, usize)>,
 }
 
 /// `group` is whether the client may commit for its group at all.
-fn sort(
+fn validate(
     image: &Image,
     topics: Vec<OffsetCommitRequestTopic>,
     by_id: bool,
-    rights: &Rights,
+    authorizer: &RequestAuthorizer,
     group: Result<(), Code>,
-) -> Sorted {
+) -> ValidatedOffsets {
     let mut response = OffsetCommitResponse::default();
-    let (mut offsets, mut places) = (Vec::new(), Vec::new());
+    let (mut offsets, mut response_indexes) = (Vec::new(), Vec::new());
     let unknown = if by_id { Code::UNKNOWN_TOPIC_ID } else { Code::UNKNOWN_TOPIC_OR_PART };
-    for asked in topics.into_iter().filter(|t| !t.partitions.is_empty()) {
+    for requested in topics.into_iter().filter(|t| !t.partitions.is_empty()) {
         let topic =
-            if by_id { image.topic_by_id(asked.topic_id) } else { image.topic(&asked.name) };
+            if by_id { image.topic_by_id(requested.topic_id) } else { image.topic(&requested.name) };
         // A name is refused whether there is such a topic or not.
-        let name = if by_id { topic.map(|t| &*t.name) } else { Some(asked.name.as_str()) };
+        let name = if by_id { topic.map(|t| &*t.name) } else { Some(requested.name.as_str()) };
         let allowed =
-            group.and_then(|()| name.map_or(Ok(()), |n| rights.topic(Operation::Read, n)));
+            group.and_then(|()| name.map_or(Ok(()), |n| authorizer.topic(Operation::Read, n)));
         let topic = allowed.and(topic.ok_or(unknown));
-        let mut partitions = Vec::with_capacity(asked.partitions.len());
-        for p in asked.partitions {
+        let mut partitions = Vec::with_capacity(requested.partitions.len());
+        for p in requested.partitions {
             let code = match topic {
                 Err(code) => code,
                 Ok(t)
                     if usize::try_from(p.partition_index).is_ok_and(|i| i < t.partitions.len()) =>
                 {
-                    places.push((response.topics.len(), partitions.len()));
+                    response_indexes.push((response.topics.len(), partitions.len()));
                     offsets.push(NewOffset {
                         topic: t.name.clone(),
                         topic_id: t.id,
@@ -127,10 +127,10 @@ fn sort(
             });
         }
         response.topics.push(OffsetCommitResponseTopic {
-            name: asked.name,
-            topic_id: asked.topic_id,
+            name: requested.name,
+            topic_id: requested.topic_id,
             partitions,
         });
     }
-    Sorted { response, offsets, places }
+    ValidatedOffsets { response, offsets, response_indexes }
 }

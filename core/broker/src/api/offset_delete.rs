@@ -1,6 +1,6 @@
 //! OffsetDelete: forgets committed offsets of topics that the group does not read.
 
-use super::request::{Body, RequestContext};
+use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
 use std::sync::Arc;
 use tokio::sync::oneshot;
@@ -17,29 +17,29 @@ use wellhead_wire::messages::{OffsetDeleteRequest, OffsetDeleteResponse};
 pub fn handle(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: OffsetDeleteRequest = body.decode(&context)?;
     let mut response = OffsetDeleteResponse::default();
     if request.group_id.is_empty() {
         response.error_code = Code::INVALID_GROUP_ID.get();
-        return Ok(context.answer(&response));
+        return Ok(context.respond(&response));
     }
-    let rights = context.rights(node);
-    if let Err(code) = rights.group(Operation::Delete, &request.group_id) {
+    let authorizer = context.authorizer(node);
+    if let Err(code) = authorizer.group(Operation::Delete, &request.group_id) {
         response.error_code = code.get();
-        return Ok(context.answer(&response));
+        return Ok(context.respond(&response));
     }
-    let (mut wanted, mut places) = (Vec::new(), Vec::new());
+    let (mut wanted, mut response_indexes) = (Vec::new(), Vec::new());
     {
         let image = node.metadata.image();
         for topic in request.topics {
             let mut partitions = Vec::with_capacity(topic.partitions.len());
             for p in topic.partitions {
-                let code = if let Err(code) = rights.topic(Operation::Read, &topic.name) {
+                let code = if let Err(code) = authorizer.topic(Operation::Read, &topic.name) {
                     code
                 } else if image.partition(&topic.name, p.partition_index).is_some() {
-                    places.push((response.topics.len(), partitions.len()));
+                    response_indexes.push((response.topics.len(), partitions.len()));
                     wanted.push((topic.name.clone(), p.partition_index));
                     Code::NO_ERROR
                 } else {
@@ -55,7 +55,7 @@ pub fn handle(
     }
     let group = request.group_id.clone();
     let (codes_to, codes) = oneshot::channel();
-    let done = node.coordinator.ask(&request.group_id, false, move |groups, _, token, _, fx| {
+    let done = node.coordinator.write(&request.group_id, false, move |groups, _, token, _, fx| {
         let partitions: Vec<(&str, i32)> = wanted.iter().map(|(t, p)| (t.as_str(), *p)).collect();
         let (codes, code) = match groups.delete_offsets(token, &group, &partitions, fx) {
             // The answer comes when the tombstones are durable.
@@ -66,7 +66,7 @@ pub fn handle(
         drop(codes_to.send(codes));
         fx.replies.push((token, Reply::Done(code)));
     });
-    Ok(context.alone(async move {
+    Ok(context.respond_exclusive(async move {
         let code = match done.await {
             Ok(Reply::Done(code)) => code,
             Ok(_) => Code::UNKNOWN,
@@ -79,7 +79,7 @@ pub fn handle(
             };
         }
         let codes = codes.await.unwrap_or_default();
-        for ((topic, partition), code) in places.into_iter().zip(codes) {
+        for ((topic, partition), code) in response_indexes.into_iter().zip(codes) {
             response.topics[topic].partitions[partition].error_code = code.get();
         }
         response

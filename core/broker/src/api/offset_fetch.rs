@@ -1,10 +1,10 @@
 //! OffsetFetch: the durable committed offsets of one group (before version 8) or several, of named
 //! partitions or of all.
 
-use super::request::{Body, RequestContext};
-use crate::coordinator::Answered;
+use super::request::{RequestBody, RequestContext};
+use crate::coordinator::CoordinatorResult;
 use crate::node::Node;
-use crate::security::rights::Rights;
+use crate::security::authorizer::RequestAuthorizer;
 use std::future::{Future, ready};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -29,19 +29,19 @@ const BATCHED_FROM: i16 = 8;
 /// From this version on topics are named by their ids.
 const TOPIC_IDS_FROM: i16 = 10;
 
-type Fetching = Pin<Box<dyn Future<Output = OffsetFetchResponseGroup> + Send>>;
+type GroupFuture = Pin<Box<dyn Future<Output = OffsetFetchResponseGroup> + Send>>;
 
 pub fn handle(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: OffsetFetchRequest = body.decode(&context)?;
-    let (version, rights) = (context.version(), context.rights(node));
+    let (version, authorizer) = (context.version(), context.authorizer(node));
     if version >= BATCHED_FROM {
-        let groups: Vec<Fetching> =
-            request.groups.into_iter().map(|g| fetch(node, g, version, &rights)).collect();
-        return Ok(context.later(async move {
+        let groups: Vec<GroupFuture> =
+            request.groups.into_iter().map(|g| fetch(node, g, version, &authorizer)).collect();
+        return Ok(context.respond_later(async move {
             let mut response = OffsetFetchResponse::default();
             for g in groups {
                 response.groups.push(g.await);
@@ -67,9 +67,9 @@ pub fn handle(
             ..OffsetFetchRequestGroup::default()
         },
         version,
-        &rights,
+        &authorizer,
     );
-    Ok(context.later(async move {
+    Ok(context.respond_later(async move {
         let group = group.await;
         let topics = group.topics.into_iter().map(|t| OffsetFetchResponseTopic {
             name: t.name,
@@ -95,12 +95,12 @@ fn single(p: OffsetFetchResponsePartitions) -> OffsetFetchResponsePartition {
 
 fn fetch(
     node: &Arc<Node>,
-    asked: OffsetFetchRequestGroup,
+    requested: OffsetFetchRequestGroup,
     version: i16,
-    rights: &Rights,
-) -> Fetching {
-    let OffsetFetchRequestGroup { group_id, topics, .. } = asked;
-    if let Err(code) = rights.group(Operation::Describe, &group_id) {
+    authorizer: &RequestAuthorizer,
+) -> GroupFuture {
+    let OffsetFetchRequestGroup { group_id, topics, .. } = requested;
+    if let Err(code) = authorizer.group(Operation::Describe, &group_id) {
         let refused = |t: OffsetFetchRequestTopics| OffsetFetchResponseTopics {
             partitions: t.partition_indexes.iter().map(|p| partition(*p, None, code)).collect(),
             name: t.name,
@@ -119,8 +119,8 @@ fn fetch(
         }));
     }
     match topics {
-        Some(topics) => Box::pin(fetch_named(node, group_id, topics, version, rights.clone())),
-        None => Box::pin(fetch_all(node, group_id, rights.clone())),
+        Some(topics) => Box::pin(fetch_named(node, group_id, topics, version, authorizer.clone())),
+        None => Box::pin(fetch_all(node, group_id, authorizer.clone())),
     }
 }
 
@@ -129,14 +129,14 @@ fn fetch(
 fn fetch_named(
     node: &Arc<Node>,
     group_id: String,
-    asked: Vec<OffsetFetchRequestTopics>,
+    requested: Vec<OffsetFetchRequestTopics>,
     version: i16,
-    rights: Rights,
+    authorizer: RequestAuthorizer,
 ) -> impl Future<Output = OffsetFetchResponseGroup> + Send + use<> {
     // The topic's present name and id; None for an id that no topic has.
     let names: Vec<Option<(String, TopicId)>> = {
         let image = node.metadata.image();
-        asked
+        requested
             .iter()
             .map(|t| {
                 if version >= TOPIC_IDS_FROM {
@@ -147,7 +147,7 @@ fn fetch_named(
             })
             .collect()
     };
-    let partitions: Vec<Vec<i32>> = asked.iter().map(|t| t.partition_indexes.clone()).collect();
+    let partitions: Vec<Vec<i32>> = requested.iter().map(|t| t.partition_indexes.clone()).collect();
     let group = group_id.clone();
     let wanted = names.clone();
     let found = node.coordinator.read(&group_id, move |groups, _| {
@@ -160,7 +160,7 @@ fn fetch_named(
         each.collect::<Vec<_>>()
     });
     async move {
-        let found: Answered<Vec<Vec<Option<Committed>>>> = found.await;
+        let found: CoordinatorResult<Vec<Vec<Option<Committed>>>> = found.await;
         let error = found.as_ref().err().copied().unwrap_or(Code::NO_ERROR);
         let mut out = OffsetFetchResponseGroup { group_id, ..OffsetFetchResponseGroup::default() };
         if !error.is_ok() && version >= GROUP_ERROR_FROM {
@@ -168,9 +168,9 @@ fn fetch_named(
             return out;
         }
         let mut found = found.unwrap_or_default().into_iter();
-        for (topic, name) in asked.into_iter().zip(names) {
+        for (topic, name) in requested.into_iter().zip(names) {
             let allowed =
-                name.as_ref().map_or(Ok(()), |(n, _)| rights.topic(Operation::Describe, n));
+                name.as_ref().map_or(Ok(()), |(n, _)| authorizer.topic(Operation::Describe, n));
             let code = if name.is_none() {
                 Code::UNKNOWN_TOPIC_ID
             } else {
@@ -196,7 +196,7 @@ fn fetch_named(
 fn fetch_all(
     node: &Arc<Node>,
     group_id: String,
-    rights: Rights,
+    authorizer: RequestAuthorizer,
 ) -> impl Future<Output = OffsetFetchResponseGroup> + Send + use<> {
     let group = group_id.clone();
     let node = node.clone();
@@ -214,7 +214,7 @@ fn fetch_all(
                 let image = node.metadata.image();
                 for (name, p, committed) in offsets
                     .into_iter()
-                    .filter(|(name, ..)| rights.permits(Operation::Describe, Kind::Topic, name))
+                    .filter(|(name, ..)| authorizer.permits(Operation::Describe, Kind::Topic, name))
                 {
                     let Some(topic) = image
                         .topic(&name)

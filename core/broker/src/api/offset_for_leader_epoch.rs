@@ -2,7 +2,7 @@
 //! was truncated away.
 
 use super::codes::check_leader_epoch;
-use super::request::{Body, RequestContext};
+use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
 use crate::partitions::Partition;
 use std::sync::Arc;
@@ -18,11 +18,11 @@ use wellhead_wire::messages::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochR
 pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: OffsetForLeaderEpochRequest = body.decode(&context)?;
-    let of_node = request.replica_id >= 0 && node.speaks_for(&context.peer, request.replica_id);
-    let rights = context.rights(node);
+    let from_replica = request.replica_id >= 0 && node.is_broker(&context.peer, request.replica_id);
+    let authorizer = context.authorizer(node);
     let topics = request
         .topics
         .iter()
@@ -32,16 +32,16 @@ pub(super) fn handle(
                 .iter()
                 .map(|p| {
                     let allowed =
-                        if of_node { Ok(()) } else { rights.topic(Operation::Describe, &t.topic) };
+                        if from_replica { Ok(()) } else { authorizer.topic(Operation::Describe, &t.topic) };
                     let found = allowed
                         .and_then(|()| node.partition(&t.topic, p.partition))
                         .and_then(|partition| {
                             check_leader_epoch(
                                 p.current_leader_epoch,
-                                partition.standing().leader_epoch(),
+                                partition.leader_state().leader_epoch(),
                             )?;
-                            partition.leads()?;
-                            end_of(&partition, p.leader_epoch).map_err(|e| e.code())
+                            partition.check_leader()?;
+                            epoch_end(&partition, p.leader_epoch).map_err(|e| e.code())
                         });
                     match found {
                         Ok(end) => EpochEndOffset {
@@ -62,13 +62,13 @@ pub(super) fn handle(
             OffsetForLeaderTopicResult { topic: t.topic.clone(), partitions }
         })
         .collect();
-    Ok(context.answer(&OffsetForLeaderEpochResponse { throttle_time_ms: 0, topics }))
+    Ok(context.respond(&OffsetForLeaderEpochResponse { throttle_time_ms: 0, topics }))
 }
 
 /// The log knows the epochs of its records. The leader's own begins where it took over, also when
 /// it has written nothing yet; Kafka writes that down at once.
-pub(super) fn end_of(partition: &Partition, epoch: i32) -> Result<EpochEnd, LogError> {
-    let (log, leader_epoch) = (&partition.log, partition.standing().leader_epoch());
+pub(super) fn epoch_end(partition: &Partition, epoch: i32) -> Result<EpochEnd, LogError> {
+    let (log, leader_epoch) = (&partition.log, partition.leader_state().leader_epoch());
     let latest = log.latest_epoch();
     if epoch < 0 || epoch > leader_epoch || latest.is_some_and(|l| l >= leader_epoch || epoch < l) {
         return log.offset_for_leader_epoch(epoch);

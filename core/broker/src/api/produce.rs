@@ -2,12 +2,12 @@
 //! happens when the request arrives, in the frame's own memory; only the wait for durability is
 //! left for later.
 
-use super::request::{Body, RequestContext};
+use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
 use crate::partitions::Partition;
-use crate::replicas::Elsewhere;
+use crate::replica::LeaderHint;
 use crate::security::quotas::{Quota, QuotaType};
-use crate::security::rights::Rights;
+use crate::security::authorizer::RequestAuthorizer;
 use bytes::BytesMut;
 use std::ops::Range;
 use std::sync::Arc;
@@ -36,10 +36,10 @@ const ZSTD_VERSION: i16 = 7;
 /// From this version on an answer tells who leads instead.
 const LEADER_VERSION: i16 = 10;
 /// Where the message format stands in a batch: fewer bytes than that cannot be told to be one.
-const AT_MAGIC: usize = 16;
+const MAGIC_OFFSET: usize = 16;
 
 /// How often a request that waits for replicas looks whether this node is cut off.
-const LOOK: Duration = Duration::from_secs(1);
+const FENCING_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A parsed request.
 struct Request {
@@ -55,28 +55,28 @@ struct Request {
 struct Topic {
     name: String,
     id: TopicId,
-    partitions: Vec<Target>,
+    partitions: Vec<PartitionAppend>,
 }
 
 /// One partition of the request, where its batches are in the frame and what became of them.
-struct Target {
+struct PartitionAppend {
     index: i32,
     records: Range<usize>,
     outcome: Result<Appended, AppendError>,
     /// Where it went, while its durability is waited for.
     partition: Option<Arc<Partition>>,
     /// Who leads it, where this node does not.
-    elsewhere: Option<Elsewhere>,
+    leader_hint: Option<LeaderHint>,
 }
 
-fn refused<T>(code: Code, message: impl Into<String>) -> Result<T, AppendError> {
+fn rejected<T>(code: Code, message: impl Into<String>) -> Result<T, AppendError> {
     Err(AppendError { code, message: message.into(), record_errors: Vec::new() })
 }
 
 pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let (frame, start) = body.into_parts();
     let version = context.version();
@@ -101,12 +101,12 @@ pub(super) fn handle(
             id: t.id,
             partitions: t
                 .partitions()
-                .map(|p| Target {
+                .map(|p| PartitionAppend {
                     index: p.index,
                     records: p.range,
-                    outcome: refused(Code::UNKNOWN, ""),
+                    outcome: rejected(Code::UNKNOWN, ""),
                     partition: None,
-                    elsewhere: None,
+                    leader_hint: None,
                 })
                 .collect(),
         })
@@ -115,13 +115,13 @@ pub(super) fn handle(
     let timeout = Duration::from_millis(timeout_ms.max(0) as u64);
     let request = Request { frame, acks, timeout, topics, rejection };
     Ok(match context.quota(node, QuotaType::Produce) {
-        Some(quota) => produce_within(quota, node, context, request),
+        Some(quota) => produce_with_quota(quota, node, context, request),
         None => produce(node, context, request, 0),
     })
 }
 
 /// Delays the append until the entity's earlier requests, on any connection, are paid for.
-fn produce_within(
+fn produce_with_quota(
     quota: Quota,
     node: &Arc<Node>,
     context: RequestContext,
@@ -131,8 +131,8 @@ fn produce_within(
     // appended. So a long wait becomes a retriable error, where there is a response to carry it.
     let wait_max = if request.acks == 0 { Duration::MAX } else { request.timeout / 2 };
     let wait = quota.reserve(request.frame.len() as f64, wait_max).unwrap_or_else(|| {
-        let why = "the producer_byte_rate quota is exhausted; nothing was appended";
-        request.rejection.get_or_insert((Code::REQUEST_TIMED_OUT, why));
+        let reason = "the producer_byte_rate quota is exhausted; nothing was appended";
+        request.rejection.get_or_insert((Code::REQUEST_TIMED_OUT, reason));
         Duration::ZERO
     });
     let node = node.clone();
@@ -157,15 +157,15 @@ fn produce(
     throttle_ms: i32,
 ) -> Answer {
     let Request { mut frame, acks, timeout, mut topics, rejection } = request;
-    let rights = context.rights(node);
+    let authorizer = context.authorizer(node);
     for topic in &mut topics {
         for target in &mut topic.partitions {
             target.outcome = match rejection {
-                Some((code, message)) => refused(code, message),
+                Some((code, message)) => rejected(code, message),
                 None => append(
                     node,
                     &context,
-                    &rights,
+                    &authorizer,
                     acks,
                     (&topic.name, topic.id),
                     target,
@@ -188,7 +188,7 @@ fn produce(
             None => Answer::Silent,
         };
     }
-    let visible = |t: &Target| match (&t.outcome, &t.partition) {
+    let visible = |t: &PartitionAppend| match (&t.outcome, &t.partition) {
         (Ok(a), Some(p)) => p.acknowledged(a.last_offset, a.leader_epoch) == Some(Ok(())),
         _ => true,
     };
@@ -201,9 +201,9 @@ fn produce(
     Answer::Later(Box::pin(async move {
         for target in topics.iter_mut().flat_map(|t| &mut t.partitions) {
             if let (Ok(a), Some(p)) = (&target.outcome, &target.partition)
-                && let Err(code) = visible_by(&node, p, a, deadline).await
+                && let Err(code) = wait_for_acks(&node, p, a, deadline).await
             {
-                target.outcome = refused(code, code.description());
+                target.outcome = rejected(code, code.description());
             }
         }
         find_leaders(&node, &context, &mut topics);
@@ -213,16 +213,16 @@ fn produce(
 
 /// Waits until what was appended is visible. Where this node gives way the time is up sooner: the
 /// records may still become visible, and the next try is told to look for another leader.
-async fn visible_by(
+async fn wait_for_acks(
     node: &Node,
     partition: &Partition,
     appended: &Appended,
     deadline: Instant,
 ) -> Result<(), Code> {
     loop {
-        let until = deadline.min(Instant::now() + LOOK);
-        match partition.visible_of(appended.last_offset, appended.leader_epoch, until).await {
-            Err(Code::REQUEST_TIMED_OUT) if until < deadline && !node.gives_way(partition) => {}
+        let until = deadline.min(Instant::now() + FENCING_CHECK_INTERVAL);
+        match partition.wait_committed_in(appended.last_offset, appended.leader_epoch, until).await {
+            Err(Code::REQUEST_TIMED_OUT) if until < deadline && !node.is_self_fenced(partition) => {}
             done => return done,
         }
     }
@@ -237,26 +237,26 @@ fn find_leaders(node: &Node, context: &RequestContext, topics: &mut [Topic]) {
         for p in topic
             .partitions
             .iter_mut()
-            .filter(|p| p.outcome.as_ref().is_err_and(|e| Elsewhere::told_with(e.code)))
+            .filter(|p| p.outcome.as_ref().is_err_and(|e| LeaderHint::applies_to(e.code)))
         {
-            p.elsewhere = Elsewhere::of(
+            p.leader_hint = LeaderHint::of(
                 &node.metadata.image(),
                 &context.peer,
                 &topic.name,
                 topic.id,
                 p.index,
             )
-            .filter(|e| p.outcome.as_ref().is_err_and(|why| e.agrees(why.code, node.node_id())));
+            .filter(|e| p.outcome.as_ref().is_err_and(|reason| e.is_consistent(reason.code, node.node_id())));
         }
     }
 }
 
 /// Tells the request's one partition that it is too large. None when there are more, whose names
 /// lie behind the records, or nobody waits for an answer.
-pub(super) fn refuse_large(
+pub(super) fn reject_oversized(
     context: &RequestContext,
     head: &mut Reader<'_>,
-    why: &str,
+    reason: &str,
 ) -> Option<Answer> {
     let version = context.version();
     let flexible = version >= 9;
@@ -275,13 +275,13 @@ pub(super) fn refuse_large(
     if acks == 0 {
         return None;
     }
-    tracing::warn!(topic = name, partition = index, "a batch is refused: {why}");
-    let target = Target {
+    tracing::warn!(topic = name, partition = index, "a batch is refused: {reason}");
+    let target = PartitionAppend {
         index,
         records: 0..0,
-        outcome: refused(Code::MSG_SIZE_TOO_LARGE, why),
+        outcome: rejected(Code::MSG_SIZE_TOO_LARGE, reason),
         partition: None,
-        elsewhere: None,
+        leader_hint: None,
     };
     Some(respond(context, &[Topic { name, id, partitions: vec![target] }], 0))
 }
@@ -290,40 +290,40 @@ pub(super) fn refuse_large(
 fn append(
     node: &Node,
     context: &RequestContext,
-    rights: &Rights,
+    authorizer: &RequestAuthorizer,
     acks: i16,
     (name, id): (&str, TopicId),
-    target: &mut Target,
+    target: &mut PartitionAppend,
     frame: &mut [u8],
 ) -> Result<Appended, AppendError> {
     let (index, records) = (target.index, &mut frame[target.records.clone()]);
     let by_id = context.version() >= 13;
-    if !by_id && let Err(code) = rights.topic(Operation::Write, name) {
-        return refused(code, code.description());
+    if !by_id && let Err(code) = authorizer.topic(Operation::Write, name) {
+        return rejected(code, code.description());
     }
     let found = if by_id { node.partition_by_id(id, index) } else { node.partition(name, index) };
     let found = match found {
         Ok(p) => p,
-        Err(code) => return refused(code, code.description()),
+        Err(code) => return rejected(code, code.description()),
     };
-    if by_id && let Err(code) = rights.topic(Operation::Write, found.log.topic()) {
-        return refused(code, code.description());
+    if by_id && let Err(code) = authorizer.topic(Operation::Write, found.log.topic()) {
+        return rejected(code, code.description());
     }
     if is_internal(found.log.topic()) && context.client_id() != ADMIN_CLIENT_ID {
-        return refused(
+        return rejected(
             Code::TOPIC_EXCEPTION,
             format!("Cannot append to internal topic {}", found.log.topic()),
         );
     }
-    if node.gives_way(&found) {
-        return refused(
+    if node.is_self_fenced(&found) {
+        return rejected(
             Code::NOT_LEADER_FOR_PARTITION,
             "this node is cut off, and another may lead by now",
         );
     }
-    let standing = found.standing();
-    if acks == -1 && standing.leads() && !standing.enough() {
-        return refused(
+    let leader_state = found.leader_state();
+    if acks == -1 && leader_state.is_leader() && !leader_state.has_min_isr() {
+        return rejected(
             Code::NOT_ENOUGH_REPLICAS,
             "the partition has fewer in-sync replicas than min.insync.replicas asks for",
         );
@@ -333,7 +333,7 @@ fn append(
         Ok(a) => a,
         Err(e) => {
             if e.code == Code::KAFKA_STORAGE_ERROR {
-                say_storage_error(found.log.topic(), index, &e);
+                log_storage_error_once(found.log.topic(), index, &e);
             }
             return Err(e);
         }
@@ -347,7 +347,7 @@ fn append(
 fn check_batch(version: i16, records: &[u8]) -> Result<usize, AppendError> {
     let batch = match BatchRef::parse(records) {
         _ if records.is_empty() => {
-            return refused(
+            return rejected(
                 Code::INVALID_RECORD,
                 format!(
                     "Produce requests with version {version} must have at least one record batch"
@@ -357,12 +357,12 @@ fn check_batch(version: i16, records: &[u8]) -> Result<usize, AppendError> {
         Ok(b) => b,
         // The codes for these would have a producer send it again, and it would be no better.
         Err(e @ (BatchError::Incomplete { .. } | BatchError::BadMagic(_))) => {
-            return refused(Code::INVALID_RECORD, e.to_string());
+            return rejected(Code::INVALID_RECORD, e.to_string());
         }
-        Err(e) => return refused(e.code(), e.to_string()),
+        Err(e) => return rejected(e.code(), e.to_string()),
     };
-    if records.len() - batch.len() > AT_MAGIC {
-        return refused(
+    if records.len() - batch.len() > MAGIC_OFFSET {
+        return rejected(
             Code::INVALID_RECORD,
             format!(
                 "Produce requests with version {version} are only allowed to contain exactly one \
@@ -371,7 +371,7 @@ fn check_batch(version: i16, records: &[u8]) -> Result<usize, AppendError> {
         );
     }
     if batch.codec() == Codec::Zstd && version < ZSTD_VERSION {
-        return refused(
+        return rejected(
             Code::UNSUPPORTED_COMPRESSION_TYPE,
             format!(
                 "Produce requests with version {version} are not allowed to use ZStandard \
@@ -383,20 +383,20 @@ fn check_batch(version: i16, records: &[u8]) -> Result<usize, AppendError> {
 }
 
 /// A failing disk fails every request: it is said once until it works again, which takes a restart.
-fn say_storage_error(topic: &str, partition: i32, e: &AppendError) {
-    static SAID: AtomicBool = AtomicBool::new(false);
-    if !SAID.swap(true, Ordering::Relaxed) {
+fn log_storage_error_once(topic: &str, partition: i32, e: &AppendError) {
+    static LOGGED: AtomicBool = AtomicBool::new(false);
+    if !LOGGED.swap(true, Ordering::Relaxed) {
         tracing::error!(topic, partition, "an append failed: {e} (said once)");
     }
 }
 
 fn respond(context: &RequestContext, topics: &[Topic], throttle_ms: i32) -> Answer {
-    let blamed = |p: &Target| {
-        p.elsewhere.is_some() || p.outcome.as_ref().is_err_and(|e| !e.record_errors.is_empty())
+    let blamed = |p: &PartitionAppend| {
+        p.leader_hint.is_some() || p.outcome.as_ref().is_err_and(|e| !e.record_errors.is_empty())
     };
     let long = context.version() >= 8 && topics.iter().flat_map(|t| &t.partitions).any(blamed);
     let encoded = if long {
-        encode_whole(context, topics, throttle_ms)
+        encode_detailed(context, topics, throttle_ms)
     } else {
         encode(context, topics, throttle_ms)
     };
@@ -434,7 +434,7 @@ fn encode(
                     base_offset: -1,
                     log_append_time_ms: -1,
                     log_start_offset: -1,
-                    error_message: Some(bounded(&e.message)),
+                    error_message: Some(truncate_message(&e.message)),
                 },
             })?;
         }
@@ -443,16 +443,16 @@ fn encode(
 }
 
 /// With the records to blame, and with the leaders that are elsewhere.
-fn encode_whole(
+fn encode_detailed(
     context: &RequestContext,
     topics: &[Topic],
     throttle_time_ms: i32,
 ) -> Result<Frame, EncodeError> {
     let blame = |e: &RecordError| BatchIndexAndErrorMessage {
         batch_index: e.batch_index,
-        batch_index_error_message: Some(bounded(&e.message).to_owned()),
+        batch_index_error_message: Some(truncate_message(&e.message).to_owned()),
     };
-    let partition = |p: &Target| match &p.outcome {
+    let partition = |p: &PartitionAppend| match &p.outcome {
         Ok(a) => PartitionProduceResponse {
             index: p.index,
             base_offset: a.base_offset,
@@ -467,8 +467,8 @@ fn encode_whole(
             log_append_time_ms: -1,
             log_start_offset: -1,
             record_errors: e.record_errors.iter().map(blame).collect(),
-            error_message: Some(bounded(&e.message).to_owned()),
-            current_leader: p.elsewhere.as_ref().map_or_else(LeaderIdAndEpoch::default, |l| {
+            error_message: Some(truncate_message(&e.message).to_owned()),
+            current_leader: p.leader_hint.as_ref().map_or_else(LeaderIdAndEpoch::default, |l| {
                 LeaderIdAndEpoch { leader_id: l.leader, leader_epoch: l.leader_epoch }
             }),
         },
@@ -482,7 +482,7 @@ fn encode_whole(
         })
         .collect();
     let mut node_endpoints: Vec<NodeEndpoint> = Vec::new();
-    for l in topics.iter().flat_map(|t| &t.partitions).filter_map(|p| p.elsewhere.as_ref()) {
+    for l in topics.iter().flat_map(|t| &t.partitions).filter_map(|p| p.leader_hint.as_ref()) {
         if node_endpoints.iter().all(|known| known.node_id != l.leader) {
             node_endpoints.push(NodeEndpoint {
                 node_id: l.leader,
@@ -497,7 +497,7 @@ fn encode_whole(
 }
 
 /// A message that fits a string of the protocol, whatever a peer's bytes made of it.
-fn bounded(message: &str) -> &str {
+fn truncate_message(message: &str) -> &str {
     let mut end = message.len().min(1000);
     while !message.is_char_boundary(end) {
         end -= 1;

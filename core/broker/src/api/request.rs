@@ -13,7 +13,7 @@ use wellhead_wire::{ApiKey, DecodeError, Message, Reader, Request, RequestHeader
 
 /// Answers one request. What must be ordered by arrival is done before it returns; what waits goes
 /// into `RequestContext::later`.
-pub type Handler = fn(&Arc<Node>, RequestContext, Body) -> Result<Answer, DecodeError>;
+pub type Handler = fn(&Arc<Node>, RequestContext, RequestBody) -> Result<Answer, DecodeError>;
 
 /// A request's header and its connection.
 #[derive(Debug, Clone)]
@@ -43,7 +43,7 @@ impl RequestContext {
         node.quota(&self.peer, self.client_id(), kind)
     }
     /// The answer to this request.
-    pub fn answer<M: Message>(&self, response: &M) -> Answer {
+    pub fn respond<M: Message>(&self, response: &M) -> Answer {
         match encode_response(response, self.header.api_version, self.header.correlation_id) {
             Ok(bytes) => Answer::Now(Frame::from(bytes)),
             Err(e) => {
@@ -65,48 +65,48 @@ impl RequestContext {
     }
     /// Answers when `response` is there. The future is polled only once earlier answers of the
     /// connection were sent.
-    pub fn later<M: Message + 'static>(
+    pub fn respond_later<M: Message + 'static>(
         self,
         response: impl Future<Output = M> + Send + 'static,
     ) -> Answer {
-        Answer::Later(Box::pin(self.when(response)))
+        Answer::Later(Box::pin(self.respond_with(response)))
     }
     /// Answers with where things are, once this node is sure of that (`cluster::presence`).
-    pub(super) fn when_sure<M: Message + 'static>(
+    pub(super) fn respond_when_settled<M: Message + 'static>(
         self,
         node: &Arc<Node>,
         response: impl FnOnce(&Arc<Node>, &RequestContext) -> M + Send + 'static,
     ) -> Answer {
-        let Some(cluster) = node.cluster().filter(|c| c.unsure()).cloned() else {
-            return self.answer(&response(node, &self));
+        let Some(cluster) = node.cluster().filter(|c| c.metadata_unsettled()).cloned() else {
+            return self.respond(&response(node, &self));
         };
-        let (node, asked) = (node.clone(), self.clone());
-        self.later(async move {
-            cluster.sure().await;
-            response(&node, &asked)
+        let (node, context) = (node.clone(), self.clone());
+        self.respond_later(async move {
+            cluster.wait_until_settled().await;
+            response(&node, &context)
         })
     }
     /// As `later`, for what changes topics, groups or settings: a client that asks for more without
     /// waiting for the answer gets it as it is afterwards, as from Kafka.
-    pub fn alone<M: Message + 'static>(
+    pub fn respond_exclusive<M: Message + 'static>(
         self,
         response: impl Future<Output = M> + Send + 'static,
     ) -> Answer {
-        Answer::Alone(Box::pin(self.when(response)))
+        Answer::Alone(Box::pin(self.respond_with(response)))
     }
-    async fn when<M: Message>(self, response: impl Future<Output = M>) -> Answer {
+    async fn respond_with<M: Message>(self, response: impl Future<Output = M>) -> Answer {
         let response = response.await;
-        self.answer(&response)
+        self.respond(&response)
     }
 }
 
 /// A request's body, not read yet.
-pub struct Body {
+pub struct RequestBody {
     pub(super) frame: BytesMut,
     pub(super) start: usize,
 }
 
-impl Body {
+impl RequestBody {
     /// Reads it as `R`; `bytes` fields share the frame.
     pub fn decode<R: Request>(self, context: &RequestContext) -> Result<R, DecodeError> {
         let bytes: Bytes = self.frame.freeze().slice(self.start..);
@@ -120,8 +120,8 @@ impl Body {
     pub(super) fn frozen(self) -> (Bytes, usize) {
         (self.frame.freeze(), self.start)
     }
-    pub(super) fn of(frame: Bytes, start: usize) -> Body {
-        Body {
+    pub(super) fn of(frame: Bytes, start: usize) -> RequestBody {
+        RequestBody {
             frame: frame.try_into_mut().unwrap_or_else(|shared| BytesMut::from(&shared[..])),
             start,
         }

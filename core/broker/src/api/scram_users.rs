@@ -2,8 +2,8 @@
 //! more of a password than how often it was hashed.
 
 use super::audited;
-use super::codes::{code_and_message, words};
-use super::request::{Body, RequestContext};
+use super::codes::{code_and_message, default_message};
+use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
 use std::collections::{BTreeMap, HashSet, btree_map};
 use std::sync::Arc;
@@ -24,12 +24,12 @@ use wellhead_wire::messages::{
 pub(super) fn describe(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: DescribeUserScramCredentialsRequest = body.decode(&context)?;
-    if let Err(code) = context.rights(node).cluster(Operation::Describe) {
-        let error_message = Some(words(code));
-        return Ok(context.answer(&DescribeUserScramCredentialsResponse {
+    if let Err(code) = context.authorizer(node).cluster(Operation::Describe) {
+        let error_message = Some(default_message(code));
+        return Ok(context.respond(&DescribeUserScramCredentialsResponse {
             error_code: code.get(),
             error_message,
             ..Default::default()
@@ -49,13 +49,13 @@ pub(super) fn describe(
             )
         })
         .collect();
-    let mut asked = BTreeMap::new();
+    let mut requested = BTreeMap::new();
     match request.users.filter(|u| !u.is_empty()) {
-        None => asked.extend(known.keys().map(|name| ((*name).to_owned(), Code::NO_ERROR))),
+        None => requested.extend(known.keys().map(|name| ((*name).to_owned(), Code::NO_ERROR))),
         Some(users) => {
             for user in users {
                 let there = known.contains_key(user.name.as_str());
-                match asked.entry(user.name) {
+                match requested.entry(user.name) {
                     btree_map::Entry::Vacant(e) => drop(e.insert(if there {
                         Code::NO_ERROR
                     } else {
@@ -66,7 +66,7 @@ pub(super) fn describe(
             }
         }
     }
-    let results = asked
+    let results = requested
         .into_iter()
         .map(|(user, code)| {
             let error_message = match code {
@@ -89,7 +89,7 @@ pub(super) fn describe(
             }
         })
         .collect();
-    Ok(context.answer(&DescribeUserScramCredentialsResponse {
+    Ok(context.respond(&DescribeUserScramCredentialsResponse {
         error_message: None,
         results,
         ..DescribeUserScramCredentialsResponse::default()
@@ -99,7 +99,7 @@ pub(super) fn describe(
 pub(super) fn alter(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: AlterUserScramCredentialsRequest = body.decode(&context)?;
     let deletions = request.deletions.into_iter().map(|d| AlterUser {
@@ -116,26 +116,26 @@ pub(super) fn alter(
             iterations: u.iterations,
         }),
     });
-    let asked: Vec<AlterUser> = deletions.chain(upsertions).collect();
+    let requested: Vec<AlterUser> = deletions.chain(upsertions).collect();
     let result = |(user, r): (String, Result<(), Error>)| {
         let (error_code, error_message) = code_and_message(&r);
         AlterUserScramCredentialsResult { user, error_code, error_message }
     };
     let mut seen = HashSet::new();
     let names: Vec<String> =
-        asked.iter().filter(|a| seen.insert(a.name.as_str())).map(|a| a.name.clone()).collect();
+        requested.iter().filter(|a| seen.insert(a.name.as_str())).map(|a| a.name.clone()).collect();
     let all = move |e: &Error| names.into_iter().map(|n| result((n, Err(e.clone())))).collect();
-    if let Err(code) = context.rights(node).cluster(Operation::Alter) {
-        let results = all(&Error::new(code, words(code)));
+    if let Err(code) = context.authorizer(node).cluster(Operation::Alter) {
+        let results = all(&Error::new(code, default_message(code)));
         return Ok(
-            context.answer(&AlterUserScramCredentialsResponse { throttle_time_ms: 0, results })
+            context.respond(&AlterUserScramCredentialsResponse { throttle_time_ms: 0, results })
         );
     }
     let node = node.clone();
     let peer = context.peer.clone();
-    Ok(context.alone(async move {
+    Ok(context.respond_exclusive(async move {
         let results =
-            match audited::command(&node, &peer, move |image, _| image.alter_users(&asked)).await {
+            match audited::command(&node, &peer, move |image, _| image.alter_users(&requested)).await {
                 Ok(results) => results.into_iter().map(result).collect(),
                 Err(e) => all(&e),
             };

@@ -1,14 +1,14 @@
 //! The node as the server calls it: requests, and connections that come and go. Owns: who a
 //! connection is before it has said anything.
 
-use super::{dispatch, refuse_large};
+use super::{dispatch, reject_oversized};
 use crate::cluster::rotation;
-use crate::contact::hello::Me;
-use crate::login::session;
-use crate::meters::metered;
+use crate::inter_broker::handshake::NodeCredentials;
+use crate::authentication::session;
+use crate::request_metrics::metered;
 use crate::node::NodeService;
 use crate::security::quotas::QuotaType;
-use crate::security::rights::operator;
+use crate::security::authorizer::operator;
 use bytes::BytesMut;
 use std::future::Future;
 use std::pin::Pin;
@@ -26,12 +26,12 @@ impl Service for NodeService {
         metered(&self.0, key, begun_us, dispatch(&self.0, peer, request))
     }
     fn tls(&self, listener: usize) -> Option<tls::Server> {
-        self.0.config.doors.get(listener)?.tls()
+        self.0.config.listener_security.get(listener)?.tls()
     }
     fn tls_of_nodes(&self) -> Pin<Box<dyn Future<Output = Option<tls::Server>> + Send>> {
         let node = self.0.clone();
         Box::pin(async move {
-            let me = Me::of(&node).await.ok()?;
+            let me = NodeCredentials::of(&node).await.ok()?;
             if me.is_none() {
                 node.called_by_other_cluster("a node that connects by TLS");
             }
@@ -39,34 +39,34 @@ impl Service for NodeService {
         })
     }
     fn connected(&self, peer: &Peer) {
-        let door = match &peer.local {
+        let security = match &peer.local {
             Endpoint::Embedded(_) => return peer.is(operator()),
-            Endpoint::Tcp(_) => self.0.config.doors.get(peer.listener),
+            Endpoint::Tcp(_) => self.0.config.listener_security.get(peer.listener),
         };
-        match (door, &peer.subject) {
-            (Some(door), _) if door.sasl => peer.must_log_in(),
+        match (security, &peer.subject) {
+            (Some(security), _) if security.sasl => peer.must_log_in(),
             // A node, or the owner of one.
             _ if peer.key_of_nodes => peer.is(operator()),
-            (Some(door), Some(subject)) => {
-                session::start_with_certificate(&self.0, door, peer, subject);
+            (Some(security), Some(subject)) => {
+                session::start_with_certificate(&self.0, security, peer, subject);
             }
             _ => {}
         }
         self.0.charge(peer, "", QuotaType::Connection, 1.0);
     }
     fn disconnected(&self, peer: &Peer) {
-        self.0.logins.forget(peer);
+        self.0.sasl_exchanges.forget(peer);
         self.0.metadata.revocation.forget(peer);
         // Also a killed process closes its connections at once.
         if let (Some(id), Some(cluster)) = (peer.node.get().copied(), self.0.cluster().cloned()) {
-            cluster.missed(id);
-            self.0.runtime.spawn(async move { cluster.look_after(id).await });
+            cluster.suspect(id);
+            self.0.runtime.spawn(async move { cluster.probe_node(id).await });
         }
     }
     fn admission(&self) -> Option<Arc<Admission>> {
         Some(self.0.config.admission())
     }
     fn refuse_large(&self, peer: &Arc<Peer>, head: &[u8], bytes: usize, max: usize) -> Answer {
-        refuse_large(peer, head, bytes, max)
+        reject_oversized(peer, head, bytes, max)
     }
 }

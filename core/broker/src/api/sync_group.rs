@@ -1,6 +1,6 @@
 //! SyncGroup: the leader brings the assignment, the others wait for it.
 
-use super::request::{Body, RequestContext};
+use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;
@@ -16,22 +16,22 @@ const PROTOCOL_REQUIRED_FROM: i16 = 5;
 pub fn handle(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: SyncGroupRequest = body.decode(&context)?;
     if context.version() >= PROTOCOL_REQUIRED_FROM
         && (request.protocol_type.is_none() || request.protocol_name.is_none())
     {
-        return Ok(context.answer(&failed(Code::INCONSISTENT_GROUP_PROTOCOL)));
+        return Ok(context.respond(&failed(Code::INCONSISTENT_GROUP_PROTOCOL)));
     }
     let group = request.group_id.clone();
-    if let Err(code) = context.rights(node).group(Operation::Read, &group) {
-        return Ok(context.answer(&failed(code)));
+    if let Err(code) = context.authorizer(node).group(Operation::Read, &group) {
+        return Ok(context.respond(&failed(code)));
     }
     let synced = node
         .coordinator
-        .ask(&group, false, move |groups, now, token, _, fx| groups.sync(now, token, &request, fx));
-    Ok(context.later(async move {
+        .write(&group, false, move |groups, now, token, _, fx| groups.sync(now, token, &request, fx));
+    Ok(context.respond_later(async move {
         match synced.await {
             Ok(Reply::Sync(r)) => r,
             Ok(_) => failed(Code::UNKNOWN),

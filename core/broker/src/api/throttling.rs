@@ -20,18 +20,18 @@ pub(super) fn charge_time(
     quota: Quota,
     handler: impl FnOnce() -> Answer,
 ) -> Answer {
-    let answer = timed(node, &quota, handler);
-    charge_polls(node.clone(), quota, answer)
+    let response = timed(node, &quota, handler);
+    charge_polls(node.clone(), quota, response)
 }
 
-fn charge_polls(node: Arc<Node>, quota: Quota, answer: Answer) -> Answer {
+fn charge_polls(node: Arc<Node>, quota: Quota, response: Answer) -> Answer {
     let wrap = |mut pending: Pending| -> Pending {
         Box::pin(async move {
             let next = poll_fn(|cx| timed(&node, &quota, || pending.as_mut().poll(cx))).await;
             charge_polls(node, quota, next)
         })
     };
-    match answer {
+    match response {
         Answer::Later(pending) => Answer::Later(wrap(pending)),
         Answer::Alone(pending) => Answer::Alone(wrap(pending)),
         ready => ready,
@@ -60,11 +60,11 @@ pub(super) fn queue_mutation(
 ) -> Answer {
     Answer::Alone(Box::pin(async move {
         let _admitted = quota.admit().await;
-        let mut answer = run();
-        while let Answer::Later(pending) | Answer::Alone(pending) = answer {
-            answer = pending.await;
+        let mut response = run();
+        while let Answer::Later(pending) | Answer::Alone(pending) = response {
+            response = pending.await;
         }
-        answer
+        response
     }))
 }
 

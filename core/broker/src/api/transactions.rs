@@ -1,7 +1,7 @@
 //! ListTransactions and DescribeTransactions: transactions are not served, so that there are none
 //! to list and none to describe.
 
-use super::request::{Body, RequestContext};
+use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::{Kind, Operation};
@@ -29,12 +29,12 @@ const STATES: [&str; 8] = [
 pub(super) fn list(
     _node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: ListTransactionsRequest = body.decode(&context)?;
     let unknown_state_filters =
         request.state_filters.into_iter().filter(|s| !STATES.contains(&s.as_str())).collect();
-    Ok(context.answer(&ListTransactionsResponse {
+    Ok(context.respond(&ListTransactionsResponse {
         unknown_state_filters,
         ..ListTransactionsResponse::default()
     }))
@@ -43,12 +43,12 @@ pub(super) fn list(
 pub(super) fn describe(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: DescribeTransactionsRequest = body.decode(&context)?;
-    let rights = context.rights(node);
+    let authorizer = context.authorizer(node);
     let unknown = |transactional_id: String| {
-        let allowed = rights.may(Operation::Describe, Kind::TransactionalId, &transactional_id);
+        let allowed = authorizer.authorize(Operation::Describe, Kind::TransactionalId, &transactional_id);
         let code = if !allowed {
             Code::TRANSACTIONAL_ID_AUTHORIZATION_FAILED
         } else if transactional_id.is_empty() {
@@ -59,5 +59,5 @@ pub(super) fn describe(
         TransactionState { error_code: code.get(), transactional_id, ..TransactionState::default() }
     };
     let transaction_states = request.transactional_ids.into_iter().map(unknown).collect();
-    Ok(context.answer(&DescribeTransactionsResponse { throttle_time_ms: 0, transaction_states }))
+    Ok(context.respond(&DescribeTransactionsResponse { throttle_time_ms: 0, transaction_states }))
 }

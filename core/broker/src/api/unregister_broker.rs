@@ -1,8 +1,8 @@
 //! UnregisterBroker: takes a broker that is gone out of a cluster. A node that is alone is the
 //! whole cluster and cannot go out of it.
 
-use super::codes::{code_and_message, words};
-use super::request::{Body, RequestContext};
+use super::codes::{code_and_message, default_message};
+use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;
@@ -14,23 +14,23 @@ use wellhead_wire::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse}
 pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: UnregisterBrokerRequest = body.decode(&context)?;
     let id = request.broker_id;
-    if let Err(code) = context.rights(node).cluster(Operation::Alter) {
-        return Ok(context.answer(&response(&Err(Error::new(code, words(code))))));
+    if let Err(code) = context.authorizer(node).cluster(Operation::Alter) {
+        return Ok(context.respond(&response(&Err(Error::new(code, default_message(code))))));
     }
     if let Some(cluster) = node.cluster().cloned() {
         let node = node.clone();
-        return Ok(context.alone(async move { response(&node.take_out(&cluster, id).await) }));
+        return Ok(context.respond_exclusive(async move { response(&node.unregister_node(&cluster, id).await) }));
     }
-    let (code, why) = if id == node.node_id() {
+    let (code, reason) = if id == node.node_id() {
         (Code::INVALID_REQUEST, format!("Broker {id} is the only one, and it is running."))
     } else {
         (Code::BROKER_ID_NOT_REGISTERED, format!("There is no broker {id}."))
     };
-    Ok(context.answer(&response(&Err(Error::new(code, why)))))
+    Ok(context.respond(&response(&Err(Error::new(code, reason)))))
 }
 
 fn response(done: &Result<(), Error>) -> UnregisterBrokerResponse {

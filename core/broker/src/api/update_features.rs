@@ -1,8 +1,8 @@
 //! UpdateFeatures: `metadata.version` of a directory that an older Kafka wrote can be raised to
 //! ours; everything else is refused.
 
-use super::codes::{code_and_message, words};
-use super::request::{Body, RequestContext};
+use super::codes::{code_and_message, default_message};
+use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;
@@ -18,13 +18,13 @@ const VERSION_WITH_RESULTS: i16 = 1;
 pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Answer, DecodeError> {
     let request: UpdateFeaturesRequest = body.decode(&context)?;
     let version = context.version();
-    if let Err(code) = context.rights(node).cluster(Operation::Alter) {
-        let error_message = Some(words(code));
-        return Ok(context.answer(&UpdateFeaturesResponse {
+    if let Err(code) = context.authorizer(node).cluster(Operation::Alter) {
+        let error_message = Some(default_message(code));
+        return Ok(context.respond(&UpdateFeaturesResponse {
             error_code: code.get(),
             error_message,
             ..UpdateFeaturesResponse::default()
@@ -43,7 +43,7 @@ pub(super) fn handle(
         })
         .collect();
     let (node, validate_only) = (node.clone(), request.validate_only);
-    Ok(context.alone(async move {
+    Ok(context.respond_exclusive(async move {
         let names: Vec<String> = updates.iter().map(|u| u.name.clone()).collect();
         let done = node
             .command(move |image, _| image.update_features(&updates, validate_only))

@@ -2,7 +2,7 @@
 //! those whose certificate does not cover what they advertise.
 
 use crate::config::{Config, Listener};
-use crate::security::Door;
+use crate::security::ListenerSecurity;
 use std::net::IpAddr;
 use wellhead_net::tls;
 
@@ -10,8 +10,8 @@ use wellhead_net::tls;
 pub(super) fn unauthenticated(config: &Config) -> Vec<String> {
     const OPEN: &str = "can be reached from other hosts without authentication";
     let mut warnings = Vec::new();
-    for (listener, door) in config.listeners.iter().zip(&config.doors) {
-        if listener.is_exposed() && !door.sasl && !door.requires_certificate() {
+    for (listener, security) in config.listeners.iter().zip(&config.listener_security) {
+        if listener.is_exposed() && !security.sasl && !security.requires_certificate() {
             let remedy = match listener.name.as_deref() {
                 _ if listener.protocol.tls => "use SASL_SSL (--login) or ssl.client.auth=required",
                 None | Some("PLAINTEXT") => "add --tls --login",
@@ -26,10 +26,10 @@ pub(super) fn unauthenticated(config: &Config) -> Vec<String> {
     }
     // HTTPS has the settings of the first TLS listener.
     let mutual_tls = config
-        .doors
+        .listener_security
         .iter()
-        .find(|door| door.tls().is_some())
-        .is_some_and(Door::requires_certificate);
+        .find(|security| security.tls().is_some())
+        .is_some_and(ListenerSecurity::requires_certificate);
     let is_open = |l: &&Listener| l.is_exposed() && !(l.protocol.tls && mutual_tls);
     for listener in config.registry.iter().filter(is_open) {
         let at = &listener.text;
@@ -58,8 +58,8 @@ pub(super) fn unauthenticated(config: &Config) -> Vec<String> {
 /// For certificates that the node cannot reissue.
 pub(super) fn uncertified(config: &Config) -> Vec<String> {
     let mut warnings = Vec::new();
-    for (listener, door) in config.listeners.iter().zip(&config.doors) {
-        let Some(certificate) = door.certificate() else { continue };
+    for (listener, security) in config.listeners.iter().zip(&config.listener_security) {
+        let Some(certificate) = security.certificate() else { continue };
         let mut missing = listener.advertised_hosts();
         if missing.len() > 1 && listener.is_exposed() {
             missing.retain(|host| !host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback()));

@@ -5,13 +5,13 @@
 //! While the folder [`STAGING`] exists, the node refuses to start and the recovery can be repeated.
 
 use super::shrink::{Outcome, SKIP, outcome, shrink};
-use crate::cluster::{Ours, possible};
+use crate::cluster::{MetadataPublisher, check_supported};
 use crate::config::Config;
-use crate::contact::secret::Token;
-use crate::contact::secret_file;
-use crate::dirs::{Places, open_error};
-use crate::identity::{Identity, backup, new_id};
-use crate::look::bounds;
+use crate::inter_broker::secret::Token;
+use crate::inter_broker::secret_file;
+use crate::log_dirs::{LogDirPaths, open_error};
+use crate::identity::{DirIdentity, backup, new_id};
+use crate::preflight::metadata_log_limits;
 use crate::metadata::salvage::{self, STAGING, Salvaged};
 use crate::metadata::{encode_snapshot, open_log};
 use std::collections::BTreeSet;
@@ -83,10 +83,10 @@ pub fn recover(
         .stage(&format!("{:020}-{:010}.checkpoint", found.offset, found.epoch), &input)
         .map_err(failed)?;
     member.detach(&report.cluster_id)?;
-    secret_file::make(member.root())?;
+    secret_file::read_or_create(member.root())?;
     let snapshot = encode_snapshot(&shrink(&found.image, &survivors), clock.wall_ms())?;
     // The quorum is written and not run, so it needs neither an image nor peers.
-    let unused = Arc::new(Ours(Weak::new()));
+    let unused = Arc::new(MetadataPublisher(Weak::new()));
     let quorum = Options {
         me: member.me.clone(),
         disk: member.disk.clone(),
@@ -94,7 +94,7 @@ pub fn recover(
         blocking: Blocking::Inline,
         seed: 0,
         dir: member.dirs[0].clone(),
-        metadata: open_log(&member.dirs[0], bounds(&member.config))?,
+        metadata: open_log(&member.dirs[0], metadata_log_limits(&member.config))?,
         image: unused.clone(),
         peers: unused,
         times: Times::default(),
@@ -130,7 +130,7 @@ pub fn rejoin(
         let member = StoppedMember::open(dir, properties, true)?;
         member.stage("rejoin", &[]).map_err(failed)?;
         member.detach(&token.cluster)?;
-        secret_file::keep(member.root(), &token)?;
+        secret_file::store(member.root(), &token)?;
         member.finish().map_err(failed)?;
     }
     Ok(node_id)
@@ -149,16 +149,16 @@ struct StoppedMember {
 impl StoppedMember {
     /// Unless it is `writable`, all changes go to an overlay in memory.
     fn open(dir: &Path, properties: &[(String, String)], writable: bool) -> Result<Self> {
-        possible()?;
+        check_supported()?;
         let config = Config::read(properties.iter().map(|(k, v)| (k, v)))?;
-        let (places, real) = (Places::new(dir, &config), real_disk());
+        let (places, real) = (LogDirPaths::new(dir, &config), real_disk());
         let mut paths: Vec<&PathBuf> = places.all().map(|(path, _)| path).collect();
         paths.sort_by_key(|path| (!begun(&*real, path), **path != places.metadata));
         let meta = backup::meta_properties(&*real, paths[0])?;
         let node_id = meta.get("node.id").and_then(|id| id.parse().ok()).unwrap_or(config.node_id);
-        let Identity {
+        let DirIdentity {
             member: true, cluster: Some(cluster_id), directory: Some(directory_id), ..
-        } = Identity::read(paths[0], &meta, node_id)?
+        } = DirIdentity::read(paths[0], &meta, node_id)?
         else {
             return Err(Error::invalid_arg(format!(
                 "{} is not the data directory of a cluster member. A single node needs no \
@@ -281,7 +281,7 @@ impl StoppedMember {
 
     /// Sets aside all that ties the directories to the old quorum.
     fn detach(&self, cluster_id: &str) -> Result<()> {
-        let log = open_log(&self.dirs[0], bounds(&self.config))?;
+        let log = open_log(&self.dirs[0], metadata_log_limits(&self.config))?;
         let reason = Damage::Quorum("replaced by a recovery".to_owned());
         Quorum::set_aside(&self.disk, &self.dirs[0], &log, &reason).map_err(failed)?;
         for name in [secret_file::NAME, "node.addresses"] {

@@ -3,9 +3,9 @@
 
 use super::join::{Concurrent, JoinRequest, JoinResponse};
 use super::{Cluster, certificate};
-use crate::contact::hello::{Me, NO_SECRET};
-use crate::contact::links::Place;
-use crate::local::Local;
+use crate::inter_broker::handshake::{NodeCredentials, NO_SECRET};
+use crate::inter_broker::links::NodeAddress;
+use crate::local::LocalNode;
 use certificate::Ca;
 use std::path::Path;
 use wellhead_base::{Code, Error, Result};
@@ -13,8 +13,8 @@ use wellhead_base::{Code, Error, Result};
 const PURPOSE: &str = "certificate authority";
 
 /// Makes sure that a generated certificate is signed by the CA and covers the admitted addresses.
-pub(super) async fn certify(local: &Local, cluster: &Cluster) -> Result<()> {
-    let dir = Path::new(local.home());
+pub(super) async fn certify(local: &LocalNode, cluster: &Cluster) -> Result<()> {
+    let dir = Path::new(local.embedded_name());
     if !certificate::in_use(&local.config, dir) {
         return Ok(());
     }
@@ -26,19 +26,19 @@ pub(super) async fn certify(local: &Local, cluster: &Cluster) -> Result<()> {
 }
 
 /// None if this node has to generate the CA: it is the controller, or that is of release 0.2.
-async fn fetch(local: &Local, cluster: &Cluster) -> Result<Option<Ca>> {
+async fn fetch(local: &LocalNode, cluster: &Cluster) -> Result<Option<Ca>> {
     let links = &cluster.links.as_guest();
     let unseal = |(key, certificate): (String, String)| {
-        let me = links.me();
+        let me = links.credentials();
         Ok(Some(Ca {
             key: me.unseal(PURPOSE, &key)?,
             certificate: me.unseal(PURPOSE, &certificate)?,
         }))
     };
     let status = cluster.quorum.status();
-    let others = status.members().filter(|m| m.node_id != cluster.me);
-    let mut targets: Vec<_> = others.flat_map(|m| Place::of_member(m).addresses).collect();
-    targets.extend(local.config.join.iter().cloned());
+    let others = status.members().filter(|m| m.node_id != cluster.node_id);
+    let mut targets: Vec<_> = others.flat_map(|m| NodeAddress::of_member(m).addresses).collect();
+    targets.extend(local.config.seeds.iter().cloned());
     let mut pending = Concurrent::new();
     for to in targets {
         pending.push(async move { JoinRequest::GetCa { create: false }.send(links, &to).await });
@@ -52,7 +52,7 @@ async fn fetch(local: &Local, cluster: &Cluster) -> Result<Option<Ca>> {
         return Ok(None);
     }
     let mut reason = "there is no controller".to_owned();
-    let controller = status.leader.as_ref().map(|leader| Place::of_member(leader).addresses);
+    let controller = status.leader.as_ref().map(|leader| NodeAddress::of_member(leader).addresses);
     for to in controller.unwrap_or_default() {
         match (JoinRequest::GetCa { create: true }).send(links, &to).await {
             Ok(JoinResponse::Ca { sealed: Some(sealed) }) => return unseal(sealed),
@@ -68,16 +68,16 @@ async fn fetch(local: &Local, cluster: &Cluster) -> Result<Option<Ca>> {
 }
 
 /// Answers [`JoinRequest::GetCa`]. Blocks on the disk.
-pub(crate) fn answer(local: &Local, create: bool) -> Result<JoinResponse> {
-    if local.home().is_empty() {
+pub(crate) fn handle_get_ca(local: &LocalNode, create: bool) -> Result<JoinResponse> {
+    if local.embedded_name().is_empty() {
         return Ok(JoinResponse::wait("the node is still starting"));
     }
-    let dir = Path::new(local.home());
+    let dir = Path::new(local.embedded_name());
     if create {
         Ca::install(dir, None)?;
     }
     let Some(ca) = Ca::read(dir)? else { return Ok(JoinResponse::Ca { sealed: None }) };
-    let me = Me::load(local)?.ok_or_else(|| Error::invalid_arg(NO_SECRET))?;
+    let me = NodeCredentials::load(local)?.ok_or_else(|| Error::invalid_arg(NO_SECRET))?;
     let sealed = (me.seal(PURPOSE, &ca.key)?, me.seal(PURPOSE, &ca.certificate)?);
     Ok(JoinResponse::Ca { sealed: Some(sealed) })
 }

@@ -2,8 +2,8 @@
 //! certificate whenever it lacks a host that a listener advertises. Everything here blocks.
 
 use crate::config::Config;
-use crate::contact::secret_file::replace;
-use crate::local::Local;
+use crate::inter_broker::secret_file::replace;
+use crate::local::LocalNode;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -89,13 +89,13 @@ pub(crate) fn needs_ca(dir: &Path) -> bool {
 }
 
 /// Reissues the node's certificate if necessary, and loads it into the listeners.
-pub(crate) fn refresh(local: &Local, dir: &Path) -> Result<()> {
+pub(crate) fn refresh(local: &LocalNode, dir: &Path) -> Result<()> {
     let config = &local.config;
     if !in_use(config, dir) {
         return Ok(());
     }
     // Members of our quorum get theirs from the cluster (`ca`).
-    if needs_ca(dir) && (!local.dirs.of_member() || !config.kafka_controllers.is_empty()) {
+    if needs_ca(dir) && (!local.dirs.is_member() || !config.kafka_controllers.is_empty()) {
         Ca::install(dir, None)?;
     }
     let listeners = config.listeners.iter().chain(&config.registry).chain(&config.admin);
@@ -104,9 +104,9 @@ pub(crate) fn refresh(local: &Local, dir: &Path) -> Result<()> {
         .flat_map(|l| [l.advertised_hosts(), l.bound_hosts()].concat())
         .collect();
     // Behind NAT, the controller may see this node at an address that is not local.
-    names.extend(local.spots().into_iter().filter_map(|spot| spot.host));
+    names.extend(local.endpoints().into_iter().filter_map(|endpoint| endpoint.host));
     // The seed list often serves as `bootstrap.servers`.
-    names.extend(config.join.iter().filter_map(|seed| match seed {
+    names.extend(config.seeds.iter().filter_map(|seed| match seed {
         Address::Tcp { host, .. } | Address::Tls { host, .. } => Some(host.clone()),
         Address::Embedded(_) => None,
     }));
@@ -144,18 +144,18 @@ fn cover(dir: &Path, names: &[String]) -> Result<()> {
         if up_to_date {
             return Ok(());
         }
-        let made = tls::make(&names).map_err(Error::invalid_arg)?;
-        return replace(dir, IDENTITY, &(made.identity + PLACEHOLDER), 0o600);
+        let created = tls::make(&names).map_err(Error::invalid_arg)?;
+        return replace(dir, IDENTITY, &(created.identity + PLACEHOLDER), 0o600);
     };
-    let made = tls::issue(&names, &ca.key).map_err(|why| {
+    let created = tls::issue(&names, &ca.key).map_err(|reason| {
         let path = dir.join(CA_KEY);
-        Error::invalid_arg(format!("{}: {why}. Restore it from another node", path.display()))
+        Error::invalid_arg(format!("{}: {reason}. Restore it from another node", path.display()))
     })?;
-    if !tls::issued_by(&made.identity, &ca.certificate) {
-        publish(dir, &made.authority)?;
+    if !tls::issued_by(&created.identity, &ca.certificate) {
+        publish(dir, &created.authority)?;
     }
-    if !up_to_date || !tls::issued_by(&old, &made.authority) {
-        replace(dir, IDENTITY, &(made.identity + GENERATED), 0o600)?;
+    if !up_to_date || !tls::issued_by(&old, &created.authority) {
+        replace(dir, IDENTITY, &(created.identity + GENERATED), 0o600)?;
         tracing::info!("issued {} for {}", dir.join(IDENTITY).display(), names.join(", "));
     }
     Ok(())
@@ -195,20 +195,20 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let names = ["localhost".to_owned(), "127.0.0.1".to_owned()];
         Ca::install(dir.path(), None).unwrap();
-        let made = prepare(dir.path(), &names).unwrap();
+        let created = prepare(dir.path(), &names).unwrap();
         let mode = |p: &Path| {
             std::os::unix::fs::PermissionsExt::mode(&fs::metadata(p).unwrap().permissions()) & 0o777
         };
-        assert_eq!((made.new, mode(&made.identity), mode(&made.authority)), (true, 0o600, 0o644));
-        let key = fs::read(&made.identity).unwrap();
+        assert_eq!((created.new, mode(&created.identity), mode(&created.authority)), (true, 0o600, 0o644));
+        let key = fs::read(&created.identity).unwrap();
         assert_eq!(
             prepare(dir.path(), &names).unwrap(),
-            Certificate { new: false, ..made.clone() }
+            Certificate { new: false, ..created.clone() }
         );
-        assert_eq!(fs::read(&made.identity).unwrap(), key);
+        assert_eq!(fs::read(&created.identity).unwrap(), key);
         assert!(
             tls::identity(&key, None, None).is_ok()
-                && tls::authorities(&fs::read(&made.authority).unwrap(), None).is_ok()
+                && tls::authorities(&fs::read(&created.authority).unwrap(), None).is_ok()
         );
     }
 }

@@ -8,10 +8,10 @@
 mod retire;
 
 use super::Cluster;
-use super::internal::policy;
-use super::voters::Voters;
-use crate::contact::links::{Lane, LinkError, Place};
-use crate::local::Local;
+use super::internal_topics::policy;
+use super::voters::VoterManager;
+use crate::inter_broker::links::{Lane, LinkError, NodeAddress};
+use crate::local::LocalNode;
 use crate::metadata::encode_batch;
 use retire::VoterRetirement;
 use std::collections::BTreeSet;
@@ -30,12 +30,12 @@ use wellhead_wire::messages::ApiVersionsRequest;
 /// How often the controller is given its time.
 const TICK: Duration = Duration::from_millis(250);
 /// A leader that a majority follows is answered within this time.
-const FOLLOWED_WITHIN: Duration = Duration::from_secs(1);
+const MAJORITY_WAIT: Duration = Duration::from_secs(1);
 /// A process that runs takes a connection within this time.
-const LOOK_WAIT: Duration = Duration::from_secs(1);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What this node knows and others do not, while it leads the quorum.
-pub struct Lead {
+pub struct ActiveController {
     /// The quorum's term in which it began to lead.
     pub term: u64,
     pub controller: Controller,
@@ -45,12 +45,12 @@ fn stopping() -> Error {
     Error::new(Code::NOT_CONTROLLER, "this node is stopping")
 }
 
-fn refused(why: &Refused) -> Error {
-    let code = match why {
+fn quorum_error(reason: &Refused) -> Error {
+    let code = match reason {
         Refused::Invalid(_) => Code::INVALID_REQUEST,
         Refused::NotLeader(_) | Refused::Unknown(_) | Refused::Stopped(_) => Code::NOT_CONTROLLER,
     };
-    Error::new(code, why.to_string())
+    Error::new(code, reason.to_string())
 }
 
 impl Cluster {
@@ -69,31 +69,31 @@ impl Cluster {
 
     /// The next command's turn. Where no majority answers any more the one before it may never end,
     /// and what waited for that would be done when its caller has long given up.
-    async fn turn(&self) -> Result<MutexGuard<'_, Option<Lead>>> {
+    async fn lock_controller(&self) -> Result<MutexGuard<'_, Option<ActiveController>>> {
         let none = || {
-            let why = "too few of the nodes that decide about topics and leaders are up: the \
+            let reason = "too few of the nodes that decide about topics and leaders are up: the \
                        cluster takes no changes";
-            Err(Error::new(Code::NOT_CONTROLLER, why))
+            Err(Error::new(Code::NOT_CONTROLLER, reason))
         };
-        let mut turn = std::pin::pin!(self.lead.lock());
+        let mut turn = std::pin::pin!(self.active_controller.lock());
         let lead = loop {
             match timeout(TICK, &mut turn).await {
                 Ok(lead) => break lead,
-                Err(_) if self.cut_off() => return none(),
+                Err(_) if self.lost_majority() => return none(),
                 Err(_) => {}
             }
         };
         // One that has just begun hears of the others in a moment.
-        let _ = timeout(FOLLOWED_WITHIN, self.followed()).await;
-        if self.cut_off() { none() } else { Ok(lead) }
+        let _ = timeout(MAJORITY_WAIT, self.wait_for_majority()).await;
+        if self.lost_majority() { none() } else { Ok(lead) }
     }
     /// Whether this node leads the quorum as far as it knows, and no majority answers it.
-    pub(crate) fn cut_off(&self) -> bool {
-        self.is_controller() && !self.quorum.followed()
+    pub(crate) fn lost_majority(&self) -> bool {
+        self.is_controller() && !self.quorum.has_majority()
     }
-    async fn followed(&self) {
-        while self.cut_off() {
-            tokio::time::sleep(FOLLOWED_WITHIN / 20).await;
+    async fn wait_for_majority(&self) {
+        while self.lost_majority() {
+            tokio::time::sleep(MAJORITY_WAIT / 20).await;
         }
     }
 
@@ -101,17 +101,17 @@ impl Cluster {
         &self,
         command: impl FnOnce(&mut Controller, At, &Image, &mut Rng) -> Decision<R>,
     ) -> Result<R> {
-        let mut lead = self.turn().await?;
-        let Some(term) = self.quorum.leads() else {
+        let mut lead = self.lock_controller().await?;
+        let Some(term) = self.quorum.leader_term() else {
             *lead = None;
-            return Err(refused(&Refused::NotLeader(self.quorum.leader())));
+            return Err(quorum_error(&Refused::NotLeader(self.quorum.leader())));
         };
         let local = self.local.upgrade().ok_or_else(stopping)?;
         let (batch, offset, response) = {
             let image = local.metadata.image();
             let now_ms = local.clock.mono_ms();
             let known = lead.take().filter(|l| l.term == term);
-            let begin = || Lead {
+            let begin = || ActiveController {
                 term,
                 controller: Controller::new(
                     now_ms,
@@ -133,9 +133,9 @@ impl Cluster {
             (encode_batch(&records, 0, local.clock.wall_ms()), end, response)
         };
         let committed = match batch.and_then(|b| {
-            Batch::new(b.into()).map_err(|why| Error::new(Code::INVALID_REQUEST, why))
+            Batch::new(b.into()).map_err(|reason| Error::new(Code::INVALID_REQUEST, reason))
         }) {
-            Ok(batch) => self.quorum.propose_in(term, batch).await.map_err(|why| refused(&why)),
+            Ok(batch) => self.quorum.propose_in(term, batch).await.map_err(|reason| quorum_error(&reason)),
             Err(e) => Err(e),
         };
         // What the controller noted beside records that do not count does not count either.
@@ -154,16 +154,16 @@ impl Cluster {
 
     /// Gives the controller its time for as long as the task lives: sessions that are over, brokers
     /// that have ended, voters, preferred leaders. Nothing happens while another node leads.
-    pub fn keep_time(self: &Arc<Self>) -> JoinHandle<()> {
+    pub fn spawn_controller_ticks(self: &Arc<Self>) -> JoinHandle<()> {
         let cluster = Arc::downgrade(self);
         tokio::spawn(async move {
-            let (mut term, mut voters) = (None, Voters::default());
+            let (mut term, mut voters) = (None, VoterManager::default());
             let mut retirement = VoterRetirement::default();
             while let Some(cluster) = cluster.upgrade() {
-                let now = cluster.quorum.leads();
+                let now = cluster.quorum.leader_term();
                 if now.is_some() {
                     if now != term {
-                        voters = Voters::default();
+                        voters = VoterManager::default();
                     }
                     cluster.tick(now != term, &mut voters, &mut retirement).await;
                 }
@@ -171,7 +171,7 @@ impl Cluster {
                 let quorum = cluster.quorum.clone();
                 drop(cluster);
                 // The next one is due at once when this node begins to lead.
-                if let Ok(Err(_)) = timeout(TICK, quorum.lead_changed(term)).await {
+                if let Ok(Err(_)) = timeout(TICK, quorum.leadership_changed(term)).await {
                     return;
                 }
             }
@@ -182,23 +182,23 @@ impl Cluster {
     /// with other nodes, and nobody waits for the sessions of those whose processes are gone.
     async fn tick(
         self: &Arc<Self>,
-        begun: bool,
-        voters: &mut Voters,
+        new_term: bool,
+        voters: &mut VoterManager,
         retirement: &mut VoterRetirement,
     ) {
         let Some(local) = self.local.upgrade() else { return };
-        voters.note_racks(&local.metadata.image());
+        voters.update_racks(&local.metadata.image());
         let policy = policy(&local.config, &local.metadata.image());
-        let (now_ms, patience_ms) =
+        let (now_ms, absence_max_ms) =
             (local.clock.mono_ms(), local.config.int("wellhead.voter.absence.max.ms"));
-        let asked = usize::try_from(local.config.int("wellhead.voters")).unwrap_or(1);
+        let voters_wanted = usize::try_from(local.config.int("wellhead.voters")).unwrap_or(1);
         drop(local);
         // Missing heartbeats say nothing about the brokers while this node is unreachable.
         let reachable = self.quorum.probed_by_majority();
-        let looked = self.decide(move |controller, at, image, _| {
-            let there: BTreeSet<i32> = image.nodes().filter(|b| b.active()).map(|b| b.id).collect();
+        let decided = self.decide(move |controller, at, image, _| {
+            let active: BTreeSet<i32> = image.nodes().filter(|b| b.active()).map(|b| b.id).collect();
             let silent = controller.silent(at.now_ms, image);
-            let after = if begun { there.iter().copied().collect() } else { silent };
+            let suspects = if new_term { active.iter().copied().collect() } else { silent };
             let mut records = Vec::new();
             if reachable && at.now_ms >= controller.wake_at() {
                 records = controller.on_time(at, image).records;
@@ -206,20 +206,20 @@ impl Cluster {
             if records.is_empty() {
                 records = controller.reconcile(at, image, &policy);
             }
-            Decision { records, response: (after, there, image.decommissioning_nodes()) }
+            Decision { records, response: (suspects, active, image.decommissioning_nodes()) }
         });
-        match looked.await {
-            Ok((after, mut there, leaving)) => {
-                for id in after {
+        match decided.await {
+            Ok((suspects, mut active, leaving)) => {
+                for id in suspects {
                     let cluster = self.clone();
-                    tokio::spawn(async move { cluster.look_after(id).await });
+                    tokio::spawn(async move { cluster.probe_node(id).await });
                 }
-                there.retain(|id| !leaving.contains(id));
+                active.retain(|id| !leaving.contains(id));
                 let status = self.quorum.status();
                 let staying = status.members().filter(|m| !leaving.contains(&m.node_id));
-                let asked = asked.min(staying.count());
-                if !retirement.step(&self.quorum, &leaving, &there, asked) {
-                    voters.look(&self.quorum, now_ms, patience_ms, asked, &there);
+                let voters_wanted = voters_wanted.min(staying.count());
+                if !retirement.step(&self.quorum, &leaving, &active, voters_wanted) {
+                    voters.reconcile(&self.quorum, now_ms, absence_max_ms, voters_wanted, &active);
                 }
             }
             Err(e) if e.code == Code::NOT_CONTROLLER => {}
@@ -230,26 +230,26 @@ impl Cluster {
     /// A connection with this node broke, or it is silent: if its process has ended, which is so
     /// when nobody listens where it registered, nobody waits for its session. The controller fences
     /// it; the others elect a controller, if it was that.
-    pub async fn look_after(self: &Arc<Self>, id: i32) {
+    pub async fn probe_node(self: &Arc<Self>, id: i32) {
         let leader = self.quorum.leader().filter(|l| l.node_id == id);
-        let leads = self.quorum.leads().is_some();
-        if id == self.me {
+        let leads = self.quorum.leader_term().is_some();
+        if id == self.node_id {
             return;
         }
-        let registered = |local: Arc<Local>| {
-            local.metadata.image().node(id).map(|b| (Place::of_broker(b), b.epoch, b.fenced))
+        let registered = |local: Arc<LocalNode>| {
+            local.metadata.image().node(id).map(|b| (NodeAddress::of_broker(b), b.epoch, b.fenced))
         };
-        let Some((place, epoch, fenced)) = self.local.upgrade().and_then(registered) else {
+        let Some((address, epoch, fenced)) = self.local.upgrade().and_then(registered) else {
             return;
         };
         if leads && fenced {
             return;
         }
-        let Some(why) = self.refuses(&place).await else { return self.found(id) };
+        let Some(reason) = self.connection_refused(&address).await else { return self.clear_suspicion(id) };
         if let Some(leader) = leader.filter(|_| !leads) {
-            tracing::debug!("node {id}, the controller, has ended: {why}");
+            tracing::debug!("node {id}, the controller, has ended: {reason}");
             // Where that comes too late another one leads already.
-            let _ = self.quorum.gone(&leader).await;
+            let _ = self.quorum.report_dead_leader(&leader).await;
             return;
         }
         if !leads {
@@ -259,7 +259,7 @@ impl Cluster {
             let decision = controller.died(image, id, epoch);
             // Each of its connections is a reason to look.
             if !decision.records.is_empty() {
-                tracing::warn!("broker {id} has ended: {why}");
+                tracing::warn!("broker {id} has ended: {reason}");
             }
             decision
         });
@@ -268,17 +268,17 @@ impl Cluster {
     }
 
     /// Why it is certain that nobody listens there; None where it is not.
-    pub(super) async fn refuses(&self, place: &Place) -> Option<String> {
+    pub(super) async fn connection_refused(&self, address: &NodeAddress) -> Option<String> {
         // The first try may only find that the old connection has ended.
         for _ in 0..2 {
             match self
                 .links
-                .ask(place, Lane::Control, &ApiVersionsRequest::default(), 0, LOOK_WAIT)
+                .request(address, Lane::Control, &ApiVersionsRequest::default(), 0, PROBE_TIMEOUT)
                 .await
             {
                 Err(LinkError::Lost(_)) => {}
-                Err(LinkError::Refused(why)) => return Some(why),
-                Ok(_) | Err(LinkError::Stranger(_)) => return None,
+                Err(LinkError::Refused(reason)) => return Some(reason),
+                Ok(_) | Err(LinkError::Authentication(_)) => return None,
             }
         }
         None

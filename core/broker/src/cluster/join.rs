@@ -10,10 +10,10 @@ mod prepare;
 mod probe;
 mod seed_server;
 
-pub(super) use admit::{belongs, take_part};
+pub(super) use admit::{is_admitted, request_admission};
 pub(super) use concurrent::Concurrent;
 pub(crate) use messages::{
-    Applicant, JoinRequest, JoinResponse, Moved, addresses, inter_broker, member, shared_settings,
+    Applicant, JoinRequest, JoinResponse, AddressChanges, addresses, inter_broker, member, shared_settings,
 };
 pub(crate) use prepare::{CONFLICT_FILE, adopt_node_id, block_on, new_token, prepare, token};
 pub(crate) use probe::{copy_refusal, find_running};

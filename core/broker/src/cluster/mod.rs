@@ -12,78 +12,78 @@
 //! It stands on `local` and `contact`, and tells `shards` and `replication` what this node leads. A
 //! [`Cluster`] derefs to its [`Contact`].
 
-pub(crate) mod ask;
+pub(crate) mod controller_client;
 pub(crate) mod ca;
 pub(crate) mod certificate;
 pub mod controller;
-pub mod internal;
+pub mod internal_topics;
 pub(crate) mod join;
 pub mod kafka;
-mod life;
+mod heartbeat;
 mod membership;
-mod places;
-mod presence;
-mod repair;
+mod dir_assignments;
+mod liveness;
+mod replica_repair;
 mod roles;
-mod room;
+mod disk_full;
 pub(crate) mod rotation;
-mod touch;
-mod voter;
+mod isolation;
+mod publisher;
 pub(crate) mod voters;
 
-pub use crate::contact::{Contact, hello, keepers, links};
-pub use crate::dial::{Dial, Sockets};
-pub use crate::listeners::Spot;
+pub use crate::inter_broker::{ClusterChannel, handshake, quorum, links};
+pub use crate::dial::{Dialer, TcpDialer};
+pub use crate::listeners::AdvertisedEndpoint;
 pub(crate) use membership::Membership;
 
 /// The cluster's secret, and its file in a data directory.
 pub mod secret {
-    pub use crate::contact::secret::*;
-    pub use crate::contact::secret_file::{keep, make, read, token};
+    pub use crate::inter_broker::secret::*;
+    pub use crate::inter_broker::secret_file::{store, read_or_create, read, token};
 }
 
 use crate::blocking::Blocking;
-use crate::look::{bounds, quorum_error};
-use crate::replication::Replication;
-use controller::Lead;
+use crate::preflight::{metadata_log_limits, quorum_error};
+use crate::replication::ReplicaManager;
+use controller::ActiveController;
 use kafka::takeover;
-use keepers::{Keepers, Observer};
-use links::Links;
+use quorum::{MetadataQuorum, Observer};
+use links::ConnectionPool;
 use parking_lot::Mutex;
-use presence::Presence;
+use liveness::Liveness;
 use std::ops::Deref;
 use std::sync::Arc;
 use tokio::task::JoinHandle;
-use touch::Touch;
-pub(crate) use voter::Ours;
+use isolation::IsolationDetector;
+pub(crate) use publisher::MetadataPublisher;
 use wellhead_base::{Code, Error, Result, TopicId};
 use wellhead_quorum::{Member, Options, Quorum, Times, begun};
 
 /// See the module.
 pub struct Cluster {
-    contact: Arc<Contact>,
+    channel: Arc<ClusterChannel>,
     /// Kafka's id of the directory with the metadata.
     pub directory: TopicId,
-    pub replication: Replication,
+    pub replication: ReplicaManager,
     /// What only the quorum's leader has.
-    pub lead: tokio::sync::Mutex<Option<Lead>>,
-    touch: Touch,
-    presence: Presence,
+    pub active_controller: tokio::sync::Mutex<Option<ActiveController>>,
+    isolation: IsolationDetector,
+    liveness: Liveness,
     /// Members as the metadata have them, and where they said that they are now.
-    moved: Mutex<Vec<(Member, Vec<Spot>)>>,
+    pending_addresses: Mutex<Vec<(Member, Vec<AdvertisedEndpoint>)>>,
     tasks: Mutex<Vec<JoinHandle<()>>>,
 }
 
 impl Deref for Cluster {
-    type Target = Contact;
-    fn deref(&self) -> &Contact {
-        &self.contact
+    type Target = ClusterChannel;
+    fn deref(&self) -> &ClusterChannel {
+        &self.channel
     }
 }
 
 /// Whether this program can be part of a cluster; a node finds out before anything is changed for
 /// it.
-pub(crate) fn possible() -> Result<()> {
+pub(crate) fn check_supported() -> Result<()> {
     Quorum::possible().map_err(|e| Error::new(Code::NOT_IMPLEMENTED, e.to_string()))
 }
 
@@ -91,17 +91,17 @@ impl Cluster {
     /// Makes the node a broker under Apache Kafka's controllers.
     async fn under_kafka(membership: &Arc<Membership>) -> Result<Arc<Cluster>> {
         let local = &membership.local;
-        let keepers =
-            Keepers::Kafkas(Observer::open(membership, Links::under_kafka(local)?).await?);
-        local.blocking.in_place(|| takeover::forget(local))?;
-        Ok(Self::of(membership, Links::under_kafka(local)?, keepers))
+        let quorum =
+            MetadataQuorum::Kafka(Observer::open(membership, ConnectionPool::under_kafka(local)?).await?);
+        local.blocking.in_place(|| takeover::delete_snapshots(local))?;
+        Ok(Self::of(membership, ConnectionPool::under_kafka(local)?, quorum))
     }
 
     /// Makes the node a member, with what its directory says of the quorum. `me` is how the others
     /// reach it. Nothing is registered yet: see [`Self::start`].
     pub(crate) async fn open(membership: &Arc<Membership>, me: Member) -> Result<Arc<Cluster>> {
         let local = &membership.local;
-        if local.dirs.of_member() {
+        if local.dirs.is_member() {
             return Self::open_quorum(membership, me).await;
         }
         // The first join. Once the quorum has its snapshot, the next start discards whatever this
@@ -121,7 +121,7 @@ impl Cluster {
         let local = &membership.local;
         let failed = |e| quorum_error(&e);
         let (dir, _) = local.dirs.metadata();
-        let ours = || Arc::new(Ours(Arc::downgrade(membership)));
+        let publisher = || Arc::new(MetadataPublisher(Arc::downgrade(membership)));
         let options = Options {
             me: me.clone(),
             disk: local.metadata.disk().clone(),
@@ -133,16 +133,16 @@ impl Cluster {
             seed: local.rng.lock().next_u64(),
             dir: dir.clone(),
             metadata: local.metadata.log().clone(),
-            image: ours(),
-            peers: ours(),
+            image: publisher(),
+            peers: publisher(),
             times: Times {
-                snapshot_bytes: bounds(&local.config).snapshot_bytes,
+                snapshot_bytes: metadata_log_limits(&local.config).snapshot_bytes,
                 // A controller must notice that it is unreachable before a session expires.
                 probe_ms: (local.config.int("broker.session.timeout.ms") / 6).max(50) as u64,
                 ..Times::default()
             },
         };
-        let from = local.config.takes_over;
+        let from = local.config.takeover_snapshot;
         if let Some(end) = from {
             takeover::restore(membership, end).await?;
         }
@@ -158,25 +158,25 @@ impl Cluster {
             local.blocking.in_place(|| Quorum::begin(&options, from)).map_err(failed)?;
         }
         let quorum = Quorum::open(options).await.map_err(failed)?;
-        Ok(Self::of(membership, Links::new(local)?, Keepers::Ours(quorum)))
+        Ok(Self::of(membership, ConnectionPool::new(local)?, MetadataQuorum::Native(quorum)))
     }
 
-    fn of(membership: &Arc<Membership>, links: Links, quorum: Keepers) -> Arc<Cluster> {
+    fn of(membership: &Arc<Membership>, links: ConnectionPool, quorum: MetadataQuorum) -> Arc<Cluster> {
         let local = &membership.local;
         let cluster = Arc::new(Cluster {
-            contact: Arc::new(Contact::new(local, links, quorum)),
+            channel: Arc::new(ClusterChannel::new(local, links, quorum)),
             directory: local.dirs.metadata().1,
-            replication: Replication::new(Arc::downgrade(local)),
-            lead: tokio::sync::Mutex::default(),
-            touch: Touch::new(local.clock.mono_ms()),
-            presence: Presence::new(membership.starting().then(|| local.clock.mono_ms())),
-            moved: Mutex::default(),
+            replication: ReplicaManager::new(Arc::downgrade(local)),
+            active_controller: tokio::sync::Mutex::default(),
+            isolation: IsolationDetector::new(local.clock.mono_ms()),
+            liveness: Liveness::new(membership.starting().then(|| local.clock.mono_ms())),
+            pending_addresses: Mutex::default(),
             tasks: Mutex::default(),
         });
-        local.config.changed(&local.metadata.image());
+        local.config.apply_dynamic(&local.metadata.image());
         membership.set_cluster(cluster.clone());
-        roles::all(membership);
-        cluster.tasks.lock().push(repair::spawn(membership));
+        roles::assign_all(membership);
+        cluster.tasks.lock().push(replica_repair::spawn(membership));
         cluster
     }
 
@@ -187,7 +187,7 @@ impl Cluster {
         if !local.config.kafka_controllers.is_empty() {
             return Self::under_kafka(membership).await.map(drop);
         }
-        let me = join::member(local.node_id(), local.directory_id, &local.spots());
+        let me = join::member(local.node_id(), local.directory_id, &local.endpoints());
         Self::open(membership, me).await.map(drop)
     }
 
@@ -196,12 +196,12 @@ impl Cluster {
     pub(crate) fn start(self: &Arc<Self>) {
         let Some(local) = self.local.upgrade() else { return };
         let _context = local.runtime.enter();
-        self.replication.start(&self.contact);
-        let life = local.runtime.spawn(life::live(Arc::downgrade(self)));
-        let watch = local.runtime.spawn(touch::watch(Arc::downgrade(self)));
-        self.tasks.lock().extend([life, watch]);
-        if !self.quorum.kafkas() {
-            self.tasks.lock().push(self.keep_time());
+        self.replication.start(&self.channel);
+        let heartbeats = local.runtime.spawn(heartbeat::run(Arc::downgrade(self)));
+        let watch = local.runtime.spawn(isolation::watch(Arc::downgrade(self)));
+        self.tasks.lock().extend([heartbeats, watch]);
+        if !self.quorum.is_kafka() {
+            self.tasks.lock().push(self.spawn_controller_ticks());
         }
     }
 
@@ -211,8 +211,8 @@ impl Cluster {
     }
 
     /// Before the orderly end, while clients are still served: others take over.
-    pub(crate) async fn hand_over(&self) {
-        life::hand_over(self).await;
+    pub(crate) async fn controlled_shutdown(&self) {
+        heartbeat::controlled_shutdown(self).await;
     }
 
     /// The orderly end: what this node led others lead by now ([`Self::hand_over`]).
@@ -220,12 +220,12 @@ impl Cluster {
         self.tasks.lock().drain(..).for_each(|t| t.abort());
         self.replication.stop();
         self.quorum.close().await;
-        if self.quorum.kafkas()
+        if self.quorum.is_kafka()
             && self.applied() >= 0
             && let Some(local) = self.local.upgrade()
         {
             let kept =
-                local.blocking.in_place(|| takeover::keep(&local, self.quorum.status().term));
+                local.blocking.in_place(|| takeover::save_snapshot(&local, self.quorum.status().term));
             let _ = kept
                 .inspect_err(|e| tracing::warn!("the metadata are not kept for a takeover: {e}"));
         }

@@ -4,7 +4,7 @@
 
 use super::Membership;
 use crate::config::{rules, warn_of_overruled_settings};
-use crate::local::Local;
+use crate::local::LocalNode;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use wellhead_base::TopicId;
@@ -19,18 +19,18 @@ type Removed = (Arc<str>, TopicId, usize);
 
 /// What a partition's replica here must know. Nobody leads as long as this life of the broker is
 /// not registered: what the metadata say of it is about an earlier one, and others may lead since.
-fn role(local: &Local, image: &Image, topic: &Topic, partition: i32) -> Option<Role> {
+fn role(local: &LocalNode, image: &Image, topic: &Topic, partition: i32) -> Option<Role> {
     let mut role = image.role_under(topic, partition, &rules(&local.config, image, topic))?;
-    let ours = image.node(local.node_id()).is_some_and(|b| b.incarnation == local.incarnation);
+    let registered = image.node(local.node_id()).is_some_and(|b| b.incarnation == local.incarnation);
     // A founder goes on leading; a member that replays the founder's past does not.
-    if !ours && (local.dirs.of_member() || !image.alone()) {
+    if !registered && (local.dirs.is_member() || !image.alone()) {
         role.leader = -1;
     }
     Some(role)
 }
 
 /// The topics that this node knows and `next` does not have any more.
-pub(super) fn gone(local: &Local, next: &Image) -> Vec<Removed> {
+pub(super) fn deleted_topics(local: &LocalNode, next: &Image) -> Vec<Removed> {
     let image = local.metadata.image();
     let gone = image.topics().filter(|t| next.topic_by_id(t.id).is_none());
     gone.map(|t| (t.name.clone(), t.id, t.partitions.len())).collect()
@@ -38,7 +38,7 @@ pub(super) fn gone(local: &Local, next: &Image) -> Vec<Removed> {
 
 /// The partitions that the records make and of which this node gets a replica, with their topics'
 /// ids.
-pub(super) fn new_here(local: &Local, records: &[Record]) -> Vec<(String, i32, TopicId)> {
+pub(super) fn new_local_replicas(local: &LocalNode, records: &[Record]) -> Vec<(String, i32, TopicId)> {
     let image = local.metadata.image();
     let mut names: HashMap<TopicId, &str> = HashMap::new();
     let mut new = Vec::new();
@@ -61,7 +61,7 @@ pub(super) fn new_here(local: &Local, records: &[Record]) -> Vec<(String, i32, T
 /// Puts aside the files of partitions that moved to other nodes, or were deleted, while this one
 /// was away. To be called once it has caught up: before that it might know an assignment that is
 /// over. Blocks on the disk.
-pub(super) fn tidy(local: &Local) {
+pub(super) fn remove_stray_replicas(local: &LocalNode) {
     let me = local.node_id();
     let unwanted = {
         let image = local.metadata.image();
@@ -74,7 +74,7 @@ pub(super) fn tidy(local: &Local) {
             };
             topic == METADATA_TOPIC || topic == QUORUM_TOPIC || held()
         };
-        local.dirs.unwanted(&**local.metadata.disk(), wanted)
+        local.dirs.find_strays(&**local.metadata.disk(), wanted)
     };
     if unwanted.is_empty() {
         return;
@@ -84,15 +84,15 @@ pub(super) fn tidy(local: &Local) {
          are put aside",
         unwanted.len()
     );
-    if let Err(e) = local.dirs.clear(&unwanted) {
+    if let Err(e) = local.dirs.set_aside(&unwanted) {
         tracing::warn!("files of partitions that are not this node's any more stay: {e}");
     }
 }
 
 /// Tells every partition of this node its role.
-pub(super) fn all(membership: &Membership) {
+pub(super) fn assign_all(membership: &Membership) {
     if let Some(cluster) = membership.cluster() {
-        cluster.registered(&membership.local.metadata.image());
+        cluster.brokers_changed(&membership.local.metadata.image());
     }
     let keys = membership
         .local
@@ -101,11 +101,11 @@ pub(super) fn all(membership: &Membership) {
         .topics()
         .flat_map(|t| (0..t.partitions.len() as i32).map(|p| (t.id, p)))
         .collect();
-    tell(membership, &keys);
+    assign(membership, &keys);
 }
 
 /// Tells those partitions of this node that the records may concern.
-pub(super) fn changed(membership: &Membership, records: &[Record]) {
+pub(super) fn assign_changed(membership: &Membership, records: &[Record]) {
     let mut keys: BTreeSet<Key> = BTreeSet::new();
     {
         let local = &membership.local;
@@ -136,7 +136,7 @@ pub(super) fn changed(membership: &Membership, records: &[Record]) {
             }
         }
         if let Some(cluster) = membership.cluster().filter(|_| !brokers.is_empty()) {
-            cluster.registered(&image);
+            cluster.brokers_changed(&image);
         }
         if everything && local.is_current(&image) {
             warn_of_overruled_settings(&local.config, &image);
@@ -154,13 +154,13 @@ pub(super) fn changed(membership: &Membership, records: &[Record]) {
             }
         }
     }
-    tell(membership, &keys);
+    assign(membership, &keys);
 }
 
-pub(super) fn tell(membership: &Membership, keys: &BTreeSet<Key>) {
+pub(super) fn assign(membership: &Membership, keys: &BTreeSet<Key>) {
     let Membership { local, shards, .. } = membership;
     let (me, now_ms) = (local.node_id(), local.clock.mono_ms());
-    let mut mine = Vec::new();
+    let mut assigned = Vec::new();
     let _assigning = local.assigning.lock();
     let current = local.is_current(&local.metadata.image());
     let mut config: Option<(TopicId, LogConfig)> = None;
@@ -195,7 +195,7 @@ pub(super) fn tell(membership: &Membership, keys: &BTreeSet<Key>) {
         match local.partition_by_id(*id, *partition) {
             Ok(p) => {
                 let (leads, epoch) = (role.leader == me, role.leader_epoch);
-                let as_before = p.leads().is_ok() == leads && p.leader_epoch() == epoch;
+                let as_before = p.check_leader().is_ok() == leads && p.leader_epoch() == epoch;
                 // The log and its role must agree on durability, also after a snapshot.
                 if let Some((_, config)) = &config {
                     p.log.set_config(config.clone());
@@ -211,13 +211,13 @@ pub(super) fn tell(membership: &Membership, keys: &BTreeSet<Key>) {
                         shards.left(*partition);
                     }
                 }
-                mine.push((*id, *partition));
+                assigned.push((*id, *partition));
             }
             Err(_) if !current => {}
             Err(code) => tracing::error!("{name}-{partition} cannot take part: {code}"),
         }
     }
     if let Some(cluster) = membership.cluster() {
-        cluster.replication.changed(&mine);
+        cluster.replication.changed(&assigned);
     }
 }

@@ -5,11 +5,11 @@
 pub(crate) mod coordinator;
 
 use super::Membership;
-use crate::contact::hello::Me;
-use crate::contact::secret::{Secret, Token};
-use crate::contact::secret_file;
-use crate::local::Local;
-use crate::security::rights::is_operator;
+use crate::inter_broker::handshake::NodeCredentials;
+use crate::inter_broker::secret::{Secret, Token};
+use crate::inter_broker::secret_file;
+use crate::local::LocalNode;
+use crate::security::authorizer::is_operator;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::time::Instant;
@@ -46,7 +46,7 @@ pub(crate) fn apply(membership: &Membership, phase: Phase, sealed: &str) -> Resu
     let _applying = APPLYING.lock();
     let local = &membership.local;
     let dir = local.dirs.metadata().0.path();
-    let load = || Me::load(local)?.ok_or_else(|| secret_file::missing(dir));
+    let load = || NodeCredentials::load(local)?.ok_or_else(|| secret_file::missing(dir));
     let me = load()?;
     let new = Secret::from_text(&me.unseal(phase.purpose(), sealed)?)
         .ok_or_else(|| Error::invalid_arg("the new secret is malformed"))?;
@@ -57,7 +57,7 @@ pub(crate) fn apply(membership: &Membership, phase: Phase, sealed: &str) -> Resu
             secret_file::begin_rotation(dir, &me.secret, &new)?;
         }
         Phase::Activate if target(&me).unwrap_or(&me.secret) == &new => {
-            secret_file::keep(dir, &Token { secret: new, cluster: me.cluster })?;
+            secret_file::store(dir, &Token { secret: new, cluster: me.cluster })?;
         }
         Phase::Retire if me.secret == new && target(&me).is_none_or(|t| *t == new) => {
             secret_file::end_rotation(dir)?;
@@ -65,7 +65,7 @@ pub(crate) fn apply(membership: &Membership, phase: Phase, sealed: &str) -> Resu
         _ => return Err(Error::invalid_arg("another rotation is under way")),
     }
     if let Some(cluster) = membership.cluster() {
-        cluster.links.set_me(load()?);
+        cluster.links.set_credentials(load()?);
     }
     if phase == Phase::Retire {
         let now = Instant::now();
@@ -79,13 +79,13 @@ pub(crate) fn apply(membership: &Membership, phase: Phase, sealed: &str) -> Resu
 }
 
 /// The new secret of the rotation that is under way.
-fn target(me: &Me) -> Option<&Secret> {
+fn target(me: &NodeCredentials) -> Option<&Secret> {
     let alternate = me.alternate.as_ref()?;
     Some(if alternate.rotations_since(&me.secret) > Some(0) { alternate } else { &me.secret })
 }
 
 /// Whether the connection may have authenticated with a secret that has since been retired.
-pub(crate) fn is_revoked(local: &Local, peer: &Peer) -> bool {
+pub(crate) fn is_revoked(local: &LocalNode, peer: &Peer) -> bool {
     local.secret_retired.get().is_some_and(|retired| {
         matches!(peer.remote, Endpoint::Tcp(_))
             && peer.accepted <= *retired.lock()
@@ -94,8 +94,8 @@ pub(crate) fn is_revoked(local: &Local, peer: &Peer) -> bool {
 }
 
 /// Blocks on the disk.
-pub(crate) fn warn_if_unfinished(local: &Local) {
-    if Me::load(local).is_ok_and(|me| me.is_some_and(|me| me.alternate.is_some())) {
+pub(crate) fn warn_if_unfinished(local: &LocalNode) {
+    if NodeCredentials::load(local).is_ok_and(|me| me.is_some_and(|me| me.alternate.is_some())) {
         tracing::warn!(
             "a rotation of the cluster secret is unfinished, so the old secret is still accepted: \
              run `wellhead cluster token --rotate` on this node"

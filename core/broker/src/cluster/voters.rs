@@ -6,7 +6,7 @@
 //!
 //! Invariant: no change leaves fewer voters that are there than before it.
 
-use crate::contact::keepers::Keepers;
+use crate::inter_broker::quorum::MetadataQuorum;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::task::JoinHandle;
@@ -15,53 +15,53 @@ use wellhead_state::image::Image;
 
 /// What the node that leads knows of the voters.
 #[derive(Default)]
-pub(super) struct Voters {
+pub(super) struct VoterManager {
     /// Since when each one has been away, by the clock that never goes back.
-    away: BTreeMap<i32, i64>,
+    absent_since_ms: BTreeMap<i32, i64>,
     racks: BTreeMap<i32, String>,
     changing: Option<JoinHandle<()>>,
 }
 
 /// Other voters than now.
 #[derive(Debug, PartialEq, Eq)]
-struct Change {
+struct VoterChange {
     voters: Vec<Member>,
     /// Who has been away for too long, and who votes in its place.
     replaced: Option<(i32, i32)>,
 }
 
-impl Voters {
+impl VoterManager {
     /// Voters are spread over as many racks as there are.
-    pub fn note_racks(&mut self, image: &Image) {
+    pub fn update_racks(&mut self, image: &Image) {
         self.racks = image.nodes().filter_map(|b| Some((b.id, b.rack.clone()?))).collect();
     }
 
     /// To be called now and then; `there` are the nodes that take part, and `asked` is how many
     /// shall vote.
-    pub fn look(
+    pub fn reconcile(
         &mut self,
-        quorum: &Arc<Keepers>,
+        quorum: &Arc<MetadataQuorum>,
         now_ms: i64,
-        patience_ms: i64,
-        asked: usize,
-        there: &BTreeSet<i32>,
+        absence_max_ms: i64,
+        configured: usize,
+        active: &BTreeSet<i32>,
     ) {
         let status = quorum.status();
-        let gone = self.gone(&status, now_ms, patience_ms, there);
+        let expired = self.expired_voters(&status, now_ms, absence_max_ms, active);
         if self.changing.as_ref().is_some_and(|c| !c.is_finished()) {
             return;
         }
-        let Some(Change { voters, replaced }) = next(&status, asked, there, &gone, &self.racks)
+        let Some(VoterChange { voters, replaced }) = next_change(&status, configured, active, &expired, &self.racks)
         else {
             return;
         };
         let quorum = quorum.clone();
         self.changing = Some(tokio::spawn(async move {
-            match (quorum.change(voters).await, replaced) {
+            match (quorum.change_voters(voters).await, replaced) {
                 (Ok(()), Some((old, new))) => tracing::warn!(
                     "node {old}, which votes on the cluster's metadata, has been away for {} s: \
                      node {new} votes in its place",
-                    patience_ms / 1_000
+                    absence_max_ms / 1_000
                 ),
                 (Ok(()), None) => {}
                 (Err(e), _) => tracing::debug!("the voters stay as they are for now: {e}"),
@@ -70,48 +70,48 @@ impl Voters {
     }
 
     /// The voters that have been away for longer than that.
-    fn gone(
+    fn expired_voters(
         &mut self,
         status: &Status,
         now_ms: i64,
-        patience_ms: i64,
-        there: &BTreeSet<i32>,
+        absence_max_ms: i64,
+        active: &BTreeSet<i32>,
     ) -> BTreeSet<i32> {
         let leader = status.leader.as_ref().map(|l| l.node_id);
         let away: BTreeSet<i32> = status
             .voters
             .iter()
             .map(|v| v.node_id)
-            .filter(|v| !there.contains(v) && Some(*v) != leader)
+            .filter(|v| !active.contains(v) && Some(*v) != leader)
             .collect();
-        self.away.retain(|id, _| away.contains(id));
+        self.absent_since_ms.retain(|id, _| away.contains(id));
         for id in away {
-            self.away.entry(id).or_insert(now_ms);
+            self.absent_since_ms.entry(id).or_insert(now_ms);
         }
-        self.away
+        self.absent_since_ms
             .iter()
-            .filter(|(_, since)| now_ms - **since > patience_ms)
+            .filter(|(_, since)| now_ms - **since > absence_max_ms)
             .map(|(id, _)| *id)
             .collect()
     }
 }
 
 /// Takes out a member; if it votes, a node to spare has its vote before it goes.
-pub(crate) async fn let_go(
-    quorum: &Keepers,
+pub(crate) async fn remove_member(
+    quorum: &MetadataQuorum,
     member: &Member,
-    there: &BTreeSet<i32>,
+    active: &BTreeSet<i32>,
 ) -> Result<(), Refused> {
-    if let Some(voters) = replaced(&quorum.status(), member, there) {
-        quorum.change(voters).await?;
+    if let Some(voters) = replaced(&quorum.status(), member, active) {
+        quorum.change_voters(voters).await?;
     }
     quorum.remove(member).await
 }
 
 /// The voters with another node in the place of `member`. None: it does not vote, or there is no
 /// other.
-fn replaced(status: &Status, member: &Member, there: &BTreeSet<i32>) -> Option<Vec<Member>> {
-    let spare = status.learners.iter().find(|m| there.contains(&m.node_id) && *m != member)?;
+fn replaced(status: &Status, member: &Member, active: &BTreeSet<i32>) -> Option<Vec<Member>> {
+    let spare = status.learners.iter().find(|m| active.contains(&m.node_id) && *m != member)?;
     let mut voters = status.voters.clone();
     voters.iter_mut().find(|v| *v == member)?.clone_from(spare);
     Some(voters)
@@ -119,24 +119,24 @@ fn replaced(status: &Status, member: &Member, there: &BTreeSet<i32>) -> Option<V
 
 /// How many of so many nodes vote: an odd number, since of two or four voters more would be needed
 /// and not one more may die.
-fn wanted(nodes: usize, asked: usize) -> usize {
-    let most = nodes.min(asked).max(1);
+fn voter_count(nodes: usize, configured: usize) -> usize {
+    let most = nodes.min(configured).max(1);
     most - (most + 1) % 2
 }
 
-fn next(
+fn next_change(
     status: &Status,
-    asked: usize,
-    there: &BTreeSet<i32>,
-    gone: &BTreeSet<i32>,
+    configured: usize,
+    active: &BTreeSet<i32>,
+    expired: &BTreeSet<i32>,
     racks: &BTreeMap<i32, String>,
-) -> Option<Change> {
+) -> Option<VoterChange> {
     if !status.leads || status.changing {
         return None;
     }
-    let wanted = wanted(status.members().count(), asked);
+    let wanted = voter_count(status.members().count(), configured);
     let leads = |m: &Member| status.leader.as_ref().is_some_and(|l| l.node_id == m.node_id);
-    let up = |m: &Member| there.contains(&m.node_id);
+    let up = |m: &Member| active.contains(&m.node_id);
     // How many of the voters are in this member's rack.
     let sharing = |voters: &[Member], m: &Member| {
         voters.iter().filter(|v| racks.get(&v.node_id) == racks.get(&m.node_id)).count()
@@ -158,9 +158,9 @@ fn next(
         while voters.len() < wanted {
             voters.push(spare(&voters)?);
         }
-        return Some(Change { voters, replaced: None });
+        return Some(VoterChange { voters, replaced: None });
     }
-    let absent = voters.iter().position(|v| gone.contains(&v.node_id));
+    let absent = voters.iter().position(|v| expired.contains(&v.node_id));
     let at = absent.or_else(|| dispensable(&voters).filter(|_| voters.iter().all(up)))?;
     let old = voters.remove(at);
     let new = spare(&voters)?;
@@ -169,7 +169,7 @@ fn next(
     }
     let replaced = absent.map(|_| (old.node_id, new.node_id));
     voters.insert(at, new);
-    Some(Change { voters, replaced })
+    Some(VoterChange { voters, replaced })
 }
 
 #[cfg(test)]
@@ -196,15 +196,15 @@ mod tests {
             failed: None,
         }
     }
-    fn chosen(status: &Status, there: &[i32], gone: &[i32]) -> Option<Vec<i32>> {
-        chosen_of(3, status, there, gone)
+    fn chosen(status: &Status, active: &[i32], expired: &[i32]) -> Option<Vec<i32>> {
+        chosen_of(3, status, active, expired)
     }
-    fn chosen_of(asked: usize, status: &Status, there: &[i32], gone: &[i32]) -> Option<Vec<i32>> {
-        let change = next(
+    fn chosen_of(configured: usize, status: &Status, active: &[i32], expired: &[i32]) -> Option<Vec<i32>> {
+        let change = next_change(
             status,
-            asked,
-            &there.iter().copied().collect(),
-            &gone.iter().copied().collect(),
+            configured,
+            &active.iter().copied().collect(),
+            &expired.iter().copied().collect(),
             &BTreeMap::new(),
         )?;
         Some(change.voters.iter().map(|v| v.node_id).collect())
@@ -215,7 +215,7 @@ mod tests {
         let racks = (1..).zip(["a", "a", "b", "b", "c"].map(String::from)).collect();
         let chosen = |voters: &[i32], learners: &[i32]| {
             let change =
-                next(&status(voters, learners), 3, &(1..=5).collect(), &[].into(), &racks)?;
+                next_change(&status(voters, learners), 3, &(1..=5).collect(), &[].into(), &racks)?;
             Some(change.voters.iter().map(|v| v.node_id).collect::<Vec<_>>())
         };
         assert_eq!(chosen(&[1], &[2, 3, 4, 5]), Some(vec![1, 3, 5]));
@@ -258,7 +258,7 @@ mod tests {
             chosen_of(3, &status(&[5, 1, 2, 3, 4], &[]), &[1, 2, 3, 4, 5], &[]),
             Some(vec![5, 1, 2])
         );
-        assert_eq!([1, 2, 3, 4, 5, 9].map(|nodes| wanted(nodes, 5)), [1, 1, 3, 3, 5, 5]);
+        assert_eq!([1, 2, 3, 4, 5, 9].map(|nodes| voter_count(nodes, 5)), [1, 1, 3, 3, 5, 5]);
     }
 
     #[test]
@@ -268,15 +268,15 @@ mod tests {
         assert_eq!(chosen(&four, &[1, 2, 4], &[3]), Some(vec![1, 2, 4]));
         assert_eq!(chosen(&four, &[1, 2], &[3]), None, "the other one is not there either");
         assert_eq!(chosen(&status(&[1, 2, 3], &[]), &[1, 2], &[3]), None);
-        let change = next(&four, 3, &[1, 2, 4].into(), &[3].into(), &BTreeMap::new()).unwrap();
+        let change = next_change(&four, 3, &[1, 2, 4].into(), &[3].into(), &BTreeMap::new()).unwrap();
         assert_eq!(change.replaced, Some((3, 4)));
     }
 
     #[test]
     fn who_is_taken_out_leaves_its_vote_to_a_node_to_spare() {
         let five = status(&[1, 2, 3], &[4, 5]);
-        let without = |id: i32, there: &[i32]| {
-            let voters = replaced(&five, &member(id), &there.iter().copied().collect())?;
+        let without = |id: i32, active: &[i32]| {
+            let voters = replaced(&five, &member(id), &active.iter().copied().collect())?;
             Some(voters.iter().map(|v| v.node_id).collect::<Vec<_>>())
         };
         assert_eq!(without(2, &[1, 3, 4, 5]), Some(vec![1, 4, 3]));
@@ -286,13 +286,13 @@ mod tests {
 
     #[test]
     fn an_absence_counts_from_when_it_began_without_a_break() {
-        let (mut voters, four) = (Voters::default(), status(&[1, 2, 3], &[4]));
-        let mut gone =
-            |now, there: &[i32]| voters.gone(&four, now, 100, &there.iter().copied().collect());
-        assert_eq!(gone(0, &[1, 2, 4]), [].into());
-        assert_eq!(gone(90, &[1, 2, 3, 4]), [].into());
-        assert_eq!(gone(101, &[2, 4]), [].into(), "the leader itself does not count");
-        assert_eq!(gone(201, &[2, 4]), [].into());
-        assert_eq!(gone(202, &[2, 4]), [3].into());
+        let (mut voters, four) = (VoterManager::default(), status(&[1, 2, 3], &[4]));
+        let mut expired =
+            |now, active: &[i32]| voters.expired_voters(&four, now, 100, &active.iter().copied().collect());
+        assert_eq!(expired(0, &[1, 2, 4]), [].into());
+        assert_eq!(expired(90, &[1, 2, 3, 4]), [].into());
+        assert_eq!(expired(101, &[2, 4]), [].into(), "the leader itself does not count");
+        assert_eq!(expired(201, &[2, 4]), [].into());
+        assert_eq!(expired(202, &[2, 4]), [3].into());
     }
 }

@@ -96,19 +96,19 @@ pub fn broker_synonyms(config: &Config, image: &Image, p: &'static Property) -> 
 
 /// The text of a broker property that may be changed while the node runs, as it is at the moment.
 /// `name` must be in the table.
-pub fn text_now(config: &Config, image: &Image, name: &str) -> String {
+pub fn dynamic_text(config: &Config, image: &Image, name: &str) -> String {
     let property = broker::find(name).expect("it is in the table");
     broker_synonyms(config, image, property).into_iter().next().map(|s| s.value).unwrap_or_default()
 }
 
 /// The same as a whole number; -1 where it has none.
-pub fn int_now(config: &Config, image: &Image, name: &str) -> i64 {
-    text_now(config, image, name).parse().unwrap_or(-1)
+pub fn dynamic_int(config: &Config, image: &Image, name: &str) -> i64 {
+    dynamic_text(config, image, name).parse().unwrap_or(-1)
 }
 
 /// The same of a number of milliseconds.
-pub fn millis_now(config: &Config, image: &Image, name: &str) -> std::time::Duration {
-    std::time::Duration::from_millis(int_now(config, image, name).max(0) as u64)
+pub fn dynamic_millis(config: &Config, image: &Image, name: &str) -> std::time::Duration {
+    std::time::Duration::from_millis(dynamic_int(config, image, name).max(0) as u64)
 }
 
 /// Hours or minutes as milliseconds; -1 (no limit) stays.
@@ -156,7 +156,7 @@ pub fn log_config(config: &Config, image: &Image, topic: Option<&Topic>) -> LogC
         log_append_time: text("message.timestamp.type") == "LogAppendTime",
         timestamp_before_max_ms: int("message.timestamp.before.max.ms").max(0),
         timestamp_after_max_ms: int("message.timestamp.after.max.ms").max(0),
-        producer_id_expiration_ms: int_now(config, image, "producer.id.expiration.ms"),
+        producer_id_expiration_ms: dynamic_int(config, image, "producer.id.expiration.ms"),
         durability: if text("wellhead.durability") == "page-cache" {
             Durability::PageCache
         } else {
@@ -190,7 +190,7 @@ pub(crate) fn registration_levels(config: &Config) -> Vec<Levels> {
 pub(crate) fn warn_of_overruled_settings(config: &Config, image: &Image) {
     for name in REPLICATION_SETTINGS {
         let dynamic = image.broker_configs(Some(config.node_id)).and_then(|c| c.get(name));
-        let used = text_now(config, image, name);
+        let used = dynamic_text(config, image, name);
         if let Some(own) = dynamic.map(String::as_str).or(config.given(name))
             && own != used
             && image.nodes().len() > 1

@@ -1,7 +1,7 @@
 //! The seed list: the addresses at which a node looks for its cluster.
 
-use super::Reading;
-use crate::listeners::{self, Listener, Texts};
+use super::PropertyReader;
+use crate::listeners::{self, Listener, ListenerProperties};
 use crate::security::kafka_nodes;
 use wellhead_base::{Error, Result};
 use wellhead_net::Address;
@@ -20,8 +20,8 @@ pub(super) struct Seeds {
 
 impl Seeds {
     pub fn read(
-        read: &Reading<'_>,
-        texts: &Texts,
+        read: &PropertyReader<'_>,
+        texts: &ListenerProperties,
         listeners: &[Listener],
         inter_broker: Option<&Listener>,
     ) -> Result<Seeds> {

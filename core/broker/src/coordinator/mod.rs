@@ -11,11 +11,11 @@
 #[cfg(test)]
 mod tests;
 
-pub use crate::shards::Answered;
+pub use crate::shards::CoordinatorResult;
 
 use crate::cluster::Membership;
 use crate::commands;
-use crate::local::Local;
+use crate::local::LocalNode;
 use crate::shards::{Op, Shards, read_op};
 use futures_core::future::BoxFuture;
 use parking_lot::Mutex;
@@ -39,7 +39,7 @@ pub fn partition_of(group: &str, partitions: i32) -> i32 {
 
 /// The groups of this node.
 #[derive(Debug)]
-pub struct Coordinator {
+pub struct GroupCoordinator {
     inner: Arc<Inner>,
 }
 
@@ -58,7 +58,7 @@ impl std::fmt::Debug for Inner {
     }
 }
 
-impl Coordinator {
+impl GroupCoordinator {
     pub(crate) fn new(membership: &Arc<Membership>) -> Self {
         Self {
             inner: Arc::new(Inner {
@@ -72,14 +72,14 @@ impl Coordinator {
 
     /// Called before `start` by who knows that no client which shared a process with an earlier
     /// broker of this directory is alive: their groups do not wait for them.
-    pub fn outlives_its_clients(&self) {
+    pub fn evict_embedded_members_on_load(&self) {
         self.inner.shards.outlives_its_clients();
     }
 
     /// Called when the node is ready, on the runtime: loads what is on disk in the background and
     /// starts the driver.
-    pub fn start(&self, local: &Local) {
-        let member = self.inner.membership.upgrade().is_some_and(|m| m.member());
+    pub fn start(&self, local: &LocalNode) {
+        let member = self.inner.membership.upgrade().is_some_and(|m| m.is_member());
         self.inner.shards.start(local, member);
     }
 
@@ -114,12 +114,12 @@ impl Coordinator {
     /// Runs `f` on the group's machine, now or when it is loaded, before this returns if it can be;
     /// the machine answers under the token that `f` is given. With `create` the offsets topic is
     /// made if it is not there; without, `f` sees no groups then.
-    pub fn ask<F>(
+    pub fn write<F>(
         &self,
         group: &str,
         create: bool,
         f: F,
-    ) -> impl Future<Output = Answered<Reply>> + Send + 'static + use<F>
+    ) -> impl Future<Output = CoordinatorResult<Reply>> + Send + 'static + use<F>
     where
         F: FnOnce(&mut Groups, Now, Token, &mut Rng, &mut Effects) + Send + 'static,
     {
@@ -144,7 +144,7 @@ impl Coordinator {
         &self,
         group: &str,
         f: F,
-    ) -> impl Future<Output = Answered<T>> + Send + 'static + use<T, F>
+    ) -> impl Future<Output = CoordinatorResult<T>> + Send + 'static + use<T, F>
     where
         T: Send + 'static,
         F: FnOnce(&mut Groups, Now) -> T + Send + 'static,
@@ -158,7 +158,7 @@ impl Coordinator {
     pub fn read_all<T, F>(
         &self,
         f: F,
-    ) -> impl Future<Output = Answered<Vec<T>>> + Send + 'static + use<T, F>
+    ) -> impl Future<Output = CoordinatorResult<Vec<T>>> + Send + 'static + use<T, F>
     where
         T: Send + 'static,
         F: Fn(&mut Groups, Now) -> T + Clone + Send + 'static,
@@ -182,8 +182,8 @@ impl Coordinator {
     }
 
     /// The groups for this node's ListGroups response.
-    pub(crate) fn list(&self) -> BoxFuture<'static, Answered<Vec<Listed>>> {
-        if let Some(member) = self.inner.membership.upgrade().filter(|m| m.member()) {
+    pub(crate) fn list(&self) -> BoxFuture<'static, CoordinatorResult<Vec<Listed>>> {
+        if let Some(member) = self.inner.membership.upgrade().filter(|m| m.is_member()) {
             return Box::pin(async move { member.shards.list(&member.local).await });
         }
         let shards = self.read_all(|groups, _| groups.list().collect::<Vec<_>>());
@@ -194,7 +194,7 @@ impl Coordinator {
     pub fn ready(
         &self,
         group: &str,
-    ) -> impl Future<Output = Answered<()>> + Send + 'static + use<> {
+    ) -> impl Future<Output = CoordinatorResult<()>> + Send + 'static + use<> {
         let (sender, receiver) = oneshot::channel();
         self.inner.submit(group, true, read_op(sender, |_, _| ()));
         async move { receiver.await.unwrap_or(Err(Code::COORDINATOR_NOT_AVAILABLE)) }
@@ -245,7 +245,7 @@ impl Inner {
     fn dispatch(&self, membership: &Membership, group: &str, partitions: i32, op: Op) {
         let partition = partition_of(group, partitions);
         // Its members would keep partitions that another coordinator gives to others.
-        if membership.cluster().is_some_and(|c| c.gives_way(OFFSETS_TOPIC, partition)) {
+        if membership.cluster().is_some_and(|c| c.is_self_fenced(OFFSETS_TOPIC, partition)) {
             return op(Err(Code::COORDINATOR_NOT_AVAILABLE));
         }
         self.shards.submit(&membership.local, partition, op);

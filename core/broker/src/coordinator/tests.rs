@@ -41,7 +41,7 @@ fn the_driver_sleeps_while_timers_are_far_away() {
             }],
             ..JoinGroupRequest::default()
         };
-        let joined = coordinator.ask("g", true, move |groups, now, token, rng, fx| {
+        let joined = coordinator.write("g", true, move |groups, now, token, rng, fx| {
             groups.join(
                 now,
                 &Joining {
@@ -62,7 +62,7 @@ fn the_driver_sleeps_while_timers_are_far_away() {
             member_id: joined.member_id.clone(),
             ..SyncGroupRequest::default()
         };
-        let synced = coordinator.ask("g", false, move |groups, now, token, _, fx| {
+        let synced = coordinator.write("g", false, move |groups, now, token, _, fx| {
             groups.sync(now, token, &request, fx);
         });
         assert!(matches!(synced.await, Ok(Reply::Sync(r)) if r.error_code == 0));

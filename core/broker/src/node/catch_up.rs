@@ -36,7 +36,7 @@ impl Node {
             self.caught_up.store(true, Ordering::Release);
             return true;
         }
-        self.config.authorizer.knows_nobody(&self.metadata, &self.config.doors)
+        self.config.authorizer.is_security_disabled(&self.metadata, &self.config.listener_security)
     }
 
     /// Waits until [`Self::can_decide_access`].

@@ -30,7 +30,7 @@ impl Node {
     pub(crate) fn start_probation(&self) {
         let mut addresses = self.config.listeners.iter().flat_map(|l| &l.addresses);
         let fixed_port = addresses.any(|a| a.port() != 0);
-        if fixed_port && !self.member() && self.config.join.is_empty() && self.is_empty() {
+        if fixed_port && !self.member() && self.config.seeds.is_empty() && self.is_empty() {
             self.conflict.armed.store(true, Relaxed);
             self.conflict.probation_until_ms.store(self.clock.mono_ms() + PROBATION_MS, Relaxed);
         }
@@ -66,7 +66,7 @@ impl Node {
             return;
         }
         let dir = self.dirs.metadata().0.path();
-        let why = format!(
+        let reason = format!(
             "{caller} expects a member of its cluster at this address, but {} holds a separate \
              cluster. If this node's disk is not mounted, mount it. If it was lost, start the node \
              with an empty directory, --join and the cluster's WELLHEAD_TOKEN",
@@ -76,24 +76,24 @@ impl Node {
         if unused && self.conflict.armed.swap(false, Relaxed) {
             // A supervisor's restart must not turn it into an established node.
             let marker = dir.join(CONFLICT_FILE);
-            let why = format!(
-                "{why}. To run a separate cluster, stop the old one or use another address, and \
+            let reason = format!(
+                "{reason}. To run a separate cluster, stop the old one or use another address, and \
                  delete {}",
                 marker.display()
             );
             let written = self.blocking.in_place(|| {
                 let file = self.metadata.disk().open(&marker, OpenMode::Create)?;
-                file.write_all_at(why.as_bytes(), 0)
+                file.write_all_at(reason.as_bytes(), 0)
             });
             if let Err(e) = written {
                 tracing::warn!("cannot write {}: {e}", marker.display());
             }
-            return self.fail(Error::invalid_arg(why));
+            return self.fail(Error::invalid_arg(reason));
         }
         let now_ms = self.clock.mono_ms();
         let due = |at_ms| (now_ms >= at_ms).then_some(now_ms + WARNING_INTERVAL_MS);
         if self.conflict.next_warning_ms.fetch_update(Relaxed, Relaxed, due).is_ok() {
-            tracing::warn!("{why}");
+            tracing::warn!("{reason}");
         }
     }
 

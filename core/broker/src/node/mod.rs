@@ -12,20 +12,20 @@ mod catch_up;
 mod conflict;
 mod peers;
 
-pub use crate::local::{Local, Parts};
+pub use crate::local::{LocalNode, NodeParts};
 pub(crate) use catch_up::StaleMetadata;
 
-use crate::cluster::{Cluster, Membership, ask};
+use crate::cluster::{Cluster, Membership, controller_client};
 use crate::commands;
-use crate::coordinator::Coordinator;
-use crate::dirs::Noted;
-use crate::meters::{Metered, Meters};
-use crate::newcomers::Newcomers;
+use crate::coordinator::GroupCoordinator;
+use crate::log_dirs::ReplicaDir;
+use crate::request_metrics::{Metered, RequestMetrics};
+use crate::new_connections::NewConnections;
 use crate::partitions::Partition;
-use crate::schemas::Schemas;
-use crate::security::logins::Logins;
+use crate::schema_registry::SchemaRegistry;
+use crate::security::sasl_state::SaslExchanges;
 use crate::security::quotas::{Quota, QuotaType, Quotas};
-use crate::sessions::Sessions;
+use crate::fetch_session::FetchSessionCache;
 use crate::waiters::Waiters;
 use parking_lot::Mutex;
 use std::ops::Deref;
@@ -42,23 +42,23 @@ use wellhead_wire::ApiKey;
 
 /// See the module.
 pub struct Node {
-    pub(crate) local: Arc<Local>,
+    pub(crate) local: Arc<LocalNode>,
     pub(crate) membership: Arc<Membership>,
-    pub sessions: Mutex<Sessions>,
+    pub sessions: Mutex<FetchSessionCache>,
     /// Connections that have just come.
-    newcomers: Mutex<Newcomers>,
+    new_connections: Mutex<NewConnections>,
     /// Whether there are any, for the hot path.
-    any_newcomers: AtomicBool,
-    pub coordinator: Coordinator,
-    pub(crate) schemas: Arc<Schemas>,
+    has_new_connections: AtomicBool,
+    pub coordinator: GroupCoordinator,
+    pub(crate) schemas: Arc<SchemaRegistry>,
     /// Clients that are logging in.
-    pub logins: Logins,
+    pub sasl_exchanges: SaslExchanges,
     /// What clients took of this node.
     pub quotas: Quotas,
     /// Producer ids not given out yet: the next one, and the end of the block.
     pub(crate) producer_ids: Mutex<(i64, i64)>,
     /// What was asked of this node, and how long answers took.
-    pub meters: Meters,
+    pub meters: RequestMetrics,
     /// When it was opened, by the clock that never goes back.
     pub started_ms: i64,
     /// Partitions are being recovered in the background.
@@ -78,29 +78,29 @@ pub(crate) struct ReservedId {
 }
 
 impl Deref for Node {
-    type Target = Local;
-    fn deref(&self) -> &Local {
+    type Target = LocalNode;
+    fn deref(&self) -> &LocalNode {
         &self.local
     }
 }
 
 impl Node {
-    pub fn new(parts: Parts) -> Arc<Node> {
-        let local = Arc::new(Local::new(parts));
+    pub fn new(parts: NodeParts) -> Arc<Node> {
+        let local = Arc::new(LocalNode::new(parts));
         let slots = local.config.int("max.incremental.fetch.session.cache.slots").max(0) as usize;
-        let logins = Logins::new(local.rng.lock().bytes());
+        let sasl_exchanges = SaslExchanges::new(local.rng.lock().bytes());
         let membership = Arc::new(Membership::new(local.clone()));
         Arc::new(Node {
-            sessions: Mutex::new(Sessions::new(slots)),
+            sessions: Mutex::new(FetchSessionCache::new(slots)),
             started_ms: local.clock.mono_ms(),
-            newcomers: Mutex::default(),
-            any_newcomers: AtomicBool::new(false),
-            coordinator: Coordinator::new(&membership),
-            schemas: Schemas::new(&membership),
-            logins,
+            new_connections: Mutex::default(),
+            has_new_connections: AtomicBool::new(false),
+            coordinator: GroupCoordinator::new(&membership),
+            schemas: SchemaRegistry::new(&membership),
+            sasl_exchanges,
             quotas: Quotas::default(),
             producer_ids: Mutex::new((0, 0)),
-            meters: Meters::default(),
+            meters: RequestMetrics::default(),
             recovering: AtomicBool::new(false),
             caught_up: AtomicBool::new(false),
             stop_waiters: Arc::default(),
@@ -113,7 +113,7 @@ impl Node {
 
     /// Whether the node is a member of a cluster, also while it does not know more of it yet.
     pub fn member(&self) -> bool {
-        self.membership.member()
+        self.membership.is_member()
     }
     /// The cluster that this node is a member of; None while it is alone.
     pub fn cluster(&self) -> Option<&Arc<Cluster>> {
@@ -121,9 +121,9 @@ impl Node {
     }
 
     /// Whether this node is cut off, and another may lead the partition by now (`cluster::touch`).
-    pub(crate) fn gives_way(&self, partition: &Partition) -> bool {
+    pub(crate) fn is_self_fenced(&self, partition: &Partition) -> bool {
         self.cluster()
-            .is_some_and(|c| c.gives_way(partition.log.topic(), partition.log.partition()))
+            .is_some_and(|c| c.is_self_fenced(partition.log.topic(), partition.log.partition()))
     }
 
     /// Where a client of this connection finds this node: what its listener advertises, else the
@@ -185,12 +185,12 @@ impl Node {
 
     /// Notes in the metadata where each partition lies, or is to lie, if they say otherwise:
     /// partitions of a time with one directory, or moved by hand.
-    pub(crate) async fn note_places(self: &Arc<Self>) -> Result<()> {
+    pub(crate) async fn record_dir_assignments(self: &Arc<Self>) -> Result<()> {
         let node = self.clone();
         self.command(move |image, _| {
             let place = |topic: &Topic, (i, state): (usize, &image::Partition)| {
-                let noted = Noted::of(state, image.settings().node_id);
-                let home = node.dirs.home(&topic.name, i as i32, noted).ok()?;
+                let assigned = ReplicaDir::of(state, image.settings().node_id);
+                let home = node.dirs.dir_for(&topic.name, i as i32, assigned).ok()?;
                 let change = |directory| {
                     let directories = Some(vec![directory]);
                     Record::PartitionChange(PartitionChange {
@@ -200,7 +200,7 @@ impl Node {
                         ..PartitionChange::default()
                     })
                 };
-                (home.id != noted.directory).then(|| change(home.id))
+                (home.id != assigned.directory).then(|| change(home.id))
             };
             let records = image
                 .topics()
@@ -224,7 +224,7 @@ impl Node {
                 }
             }
             let (first, count) = match self.cluster() {
-                Some(cluster) => ask::producer_ids(cluster).await?,
+                Some(cluster) => controller_client::producer_ids(cluster).await?,
                 None => self.command(|image, _| image.allocate_producer_ids()).await??,
             };
             let mut block = self.producer_ids.lock();
@@ -250,22 +250,22 @@ impl Node {
     }
 
     /// Takes note of what a connection asks for, while connections are new.
-    pub(crate) fn saw_request(&self, connection: u64, client_id: &str, api: ApiKey) {
-        if api != ApiKey::ApiVersions && !self.any_newcomers.load(Ordering::Relaxed) {
+    pub(crate) fn track_new_connection(&self, connection: u64, client_id: &str, api: ApiKey) {
+        if api != ApiKey::ApiVersions && !self.has_new_connections.load(Ordering::Relaxed) {
             return;
         }
-        let mut newcomers = self.newcomers.lock();
-        newcomers.saw(connection, client_id, api, self.clock.mono_ms());
-        self.any_newcomers.store(!newcomers.is_empty(), Ordering::Relaxed);
+        let mut newcomers = self.new_connections.lock();
+        newcomers.on_request(connection, client_id, api, self.clock.mono_ms());
+        self.has_new_connections.store(!newcomers.is_empty(), Ordering::Relaxed);
     }
     /// Other clients seem to be starting beside the one that joins a group now.
-    pub(crate) fn company_is_coming(&self) -> bool {
-        self.newcomers.lock().company(self.clock.mono_ms())
+    pub(crate) fn other_clients_starting(&self) -> bool {
+        self.new_connections.lock().others_starting(self.clock.mono_ms())
     }
 }
 
 impl Metered for Node {
-    fn meters(&self) -> &Meters {
+    fn meters(&self) -> &RequestMetrics {
         &self.meters
     }
     fn clock(&self) -> &dyn Clock {

@@ -2,7 +2,7 @@
 //! the one request to the controller that is under way. Does not own: which ISR it is
 //! (`state::replica`). What the controller agreed to comes back by the metadata log.
 
-use super::{Key, Rim};
+use super::{Key, ReplicationContext};
 use crate::waiters::{Wait, Waiters};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -15,90 +15,90 @@ use wellhead_wire::messages::alter_partition_request::{BrokerState, PartitionDat
 use wellhead_wire::messages::{AlterPartitionRequest, AlterPartitionResponse};
 
 /// How soon a follower that has caught up is proposed, at the latest.
-const SHORT_LOOK: Duration = Duration::from_millis(100);
+const EXPAND_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// How soon one that has fallen behind is found, as a part of `replica.lag.time.max.ms`, and at the
 /// latest.
-const LAG_PARTS: i64 = 4;
-const LONG_LOOK_MS: i64 = 10_000;
+const SHRINK_CHECKS_PER_LAG_TIME: i64 = 4;
+const SHRINK_CHECK_INTERVAL_MAX_MS: i64 = 10_000;
 /// Partitions of one request.
-const ASKED_MAX: usize = 1_000;
+const PARTITIONS_PER_REQUEST: usize = 1_000;
 /// A request that finds no controller is sent again after so long, doubled each time.
-const PAUSE: Duration = Duration::from_millis(20);
+const RETRY_BACKOFF: Duration = Duration::from_millis(20);
 /// When that has gone on for so long, the machines propose anew.
-const GIVES_UP: Duration = Duration::from_secs(1);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The partitions with several replicas that this node leads.
 #[derive(Default)]
-pub(super) struct Leads {
+pub(super) struct LedPartitions {
     /// Whether the ISR is short of a replica: somebody may come back any time.
     partitions: Mutex<BTreeMap<Key, bool>>,
     waiters: Arc<Waiters>,
 }
 
-impl Leads {
+impl LedPartitions {
     /// None: it is not led here.
-    pub fn set(&self, key: Key, short: Option<bool>) {
+    pub fn set(&self, key: Key, under_replicated: Option<bool>) {
         let mut partitions = self.partitions.lock();
-        match short {
-            Some(short) => partitions.insert(key, short),
+        match under_replicated {
+            Some(under_replicated) => partitions.insert(key, under_replicated),
             None => partitions.remove(&key),
         };
     }
-    pub fn look(&self) {
+    pub fn wake(&self) {
         self.waiters.wake();
     }
     fn due(&self, all: bool) -> Vec<Key> {
         self.partitions
             .lock()
             .iter()
-            .filter(|(_, short)| all || **short)
+            .filter(|(_, under_replicated)| all || **under_replicated)
             .map(|(key, _)| *key)
             .collect()
     }
 }
 
-pub(super) async fn run(rim: Arc<Rim>, leads: Arc<Leads>) {
+pub(super) async fn run(context: Arc<ReplicationContext>, led: Arc<LedPartitions>) {
     let every =
-        Duration::from_millis((rim.limits.lag_ms / LAG_PARTS).clamp(1, LONG_LOOK_MS) as u64);
+        Duration::from_millis((context.config.lag_ms / SHRINK_CHECKS_PER_LAG_TIME).clamp(1, SHRINK_CHECK_INTERVAL_MAX_MS) as u64);
     let mut wait = Wait::new();
-    wait.on(&leads.waiters);
+    wait.on(&led.waiters);
     let mut next = Instant::now() + every;
     loop {
         let all = Instant::now() >= next;
         if all {
             next = Instant::now() + every;
         }
-        let due = leads.due(all);
-        let proposals = proposals(&rim, &leads, &due);
+        let due = led.due(all);
+        let proposals = proposals(&context, &led, &due);
         if !proposals.is_empty() {
-            ask(&rim, &proposals).await;
+            submit(&context, &proposals).await;
         }
         // What is left over is looked at after the same pause: roles come by the metadata log, not
         // with the answer.
-        let soon = if due.is_empty() { next } else { next.min(Instant::now() + SHORT_LOOK) };
+        let soon = if due.is_empty() { next } else { next.min(Instant::now() + EXPAND_CHECK_INTERVAL) };
         wait.woken(soon).await;
     }
 }
 
-fn proposals(rim: &Rim, leads: &Leads, keys: &[Key]) -> Vec<(Key, Proposal)> {
-    let now = rim.clock.mono_ms();
-    let propose = |key: &Key| match rim.open(*key) {
-        Ok(partition) => Some((*key, partition.propose(now, rim.limits.lag_ms)?)),
+fn proposals(context: &ReplicationContext, led: &LedPartitions, keys: &[Key]) -> Vec<(Key, Proposal)> {
+    let now = context.clock.mono_ms();
+    let propose = |key: &Key| match context.open(*key) {
+        Ok(partition) => Some((*key, partition.propose_isr(now, context.config.lag_ms)?)),
         Err(_) => {
             // It was deleted, or has moved to other nodes.
-            leads.set(*key, None);
+            led.set(*key, None);
             None
         }
     };
-    keys.iter().filter_map(propose).take(ASKED_MAX).collect()
+    keys.iter().filter_map(propose).take(PARTITIONS_PER_REQUEST).collect()
 }
 
-async fn ask(rim: &Rim, proposals: &[(Key, Proposal)]) {
-    let (begun, mut pause) = (Instant::now(), PAUSE);
+async fn submit(context: &ReplicationContext, proposals: &[(Key, Proposal)]) {
+    let (begun, mut pause) = (Instant::now(), RETRY_BACKOFF);
     let request = request(proposals);
     loop {
-        match rim.alter(request.clone()).await {
-            Ok(response) if response.error_code == 0 => return tell(rim, proposals, &response),
+        match context.alter_partition(request.clone()).await {
+            Ok(response) if response.error_code == 0 => return apply_response(context, proposals, &response),
             Ok(response) => tracing::debug!(
                 partitions = proposals.len(),
                 "the controller takes no ISR: {}",
@@ -109,7 +109,7 @@ async fn ask(rim: &Rim, proposals: &[(Key, Proposal)]) {
                 "the controller was not reached for an ISR: {e}"
             ),
         }
-        if begun.elapsed() + pause > GIVES_UP {
+        if begun.elapsed() + pause > RETRY_TIMEOUT {
             return;
         }
         tokio::time::sleep(pause).await;
@@ -139,8 +139,8 @@ fn request(proposals: &[(Key, Proposal)]) -> AlterPartitionRequest {
     AlterPartitionRequest { topics, ..AlterPartitionRequest::default() }
 }
 
-fn tell(rim: &Rim, proposals: &[(Key, Proposal)], response: &AlterPartitionResponse) {
-    let now = rim.clock.mono_ms();
+fn apply_response(context: &ReplicationContext, proposals: &[(Key, Proposal)], response: &AlterPartitionResponse) {
+    let now = context.clock.mono_ms();
     let answers: BTreeMap<Key, Code> = response
         .topics
         .iter()
@@ -149,7 +149,7 @@ fn tell(rim: &Rim, proposals: &[(Key, Proposal)], response: &AlterPartitionRespo
         })
         .collect();
     for (key, proposal) in proposals {
-        let (Some(code), Ok(partition)) = (answers.get(key), rim.open(*key)) else { continue };
+        let (Some(code), Ok(partition)) = (answers.get(key), context.open(*key)) else { continue };
         if !code.is_ok() {
             tracing::debug!(
                 topic = partition.log.topic(),
@@ -157,7 +157,7 @@ fn tell(rim: &Rim, proposals: &[(Key, Proposal)], response: &AlterPartitionRespo
                 "the controller refused an ISR: {code}"
             );
         }
-        partition.proposal_answered(
+        partition.on_isr_response(
             now,
             proposal.partition_epoch,
             if code.is_ok() { Ok(()) } else { Err(*code) },

@@ -6,23 +6,23 @@
 //! and follower sync at the same time; the follower's next Fetch asks from behind it, and that is
 //! the acknowledgement.
 
-mod asking;
+mod session;
 mod fetcher;
-mod flight;
+mod in_flight;
 mod isr;
-mod sources;
+mod fetcher_manager;
 
 use crate::config::{Config, rules};
-use crate::contact::Contact;
-use crate::contact::links::{Lane, LinkError, Place};
-use crate::local::Local;
+use crate::inter_broker::ClusterChannel;
+use crate::inter_broker::links::{Lane, LinkError, NodeAddress};
+use crate::local::LocalNode;
 use crate::partitions::Partition;
 use crate::security::kafka_nodes::KafkaNodes;
-use crate::throttle::{self, Side};
-use flight::Answering;
-use isr::Leads;
+use crate::throttle::{self, ThrottleSide};
+use in_flight::FetchFuture;
+use isr::LedPartitions;
 use parking_lot::Mutex;
-use sources::{Class, Source, Sources};
+use fetcher_manager::{FetcherClass, FetcherId, FetcherManager};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::task::JoinHandle;
@@ -48,34 +48,34 @@ const LIST_OFFSETS: i16 = 7;
 /// Asks ListOffsets where a log begins.
 const EARLIEST: i64 = -2;
 /// How long the controller may take.
-const CONTROLLER_ANSWERS: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Replicas of this node, while it is a member of a cluster.
-pub struct Replication {
-    local: Weak<Local>,
+pub struct ReplicaManager {
+    local: Weak<LocalNode>,
     running: Mutex<Option<Running>>,
 }
 
 struct Running {
-    sources: Arc<Sources>,
-    leads: Arc<Leads>,
-    proposing: JoinHandle<()>,
+    fetchers: Arc<FetcherManager>,
+    led: Arc<LedPartitions>,
+    isr_task: JoinHandle<()>,
 }
 
-impl Replication {
-    pub fn new(local: Weak<Local>) -> Replication {
-        Replication { local, running: Mutex::new(None) }
+impl ReplicaManager {
+    pub fn new(local: Weak<LocalNode>) -> ReplicaManager {
+        ReplicaManager { local, running: Mutex::new(None) }
     }
 
     /// Begins with the partitions that this node has by now.
-    pub fn start(&self, contact: &Arc<Contact>) {
+    pub fn start(&self, channel: &Arc<ClusterChannel>) {
         let Some(local) = self.local.upgrade() else { return };
-        let rim = Arc::new(Rim::of(&local, contact));
-        let leads = Arc::new(Leads::default());
+        let context = Arc::new(ReplicationContext::of(&local, channel));
+        let led = Arc::new(LedPartitions::default());
         let running = Running {
-            sources: Arc::new(Sources::new(rim.clone(), local.runtime.clone())),
-            proposing: local.runtime.spawn(isr::run(rim, leads.clone())),
-            leads,
+            fetchers: Arc::new(FetcherManager::new(context.clone(), local.runtime.clone())),
+            isr_task: local.runtime.spawn(isr::run(context, led.clone())),
+            led,
         };
         let held: Vec<Key> = {
             let image = local.metadata.image();
@@ -84,13 +84,13 @@ impl Replication {
                     .partitions
                     .iter()
                     .enumerate()
-                    .filter(|(_, p)| p.replicas.contains(&contact.me));
+                    .filter(|(_, p)| p.replicas.contains(&channel.node_id));
                 here.map(|(i, _)| (t.id, i as i32)).collect::<Vec<_>>()
             };
             image.topics().flat_map(of_topic).collect()
         };
         if let Some(before) = self.running.lock().replace(running) {
-            before.end();
+            before.stop();
         }
         self.changed(&held);
     }
@@ -101,108 +101,108 @@ impl Replication {
         let Some(local) = self.local.upgrade() else { return };
         let running = self.running.lock();
         let Some(running) = &*running else { return };
-        let parts: Vec<(Key, Part)> = {
+        let roles: Vec<(Key, ReplicaRole)> = {
             let image = local.metadata.image();
             let mut page_cache = (TopicId::ZERO, false);
             partitions
                 .iter()
-                .map(|key| (*key, Part::of(&image, &local.config, *key, &mut page_cache)))
+                .map(|key| (*key, ReplicaRole::of(&image, &local.config, *key, &mut page_cache)))
                 .collect()
         };
-        for (key, part) in parts {
+        for (key, role) in roles {
             running
-                .sources
-                .place(key, if let Part::Follows(source) = part { Some(source) } else { None });
+                .fetchers
+                .assign(key, if let ReplicaRole::Follower(source) = role { Some(source) } else { None });
             running
-                .leads
-                .set(key, if let Part::Leads { short } = part { Some(short) } else { None });
+                .led
+                .set(key, if let ReplicaRole::Leader { under_replicated } = role { Some(under_replicated) } else { None });
         }
-        running.leads.look();
+        running.led.wake();
     }
 
     /// Ends the tasks. What one of them is doing with a log ends with its step.
     pub fn stop(&self) {
         if let Some(running) = self.running.lock().take() {
-            running.end();
+            running.stop();
         }
     }
 }
 
-impl Drop for Replication {
+impl Drop for ReplicaManager {
     fn drop(&mut self) {
         self.stop();
     }
 }
 
 impl Running {
-    fn end(self) {
-        self.sources.stop();
-        self.proposing.abort();
+    fn stop(self) {
+        self.fetchers.stop();
+        self.isr_task.abort();
     }
 }
 
 /// What this node does for a partition.
-enum Part {
-    Follows(Source),
+enum ReplicaRole {
+    Follower(FetcherId),
     /// `short`: its ISR is not all that it could be.
-    Leads {
-        short: bool,
+    Leader {
+        under_replicated: bool,
     },
-    Nothing,
+    Inactive,
 }
 
-impl Part {
+impl ReplicaRole {
     /// `page_cache` is the class of the topic that was looked at last.
     fn of(
         image: &Image,
         config: &Config,
         (topic, partition): Key,
         page_cache: &mut (TopicId, bool),
-    ) -> Part {
+    ) -> ReplicaRole {
         let me = config.node_id;
-        let Some(topic) = image.topic_by_id(topic) else { return Part::Nothing };
+        let Some(topic) = image.topic_by_id(topic) else { return ReplicaRole::Inactive };
         let Some(p) = usize::try_from(partition).ok().and_then(|i| topic.partitions.get(i)) else {
-            return Part::Nothing;
+            return ReplicaRole::Inactive;
         };
         if !p.replicas.contains(&me) || p.leader < 0 || p.replicas.len() < 2 {
-            return Part::Nothing;
+            return ReplicaRole::Inactive;
         }
         if p.leader == me {
-            return Part::Leads { short: p.isr.len() < p.replicas.len() || p.recovering };
+            return ReplicaRole::Leader { under_replicated: p.isr.len() < p.replicas.len() || p.recovering };
         }
         if page_cache.0 != topic.id {
             *page_cache = (topic.id, rules(config, image, topic).page_cache);
         }
-        Part::Follows(Source {
+        ReplicaRole::Follower(FetcherId {
             leader: p.leader,
-            class: if page_cache.1 { Class::PageCache } else { Class::Fsync },
+            class: if page_cache.1 { FetcherClass::PageCache } else { FetcherClass::Fsync },
         })
     }
 }
 
 /// What a fetch may take, and how long a leader has.
 #[derive(Debug, Clone, Copy)]
-struct Limits {
+struct FetchConfig {
     wait_ms: i32,
     bytes_min: i32,
     /// Of one partition, and of all.
     bytes_max: i32,
     response_bytes_max: i32,
     /// Beyond the time that a request may wait.
-    answers: Duration,
+    socket_timeout: Duration,
     /// Who has not caught up for so long leaves the ISR.
     lag_ms: i64,
 }
 
-impl Limits {
-    fn of(config: &Config) -> Limits {
+impl FetchConfig {
+    fn of(config: &Config) -> FetchConfig {
         let int = |name: &str| i32::try_from(config.int(name)).unwrap_or(i32::MAX);
-        Limits {
+        FetchConfig {
             wait_ms: int("replica.fetch.wait.max.ms").min(int("replica.lag.time.max.ms")).max(0),
             bytes_min: int("replica.fetch.min.bytes").max(1),
             bytes_max: int("replica.fetch.max.bytes").max(1),
             response_bytes_max: int("replica.fetch.response.max.bytes").max(1),
-            answers: config.millis("replica.socket.timeout.ms"),
+            socket_timeout: config.millis("replica.socket.timeout.ms"),
             lag_ms: config.int("replica.lag.time.max.ms").max(1),
         }
     }
@@ -211,25 +211,25 @@ impl Limits {
 const STOPPING: &str = "this node is stopping";
 
 /// What the tasks reach of the node and of the others.
-struct Rim {
-    local: Weak<Local>,
-    contact: Weak<Contact>,
+struct ReplicationContext {
+    local: Weak<LocalNode>,
+    channel: Weak<ClusterChannel>,
     clock: Arc<dyn Clock>,
-    limits: Limits,
+    config: FetchConfig,
     kafka: KafkaNodes,
     /// Under Apache Kafka's controllers every leader is taken for one of its brokers.
     under_kafka: bool,
 }
 
-impl Rim {
-    fn of(local: &Arc<Local>, contact: &Arc<Contact>) -> Rim {
-        Rim {
+impl ReplicationContext {
+    fn of(local: &Arc<LocalNode>, channel: &Arc<ClusterChannel>) -> ReplicationContext {
+        ReplicationContext {
             local: Arc::downgrade(local),
-            contact: Arc::downgrade(contact),
+            channel: Arc::downgrade(channel),
             clock: local.clock.clone(),
-            limits: Limits::of(&local.config),
+            config: FetchConfig::of(&local.config),
             kafka: local.config.kafka.clone(),
-            under_kafka: contact.quorum.kafkas(),
+            under_kafka: channel.quorum.is_kafka(),
         }
     }
 
@@ -238,71 +238,71 @@ impl Rim {
         local.partition_by_id(topic, partition)
     }
 
-    fn fetch(&self, source: Source, mut request: FetchRequest, within: Duration) -> Answering {
-        let place = self
+    fn fetch(&self, source: FetcherId, mut request: FetchRequest, within: Duration) -> FetchFuture {
+        let address = self
             .local
             .upgrade()
-            .and_then(|local| local.metadata.image().node(source.leader).map(Place::of_broker));
-        let contact = self.contact.upgrade();
+            .and_then(|local| local.metadata.image().node(source.leader).map(NodeAddress::of_broker));
+        let channel = self.channel.upgrade();
         Box::pin(async move {
-            let contact = contact.ok_or_else(|| LinkError::Lost(STOPPING.into()))?;
-            let place = place.ok_or_else(|| {
+            let channel = channel.ok_or_else(|| LinkError::Lost(STOPPING.into()))?;
+            let address = address.ok_or_else(|| {
                 LinkError::Lost(format!("broker {} is not registered", source.leader))
             })?;
             request.replica_state =
-                ReplicaState { replica_id: contact.me, replica_epoch: contact.epoch() };
+                ReplicaState { replica_id: channel.node_id, replica_epoch: channel.broker_epoch() };
             let lane = Lane::Replicas(source.class as u8);
-            contact.links.ask_frame(&place, lane, &request, FETCH, within).await
+            channel.links.request_frame(&address, lane, &request, FETCH, within).await
         })
     }
 
-    async fn alter(
+    async fn alter_partition(
         &self,
         mut request: AlterPartitionRequest,
     ) -> Result<AlterPartitionResponse, Error> {
-        let contact = self.contact.upgrade().ok_or_else(|| Error::new(Code::FAIL, STOPPING))?;
-        (request.broker_id, request.broker_epoch) = (contact.me, contact.epoch());
-        contact.ask_controller(&request, ALTER_PARTITION, CONTROLLER_ANSWERS).await
+        let channel = self.channel.upgrade().ok_or_else(|| Error::new(Code::FAIL, STOPPING))?;
+        (request.broker_id, request.broker_epoch) = (channel.node_id, channel.broker_epoch());
+        channel.request_controller(&request, ALTER_PARTITION, REQUEST_TIMEOUT).await
     }
 
     /// Whether this leader is a broker of Apache Kafka.
-    fn kafkas(&self, leader: i32) -> bool {
-        self.under_kafka || self.kafka.has(leader)
+    fn is_kafka_broker(&self, leader: i32) -> bool {
+        self.under_kafka || self.kafka.contains(leader)
     }
 
     /// Where the leader's log of a partition begins. Ours say it with their answers, also with
     /// OFFSET_OUT_OF_RANGE.
-    async fn beginning(&self, source: Source, (topic, partition): Key) -> Result<i64, LinkError> {
-        let asked = self.local.upgrade().and_then(|local| {
+    async fn leader_log_start(&self, source: FetcherId, (topic, partition): Key) -> Result<i64, LinkError> {
+        let requested = self.local.upgrade().and_then(|local| {
             let image = local.metadata.image();
             Some((
                 image.topic_by_id(topic)?.name.to_string(),
-                Place::of_broker(image.node(source.leader)?),
+                NodeAddress::of_broker(image.node(source.leader)?),
             ))
         });
         let gone = || LinkError::Lost("the topic or its leader is gone".into());
-        let ((name, place), contact) = asked.zip(self.contact.upgrade()).ok_or_else(gone)?;
-        beginning(&contact, &place, source, name, partition).await
+        let ((name, address), channel) = requested.zip(self.channel.upgrade()).ok_or_else(gone)?;
+        leader_log_start(&channel, &address, source, name, partition).await
     }
 
     /// How long nothing more may be fetched of this one, after so many bytes came of it.
     fn throttle(&self, key: Key, bytes: usize) -> Option<Duration> {
         let local = self.local.upgrade()?;
         let (throttles, me) = (&local.config.throttles, local.node_id());
-        if !throttles.limits(Side::Follower)
-            || !throttle::counts(&local.metadata.image(), Side::Follower, key, me, me)
+        if !throttles.is_limited(ThrottleSide::Follower)
+            || !throttle::is_throttled(&local.metadata.image(), ThrottleSide::Follower, key, me, me)
         {
             return None;
         }
-        throttles.spend(Side::Follower, bytes);
-        throttles.room(Side::Follower, local.clock.mono_ms()).err()
+        throttles.record(ThrottleSide::Follower, bytes);
+        throttles.available(ThrottleSide::Follower, local.clock.mono_ms()).err()
     }
 }
 
-async fn beginning(
-    contact: &Contact,
-    place: &Place,
-    source: Source,
+async fn leader_log_start(
+    channel: &ClusterChannel,
+    address: &NodeAddress,
+    source: FetcherId,
     name: String,
     partition_index: i32,
 ) -> Result<i64, LinkError> {
@@ -313,20 +313,20 @@ async fn beginning(
     };
     let topics = vec![ListOffsetsTopic { name, partitions: vec![partition] }];
     let request =
-        ListOffsetsRequest { replica_id: contact.me, topics, ..ListOffsetsRequest::default() };
-    let answer = contact
+        ListOffsetsRequest { replica_id: channel.node_id, topics, ..ListOffsetsRequest::default() };
+    let response = channel
         .links
-        .ask(place, Lane::Replicas(source.class as u8), &request, LIST_OFFSETS, CONTROLLER_ANSWERS)
+        .request(address, Lane::Replicas(source.class as u8), &request, LIST_OFFSETS, REQUEST_TIMEOUT)
         .await?;
-    match answer.topics.first().and_then(|t| t.partitions.first()) {
+    match response.topics.first().and_then(|t| t.partitions.first()) {
         Some(p) if p.error_code == 0 && p.offset >= 0 => Ok(p.offset),
         Some(p) => Err(LinkError::Lost(format!(
             "broker {} does not say where its log begins: {}",
-            place.node,
+            address.node,
             Code(p.error_code)
         ))),
         None => {
-            Err(LinkError::Lost(format!("broker {} does not say where its log begins", place.node)))
+            Err(LinkError::Lost(format!("broker {} does not say where its log begins", address.node)))
         }
     }
 }

@@ -2,7 +2,7 @@
 //! files that change and others that AlterConfigs names while the node runs. Does not own: who
 //! comes in (`mod`), TLS itself (`net::tls`).
 
-use super::files::{Named, modified, read_file};
+use super::files::{PropertyResult, modified, read_file};
 use crate::listeners::Listener;
 use parking_lot::RwLock;
 use std::collections::BTreeMap;
@@ -14,7 +14,7 @@ use wellhead_base::props::broker::parse_dynamic_listener_property;
 use wellhead_net::tls::{self, Choice, ClientAuth, ServerSettings};
 
 /// What says which keys and certificates a listener has, and how it speaks TLS.
-const NAMES: [&str; 11] = [
+const TLS_PROPERTIES: [&str; 11] = [
     "ssl.client.auth",
     "ssl.enabled.protocols",
     "ssl.cipher.suites",
@@ -29,32 +29,32 @@ const NAMES: [&str; 11] = [
 ];
 
 /// Texts of properties by name; none is empty.
-pub(crate) type Given = BTreeMap<&'static str, Secret>;
+pub(crate) type TlsProperties = BTreeMap<&'static str, Secret>;
 
 /// What a listener shows.
-pub(super) struct Encryption {
+pub(super) struct ListenerTls {
     /// Clients show certificates.
-    pub asks: bool,
+    pub requests_client_certificate: bool,
     /// What the node was started with.
-    given: Given,
-    now: RwLock<Shown>,
+    static_properties: TlsProperties,
+    current: RwLock<LoadedTls>,
 }
 
 /// With the inode, since a file can be replaced within one tick of the clock.
-type Times = Vec<(Option<u64>, Option<SystemTime>)>;
+type FileVersions = Vec<(Option<u64>, Option<SystemTime>)>;
 
 /// What new connections get, and what it was made of.
-struct Shown {
+struct LoadedTls {
     server: tls::Server,
     /// The certificate itself.
-    own: Vec<u8>,
-    live: Given,
-    files: Times,
+    certificate: Vec<u8>,
+    dynamic_properties: TlsProperties,
+    files: FileVersions,
 }
 
 /// What was named while the node runs goes before what it was started with; a file before a text,
 /// and the other way round.
-fn together(given: &Given, live: &Given) -> Given {
+fn merge(given: &TlsProperties, dynamic: &TlsProperties) -> TlsProperties {
     const EITHER: [(&str, &[&str]); 4] = [
         ("ssl.keystore.location", &["ssl.keystore.key", "ssl.keystore.certificate.chain"]),
         ("ssl.keystore.key", &["ssl.keystore.location"]),
@@ -62,14 +62,14 @@ fn together(given: &Given, live: &Given) -> Given {
         ("ssl.truststore.certificates", &["ssl.truststore.location"]),
     ];
     let mut all = given.clone();
-    for (_, others) in EITHER.iter().filter(|(name, _)| live.contains_key(name)) {
+    for (_, others) in EITHER.iter().filter(|(name, _)| dynamic.contains_key(name)) {
         all.retain(|name, _| !others.contains(name));
     }
-    all.extend(live.iter().map(|(name, text)| (*name, text.clone())));
+    all.extend(dynamic.iter().map(|(name, text)| (*name, text.clone())));
     all
 }
 
-fn times(all: &Given) -> Times {
+fn file_versions(all: &TlsProperties) -> FileVersions {
     let files = ["ssl.keystore.location", "ssl.truststore.location"]
         .into_iter()
         .filter_map(|name| all.get(name));
@@ -78,7 +78,7 @@ fn times(all: &Given) -> Times {
         .collect()
 }
 
-fn client_auth(all: &Given) -> ClientAuth {
+fn client_auth(all: &TlsProperties) -> ClientAuth {
     match all.get("ssl.client.auth").map(|s| s.0.as_str()) {
         Some("required") => ClientAuth::Required,
         Some("requested") => ClientAuth::Requested,
@@ -87,7 +87,7 @@ fn client_auth(all: &Given) -> ClientAuth {
 }
 
 /// The server's side, its certificate, and what is wrong with its time.
-fn server(all: &Given) -> Named<(tls::Server, Vec<u8>, Option<String>)> {
+fn server(all: &TlsProperties) -> PropertyResult<(tls::Server, Vec<u8>, Option<String>)> {
     let text = |name: &str| all.get(name).map(|s| s.0.as_str());
     let list = |name: &str| {
         text(name)
@@ -135,88 +135,88 @@ fn server(all: &Given) -> Named<(tls::Server, Vec<u8>, Option<String>)> {
     let authorities = authorities.map_err(|e| ("ssl.truststore.location", e))?;
     let choice =
         Choice { versions: list("ssl.enabled.protocols"), ciphers: list("ssl.cipher.suites") };
-    let (own, concern) = (tls::own_certificate(&identity), tls::out_of_time(&identity));
+    let (own, validity_problem) = (tls::own_certificate(&identity), tls::out_of_time(&identity));
     let server = tls::Server::new(&ServerSettings {
         identity,
         client_auth: client_auth(all),
         authorities,
         choice,
     });
-    Ok((server.map_err(|e| ("ssl.keystore.location", e))?, own, concern))
+    Ok((server.map_err(|e| ("ssl.keystore.location", e))?, own, validity_problem))
 }
 
-impl super::Door {
+impl super::ListenerSecurity {
     /// `ssl.client.auth=required`.
     pub(crate) fn requires_certificate(&self) -> bool {
-        self.tls.as_ref().is_some_and(|tls| client_auth(&tls.given) == ClientAuth::Required)
+        self.tls.as_ref().is_some_and(|tls| client_auth(&tls.static_properties) == ClientAuth::Required)
     }
 }
 
-impl Encryption {
-    pub fn new(of: &dyn Fn(&str, &'static str) -> String) -> Named<Encryption> {
-        let given: Given = NAMES
+impl ListenerTls {
+    pub fn new(of: &dyn Fn(&str, &'static str) -> String) -> PropertyResult<ListenerTls> {
+        let static_properties: TlsProperties = TLS_PROPERTIES
             .into_iter()
             .map(|name| (name, Secret(of("", name))))
             .filter(|(_, text)| !text.0.is_empty())
             .collect();
-        let (files, (server, own, concern)) = (times(&given), server(&given)?);
-        if let Some(why) = concern {
-            tracing::error!("ssl.keystore.location: {why}");
+        let (files, (server, certificate, validity_problem)) = (file_versions(&static_properties), server(&static_properties)?);
+        if let Some(reason) = validity_problem {
+            tracing::error!("ssl.keystore.location: {reason}");
         }
-        let now = Shown { files, server, own, live: Given::new() };
-        Ok(Encryption {
-            asks: client_auth(&given) != ClientAuth::None,
-            given,
-            now: RwLock::new(now),
+        let now = LoadedTls { files, server, certificate, dynamic_properties: TlsProperties::new() };
+        Ok(ListenerTls {
+            requests_client_certificate: client_auth(&static_properties) != ClientAuth::None,
+            static_properties,
+            current: RwLock::new(now),
         })
     }
 
     pub fn server(&self) -> tls::Server {
-        self.now.read().server.clone()
+        self.current.read().server.clone()
     }
 
     /// The certificate that clients see first, in DER.
     pub fn certificate(&self) -> Vec<u8> {
-        self.now.read().own.clone()
+        self.current.read().certificate.clone()
     }
 
     /// Takes on files that have changed, and others than before. What cannot be read leaves
     /// everything as it was.
-    pub fn renew(&self, listener: &str, live: Given) {
-        let all = together(&self.given, &live);
-        let files = times(&all);
-        if let now = self.now.read()
-            && now.live == live
+    pub fn reload(&self, listener: &str, dynamic: TlsProperties) {
+        let all = merge(&self.static_properties, &dynamic);
+        let files = file_versions(&all);
+        if let now = self.current.read()
+            && now.dynamic_properties == dynamic
             && now.files == files
         {
             return;
         }
         match server(&all) {
-            Ok((server, own, concern)) => {
-                *self.now.write() = Shown { server, own, live, files };
-                match concern {
-                    Some(why) => tracing::error!(
-                        "{listener}: new connections get the new certificate, and {why}"
+            Ok((server, certificate, validity_problem)) => {
+                *self.current.write() = LoadedTls { server, certificate, dynamic_properties: dynamic, files };
+                match validity_problem {
+                    Some(reason) => tracing::error!(
+                        "{listener}: new connections get the new certificate, and {reason}"
                     ),
                     None => tracing::info!("{listener}: new connections get the new certificate"),
                 }
             }
-            Err((name, why)) => {
-                let mut now = self.now.write();
-                (now.live, now.files) = (live, files);
-                tracing::error!("{listener}: the certificate stays as it was: {name}: {why}");
+            Err((name, reason)) => {
+                let mut now = self.current.write();
+                (now.dynamic_properties, now.files) = (dynamic, files);
+                tracing::error!("{listener}: the certificate stays as it was: {name}: {reason}");
             }
         }
     }
 
     /// What would be wrong with the certificate's time, or the error of what cannot be read.
-    pub fn try_out(&self, live: &Given) -> Named<Option<String>> {
-        server(&together(&self.given, live)).map(|(_, _, concern)| concern)
+    pub fn validate(&self, dynamic: &TlsProperties) -> PropertyResult<Option<String>> {
+        server(&merge(&self.static_properties, dynamic)).map(|(_, _, validity_problem)| validity_problem)
     }
 }
 
 /// What was set for this listener while the node runs.
-pub(super) fn live(settings: Option<&BTreeMap<String, String>>, listener: &Listener) -> Given {
+pub(super) fn dynamic_properties(settings: Option<&BTreeMap<String, String>>, listener: &Listener) -> TlsProperties {
     let of_it = |(name, value): (&String, &String)| {
         let (of, property) = parse_dynamic_listener_property(name)?;
         (listener.name.as_ref() == Some(&of) && !value.is_empty())

@@ -7,7 +7,7 @@ use std::time::SystemTime;
 const FILE_BYTES_MAX: u64 = 16 << 20;
 
 /// The error names the property that is at fault, and says why.
-pub(super) type Named<T> = Result<T, (&'static str, String)>;
+pub(super) type PropertyResult<T> = Result<T, (&'static str, String)>;
 
 /// Reads a file of keys or certificates; the error names it.
 pub(super) fn read_file(path: &Path) -> Result<Vec<u8>, String> {

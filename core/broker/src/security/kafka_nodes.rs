@@ -25,9 +25,9 @@ impl KafkaNodes {
     pub fn read(text: &str, me: i32) -> Result<KafkaNodes> {
         let mut nodes: Vec<(i32, Vec<IpAddr>)> = Vec::new();
         for entry in text.split(',').map(str::trim).filter(|e| !e.is_empty()) {
-            let bad = |why: &str| {
+            let bad = |reason: &str| {
                 Error::invalid_arg(format!(
-                    "Invalid value \"{entry}\" for configuration property \"{PROPERTY}\": {why}"
+                    "Invalid value \"{entry}\" for configuration property \"{PROPERTY}\": {reason}"
                 ))
             };
             let (id, host) = entry.split_once('@').ok_or_else(|| {
@@ -60,16 +60,16 @@ impl KafkaNodes {
     }
 
     /// Whether this id is one of theirs.
-    pub fn has(&self, id: i32) -> bool {
+    pub fn contains(&self, id: i32) -> bool {
         self.0.iter().any(|(known, _)| *known == id)
     }
 
     /// Whether a connection that has proven nothing may speak for this broker.
-    pub(crate) fn may_speak(&self, peer: &Peer, id: i32) -> bool {
-        self.at(peer).any(|known| known == id)
+    pub(crate) fn matches_peer(&self, peer: &Peer, id: i32) -> bool {
+        self.ids_at(peer).any(|known| known == id)
     }
     /// Those that connect from where this connection comes from.
-    pub(crate) fn at(&self, peer: &Peer) -> impl Iterator<Item = i32> + '_ {
+    pub(crate) fn ids_at(&self, peer: &Peer) -> impl Iterator<Item = i32> + '_ {
         let ip = match &peer.remote {
             Endpoint::Tcp(a) => Some(a.ip().to_canonical()),
             Endpoint::Embedded(_) => None,
@@ -103,20 +103,20 @@ mod tests {
             ("[fe80::6]:1", vec![6]),
             ("10.0.0.5:5000", vec![]),
         ] {
-            let may: Vec<i32> = (0..10).filter(|id| nodes.may_speak(&peer(from), *id)).collect();
+            let may: Vec<i32> = (0..10).filter(|id| nodes.matches_peer(&peer(from), *id)).collect();
             assert_eq!(may, ids, "{from}");
         }
-        assert!(nodes.has(6) && !nodes.has(1));
+        assert!(nodes.contains(6) && !nodes.contains(1));
         let nobody = KafkaNodes::read("", 1).unwrap();
-        assert!(nobody.at(&peer("127.0.0.1:1")).next().is_none());
+        assert!(nobody.ids_at(&peer("127.0.0.1:1")).next().is_none());
         let embedded =
             Peer::new(1, Endpoint::Embedded("x".into()), Endpoint::Embedded("x".into()), 0);
-        assert!(nodes.at(&embedded).next().is_none());
+        assert!(nodes.ids_at(&embedded).next().is_none());
     }
 
     #[test]
     fn mistakes_are_named() {
-        for (text, why) in [
+        for (text, reason) in [
             ("10.0.0.4", "ID@HOST"),
             ("x@10.0.0.4", "node.id before"),
             ("-1@10.0.0.4", "node.id before"),
@@ -126,7 +126,7 @@ mod tests {
             ("4@no.such.host.invalid", "not known"),
         ] {
             let e = KafkaNodes::read(text, 1).unwrap_err();
-            assert!(e.message().contains(PROPERTY) && e.message().contains(why), "{text}: {e}");
+            assert!(e.message().contains(PROPERTY) && e.message().contains(reason), "{text}: {e}");
         }
     }
 }

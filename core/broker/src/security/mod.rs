@@ -9,14 +9,14 @@ pub(crate) mod audit;
 mod certificates;
 mod files;
 pub mod kafka_nodes;
-pub mod logins;
-mod provider;
+pub mod sasl_state;
+mod oauth;
 pub mod quotas;
-pub mod rights;
+pub mod authorizer;
 
 use crate::listeners::Listener;
-use certificates::{Encryption, live};
-use provider::Bearer;
+use certificates::{ListenerTls, dynamic_properties};
+use oauth::OAuthValidator;
 use std::collections::BTreeMap;
 use wellhead_auth::principal_mapping::PrincipalMapper;
 use wellhead_auth::{Secret, jaas};
@@ -26,29 +26,29 @@ use wellhead_net::tls;
 
 /// What was set, for all listeners and for single ones.
 #[derive(Debug, Default, Clone)]
-pub struct Texts {
+pub struct ListenerOverrides {
     /// By listener, mechanism ("" for all) and property.
-    pub own: BTreeMap<(String, String, &'static str), Secret>,
+    pub values: BTreeMap<(String, String, &'static str), Secret>,
 }
 
-impl Texts {
+impl ListenerOverrides {
     /// Takes `listener.name.NAME.PROPERTY`.
     pub fn add(&mut self, name: &str, value: &str) {
         if let Some((listener, mechanism, property)) = broker::parse_listener_property(name) {
             let value = property.check(value).unwrap_or_else(|_| value.to_owned());
-            self.own
+            self.values
                 .insert((listener, mechanism.unwrap_or_default(), property.name), Secret(value));
         }
     }
     fn get(&self, listener: &Listener, mechanism: &str, name: &'static str) -> Option<&str> {
         let of =
-            |mechanism: &str| self.own.get(&(listener.name.clone()?, mechanism.to_owned(), name));
+            |mechanism: &str| self.values.get(&(listener.name.clone()?, mechanism.to_owned(), name));
         of(mechanism).or_else(|| of("")).map(|s| s.0.as_str()).filter(|v| !v.is_empty())
     }
 }
 
 /// One listener's side of it.
-pub struct Door {
+pub struct ListenerSecurity {
     pub sasl: bool,
     /// Names of mechanisms, as clients are told.
     pub mechanisms: Vec<String>,
@@ -59,21 +59,21 @@ pub struct Door {
     pub reauth_ms: i64,
     /// How long after its expiry an OAuth token is still accepted.
     pub clock_skew_s: i64,
-    pub bearer: Option<Bearer>,
-    tls: Option<Encryption>,
+    pub bearer: Option<OAuthValidator>,
+    tls: Option<ListenerTls>,
 }
 
 /// Reads what the properties say of one listener. `text` gives the value of a property for all.
 pub fn read(
     listener: &Listener,
-    texts: &Texts,
+    overrides: &ListenerOverrides,
     text: &dyn Fn(&'static str) -> String,
-) -> Result<Door> {
-    let bad = |name: &str, why: &str| {
-        Error::invalid_arg(format!("listener {}: {name}: {why}", listener.text))
+) -> Result<ListenerSecurity> {
+    let bad = |name: &str, reason: &str| {
+        Error::invalid_arg(format!("listener {}: {name}: {reason}", listener.text))
     };
     let of = |mechanism: &str, name: &'static str| {
-        texts.get(listener, mechanism, name).map_or_else(|| text(name), str::to_owned)
+        overrides.get(listener, mechanism, name).map_or_else(|| text(name), str::to_owned)
     };
     let list = |name: &'static str| {
         of("", name)
@@ -83,7 +83,7 @@ pub fn read(
             .map(str::to_owned)
             .collect::<Vec<_>>()
     };
-    let mut door = Door {
+    let mut security = ListenerSecurity {
         sasl: listener.protocol.sasl,
         mechanisms: Vec::new(),
         plain_users: BTreeMap::new(),
@@ -95,9 +95,9 @@ pub fn read(
         tls: None,
     };
     if listener.protocol.tls {
-        door.tls = Some(Encryption::new(&of).map_err(|(name, why)| bad(name, &why))?);
+        security.tls = Some(ListenerTls::new(&of).map_err(|(name, reason)| bad(name, &reason))?);
     }
-    if door.sasl {
+    if security.sasl {
         for m in list("sasl.enabled.mechanisms") {
             let m = m.to_ascii_uppercase();
             if !wellhead_auth::MECHANISMS.contains(&m.as_str()) {
@@ -109,25 +109,25 @@ pub fn read(
                     ),
                 ));
             }
-            door.mechanisms.push(m);
+            security.mechanisms.push(m);
         }
-        if door.mechanisms.is_empty() {
+        if security.mechanisms.is_empty() {
             return Err(bad("sasl.enabled.mechanisms", "it has none, so that nobody could log in"));
         }
         let line = of("PLAIN", "sasl.jaas.config");
         if !line.is_empty() {
             let module = jaas::parse(&line).map_err(|e| bad("sasl.jaas.config", &e))?;
-            door.plain_users = module
+            security.plain_users = module
                 .users()
                 .map(|(user, password)| (user.to_owned(), Secret(password.to_owned())))
                 .collect();
         }
-        if door.mechanisms.iter().any(|m| m == "OAUTHBEARER") {
-            door.bearer = Some(Bearer::new(&of, &list).map_err(|(name, why)| bad(name, &why))?);
+        if security.mechanisms.iter().any(|m| m == "OAUTHBEARER") {
+            security.bearer = Some(OAuthValidator::new(&of, &list).map_err(|(name, reason)| bad(name, &reason))?);
         }
         if !listener.protocol.tls
             && !listener.addresses.iter().all(|a| a.ip().is_loopback())
-            && door.mechanisms.iter().any(|m| m == "PLAIN" || m == "OAUTHBEARER")
+            && security.mechanisms.iter().any(|m| m == "PLAIN" || m == "OAUTHBEARER")
         {
             tracing::warn!(
                 "{}: passwords and tokens travel in plain text there; SASL_SSL encrypts them",
@@ -135,20 +135,20 @@ pub fn read(
             );
         }
     }
-    Ok(door)
+    Ok(security)
 }
 
-impl Door {
+impl ListenerSecurity {
     pub fn tls(&self) -> Option<tls::Server> {
-        self.tls.as_ref().map(Encryption::server)
+        self.tls.as_ref().map(ListenerTls::server)
     }
     /// The certificate that clients see, in DER.
     pub(crate) fn certificate(&self) -> Option<Vec<u8>> {
-        self.tls.as_ref().map(Encryption::certificate)
+        self.tls.as_ref().map(ListenerTls::certificate)
     }
     /// Whether anybody says here who he is.
-    pub fn knows_its_guests(&self) -> bool {
-        self.sasl || self.tls.as_ref().is_some_and(|t| t.asks)
+    pub fn authenticates(&self) -> bool {
+        self.sasl || self.tls.as_ref().is_some_and(|t| t.requests_client_certificate)
     }
     /// Whether it has keys or certificates, which may change while the node runs.
     pub(crate) fn has_keys(&self) -> bool {
@@ -158,39 +158,39 @@ impl Door {
 
 /// Takes on the certificates that have changed at all listeners. `settings` are those of the node
 /// that were set while it runs.
-pub(crate) fn renew(
-    doors: &[Door],
+pub(crate) fn reload_certificates(
+    listener_security: &[ListenerSecurity],
     listeners: &[Listener],
     settings: Option<&BTreeMap<String, String>>,
 ) {
-    for (door, listener) in doors.iter().zip(listeners) {
-        if let Some(tls) = &door.tls {
-            tls.renew(&listener.text, live(settings, listener));
+    for (security, listener) in listener_security.iter().zip(listeners) {
+        if let Some(tls) = &security.tls {
+            tls.reload(&listener.text, dynamic_properties(settings, listener));
         }
     }
 }
 
 /// Whether the listeners could use the certificates that these settings of the node name.
-pub(crate) fn try_out(
-    doors: &[Door],
+pub(crate) fn validate_certificates(
+    listener_security: &[ListenerSecurity],
     listeners: &[Listener],
     settings: &BTreeMap<String, String>,
 ) -> Result<(), String> {
     let has_tls = |name: &str| {
-        doors.iter().zip(listeners).any(|(d, l)| d.tls.is_some() && l.name.as_deref() == Some(name))
+        listener_security.iter().zip(listeners).any(|(d, l)| d.tls.is_some() && l.name.as_deref() == Some(name))
     };
     if let Some((name, _)) =
         settings.keys().filter_map(|name| broker::parse_dynamic_listener_property(name)).find(|(l, _)| !has_tls(l))
     {
         return Err(format!("there is no listener {name} with TLS"));
     }
-    for (door, listener) in doors.iter().zip(listeners) {
-        if let Some(tls) = &door.tls {
-            let tried = tls.try_out(&live(Some(settings), listener));
-            if let Some(why) =
-                tried.map_err(|(name, why)| format!("{}: {name}: {why}", listener.text))?
+    for (security, listener) in listener_security.iter().zip(listeners) {
+        if let Some(tls) = &security.tls {
+            let tried = tls.validate(&dynamic_properties(Some(settings), listener));
+            if let Some(reason) =
+                tried.map_err(|(name, reason)| format!("{}: {name}: {reason}", listener.text))?
             {
-                return Err(format!("{}: {why}", listener.text));
+                return Err(format!("{}: {reason}", listener.text));
             }
         }
     }

@@ -3,9 +3,9 @@
 //!
 //! Does not own: which quota applies (`state::image`), how requests wait (`api`).
 
-use super::logins::address;
-use super::rights::is_operator;
-use crate::metadata::Metadata;
+use super::sasl_state::address;
+use super::authorizer::is_operator;
+use crate::metadata::MetadataStore;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -60,13 +60,13 @@ impl Quotas {
     /// Costs one atomic load while no quota is set.
     pub(crate) fn find(
         &self,
-        metadata: &Metadata,
+        metadata: &MetadataStore,
         clock: &Arc<dyn Clock>,
         peer: &Peer,
         client_id: &str,
         kind: QuotaType,
     ) -> Option<Quota> {
-        let principal = metadata.limited().then(|| peer.principal()).filter(|p| !is_operator(p))?;
+        let principal = metadata.has_quotas().then(|| peer.principal()).filter(|p| !is_operator(p))?;
         let (entity, rate) = match kind {
             QuotaType::Connection => {
                 let ip = host::text(address(peer)?);

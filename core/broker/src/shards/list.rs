@@ -1,8 +1,8 @@
 //! This node's part of a ListGroups result. A client asks every broker and merges the responses,
 //! so it cannot notice a partition of the offsets topic that no broker has answered for.
 
-use super::{Answered, Shard, Shards, read_op};
-use crate::local::Local;
+use super::{CoordinatorResult, Shard, Shards, read_op};
+use crate::local::LocalNode;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -26,7 +26,7 @@ pub(super) struct Handover {
 
 impl Shards {
     /// All groups that this cluster member is responsible for, or an error: never some of them.
-    pub async fn list(self: &Arc<Self>, local: &Local) -> Answered<Vec<Listed>> {
+    pub async fn list(self: &Arc<Self>, local: &LocalNode) -> CoordinatorResult<Vec<Listed>> {
         let deadline = Instant::now() + ELECTION_WAIT;
         loop {
             match self.try_list(local).await {
@@ -44,7 +44,7 @@ impl Shards {
     }
 
     /// NOT_COORDINATOR while the shards do not match the metadata.
-    async fn try_list(self: &Arc<Self>, local: &Local) -> Answered<Vec<Listed>> {
+    async fn try_list(self: &Arc<Self>, local: &LocalNode) -> CoordinatorResult<Vec<Listed>> {
         if self.stopping() {
             return Err(Code::COORDINATOR_NOT_AVAILABLE);
         }
@@ -61,7 +61,7 @@ impl Shards {
             groups.extend(moved.flat_map(|(_, handover)| handover.groups.iter().cloned()));
         }
         for partition in led {
-            let (sender, receiver) = oneshot::channel::<Answered<Vec<Listed>>>();
+            let (sender, receiver) = oneshot::channel::<CoordinatorResult<Vec<Listed>>>();
             self.submit(local, partition, read_op(sender, |groups, _| groups.list().collect()));
             groups.extend(receiver.await.unwrap_or(Err(Code::COORDINATOR_NOT_AVAILABLE))?);
         }
@@ -72,7 +72,7 @@ impl Shards {
 /// The offsets partitions that this node leads. None if its metadata is stale, or if it has to
 /// report a partition without a leader. The active replicas do that, or else the first active
 /// broker, so that the groups of all other brokers can still be listed.
-fn led_partitions(local: &Local) -> Option<Vec<i32>> {
+fn led_partitions(local: &LocalNode) -> Option<Vec<i32>> {
     let (image, me) = (local.metadata.image(), local.node_id());
     let first = image.nodes().find(|b| b.active()).map_or(me, |b| b.id);
     let reports = |p: &Partition| {

@@ -30,11 +30,11 @@ pub(super) fn read(
     let mut scratch = Vec::new();
     while next < offsets.log_end {
         let before = next;
-        let mut why = "no batch begins there".to_owned();
+        let mut reason = "no batch begins there".to_owned();
         let bytes = match log.read(next, bytes_at_once, ReadUpTo::LogEnd, true) {
             Ok(slice) => slice.to_bytes().map_err(|e| e.to_string())?,
             Err(ReadError::Log(e @ LogError::Corrupt { .. })) => {
-                why = e.to_string();
+                reason = e.to_string();
                 bytes::Bytes::new()
             }
             Err(e) => return Err(e.to_string()),
@@ -43,7 +43,7 @@ pub(super) fn read(
             let batch = match batch {
                 Ok(b) => b,
                 Err(e) => {
-                    why = e.to_string();
+                    reason = e.to_string();
                     break;
                 }
             };
@@ -75,13 +75,13 @@ pub(super) fn read(
             next = readable_after(log, next, offsets.log_end);
             tracing::warn!(
                 partition = log.partition(),
-                "the offsets topic cannot be read from offset {before} to {next}: {why}"
+                "the offsets topic cannot be read from offset {before} to {next}: {reason}"
             );
             damage.unread(before, next - before);
         }
     }
-    if let Some(said) = damage.say() {
-        tracing::error!(partition = log.partition(), "the offsets topic is damaged: {said}");
+    if let Some(message) = damage.say() {
+        tracing::error!(partition = log.partition(), "the offsets topic is damaged: {message}");
     }
     Ok((groups, offsets.log_end))
 }
@@ -161,33 +161,33 @@ impl Damage {
     /// For a person; None where nothing was damaged.
     fn say(&self) -> Option<String> {
         let first = self.first?;
-        let mut said =
+        let mut message =
             format!("{} record(s) cannot be read, the first at offset {first}; ", self.records);
         if self.lost.is_empty() && self.unknown == 0 {
-            said.push_str("later ones replaced them all, and nothing is lost");
-            return Some(said);
+            message.push_str("later ones replaced them all, and nothing is lost");
+            return Some(message);
         }
         let mut lost: Vec<(&i64, String)> =
             self.lost.iter().map(|(key, offset)| (offset, about(key))).collect();
         lost.sort_unstable();
         let names: Vec<&str> = lost.iter().take(NAMED_MAX).map(|l| &*l.1).collect();
-        let _ = write!(said, "lost are {}", lost.len());
+        let _ = write!(message, "lost are {}", lost.len());
         if !names.is_empty() {
             let _ = write!(
-                said,
+                message,
                 " ({}{})",
                 names.join("; "),
                 if lost.len() > NAMED_MAX { "; ..." } else { "" }
             );
         }
         if self.unknown > 0 {
-            let _ = write!(said, ", and up to {} that do not tell whose they were", self.unknown);
+            let _ = write!(message, ", and up to {} that do not tell whose they were", self.unknown);
         }
-        said.push_str(
+        message.push_str(
             ". The commit before each stands: its consumers read some records again, or begin \
              where auto.offset.reset says",
         );
-        Some(said)
+        Some(message)
     }
 }
 
@@ -298,12 +298,12 @@ mod tests {
         damage.lose(4, &key("g"));
         damage.lose(5, &key("h"));
         damage.replaced(&key("g"));
-        let said = damage.say().unwrap();
+        let message = damage.say().unwrap();
         assert!(
-            said.contains("2 record(s)")
-                && said.contains("offset 4")
-                && said.contains("lost are 1 (the offset of group h in t-0)"),
-            "{said}"
+            message.contains("2 record(s)")
+                && message.contains("offset 4")
+                && message.contains("lost are 1 (the offset of group h in t-0)"),
+            "{message}"
         );
         damage.replaced(&key("h"));
         assert!(damage.say().unwrap().contains("nothing is lost"));

@@ -24,10 +24,10 @@ mod shard;
 #[cfg(test)]
 mod tests;
 
-pub use shard::Answered;
+pub use shard::CoordinatorResult;
 pub(crate) use shard::{EMBEDDED_HOST, Op};
 
-use crate::local::Local;
+use crate::local::LocalNode;
 use crate::waiters::Wait;
 use parking_lot::Mutex;
 use shard::{Shard, Shared};
@@ -51,7 +51,7 @@ const DRIVE_AT_LEAST_MS: i64 = 60_000;
 
 /// See the module.
 pub(crate) struct Shards {
-    local: Weak<Local>,
+    local: Weak<LocalNode>,
     config: OnceLock<Config>,
     /// By partition; made when first needed. Lock order: this one before a shard's.
     shards: Mutex<BTreeMap<i32, Arc<Shard>>>,
@@ -72,7 +72,7 @@ struct Config {
 }
 
 impl Shards {
-    pub fn new(local: Weak<Local>) -> Shards {
+    pub fn new(local: Weak<LocalNode>) -> Shards {
         Shards {
             local,
             config: OnceLock::new(),
@@ -95,7 +95,7 @@ impl Shards {
     }
 
     /// Starts the driver. A node that is no `member` loads what is on disk, in the background.
-    pub fn start(self: &Arc<Self>, local: &Local, member: bool) {
+    pub fn start(self: &Arc<Self>, local: &LocalNode, member: bool) {
         self.config(local);
         local.runtime.spawn(drive(Arc::downgrade(self), local.clock.mono_ms()));
         if member {
@@ -207,7 +207,7 @@ impl Shards {
     }
 
     /// Brings an operation to the shard of this partition, which is loaded for it if need be.
-    pub fn submit(self: &Arc<Self>, local: &Local, partition: i32, op: Op) {
+    pub fn submit(self: &Arc<Self>, local: &LocalNode, partition: i32, op: Op) {
         match self.shard(local, partition) {
             Ok(shard) => {
                 self.load(local, &shard);
@@ -225,7 +225,7 @@ impl Shards {
     }
 
     /// Runs an operation where there is no offsets topic: it sees no groups.
-    pub fn on_nothing(&self, local: &Local, op: Op) {
+    pub fn on_nothing(&self, local: &LocalNode, op: Op) {
         shard::on_nothing(&local.clock, &self.config(local).group, op);
     }
 
@@ -234,7 +234,7 @@ impl Shards {
         self.config.get().map_or(Duration::from_secs(5), |c| c.commit_timeout)
     }
 
-    fn config(&self, local: &Local) -> &Config {
+    fn config(&self, local: &LocalNode) -> &Config {
         self.config.get_or_init(|| {
             let c = &local.config;
             let small = |name: &str| c.int(name).clamp(0, i64::from(i32::MAX)) as i32;
@@ -263,7 +263,7 @@ impl Shards {
     }
 
     /// The shard of a partition that exists and that this node leads.
-    fn shard(&self, local: &Local, partition: i32) -> Answered<Arc<Shard>> {
+    fn shard(&self, local: &LocalNode, partition: i32) -> CoordinatorResult<Arc<Shard>> {
         if let Some(s) = self.shards.lock().get(&partition).filter(|s| s.leads()) {
             return Ok(s.clone());
         }
@@ -273,7 +273,7 @@ impl Shards {
             Code::NOT_LEADER_FOR_PARTITION => Code::NOT_COORDINATOR,
             _ => Code::COORDINATOR_NOT_AVAILABLE,
         })?;
-        log.leads().map_err(|_| Code::NOT_COORDINATOR)?;
+        log.check_leader().map_err(|_| Code::NOT_COORDINATOR)?;
         let seed = local.rng.lock().next_u64();
         let codec = u8::try_from(local.config.int("offsets.topic.compression.codec"))
             .ok()
@@ -303,7 +303,7 @@ impl Shards {
     }
 
     /// Has it loaded in the background, unless it is or was.
-    fn load(self: &Arc<Self>, local: &Local, shard: &Arc<Shard>) {
+    fn load(self: &Arc<Self>, local: &LocalNode, shard: &Arc<Shard>) {
         if shard.begin_load(&self.shared) {
             let (shards, shard, bytes) =
                 (self.clone(), shard.clone(), self.config(local).load_bytes);
@@ -314,7 +314,7 @@ impl Shards {
 
 /// An operation that is answered at once, with what `f` gives.
 pub(crate) fn read_op<T: Send + 'static>(
-    sender: oneshot::Sender<Answered<T>>,
+    sender: oneshot::Sender<CoordinatorResult<T>>,
     f: impl FnOnce(&mut Groups, Now) -> T + Send + 'static,
 ) -> Op {
     Box::new(move |r| match r {

@@ -28,7 +28,7 @@ pub(super) const LOAD_WAIT_MS: i64 = 2_000;
 pub(crate) const EMBEDDED_HOST: &str = "/embedded";
 
 /// What is answered to a request: by the machine, or why it could not be asked.
-pub type Answered<T> = Result<T, Code>;
+pub type CoordinatorResult<T> = Result<T, Code>;
 
 /// What all shards share with their driver.
 pub(super) struct Shared {
@@ -58,7 +58,7 @@ impl Shared {
 }
 
 /// One operation: on the loaded shard, or told why there is none. Called exactly once.
-pub(crate) type Op = Box<dyn FnOnce(Answered<&mut Ready>) + Send>;
+pub(crate) type Op = Box<dyn FnOnce(CoordinatorResult<&mut Ready>) + Send>;
 
 /// One partition of the offsets topic.
 pub(super) struct Shard {
@@ -99,7 +99,7 @@ pub(crate) struct Ready {
     groups: Groups,
     rng: Rng,
     now: Now,
-    waiting: HashMap<Token, oneshot::Sender<Answered<Reply>>>,
+    waiting: HashMap<Token, oneshot::Sender<CoordinatorResult<Reply>>>,
     /// Appends that are not durable yet, in the order of the log, and among them in their place
     /// those that failed.
     appended: VecDeque<Appending>,
@@ -132,7 +132,7 @@ impl Ready {
         }
     }
     /// `sender` gets the machine's answer under `token`.
-    pub(crate) fn wait_for(&mut self, token: Token, sender: oneshot::Sender<Answered<Reply>>) {
+    pub(crate) fn wait_for(&mut self, token: Token, sender: oneshot::Sender<CoordinatorResult<Reply>>) {
         self.waiting.insert(token, sender);
     }
     pub(crate) fn with_groups(&mut self, f: impl FnOnce(&mut Groups, Now, &mut Rng, &mut Effects)) {
@@ -197,7 +197,7 @@ impl Shard {
     }
     /// Whether the groups are still here.
     pub(super) fn leads(&self) -> bool {
-        self.partition.leads_in(self.epoch)
+        self.partition.is_leader_in(self.epoch)
     }
 
     /// The groups, also after the leadership has ended. Empty unless they are loaded.
@@ -256,10 +256,10 @@ impl Shard {
         // Else it was closed meanwhile.
         let Load::Loading(loading) = &mut state.load else { return };
         match loaded {
-            Err(why) => {
+            Err(reason) => {
                 tracing::error!(
                     partition = self.partition.log.partition(),
-                    "the groups of an offsets partition cannot be loaded: {why}"
+                    "the groups of an offsets partition cannot be loaded: {reason}"
                 );
                 let waiting = std::mem::take(&mut loading.waiting);
                 state.load = Load::Cold;

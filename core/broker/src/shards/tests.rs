@@ -66,15 +66,15 @@ impl Bench {
             last_epoch,
             log_start: 0,
         };
-        self.partition.fetched(self.clock.mono_ms(), &fetch).unwrap();
+        self.partition.on_follower_fetch(self.clock.mono_ms(), &fetch).unwrap();
     }
-    fn ask(&self) -> oneshot::Receiver<Answered<()>> {
+    fn ask(&self) -> oneshot::Receiver<CoordinatorResult<()>> {
         let (sender, receiver) = oneshot::channel();
         self.shard.submit(&self.shared, read_op(sender, |_, _| ()));
         receiver
     }
     /// Commits an offset of a simple group; the answer comes when the log is asked to be durable.
-    fn commit(&self, token: Token, offset: i64) -> oneshot::Receiver<Answered<Reply>> {
+    fn commit(&self, token: Token, offset: i64) -> oneshot::Receiver<CoordinatorResult<Reply>> {
         use wellhead_state::group::{NewOffset, OffsetCommit};
         let (sender, receiver) = oneshot::channel();
         let op: Op = Box::new(move |r| {

@@ -15,12 +15,12 @@ fn every_partition_has_its_leader_already() {
     let mut c = node.client();
     c.create("t", 2, &[]);
     for version in versions(ApiKey::ElectLeaders) {
-        let asked = |topic: &str, partitions: &[i32]| elect_leaders_request::TopicPartitions {
+        let requested = |topic: &str, partitions: &[i32]| elect_leaders_request::TopicPartitions {
             topic: topic.into(),
             partitions: partitions.to_vec(),
         };
         let mut request = ElectLeadersRequest {
-            topic_partitions: Some(vec![asked("t", &[0, 1, 2, -1]), asked("u", &[0])]),
+            topic_partitions: Some(vec![requested("t", &[0, 1, 2, -1]), requested("u", &[0])]),
             timeout_ms: 1000,
             ..Default::default()
         };
@@ -98,21 +98,21 @@ fn a_partition_can_be_assigned_to_its_one_holder_only() {
             &AlterPartitionReassignmentsRequest { topics: topics.collect(), ..Default::default() },
         );
         assert_eq!((r.error_code, r.responses.len()), (0, rows.len()));
-        for (answer, row) in r.responses.iter().zip(rows) {
-            let p = &answer.partitions[0];
+        for (response, row) in r.responses.iter().zip(rows) {
+            let p = &response.partitions[0];
             assert_eq!(
-                (answer.name.as_str(), p.partition_index, Code(p.error_code)),
+                (response.name.as_str(), p.partition_index, Code(p.error_code)),
                 (row.0, row.1, row.3),
                 "{row:?}"
             );
             assert_eq!(p.error_message.is_none(), row.3.is_ok(), "{row:?}");
         }
         // Nothing is under way, whatever was asked for.
-        let asked = list_partition_reassignments_request::ListPartitionReassignmentsTopics {
+        let requested = list_partition_reassignments_request::ListPartitionReassignmentsTopics {
             name: "t".into(),
             partition_indexes: vec![0],
         };
-        for topics in [None, Some(vec![asked])] {
+        for topics in [None, Some(vec![requested])] {
             let r = c.call(0, &ListPartitionReassignmentsRequest { topics, timeout_ms: 1000 });
             assert_eq!((r.error_code, r.error_message, r.topics.len()), (0, None, 0));
         }
@@ -189,7 +189,7 @@ fn features_are_what_api_versions_says_they_are() {
     use update_features_request::FeatureUpdateKey;
     let node = Node::start(&[]);
     let mut c = node.client();
-    let told = |c: &mut Client| {
+    let response = |c: &mut Client| {
         let r = c.call(
             4,
             &ApiVersionsRequest {
@@ -211,7 +211,7 @@ fn features_are_what_api_versions_says_they_are() {
         (supported, finalized)
     };
     let want = vec![("metadata.version".to_owned(), 30, 30)];
-    assert_eq!(told(&mut c), (want.clone(), want.clone()));
+    assert_eq!(response(&mut c), (want.clone(), want.clone()));
     let rows: &[(&str, i16, i8, Code)] = &[
         ("metadata.version", 30, 1, Code::NO_ERROR),
         ("metadata.version", 31, 1, Code::INVALID_UPDATE_VERSION),
@@ -253,5 +253,5 @@ fn features_are_what_api_versions_says_they_are() {
             assert_eq!(r.results.len(), if code.is_ok() && version < 2 { 2 } else { 0 });
         }
     }
-    assert_eq!(told(&mut c).1, want);
+    assert_eq!(response(&mut c).1, want);
 }

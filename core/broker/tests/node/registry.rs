@@ -21,10 +21,10 @@ fn ask(address: &str, request: &str, headers: &str, body: &str) -> (u16, String)
     write!(stream, "{head}{headers}Content-Length: {length}\r\n\r\n").expect("sending");
     // A body that is too large may be refused before it is sent.
     let _ = stream.write_all(body.as_bytes());
-    let mut said = Vec::new();
-    let _ = stream.read_to_end(&mut said);
-    let said = String::from_utf8(said).expect("text");
-    let (head, body) = said.split_once("\r\n\r\n").expect("an answer");
+    let mut message = Vec::new();
+    let _ = stream.read_to_end(&mut message);
+    let message = String::from_utf8(message).expect("text");
+    let (head, body) = message.split_once("\r\n\r\n").expect("an answer");
     (head.split(' ').nth(1).expect("a status").parse().expect("a number"), body.to_owned())
 }
 
@@ -33,8 +33,8 @@ fn register(address: &str, subject: &str, schema: &str) -> (u16, String) {
     ask(address, &format!("POST /subjects/{subject}/versions"), JSON, &body)
 }
 
-fn id(answer: &(u16, String)) -> i32 {
-    let rest = answer.1.strip_prefix("{\"id\":").expect("an id");
+fn id(response: &(u16, String)) -> i32 {
+    let rest = response.1.strip_prefix("{\"id\":").expect("an id");
     rest.split(',').next().expect("a number").parse().expect("a number")
 }
 
@@ -63,12 +63,12 @@ fn schemas_that_many_register_at_once_have_one_id_each() {
         let one = |n: usize| register(address, &format!("s{n}-{}", i % 2), schemas[n]);
         [0, 1, 2].map(one)
     };
-    let said: Vec<_> = std::thread::scope(|s| {
+    let message: Vec<_> = std::thread::scope(|s| {
         let clients: Vec<_> = (0..8).map(|i| s.spawn(move || client(i))).collect();
         clients.into_iter().map(|c| c.join().expect("no panic")).collect()
     });
-    assert!(said.iter().all(|all| *all == said[0]), "{said:?}");
-    let ids: std::collections::BTreeSet<_> = said[0].iter().collect();
+    assert!(message.iter().all(|all| *all == message[0]), "{message:?}");
+    let ids: std::collections::BTreeSet<_> = message[0].iter().collect();
     assert_eq!(ids.len(), 3, "{ids:?}");
     assert_eq!(kept(&node).len(), 6);
 }
@@ -126,14 +126,14 @@ fn the_topic_is_what_counts() {
 
 #[test]
 fn a_topic_that_would_lose_schemas_takes_none() {
-    for (partitions, configs, why) in [
+    for (partitions, configs, reason) in [
         (1, &[("cleanup.policy", "delete")][..], "cleanup.policy"),
         (2, &[("cleanup.policy", "compact")], "2 partitions"),
     ] {
         let node = Node::start(REGISTRY);
         node.client().create("_schemas", partitions, configs);
-        let (status, said) = register(&node.registry(), "a", r#""int""#);
-        assert!(status == 500 && said.contains(why), "{status} {said}");
+        let (status, message) = register(&node.registry(), "a", r#""int""#);
+        assert!(status == 500 && message.contains(reason), "{status} {message}");
     }
 }
 
@@ -153,8 +153,8 @@ fn strangers_get_answers_and_no_more() {
         ("GET /none", "", "", 404),
         ("PATCH /subjects", "", "", 405),
     ] {
-        let (got, said) = ask(&address, request, headers, body);
-        assert_eq!(got, status, "{request}: {said}");
+        let (got, message) = ask(&address, request, headers, body);
+        assert_eq!(got, status, "{request}: {message}");
     }
     assert_eq!(ask(&address, "GET /subjects", "", ""), (200, "[]".into()));
 }

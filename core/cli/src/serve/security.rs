@@ -74,7 +74,7 @@ pub fn provide_certificate(
 pub fn client_settings(broker: &Broker, ca_file: Option<&Path>) -> Vec<String> {
     let (config, mut lines) = (&broker.node().config, Vec::new());
     for ((listener, door), port) in
-        config.listeners.iter().zip(&config.doors).zip(broker.advertised_ports())
+        config.listeners.iter().zip(&config.listener_security).zip(broker.advertised_ports())
     {
         lines.push(format!("clients need security.protocol={}", listener.protocol.name()));
         let mut hosts = listener.advertised_hosts();

@@ -1,7 +1,7 @@
 //! Moves votes and the controller role off decommissioning nodes, so that any number of them can be
 //! stopped at once without costing the quorum.
 
-use crate::contact::keepers::Keepers;
+use crate::inter_broker::quorum::MetadataQuorum;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio::task::JoinHandle;
@@ -18,7 +18,7 @@ impl VoterRetirement {
     /// staying nodes that are up; at most `voters_max` nodes vote afterwards.
     pub fn step(
         &mut self,
-        quorum: &Arc<Keepers>,
+        quorum: &Arc<MetadataQuorum>,
         leaving: &[i32],
         active: &BTreeSet<i32>,
         voters_max: usize,
@@ -32,7 +32,7 @@ impl VoterRetirement {
             voters.len() == status.voters.len() && voters.iter().all(|v| status.voters.contains(v));
         let quorum = quorum.clone();
         self.running = Some(tokio::spawn(async move {
-            let done = if reached { quorum.hand_over().await } else { quorum.change(voters).await };
+            let done = if reached { quorum.transfer_leadership().await } else { quorum.change_voters(voters).await };
             if let Err(e) = done {
                 tracing::debug!("a decommissioning node keeps its vote for now: {e}");
             }

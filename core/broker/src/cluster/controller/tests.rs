@@ -41,9 +41,9 @@ fn peer(node: Option<i32>) -> Arc<Peer> {
     Arc::new(peer)
 }
 
-async fn bytes(mut answer: Answer) -> Option<Bytes> {
+async fn bytes(mut response: Answer) -> Option<Bytes> {
     loop {
-        answer = match answer {
+        response = match response {
             Answer::Now(frame) => return frame.into_bytes().ok(),
             Answer::Later(next) | Answer::Alone(next) => next.await,
             Answer::Silent | Answer::Close(_) | Answer::Last(..) => return None,
@@ -66,13 +66,13 @@ impl First {
         let node = broker.node().clone();
         // Its quorum needs a moment to elect it.
         until("the first node's answer", || {
-            let told =
+            let response =
                 node.runtime.block_on(node.join(peer(None), r#"{"ask":"who","node":null}"#.into()));
             assert!(
-                told.starts_with(br#"{"told":"you""#) || told.starts_with(br#"{"told":"wait""#),
-                "{told:?}"
+                response.starts_with(br#"{"told":"you""#) || response.starts_with(br#"{"told":"wait""#),
+                "{response:?}"
             );
-            told.starts_with(br#"{"told":"you""#)
+            response.starts_with(br#"{"told":"you""#)
         });
         until("the first node's registration", || node.metadata.image().active(node.node_id()));
         let cluster = node.cluster().unwrap().clone();
@@ -82,10 +82,10 @@ impl First {
     fn ask<R: Request>(&self, from: Option<i32>, version: i16, request: &R) -> Option<R::Response> {
         let frame = encode_request(request, version, 1, Some("test")).unwrap();
         let node = self.broker.node();
-        let answer = node.runtime.block_on(async {
+        let response = node.runtime.block_on(async {
             bytes(dispatch(node, &peer(from), BytesMut::from(&frame[..]))).await
         })?;
-        Some(decode_response::<R::Response>(&answer, version).unwrap().1)
+        Some(decode_response::<R::Response>(&response, version).unwrap().1)
     }
     fn registration(&self) -> BrokerRegistrationRequest {
         use broker_registration_request::{Feature, Listener};
@@ -152,7 +152,7 @@ impl First {
         drop(self.port.take());
         let node = self.broker.node();
         until("the end of the other broker", || {
-            node.runtime.block_on(self.cluster.look_after(OTHER));
+            node.runtime.block_on(self.cluster.probe_node(OTHER));
             !node.metadata.image().active(OTHER)
         });
     }
@@ -161,7 +161,7 @@ impl First {
         use create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
         let placed = CreatableReplicaAssignment {
             partition_index: 0,
-            broker_ids: vec![self.cluster.me, OTHER],
+            broker_ids: vec![self.cluster.node_id, OTHER],
         };
         let topic = CreatableTopic {
             name: "t".into(),
@@ -224,7 +224,7 @@ fn a_broker_registers_lives_and_is_fenced_when_its_port_refuses() {
     };
     assert_eq!(unregister(), Code::INVALID_REQUEST, "it is running");
     let node = first.broker.node().clone();
-    node.runtime.block_on(first.cluster.look_after(OTHER));
+    node.runtime.block_on(first.cluster.probe_node(OTHER));
     assert!(node.metadata.image().active(OTHER), "somebody listens there");
     first.other_ends();
     let unregister =
@@ -237,7 +237,7 @@ fn a_broker_registers_lives_and_is_fenced_when_its_port_refuses() {
 fn partitions_change_as_their_leader_and_clients_ask() {
     let mut first = First::start();
     let other = first.join();
-    let (topic_id, me) = (first.topic(), first.cluster.me);
+    let (topic_id, me) = (first.topic(), first.cluster.node_id);
     let node = first.broker.node().clone();
     let state = || node.metadata.image().partition("t", 0).unwrap().clone();
     assert_eq!((state().leader, &*state().isr), (me, &[me, OTHER][..]));

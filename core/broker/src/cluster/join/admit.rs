@@ -2,14 +2,14 @@
 //! cannot show that it was removed or replaced while it was down.
 
 use super::{
-    Applicant, Concurrent, JoinRequest, JoinResponse, Moved, addresses, inter_broker, member,
+    Applicant, Concurrent, JoinRequest, JoinResponse, AddressChanges, addresses, inter_broker, member,
     shared_settings,
 };
 use crate::cluster::Cluster;
-use crate::contact::address_file;
-use crate::contact::links::Place;
-use crate::listeners::Spot;
-use crate::local::Local;
+use crate::inter_broker::address_file;
+use crate::inter_broker::links::NodeAddress;
+use crate::listeners::AdvertisedEndpoint;
+use crate::local::LocalNode;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
@@ -24,40 +24,40 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(8);
 const STRAGGLER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Whether this node is registered, and in the quorum with its current addresses.
-pub(crate) fn belongs(local: &Local, cluster: &Cluster) -> bool {
-    let spots = local.spots();
+pub(crate) fn is_admitted(local: &LocalNode, cluster: &Cluster) -> bool {
+    let endpoints = local.endpoints();
     // A controller of release 2 records all listeners.
-    let forms = [inter_broker(&spots, local.config.inter_broker_listener.as_deref()), &spots]
-        .map(|spots| member(cluster.me, cluster.directory, spots));
-    cluster.epoch() >= 0 && cluster.quorum.status().members().any(|m| forms.contains(m))
+    let forms = [inter_broker(&endpoints, local.config.inter_broker_listener.as_deref()), &endpoints]
+        .map(|endpoints| member(cluster.node_id, cluster.directory, endpoints));
+    cluster.broker_epoch() >= 0 && cluster.quorum.status().members().any(|m| forms.contains(m))
 }
 
 /// One attempt to be admitted.
-pub(crate) async fn take_part(local: &Local, cluster: &Cluster) -> Result<()> {
+pub(crate) async fn request_admission(local: &LocalNode, cluster: &Cluster) -> Result<()> {
     let status = cluster.quorum.status();
     let recorded = status.members().find(|m| m.directory_id == cluster.directory);
-    let others = || status.members().filter(|m| m.node_id != cluster.me);
-    let mut targets: Vec<Address> = others().flat_map(|m| cluster.moved_to(m)).collect();
-    targets.extend(others().flat_map(|m| Place::of_member(m).addresses));
-    targets.extend(local.config.join.iter().cloned());
-    let mut spots = local.spots();
+    let others = || status.members().filter(|m| m.node_id != cluster.node_id);
+    let mut targets: Vec<Address> = others().flat_map(|m| cluster.changed_addresses(m)).collect();
+    targets.extend(others().flat_map(|m| NodeAddress::of_member(m).addresses));
+    targets.extend(local.config.seeds.iter().cloned());
+    let mut endpoints = local.endpoints();
     if status.leads {
-        if spots.iter().any(|s| s.host.is_none()) {
+        if endpoints.iter().any(|s| s.host.is_none()) {
             let host = own_host(local, recorded, &targets).await;
-            spots.iter_mut().filter(|s| s.host.is_none()).for_each(|s| s.host.clone_from(&host));
+            endpoints.iter_mut().filter(|s| s.host.is_none()).for_each(|s| s.host.clone_from(&host));
         }
-        targets = vec![Address::Embedded(local.home().to_owned())];
+        targets = vec![Address::Embedded(local.embedded_name().to_owned())];
     }
     let request = JoinRequest::Admit(Applicant {
-        node: cluster.me,
+        node: cluster.node_id,
         directory: cluster.directory.to_string(),
-        spots,
+        spots: endpoints,
         inter_broker_listener: local.config.inter_broker_listener.clone(),
         incarnation: Some(local.incarnation.to_string()),
         returning: recorded.is_some(),
         settings: shared_settings(&local.config),
     });
-    local.set_spots(ask_all(local, cluster, &request, targets).await?);
+    local.set_endpoints(send_to_all(local, cluster, &request, targets).await?);
     local.blocking.in_place(|| address_file::write(local));
     Ok(())
 }
@@ -65,9 +65,9 @@ pub(crate) async fn take_part(local: &Local, cluster: &Cluster) -> Result<()> {
 /// The host of a wildcard listener on the quorum's leader. Other nodes learn theirs from their
 /// connection to the controller, but the leader admits itself in process. It keeps its recorded
 /// host while the machine has that address, and otherwise takes the one that routes to its peers.
-async fn own_host(local: &Local, recorded: Option<&Member>, peers: &[Address]) -> Option<String> {
+async fn own_host(local: &LocalNode, recorded: Option<&Member>, peers: &[Address]) -> Option<String> {
     let recorded = recorded?;
-    let own = Place::of_member(recorded).addresses;
+    let own = NodeAddress::of_member(recorded).addresses;
     for (address, entry) in own.iter().zip(&recorded.addresses) {
         if let Ok(ip) = entry.host.parse::<IpAddr>()
             && (!ip.is_loopback() || own.len() == 1)
@@ -86,42 +86,42 @@ async fn own_host(local: &Local, recorded: Option<&Member>, peers: &[Address]) -
 }
 
 /// Sends the request to all targets and follows redirects. Returns the admitted listeners.
-async fn ask_all(
-    local: &Local,
+async fn send_to_all(
+    local: &LocalNode,
     cluster: &Cluster,
     request: &JoinRequest,
     mut targets: Vec<Address>,
-) -> Result<Vec<Spot>> {
+) -> Result<Vec<AdvertisedEndpoint>> {
     let links = &cluster.links.as_guest();
-    let (mut pending, mut asked) = (Concurrent::new(), BTreeSet::new());
+    let (mut pending, mut requested) = (Concurrent::new(), BTreeSet::new());
     let mut reasons = BTreeSet::new();
     let mut deadline = Instant::now() + ATTEMPT_TIMEOUT;
     loop {
-        for to in targets.drain(..).filter(|to| asked.insert(to.clone())) {
+        for to in targets.drain(..).filter(|to| requested.insert(to.clone())) {
             pending.push(async move { request.send(links, &to).await });
         }
         let Ok(Some(response)) = timeout_at(deadline, pending.next()).await else { break };
         match response {
-            Ok(JoinResponse::Admitted { spots, remark }) => {
-                if let Some(warning) = remark.filter(|_| cluster.epoch() < 0) {
+            Ok(JoinResponse::Admitted { spots: endpoints, remark }) => {
+                if let Some(warning) = remark.filter(|_| cluster.broker_epoch() < 0) {
                     tracing::warn!("{warning}");
                 }
-                return Ok(spots);
+                return Ok(endpoints);
             }
-            Ok(JoinResponse::Refused { why, fatal }) => {
-                let error = Error::invalid_arg(why);
+            Ok(JoinResponse::Refused { why: reason, fatal }) => {
+                let error = Error::invalid_arg(reason);
                 if fatal {
                     local.fail(error.clone());
                 }
                 return Err(error);
             }
-            Ok(JoinResponse::Redirect { spots, moved }) => {
-                cluster.note_moves(moved);
-                targets = addresses(&spots);
+            Ok(JoinResponse::Redirect { spots: endpoints, moved }) => {
+                cluster.record_address_changes(moved);
+                targets = addresses(&endpoints);
             }
-            Ok(JoinResponse::Wait { why, moved }) => {
-                cluster.note_moves(moved);
-                reasons.insert(why);
+            Ok(JoinResponse::Wait { why: reason, moved }) => {
+                cluster.record_address_changes(moved);
+                reasons.insert(reason);
                 deadline = deadline.min(Instant::now() + STRAGGLER_TIMEOUT);
             }
             // This node itself, or an empty one.
@@ -146,30 +146,30 @@ async fn ask_all(
 impl Cluster {
     /// When all members have new addresses, they cannot elect a leader. They exchange their
     /// addresses directly until a leader has recorded them in the metadata.
-    pub(crate) fn note_moves(&self, moves: Moved) {
+    pub(crate) fn record_address_changes(&self, moves: AddressChanges) {
         let status = self.quorum.status();
-        let mut moved = self.moved.lock();
+        let mut moved = self.pending_addresses.lock();
         for member in status.members() {
-            if let Some(spots) = moves.get(&member.directory_id.to_string()) {
+            if let Some(endpoints) = moves.get(&member.directory_id.to_string()) {
                 moved.retain(|(known, _)| known.number() != member.number());
-                moved.push((member.clone(), spots.clone()));
+                moved.push((member.clone(), endpoints.clone()));
             }
         }
     }
     /// What this member can tell another one of that.
-    pub(crate) fn moves(&self, here: Vec<Spot>) -> Moved {
+    pub(crate) fn address_changes(&self, here: Vec<AdvertisedEndpoint>) -> AddressChanges {
         let status = self.quorum.status();
-        let mut moved = self.moved.lock();
+        let mut moved = self.pending_addresses.lock();
         moved.retain(|(known, _)| status.members().any(|m| m == known));
-        let told = moved.iter().map(|(m, spots)| (m.directory_id.to_string(), spots.clone()));
-        told.chain([(self.directory.to_string(), here)]).collect()
+        let known_changes = moved.iter().map(|(m, endpoints)| (m.directory_id.to_string(), endpoints.clone()));
+        known_changes.chain([(self.directory.to_string(), here)]).collect()
     }
     /// Where this member was said to be; nowhere once the metadata have another address of it.
-    pub(crate) fn moved_to(&self, member: &Member) -> Vec<Address> {
-        let moved = self.moved.lock();
+    pub(crate) fn changed_addresses(&self, member: &Member) -> Vec<Address> {
+        let moved = self.pending_addresses.lock();
         moved
             .iter()
             .find(|(known, _)| known == member)
-            .map_or_else(Vec::new, |(_, spots)| addresses(spots))
+            .map_or_else(Vec::new, |(_, endpoints)| addresses(endpoints))
     }
 }

@@ -11,10 +11,10 @@ use super::{
     Concurrent, JoinRequest, JoinResponse, addresses, find_running, inter_broker, serve_joins,
 };
 use crate::config::Config;
-use crate::contact::hello::{Me, Proven};
-use crate::contact::links::{LinkError, Links};
-use crate::contact::secret::Token;
-use crate::listeners::{Listener, Spot};
+use crate::inter_broker::handshake::{NodeCredentials, AuthenticatedNode};
+use crate::inter_broker::links::{LinkError, ConnectionPool};
+use crate::inter_broker::secret::Token;
+use crate::listeners::{Listener, AdvertisedEndpoint};
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -34,18 +34,18 @@ const FIRST_WARNING: Duration = Duration::from_secs(3);
 const WARNING_INTERVAL: Duration = Duration::from_secs(30);
 
 /// What the empty directory becomes, with its node id.
-pub(super) enum Role {
+pub(super) enum BootstrapRole {
     Founder(i32),
     Joiner(i32),
 }
 
 pub(super) struct Bootstrap {
-    links: Links,
+    links: ConnectionPool,
     incarnation: TopicId,
     seeds: Vec<Address>,
     listeners: Vec<Listener>,
     /// The inter-broker listeners.
-    spots: Vec<Spot>,
+    endpoints: Vec<AdvertisedEndpoint>,
     configured_id: Option<i32>,
     ballot: Arc<Mutex<Ballot>>,
 }
@@ -70,27 +70,27 @@ struct Survey {
 
 impl Bootstrap {
     pub fn new(config: &Config, token: &Token, incarnation: TopicId) -> Self {
-        let spot = |(n, l): (usize, &Listener)| Some(Spot::of(n, l, *l.addresses.first()?));
-        let spots: Vec<Spot> = config.listeners.iter().enumerate().filter_map(spot).collect();
+        let endpoint = |(n, l): (usize, &Listener)| Some(AdvertisedEndpoint::of(n, l, *l.addresses.first()?));
+        let endpoints: Vec<AdvertisedEndpoint> = config.listeners.iter().enumerate().filter_map(endpoint).collect();
         let bootstrap = Self {
-            links: Links::of_newcomer(token),
+            links: ConnectionPool::for_token(token),
             incarnation,
-            seeds: config.join.clone(),
+            seeds: config.seeds.clone(),
             listeners: [&config.listeners[..], &config.controller_listeners].concat(),
-            spots: inter_broker(&spots, config.inter_broker_listener.as_deref()).to_vec(),
+            endpoints: inter_broker(&endpoints, config.inter_broker_listener.as_deref()).to_vec(),
             configured_id: config.given("node.id").map(|_| config.node_id),
             ballot: Arc::default(),
         };
         // Its own name may not resolve yet.
-        let advertised = addresses(&spots);
-        if let Some(index) = config.join.iter().position(|seed| advertised.contains(seed)) {
+        let advertised = addresses(&endpoints);
+        if let Some(index) = config.seeds.iter().position(|seed| advertised.contains(seed)) {
             bootstrap.is_seed(index);
         }
         bootstrap
     }
 
-    pub async fn run(self) -> Result<Role> {
-        let me = Me { directory: self.incarnation, ..self.links.me() };
+    pub async fn run(self) -> Result<BootstrapRole> {
+        let me = NodeCredentials { directory: self.incarnation, ..self.links.credentials() };
         let me = move || Some(me.clone());
         let ballot = self.ballot.clone();
         let (server, cluster_exists) =
@@ -103,14 +103,14 @@ impl Bootstrap {
         role
     }
 
-    async fn search(&self, cluster_exists: &AtomicBool) -> Result<Role> {
+    async fn search(&self, cluster_exists: &AtomicBool) -> Result<BootstrapRole> {
         let (started, mut warn_after) = (Instant::now(), FIRST_WARNING);
         let mut existed = false;
         self.find_own_seed().await;
         loop {
             let survey = self.survey().await?;
             if let Some(id) = survey.assigned {
-                return Ok(Role::Joiner(id));
+                return Ok(BootstrapRole::Joiner(id));
             }
             cluster_exists.fetch_or(survey.found_member, Ordering::Relaxed);
             let exists = cluster_exists.load(Ordering::Relaxed);
@@ -122,13 +122,13 @@ impl Bootstrap {
             if let Some(winner) = vote.filter(|c| survey.unanimous(c))
                 && winner.incarnation == self.incarnation.to_string()
             {
-                return Ok(Role::Founder(winner.node));
+                return Ok(BootstrapRole::Founder(winner.node));
             }
             let is_seed = self.ballot.lock().node.is_some() && self.seeds.len() > 1;
             if !is_seed
                 && !exists
                 && survey.empty.is_empty()
-                && let Some(e) = survey.errors.iter().find(|e| matches!(e, LinkError::Stranger(_)))
+                && let Some(e) = survey.errors.iter().find(|e| matches!(e, LinkError::Authentication(_)))
             {
                 return Err(Error::invalid_arg(e.to_string()));
             }
@@ -150,7 +150,7 @@ impl Bootstrap {
         {
             return;
         }
-        let is_me = |peer: Proven| peer.directory == self.incarnation;
+        let is_me = |peer: AuthenticatedNode| peer.directory == self.incarnation;
         if let Some((_, own)) = find_running(&self.links, &self.seeds, is_me).await
             && let Some(index) = self.seeds.iter().position(|seed| *seed == own)
         {
@@ -184,9 +184,9 @@ impl Bootstrap {
                 Ok(JoinResponse::Empty { node, vote }) if peer.node < 0 => {
                     survey.empty.push((peer.directory, Ballot { node, vote }));
                 }
-                Ok(JoinResponse::Refused { why, .. }) => return Err(Error::invalid_arg(why)),
-                Ok(JoinResponse::Wait { why, .. }) => {
-                    survey.errors.push(LinkError::Lost(format!("{seed}: {why}")));
+                Ok(JoinResponse::Refused { why: reason, .. }) => return Err(Error::invalid_arg(reason)),
+                Ok(JoinResponse::Wait { why: reason, .. }) => {
+                    survey.errors.push(LinkError::Lost(format!("{seed}: {reason}")));
                 }
                 Ok(_) => {
                     survey.errors.push(LinkError::Lost(format!("{seed}: it knows no controller")));
@@ -202,11 +202,11 @@ impl Bootstrap {
         let request = JoinRequest::AssignId {
             node: self.configured_id,
             preferred,
-            spots: self.spots.clone(),
+            spots: self.endpoints.clone(),
         };
         let mut response = request.send(&self.links, seed).await;
-        if let Ok(JoinResponse::Redirect { spots, .. }) = &response {
-            for controller in addresses(spots) {
+        if let Ok(JoinResponse::Redirect { spots: endpoints, .. }) = &response {
+            for controller in addresses(endpoints) {
                 response = request.send(&self.links, &controller).await;
                 if !matches!(response, Err(_) | Ok(JoinResponse::Empty { .. })) {
                     break;

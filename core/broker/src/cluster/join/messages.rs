@@ -3,8 +3,8 @@
 
 use crate::cluster::rotation::Phase;
 use crate::config::Config;
-use crate::contact::links::{LinkError, Links, address, marked};
-use crate::listeners::Spot;
+use crate::inter_broker::links::{LinkError, ConnectionPool, address, encode_listener_name};
+use crate::listeners::AdvertisedEndpoint;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -24,7 +24,7 @@ pub(crate) enum JoinRequest {
         preferred: Option<i32>,
         /// Its inter-broker listeners.
         #[serde(default)]
-        spots: Vec<Spot>,
+        spots: Vec<AdvertisedEndpoint>,
     },
     #[serde(rename = "let-in")]
     Admit(Applicant),
@@ -43,7 +43,7 @@ pub(crate) enum JoinRequest {
 pub(crate) struct Applicant {
     pub node: i32,
     pub directory: String,
-    pub spots: Vec<Spot>,
+    pub spots: Vec<AdvertisedEndpoint>,
     pub inter_broker_listener: Option<String>,
     /// Identifies the process. Release 2 sends none.
     pub incarnation: Option<String>,
@@ -56,7 +56,7 @@ pub(crate) struct Applicant {
 }
 
 /// Addresses of members that are not in the metadata yet, by directory id.
-pub(crate) type Moved = BTreeMap<String, Vec<Spot>>;
+pub(crate) type AddressChanges = BTreeMap<String, Vec<AdvertisedEndpoint>>;
 
 /// An empty seed that could found the cluster. The lowest one does.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -72,18 +72,18 @@ pub(crate) enum JoinResponse {
     Assigned { cluster: String, node: i32 },
     /// `spots` are the applicant's listeners with their hosts filled in; `remark` is a warning.
     #[serde(rename = "in")]
-    Admitted { spots: Vec<Spot>, remark: Option<String> },
+    Admitted { spots: Vec<AdvertisedEndpoint>, remark: Option<String> },
     /// The controller is at `spots`.
     #[serde(rename = "ask")]
     Redirect {
-        spots: Vec<Spot>,
+        spots: Vec<AdvertisedEndpoint>,
         #[serde(default)]
-        moved: Moved,
+        moved: AddressChanges,
     },
     Wait {
         why: String,
         #[serde(default)]
-        moved: Moved,
+        moved: AddressChanges,
     },
     #[serde(rename = "no")]
     Refused {
@@ -100,25 +100,25 @@ pub(crate) enum JoinResponse {
     /// The CA's key and certificate, encrypted; None if the node has none.
     Ca { sealed: Option<(String, String)> },
     /// The answer to `RotationStatus` and `Rotate`.
-    Rotation { node: i32, under_way: bool, members: Vec<(i32, Vec<Spot>)> },
+    Rotation { node: i32, under_way: bool, members: Vec<(i32, Vec<AdvertisedEndpoint>)> },
 }
 
 impl JoinRequest {
-    pub async fn send(&self, links: &Links, to: &Address) -> Result<JoinResponse, LinkError> {
+    pub async fn send(&self, links: &ConnectionPool, to: &Address) -> Result<JoinResponse, LinkError> {
         let request = serde_json::to_vec(self).expect("all map keys are strings");
         let response = links.join(std::slice::from_ref(to), request.into()).await?;
         serde_json::from_slice(&response).map_err(|e| {
-            LinkError::Stranger(format!("{to}: this version cannot read the response: {e}"))
+            LinkError::Authentication(format!("{to}: this version cannot read the response: {e}"))
         })
     }
 }
 
 impl JoinResponse {
-    pub fn wait(why: impl Into<String>) -> Self {
-        Self::Wait { why: why.into(), moved: Moved::new() }
+    pub fn wait(reason: impl Into<String>) -> Self {
+        Self::Wait { why: reason.into(), moved: AddressChanges::new() }
     }
-    pub fn refused(why: impl Into<String>) -> Self {
-        Self::Refused { why: why.into(), fatal: false }
+    pub fn refused(reason: impl Into<String>) -> Self {
+        Self::Refused { why: reason.into(), fatal: false }
     }
     pub fn encode(&self) -> Bytes {
         serde_json::to_vec(self).expect("all map keys are strings").into()
@@ -138,19 +138,19 @@ pub(crate) fn shared_settings(config: &Config) -> BTreeMap<String, String> {
 }
 
 /// The listeners that other nodes connect to: the one of this name, or else all.
-pub(crate) fn inter_broker<'a>(spots: &'a [Spot], name: Option<&str>) -> &'a [Spot] {
-    spots.iter().find(|s| Some(&*s.listener) == name).map_or(spots, std::slice::from_ref)
+pub(crate) fn inter_broker<'a>(endpoints: &'a [AdvertisedEndpoint], name: Option<&str>) -> &'a [AdvertisedEndpoint] {
+    endpoints.iter().find(|s| Some(&*s.listener) == name).map_or(endpoints, std::slice::from_ref)
 }
 
-pub(crate) fn addresses(spots: &[Spot]) -> Vec<Address> {
-    spots.iter().filter_map(|s| Some(address(s.host.as_deref()?, s.port, s.tls()))).collect()
+pub(crate) fn addresses(endpoints: &[AdvertisedEndpoint]) -> Vec<Address> {
+    endpoints.iter().filter_map(|s| Some(address(s.host.as_deref()?, s.port, s.tls()))).collect()
 }
 
 /// The member that a node with these listeners is.
-pub(crate) fn member(node_id: i32, directory_id: TopicId, spots: &[Spot]) -> Member {
-    let addresses = spots.iter().filter_map(|s| {
+pub(crate) fn member(node_id: i32, directory_id: TopicId, endpoints: &[AdvertisedEndpoint]) -> Member {
+    let addresses = endpoints.iter().filter_map(|s| {
         Some(wellhead_quorum::Address {
-            listener: marked(&s.listener, s.tls()),
+            listener: encode_listener_name(&s.listener, s.tls()),
             host: s.host.clone()?,
             port: s.port,
         })

@@ -1,15 +1,15 @@
 //! Decides, before a data directory is opened, which cluster and node id it has, or why the node
 //! must not start. Everything here blocks, and uses the real disk and network.
 
-use super::bootstrap::{Bootstrap, Role};
+use super::bootstrap::{Bootstrap, BootstrapRole};
 use super::{addresses, copy_refusal, find_running};
-use crate::cluster::{kafka, possible};
+use crate::cluster::{kafka, check_supported};
 use crate::config::{Config, seeds};
-use crate::contact::hello::{self, Proven};
-use crate::contact::links::Links;
-use crate::contact::secret::{Secret, Token};
-use crate::contact::{address_file, secret_file};
-use crate::dirs::{Places, open_error};
+use crate::inter_broker::handshake::{self, AuthenticatedNode};
+use crate::inter_broker::links::ConnectionPool;
+use crate::inter_broker::secret::{Secret, Token};
+use crate::inter_broker::{address_file, secret_file};
+use crate::log_dirs::{LogDirPaths, open_error};
 use crate::identity::{MEMBER_FORMAT, backup, data_format, new_id};
 use std::collections::BTreeMap;
 use std::fs;
@@ -29,35 +29,35 @@ type MetaProperties = BTreeMap<String, String>;
 
 /// Sets the node id in `config`, and for an empty directory the cluster that it joins.
 pub(crate) fn prepare(dir: &Path, config: &mut Config, runtime: &Handle) -> Result<()> {
-    let place = Places::new(dir, config).metadata;
+    let metadata_dir = LogDirPaths::new(dir, config).metadata;
     let disk = real_disk();
-    let meta = match backup::meta_properties(&*disk, &place) {
+    let meta = match backup::meta_properties(&*disk, &metadata_dir) {
         Ok(meta) => meta,
         // Opening the directory gives the better error.
-        Err(_) if config.join.is_empty() => return Ok(()),
-        Err(e) => return Err(open_error(&place, &e)),
+        Err(_) if config.seeds.is_empty() => return Ok(()),
+        Err(e) => return Err(open_error(&metadata_dir, &e)),
     };
     adopt_node_id(dir, config)?;
     if config.text(kafka::TAKEOVER) != "no" && !config.kafka_controllers.is_empty() {
-        kafka::takeover::prepare(&place, &*disk, config, runtime)?;
+        kafka::takeover::prepare(&metadata_dir, &*disk, config, runtime)?;
     }
     if !config.kafka_controllers.is_empty() {
-        return kafka::joins::prepare(&place, &meta, &*disk, config, runtime);
+        return kafka::prepare::prepare(&metadata_dir, &meta, &*disk, config, runtime);
     }
-    let token = configured_token(config)?.map(|t| reconcile(&place, &meta, t)).transpose()?;
+    let token = configured_token(config)?.map(|t| reconcile(&metadata_dir, &meta, t)).transpose()?;
     // Opening the directory explains that it has lost its identity.
-    if meta.is_empty() && begun(&*disk, &place) {
+    if meta.is_empty() && begun(&*disk, &metadata_dir) {
         return Ok(());
     }
-    if data_format(&place, &meta)? == MEMBER_FORMAT {
-        return prepare_member(&place, &meta, token, runtime);
+    if data_format(&metadata_dir, &meta)? == MEMBER_FORMAT {
+        return prepare_member(&metadata_dir, &meta, token, runtime);
     }
     // A file system of its own has this folder.
     let has_data = disk
-        .read_dir(&place)
+        .read_dir(&metadata_dir)
         .is_ok_and(|all| all.iter().any(|(name, is_dir)| *is_dir && name != "lost+found"));
-    let Some(token) = token else { return check_standalone(&place, config) };
-    if config.join.is_empty() {
+    let Some(token) = token else { return check_standalone(&metadata_dir, config) };
+    if config.seeds.is_empty() {
         return Err(Error::invalid_arg(
             "wellhead.cluster.token is for a node that joins a cluster: name one of its nodes by \
              wellhead.join (--join HOST:PORT)",
@@ -69,15 +69,15 @@ pub(crate) fn prepare(dir: &Path, config: &mut Config, runtime: &Handle) -> Resu
              (--listen HOST:PORT, the property listeners)",
         ));
     }
-    possible()?;
+    check_supported()?;
     match meta.get("cluster.id") {
-        Some(id) if *id == token.cluster => prepare_founder(&place, config, &token, runtime),
-        None if !has_data => prepare_empty(&place, config, &token, runtime),
+        Some(id) if *id == token.cluster => prepare_founder(&metadata_dir, config, &token, runtime),
+        None if !has_data => prepare_empty(&metadata_dir, config, &token, runtime),
         _ => Err(Error::invalid_arg(format!(
             "the data directory {} has topics or an identity of its own and cannot join another \
              cluster: choose an empty one. (To keep its topics, give all nodes the token that \
              `wellhead cluster token --data {0}` prints.)",
-            place.display()
+            metadata_dir.display()
         ))),
     }
 }
@@ -85,12 +85,12 @@ pub(crate) fn prepare(dir: &Path, config: &mut Config, runtime: &Handle) -> Resu
 /// Unless `node.id` is set, a node of a cluster has the id in its directory. Fails for a directory
 /// with a [`CONFLICT_FILE`]. Changes nothing on disk.
 pub(crate) fn adopt_node_id(dir: &Path, config: &mut Config) -> Result<()> {
-    let place = Places::new(dir, config).metadata;
-    if let Ok(why) = fs::read_to_string(place.join(CONFLICT_FILE)) {
-        return Err(Error::invalid_arg(format!("{CONFLICT_FILE}: {}", why.trim())));
+    let metadata_dir = LogDirPaths::new(dir, config).metadata;
+    if let Ok(reason) = fs::read_to_string(metadata_dir.join(CONFLICT_FILE)) {
+        return Err(Error::invalid_arg(format!("{CONFLICT_FILE}: {}", reason.trim())));
     }
-    let Ok(meta) = backup::meta_properties(&*real_disk(), &place) else { return Ok(()) };
-    if (data_format(&place, &meta)? == MEMBER_FORMAT || !config.join.is_empty())
+    let Ok(meta) = backup::meta_properties(&*real_disk(), &metadata_dir) else { return Ok(()) };
+    if (data_format(&metadata_dir, &meta)? == MEMBER_FORMAT || !config.seeds.is_empty())
         && config.given("node.id").is_none()
         && let Some(id) = meta.get("node.id").and_then(|id| id.parse().ok())
     {
@@ -123,7 +123,7 @@ pub(crate) fn new_token() -> Result<String> {
 }
 
 fn random() -> Result<[u8; 32]> {
-    hello::nonce().map_err(|why| Error::new(Code::FAIL, why))
+    handshake::nonce().map_err(|reason| Error::new(Code::FAIL, reason))
 }
 
 fn random_id() -> Result<TopicId> {
@@ -139,12 +139,12 @@ fn configured_token(config: &Config) -> Result<Option<Token>> {
     secret_file::content(&*real_disk(), Path::new(path))
         .map_err(|e| e.to_string())
         .and_then(|text| Token::parse(&text).map(Some))
-        .map_err(|why| Error::invalid_arg(format!("cannot use the token file {path}: {why}")))
+        .map_err(|reason| Error::invalid_arg(format!("cannot use the token file {path}: {reason}")))
 }
 
 /// Of a configured token and a stored secret that are rotations apart, the newer one applies.
-fn reconcile(place: &Path, meta: &MetaProperties, token: Token) -> Result<Token> {
-    let stored = secret_file::read(&*real_disk(), place).ok().flatten();
+fn reconcile(metadata_dir: &Path, meta: &MetaProperties, token: Token) -> Result<Token> {
+    let stored = secret_file::read(&*real_disk(), metadata_dir).ok().flatten();
     let Some(stored) = stored.filter(|_| meta.get("cluster.id") == Some(&token.cluster)) else {
         return Ok(token);
     };
@@ -158,8 +158,8 @@ fn reconcile(place: &Path, meta: &MetaProperties, token: Token) -> Result<Token>
             return Ok(Token { secret: stored, ..token });
         }
         Some(1..) => {
-            secret_file::keep(place, &token)?;
-            secret_file::end_rotation(place)?;
+            secret_file::store(metadata_dir, &token)?;
+            secret_file::end_rotation(metadata_dir)?;
             tracing::info!("this node missed a rotation and takes the new secret from its token");
         }
         _ => {}
@@ -168,17 +168,17 @@ fn reconcile(place: &Path, meta: &MetaProperties, token: Token) -> Result<Token>
 }
 
 /// A node without a token runs alone, which must be what its configuration asks for.
-fn check_standalone(place: &Path, config: &Config) -> Result<()> {
+fn check_standalone(metadata_dir: &Path, config: &Config) -> Result<()> {
     let quorum = seeds::KAFKA_QUORUM.into_iter().find(|name| config.given(name).is_some());
-    let why = if config.seed_property != seeds::JOIN {
+    let reason = if config.seed_property != seeds::JOIN {
         format!(
             "{} lists {} nodes, which need a token to form a cluster: run `wellhead cluster token \
              --new` once, and give its output to every node as WELLHEAD_TOKEN or in \
              wellhead.cluster.token.file. To run this node alone, remove {0}",
             config.seed_property,
-            config.join.len()
+            config.seeds.len()
         )
-    } else if !config.join.is_empty() {
+    } else if !config.seeds.is_empty() {
         return Err(Error::invalid_arg(
             "to join a cluster takes its token: run `wellhead cluster token` on one of its nodes, \
              or with --new for a new cluster, and give what it prints as WELLHEAD_TOKEN",
@@ -193,25 +193,25 @@ fn check_standalone(place: &Path, config: &Config) -> Result<()> {
         return Ok(());
     };
     // A directory that Kafka's tool has only formatted has no log segment yet.
-    let files = real_disk().read_dir(&place.join("__cluster_metadata-0")).unwrap_or_default();
+    let files = real_disk().read_dir(&metadata_dir.join("__cluster_metadata-0")).unwrap_or_default();
     if !files.iter().any(|(name, _)| name.extension().is_some_and(|e| e == "log")) {
-        return Err(Error::invalid_arg(why));
+        return Err(Error::invalid_arg(reason));
     }
     // Earlier releases ignored these properties, and their directories keep opening.
-    tracing::warn!("this node already has data and runs alone, although {why}");
+    tracing::warn!("this node already has data and runs alone, although {reason}");
     Ok(())
 }
 
 fn prepare_member(
-    place: &Path,
+    metadata_dir: &Path,
     meta: &MetaProperties,
     token: Option<Token>,
     runtime: &Handle,
 ) -> Result<()> {
-    possible()?;
-    let (disk, dir) = (real_disk(), place.display());
+    check_supported()?;
+    let (disk, dir) = (real_disk(), metadata_dir.display());
     let cluster = meta.get("cluster.id").cloned().unwrap_or_default();
-    let mut stored = secret_file::read(&*disk, place).ok().flatten();
+    let mut stored = secret_file::read(&*disk, metadata_dir).ok().flatten();
     match token {
         Some(t) if t.cluster != cluster => {
             return Err(Error::invalid_arg(format!(
@@ -223,7 +223,7 @@ fn prepare_member(
         }
         Some(t) if stored.as_ref().is_some_and(|s| s.to_text() == t.secret.to_text()) => {}
         // Recovery changes the secret, to keep the nodes from before it out.
-        Some(_) if stored.is_some() && has_own_secret(place) => {
+        Some(_) if stored.is_some() && has_own_secret(metadata_dir) => {
             return Err(Error::invalid_arg(format!(
                 "the token has another secret than {dir}/cluster.secret. After `wellhead cluster \
                  recover`, the old token is retired: give every node the one that `wellhead \
@@ -231,28 +231,28 @@ fn prepare_member(
                  damaged instead, move it away: the node restores it from the token"
             )));
         }
-        Some(t) if is_retired(place, &t.secret) => {
+        Some(t) if is_retired(metadata_dir, &t.secret) => {
             return Err(Error::invalid_arg(format!(
                 "`wellhead cluster recover` has retired this token in {dir}: use the one of the \
                  recovered cluster (docs/guides/recovery.md)"
             )));
         }
         Some(t) => {
-            if has_own_secret(place) {
+            if has_own_secret(metadata_dir) {
                 tracing::warn!("{dir}/cluster.secret is unusable: it is restored from the token");
             }
-            secret_file::keep(place, &t)?;
+            secret_file::store(metadata_dir, &t)?;
             stored = Some(t.secret);
         }
-        None => kafka::takeover::not_alone(place, &*disk)?,
+        None => kafka::takeover::check_has_cluster(metadata_dir, &*disk)?,
     }
     // If another process has this very directory open, opening it reports that.
-    let lock = place.join(".lock");
+    let lock = metadata_dir.join(".lock");
     let in_use = lock.exists() && disk.lock(&lock).is_err();
     let Some(secret) = stored.filter(|_| !in_use) else { return Ok(()) };
     let directory = meta.get("directory.id").and_then(|id| TopicId::parse(id));
-    let previous = addresses(&address_file::read(&*disk, place));
-    let is_original = move |peer: Proven| Some(peer.directory) == directory;
+    let previous = addresses(&address_file::read(&*disk, metadata_dir));
+    let is_original = move |peer: AuthenticatedNode| Some(peer.directory) == directory;
     match find_node(&Token { secret, cluster }, previous, is_original, runtime)? {
         Some((node, address)) => Err(Error::invalid_arg(copy_refusal(node, &address))),
         None => Ok(()),
@@ -260,67 +260,67 @@ fn prepare_member(
 }
 
 /// False for a broker that leaves Apache Kafka's controllers: it takes its secret from the token.
-fn has_own_secret(place: &Path) -> bool {
+fn has_own_secret(metadata_dir: &Path) -> bool {
     let ours =
         |name: &str| name == "__cluster_quorum-0" || name.starts_with("cluster.secret.retired");
-    let entries = real_disk().read_dir(place).unwrap_or_default();
+    let entries = real_disk().read_dir(metadata_dir).unwrap_or_default();
     entries.iter().any(|(name, _)| name.to_str().is_some_and(ours))
 }
 
-fn is_retired(place: &Path, secret: &Secret) -> bool {
-    let read = |n| fs::read_to_string(place.join(format!("cluster.secret.retired-{n}"))).ok();
+fn is_retired(metadata_dir: &Path, secret: &Secret) -> bool {
+    let read = |n| fs::read_to_string(metadata_dir.join(format!("cluster.secret.retired-{n}"))).ok();
     let mut retired = (1..u32::MAX).map_while(read).filter_map(|text| Secret::from_text(&text));
     retired.any(|retired| secret.rotations_since(&retired).is_some())
 }
 
 /// A standalone node with the token's cluster id, which the other seeds have yet to join.
-fn prepare_founder(place: &Path, config: &Config, token: &Token, runtime: &Handle) -> Result<()> {
-    match find_node(token, config.join.clone(), |peer| peer.node >= 0, runtime)? {
+fn prepare_founder(metadata_dir: &Path, config: &Config, token: &Token, runtime: &Handle) -> Result<()> {
+    match find_node(token, config.seeds.clone(), |peer| peer.node >= 0, runtime)? {
         Some((node, address)) => Err(Error::invalid_arg(format!(
             "the data directory {} is from before its cluster had other nodes, and node {node} is \
              running at {address}: start this node with an empty directory to join it",
-            place.display()
+            metadata_dir.display()
         ))),
-        None => secret_file::keep(place, token),
+        None => secret_file::store(metadata_dir, token),
     }
 }
 
-fn prepare_empty(place: &Path, config: &mut Config, token: &Token, runtime: &Handle) -> Result<()> {
+fn prepare_empty(metadata_dir: &Path, config: &mut Config, token: &Token, runtime: &Handle) -> Result<()> {
     let failed = |e: io::Error| {
-        Error::new(Code::FS, format!("cannot make the data directory {}: {e}", place.display()))
+        Error::new(Code::FS, format!("cannot make the data directory {}: {e}", metadata_dir.display()))
     };
     let role = block_on(runtime, Bootstrap::new(config, token, random_id()?).run())?;
-    real_disk().create_dir_all(place).map_err(failed)?;
-    secret_file::keep(place, token)?;
+    real_disk().create_dir_all(metadata_dir).map_err(failed)?;
+    secret_file::store(metadata_dir, token)?;
     match role {
-        Role::Joiner(id) => (config.node_id, config.joins) = (id, Some(token.cluster.clone())),
-        Role::Founder(id) => {
+        BootstrapRole::Joiner(id) => (config.node_id, config.joining_cluster_id) = (id, Some(token.cluster.clone())),
+        BootstrapRole::Founder(id) => {
             tracing::info!("all seeds are empty: node {id} founds cluster {}", token.cluster);
             config.node_id = id;
-            write_identity(place, &token.cluster, id).map_err(failed)?;
+            write_identity(metadata_dir, &token.cluster, id).map_err(failed)?;
         }
     }
     Ok(())
 }
 
 /// The founder opens as a standalone node with this identity. The first join starts its quorum.
-fn write_identity(place: &Path, cluster: &str, node: i32) -> io::Result<()> {
-    let temporary = place.join("meta.properties.tmp");
+fn write_identity(metadata_dir: &Path, cluster: &str, node: i32) -> io::Result<()> {
+    let temporary = metadata_dir.join("meta.properties.tmp");
     let mut file = fs::File::create(&temporary)?;
     writeln!(file, "version=1\ncluster.id={cluster}\nnode.id={node}")?;
     file.sync_all()?;
-    fs::rename(temporary, place.join("meta.properties"))?;
-    fs::File::open(place)?.sync_all()
+    fs::rename(temporary, metadata_dir.join("meta.properties"))?;
+    fs::File::open(metadata_dir)?.sync_all()
 }
 
 /// The id and address of a matching node of the token's cluster at one of `addresses`.
 fn find_node(
     token: &Token,
     addresses: Vec<Address>,
-    matches: impl Fn(Proven) -> bool + Send + Sync + 'static,
+    matches: impl Fn(AuthenticatedNode) -> bool + Send + Sync + 'static,
     runtime: &Handle,
 ) -> Result<Option<(i32, Address)>> {
-    let links = Links::of_newcomer(token);
+    let links = ConnectionPool::for_token(token);
     block_on(runtime, async move { Ok(find_running(&links, &addresses, matches).await) })
 }
 

@@ -1,8 +1,8 @@
 //! Checks whether a node still runs at its previous addresses.
 
 use super::Concurrent;
-use crate::contact::hello::Proven;
-use crate::contact::links::Links;
+use crate::inter_broker::handshake::AuthenticatedNode;
+use crate::inter_broker::links::ConnectionPool;
 use std::time::Duration;
 use wellhead_net::Address;
 
@@ -11,9 +11,9 @@ const PROBE_TIMEOUT: Duration = Duration::from_millis(750);
 
 /// The id and address of a matching node at one of `addresses`.
 pub(crate) async fn find_running(
-    links: &Links,
+    links: &ConnectionPool,
     addresses: &[Address],
-    matches: impl Fn(Proven) -> bool,
+    matches: impl Fn(AuthenticatedNode) -> bool,
 ) -> Option<(i32, Address)> {
     let deadline = tokio::time::Instant::now() + PROBE_TIMEOUT;
     let mut probes = Concurrent::new();

@@ -1,8 +1,8 @@
 //! A server for the node handshake and the join protocol, and nothing else. It runs on all
 //! listeners while an empty node looks for its cluster, and on the controller listeners afterwards.
 
-use crate::contact::hello::{self, MECHANISM, Me};
-use crate::contact::links::{KEY, Kind};
+use crate::inter_broker::handshake::{self, MECHANISM, NodeCredentials};
+use crate::inter_broker::links::{INTERNAL_API_KEY, RpcKind};
 use crate::listeners::{Listener, bind};
 use bytes::{Bytes, BytesMut};
 use futures_core::future::BoxFuture;
@@ -25,7 +25,7 @@ const IDLE_MAX: Duration = Duration::from_secs(60);
 /// Answers join requests on `listeners` until the server is stopped or dropped. The flag is set
 /// once a member of the cluster has authenticated.
 pub(crate) fn serve_joins(
-    me: impl Fn() -> Option<Me> + Send + Sync + 'static,
+    me: impl Fn() -> Option<NodeCredentials> + Send + Sync + 'static,
     listeners: &[Listener],
     runtime: &Handle,
     handler: impl Fn(Arc<Peer>, Bytes) -> BoxFuture<'static, Bytes> + Send + Sync + 'static,
@@ -52,7 +52,7 @@ pub(crate) fn serve_joins(
 
 struct SeedService<H> {
     /// Called for each use, since the secret can be rotated.
-    me: Box<dyn Fn() -> Option<Me> + Send + Sync>,
+    me: Box<dyn Fn() -> Option<NodeCredentials> + Send + Sync>,
     /// By listener number.
     tls: Vec<bool>,
     member_called: Arc<AtomicBool>,
@@ -64,12 +64,12 @@ where
     H: Fn(Arc<Peer>, Bytes) -> BoxFuture<'static, Bytes> + Send + Sync + 'static,
 {
     fn call(&self, peer: &Arc<Peer>, request: BytesMut) -> Answer {
-        let why = if (self.me)().is_none_or(|me| me.node < 0) {
+        let reason = if (self.me)().is_none_or(|me| me.node < 0) {
             "this node serves no clients until it has joined its cluster"
         } else {
             "a controller listener serves joining nodes only"
         };
-        self.answer(peer, &request.freeze()).unwrap_or(Answer::Close(why.into()))
+        self.answer(peer, &request.freeze()).unwrap_or(Answer::Close(reason.into()))
     }
     fn tls(&self, listener: usize) -> Option<tls::Server> {
         self.tls.get(listener)?.then(&self.me)??.tls().ok().map(|t| t.server)
@@ -85,7 +85,7 @@ impl<H: Fn(Arc<Peer>, Bytes) -> BoxFuture<'static, Bytes>> SeedService<H> {
         let mut reader = Reader::new(frame).of_request();
         let header = RequestHeader::decode(&mut reader).ok()?;
         let (version, id) = (header.api_version, header.correlation_id);
-        if (header.api_key, version) == (KEY, Kind::Join as i16) {
+        if (header.api_key, version) == (INTERNAL_API_KEY, RpcKind::Join as i16) {
             peer.guest.get()?;
             // A membership change must finish even if the connection ends.
             let task = tokio::spawn((self.handler)(peer.clone(), frame.slice(reader.position()..)));
@@ -99,7 +99,7 @@ impl<H: Fn(Arc<Peer>, Bytes) -> BoxFuture<'static, Bytes>> SeedService<H> {
         match ApiKey::from_i16(header.api_key).filter(|key| key.api().serves(version))? {
             ApiKey::SaslHandshake => {
                 let request = SaslHandshakeRequest::decode(&mut reader, version).ok()?;
-                let nonce = hello::nonce().ok().filter(|_| request.mechanism == MECHANISM)?;
+                let nonce = handshake::nonce().ok().filter(|_| request.mechanism == MECHANISM)?;
                 peer.nonce.set(nonce).ok()?;
                 let response =
                     SaslHandshakeResponse { error_code: 0, mechanisms: vec![MECHANISM.into()] };
@@ -110,7 +110,7 @@ impl<H: Fn(Arc<Peer>, Bytes) -> BoxFuture<'static, Bytes>> SeedService<H> {
                 let response = self.authenticate(peer, *peer.nonce.get()?, &request.auth_bytes);
                 let frame = encode_response(&response, version, id).ok()?.into();
                 Some(match response.error_message {
-                    Some(why) => Answer::Last(frame, format!("a node was refused: {why}").into()),
+                    Some(reason) => Answer::Last(frame, format!("a node was refused: {reason}").into()),
                     None => Answer::Now(frame),
                 })
             }
@@ -119,8 +119,8 @@ impl<H: Fn(Arc<Peer>, Bytes) -> BoxFuture<'static, Bytes>> SeedService<H> {
     }
 
     fn authenticate(&self, peer: &Peer, nonce: [u8; 32], bytes: &[u8]) -> SaslAuthenticateResponse {
-        let me = (self.me)().ok_or_else(|| hello::NO_SECRET.to_owned());
-        match me.and_then(|me| hello::answer(&me, nonce, bytes)) {
+        let me = (self.me)().ok_or_else(|| handshake::NO_SECRET.to_owned());
+        match me.and_then(|me| handshake::respond(&me, nonce, bytes)) {
             Ok((auth_bytes, proven)) => {
                 if let Some(caller) = proven {
                     peer.guest.get_or_init(|| caller.directory);
@@ -128,9 +128,9 @@ impl<H: Fn(Arc<Peer>, Bytes) -> BoxFuture<'static, Bytes>> SeedService<H> {
                 }
                 SaslAuthenticateResponse { error_message: None, auth_bytes, ..Default::default() }
             }
-            Err(why) => SaslAuthenticateResponse {
+            Err(reason) => SaslAuthenticateResponse {
                 error_code: Code::SASL_AUTHENTICATION_FAILED.get(),
-                error_message: Some(why),
+                error_message: Some(reason),
                 ..Default::default()
             },
         }

@@ -3,7 +3,7 @@
 //! (`security::kafka_nodes`), the rules that hold for every broker (`state::controller`), what
 //! replicas say to each other (`replication`).
 
-pub(crate) mod joins;
+pub(crate) mod prepare;
 pub(crate) mod observer;
 pub(crate) mod takeover;
 

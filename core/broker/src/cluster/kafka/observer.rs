@@ -8,9 +8,9 @@
 //! controllers, as a broker can do nothing without them anyway.
 
 use crate::cluster::Membership;
-use crate::cluster::voter::Ours;
-use crate::contact::keepers::Observer;
-use crate::contact::links::{Lane, LinkError, Links, Place};
+use crate::cluster::publisher::MetadataPublisher;
+use crate::inter_broker::quorum::Observer;
+use crate::inter_broker::links::{Lane, LinkError, ConnectionPool, NodeAddress};
 use bytes::{Bytes, BytesMut};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -36,48 +36,48 @@ const FETCH_SNAPSHOT: i16 = 1;
 const WAIT_MS: i32 = 500;
 /// A controller that is silent for longer is given up, and another one asked (Kafka:
 /// `controller.quorum.fetch.timeout.ms`).
-const ANSWER: Duration = Duration::from_secs(2);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// Between two tries after a failure.
-const PAUSE: Duration = Duration::from_millis(100);
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 /// What was read is not committed yet: that takes the controllers a round trip.
-const COMMIT: Duration = Duration::from_millis(3);
+const COMMIT_WAIT: Duration = Duration::from_millis(3);
 const BYTES_MAX: i32 = 8 * 1024 * 1024;
 /// A start waits so long for the controllers.
-const START: Duration = Duration::from_secs(60);
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Observer {
     /// Reads all that the controllers have by now, and follows them from there on.
-    pub(crate) async fn open(membership: &Arc<Membership>, links: Links) -> Result<Observer> {
+    pub(crate) async fn open(membership: &Arc<Membership>, links: ConnectionPool) -> Result<Observer> {
         let local = &membership.local;
-        let (tell, status) = watch::channel(nobody());
-        let mut reading = Reading {
-            ours: Ours(Arc::downgrade(membership)),
+        let (sender, status) = watch::channel(initial_status());
+        let mut reading = MetadataFetcher {
+            publisher: MetadataPublisher(Arc::downgrade(membership)),
             links,
             me: local.node_id(),
             cluster: local.dirs.cluster_id().to_owned(),
             controllers: local.config.kafka_controllers.clone(),
-            turn: 0,
-            tell,
+            next_controller: 0,
+            status: sender,
             offset: 0,
             last_epoch: 0,
             pending: None,
         };
-        reading.ours.restore(0, &[]).map_err(|e| Error::new(Code::FAIL, e))?;
-        let until = Instant::now() + START;
+        reading.publisher.restore(0, &[]).map_err(|e| Error::new(Code::FAIL, e))?;
+        let until = Instant::now() + STARTUP_TIMEOUT;
         loop {
             match reading.step().await {
-                Ok(Step::Whole) => break,
+                Ok(Step::CaughtUp) => break,
                 Ok(Step::More) => {}
-                Err(Failed::Never(why)) => return Err(Error::invalid_arg(why)),
-                Err(Failed::Now(why)) if Instant::now() >= until => {
+                Err(FetchError::Fatal(reason)) => return Err(Error::invalid_arg(reason)),
+                Err(FetchError::Retriable(reason)) if Instant::now() >= until => {
                     return Err(Error::new(
                         Code::TRANSPORT,
-                        format!("Apache Kafka's controllers do not answer: {why}"),
+                        format!("Apache Kafka's controllers do not answer: {reason}"),
                     ));
                 }
-                Err(Failed::Now(why)) => {
-                    tracing::debug!("Apache Kafka's controllers: {why}");
-                    sleep(PAUSE).await;
+                Err(FetchError::Retriable(reason)) => {
+                    tracing::debug!("Apache Kafka's controllers: {reason}");
+                    sleep(RETRY_BACKOFF).await;
                 }
             }
         }
@@ -85,7 +85,7 @@ impl Observer {
     }
 }
 
-fn nobody() -> Status {
+fn initial_status() -> Status {
     Status {
         term: 0,
         leader: None,
@@ -103,32 +103,32 @@ fn nobody() -> Status {
 
 enum Step {
     /// Everything that was committed at the answer is here.
-    Whole,
+    CaughtUp,
     More,
 }
 
-enum Failed {
+enum FetchError {
     /// Another try may help.
-    Now(String),
+    Retriable(String),
     /// This cluster cannot be served here.
-    Never(String),
+    Fatal(String),
 }
 
-impl From<LinkError> for Failed {
-    fn from(e: LinkError) -> Failed {
-        Failed::Now(e.to_string())
+impl From<LinkError> for FetchError {
+    fn from(e: LinkError) -> FetchError {
+        FetchError::Retriable(e.to_string())
     }
 }
 
-struct Reading {
-    ours: Ours,
-    links: Links,
+struct MetadataFetcher {
+    publisher: MetadataPublisher,
+    links: ConnectionPool,
     me: i32,
     cluster: String,
     controllers: Vec<Address>,
     /// Which of them is asked while no leader is known.
-    turn: usize,
-    tell: watch::Sender<Status>,
+    next_controller: usize,
+    status: watch::Sender<Status>,
     /// Of the next record.
     offset: i64,
     /// Of the last record before it.
@@ -137,43 +137,43 @@ struct Reading {
     pending: Option<Vec<Record>>,
 }
 
-impl Reading {
+impl MetadataFetcher {
     async fn run(mut self) {
-        let mut said = false;
+        let mut logged = false;
         loop {
             match self.step().await {
-                Ok(_) => said = false,
-                Err(Failed::Now(why)) => {
-                    tracing::debug!("Apache Kafka's controllers: {why}");
-                    sleep(PAUSE).await;
+                Ok(_) => logged = false,
+                Err(FetchError::Retriable(reason)) => {
+                    tracing::debug!("Apache Kafka's controllers: {reason}");
+                    sleep(RETRY_BACKOFF).await;
                 }
-                Err(Failed::Never(why)) => {
+                Err(FetchError::Fatal(reason)) => {
                     // Its image stands still from here on, and it must not be taken for one that
                     // follows.
-                    if !std::mem::replace(&mut said, true) {
+                    if !std::mem::replace(&mut logged, true) {
                         tracing::error!(
                             "this node cannot follow Apache Kafka's metadata any more, and takes \
-                             no part until it is started again: {why}"
+                             no part until it is started again: {reason}"
                         );
                     }
-                    self.tell.send_modify(|s| (s.leader, s.failed) = (None, Some(why)));
+                    self.status.send_modify(|s| (s.leader, s.failed) = (None, Some(reason)));
                     return;
                 }
             }
-            if self.ours.0.strong_count() == 0 {
+            if self.publisher.0.strong_count() == 0 {
                 return;
             }
         }
     }
 
     /// Who is asked next.
-    fn place(&self) -> Place {
-        match &self.tell.borrow().leader {
-            Some(leader) => Place::of_member(leader),
+    fn target(&self) -> NodeAddress {
+        match &self.status.borrow().leader {
+            Some(leader) => NodeAddress::of_member(leader),
             None => {
-                let at = self.turn % self.controllers.len().max(1);
+                let at = self.next_controller % self.controllers.len().max(1);
                 // No node has such an id.
-                Place {
+                NodeAddress {
                     node: -2 - at as i32,
                     addresses: self.controllers.get(at).cloned().into_iter().collect(),
                 }
@@ -181,13 +181,13 @@ impl Reading {
         }
     }
     /// Asks another one the next time.
-    fn lose(&mut self) {
-        self.turn += 1;
-        self.tell.send_modify(|s| s.leader = None);
+    fn forget_leader(&mut self) {
+        self.next_controller += 1;
+        self.status.send_modify(|s| s.leader = None);
     }
 
-    async fn step(&mut self) -> Result<Step, Failed> {
-        let epoch = i32::try_from(self.tell.borrow().term).unwrap_or(i32::MAX);
+    async fn step(&mut self) -> Result<Step, FetchError> {
+        let epoch = i32::try_from(self.status.borrow().term).unwrap_or(i32::MAX);
         let partition = FetchPartition {
             partition: 0,
             current_leader_epoch: epoch,
@@ -207,48 +207,48 @@ impl Reading {
             }],
             ..FetchRequest::default()
         };
-        let answer =
-            match self.links.ask(&self.place(), Lane::Entries, &request, FETCH, ANSWER).await {
-                Ok(answer) => answer,
+        let response =
+            match self.links.request(&self.target(), Lane::Entries, &request, FETCH, REQUEST_TIMEOUT).await {
+                Ok(response) => response,
                 Err(e) => {
-                    self.lose();
+                    self.forget_leader();
                     return Err(e.into());
                 }
             };
-        if answer.error_code != 0 {
-            self.lose();
-            let code = Code(answer.error_code);
-            let why = format!("they answer {code}");
+        if response.error_code != 0 {
+            self.forget_leader();
+            let code = Code(response.error_code);
+            let reason = format!("they answer {code}");
             return Err(if code == Code::INCONSISTENT_CLUSTER_ID {
-                Failed::Never(why)
+                FetchError::Fatal(reason)
             } else {
-                Failed::Now(why)
+                FetchError::Retriable(reason)
             });
         }
         let Some(found) =
-            answer.responses.into_iter().next().and_then(|t| t.partitions.into_iter().next())
+            response.responses.into_iter().next().and_then(|t| t.partitions.into_iter().next())
         else {
-            self.lose();
-            return Err(Failed::Now("an answer without the metadata log".into()));
+            self.forget_leader();
+            return Err(FetchError::Retriable("an answer without the metadata log".into()));
         };
-        if !self.led(&found, &answer.node_endpoints, epoch) {
-            self.lose();
-            return Err(Failed::Now("a controller that knows less than others".into()));
+        if !self.update_leader(&found, &response.node_endpoints, epoch) {
+            self.forget_leader();
+            return Err(FetchError::Retriable("a controller that knows less than others".into()));
         }
         match Code(found.error_code) {
             Code::NO_ERROR => {}
             Code::FENCED_LEADER_EPOCH
             | Code::NOT_LEADER_FOR_PARTITION
             | Code::UNKNOWN_LEADER_EPOCH => {
-                if self.tell.borrow().leader.is_none() {
-                    self.lose();
-                    return Err(Failed::Now("no controller leads".into()));
+                if self.status.borrow().leader.is_none() {
+                    self.forget_leader();
+                    return Err(FetchError::Retriable("no controller leads".into()));
                 }
                 return Ok(Step::More);
             }
             code => {
-                self.lose();
-                return Err(Failed::Now(format!("they answer {code}")));
+                self.forget_leader();
+                return Err(FetchError::Retriable(format!("they answer {code}")));
             }
         }
         if found.snapshot_id.end_offset >= 0 {
@@ -256,21 +256,21 @@ impl Reading {
             return Ok(Step::More);
         }
         if found.diverging_epoch.end_offset >= 0 {
-            return Err(Failed::Never("they have another log than before".into()));
+            return Err(FetchError::Fatal("they have another log than before".into()));
         }
         let records = found.records.unwrap_or_default();
-        self.take(&records, found.high_watermark)?;
+        self.apply_committed(&records, found.high_watermark)?;
         if self.offset >= found.high_watermark && found.high_watermark >= 0 {
-            return Ok(Step::Whole);
+            return Ok(Step::CaughtUp);
         }
         if !records.is_empty() {
-            sleep(COMMIT).await;
+            sleep(COMMIT_WAIT).await;
         }
         Ok(Step::More)
     }
 
     /// Takes on who leads; false where the answer is older than what is known.
-    fn led(&mut self, found: &PartitionData, endpoints: &[NodeEndpoint], epoch: i32) -> bool {
+    fn update_leader(&mut self, found: &PartitionData, endpoints: &[NodeEndpoint], epoch: i32) -> bool {
         let (id, theirs) = (found.current_leader.leader_id, found.current_leader.leader_epoch);
         if theirs < epoch {
             return false;
@@ -286,7 +286,7 @@ impl Reading {
             directory_id: TopicId::ZERO,
             addresses: vec![address(e)],
         });
-        self.tell.send_if_modified(|s| {
+        self.status.send_if_modified(|s| {
             let new = (
                 theirs.max(0) as u64,
                 if leader.is_some() || theirs > epoch || id < 0 {
@@ -303,7 +303,7 @@ impl Reading {
     }
 
     /// Takes on the batches below the watermark.
-    fn take(&mut self, records: &[u8], watermark: i64) -> Result<(), Failed> {
+    fn apply_committed(&mut self, records: &[u8], watermark: i64) -> Result<(), FetchError> {
         for batch in Batches::new(records) {
             let Ok(batch) = batch else { break };
             if batch.last_offset() < self.offset {
@@ -312,24 +312,24 @@ impl Reading {
             if batch.last_offset() >= watermark {
                 break;
             }
-            batch.verify_crc().map_err(|e| Failed::Now(e.to_string()))?;
-            self.replay(&batch).map_err(Failed::Never)?;
+            batch.verify_crc().map_err(|e| FetchError::Retriable(e.to_string()))?;
+            self.replay(&batch).map_err(FetchError::Fatal)?;
             (self.offset, self.last_epoch) = (batch.last_offset() + 1, batch.leader_epoch());
         }
         Ok(())
     }
 
     fn replay(&mut self, batch: &BatchRef<'_>) -> Result<(), String> {
-        let records = crate::cluster::voter::records(batch, &mut self.pending)?;
-        self.ours.take_on(records, batch.last_offset())
+        let records = crate::cluster::publisher::committed_records(batch, &mut self.pending)?;
+        self.publisher.publish(records, batch.last_offset())
     }
 
-    async fn restore(&mut self, end: i64, epoch: i32) -> Result<(), Failed> {
+    async fn restore(&mut self, end: i64, epoch: i32) -> Result<(), FetchError> {
         let mut bytes = BytesMut::new();
         loop {
             let partition = PartitionSnapshot {
                 partition: 0,
-                current_leader_epoch: i32::try_from(self.tell.borrow().term).unwrap_or(i32::MAX),
+                current_leader_epoch: i32::try_from(self.status.borrow().term).unwrap_or(i32::MAX),
                 snapshot_id: SnapshotId { end_offset: end, epoch },
                 position: bytes.len() as i64,
                 ..PartitionSnapshot::default()
@@ -343,33 +343,33 @@ impl Reading {
                     partitions: vec![partition],
                 }],
             };
-            let answer = self
+            let response = self
                 .links
-                .ask(&self.place(), Lane::Entries, &request, FETCH_SNAPSHOT, ANSWER)
+                .request(&self.target(), Lane::Entries, &request, FETCH_SNAPSHOT, REQUEST_TIMEOUT)
                 .await?;
-            let piece =
-                answer.topics.into_iter().next().and_then(|t| t.partitions.into_iter().next());
-            let piece = piece.filter(|p| {
+            let chunk =
+                response.topics.into_iter().next().and_then(|t| t.partitions.into_iter().next());
+            let chunk = chunk.filter(|p| {
                 p.error_code == 0
                     && p.position == bytes.len() as i64
                     && !p.unaligned_records.is_empty()
             });
-            let Some(piece) = piece else {
-                return Err(Failed::Now(format!(
+            let Some(chunk) = chunk else {
+                return Err(FetchError::Retriable(format!(
                     "a snapshot ended before its end ({})",
-                    Code(answer.error_code)
+                    Code(response.error_code)
                 )));
             };
-            if piece.size.max(0) as u64 > METADATA_SNAPSHOT_BYTES_MAX {
-                return Err(Failed::Never(format!("their snapshot has {} bytes", piece.size)));
+            if chunk.size.max(0) as u64 > METADATA_SNAPSHOT_BYTES_MAX {
+                return Err(FetchError::Fatal(format!("their snapshot has {} bytes", chunk.size)));
             }
-            bytes.extend_from_slice(&piece.unaligned_records);
-            if bytes.len() as i64 >= piece.size {
+            bytes.extend_from_slice(&chunk.unaligned_records);
+            if bytes.len() as i64 >= chunk.size {
                 break;
             }
         }
         let bytes: Bytes = bytes.freeze();
-        self.ours.restore(end, &bytes).map_err(Failed::Never)?;
+        self.publisher.restore(end, &bytes).map_err(FetchError::Fatal)?;
         (self.offset, self.last_epoch, self.pending) = (end, epoch, None);
         Ok(())
     }

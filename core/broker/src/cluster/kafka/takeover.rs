@@ -10,11 +10,11 @@
 
 use super::{CONTROLLERS, KafkaNodes, PROPERTY, TAKEOVER};
 use crate::cluster::Membership;
-use crate::cluster::voter::Ours;
+use crate::cluster::publisher::MetadataPublisher;
 use crate::config::Config;
-use crate::contact::links::{Lane, LinkError, Links, Place};
-use crate::contact::secret_file;
-use crate::local::Local;
+use crate::inter_broker::links::{Lane, LinkError, ConnectionPool, NodeAddress};
+use crate::inter_broker::secret_file;
+use crate::local::LocalNode;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -31,24 +31,24 @@ use wellhead_wire::messages::{ApiVersionsRequest, MetadataRequest};
 const PREFIX: &str = "kafka-";
 const SUFFIX: &str = ".checkpoint";
 /// Whoever runs answers within this time.
-const ANSWER: Duration = Duration::from_secs(2);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Where the metadata end that were kept: the offset of the next record, and an epoch that is not
 /// below any record's.
-pub type End = (i64, i32);
+pub type SnapshotId = (i64, i32);
 
 fn io(e: &std::io::Error) -> Error {
     Error::new(Code::FS, format!("the metadata that Apache Kafka's controllers left here: {e}"))
 }
 
 /// What is kept in this directory.
-fn kept(disk: &dyn Disk, dir: &Path) -> std::io::Result<Vec<(End, PathBuf)>> {
+fn saved_snapshots(disk: &dyn Disk, dir: &Path) -> std::io::Result<Vec<(SnapshotId, PathBuf)>> {
     let read = |path: PathBuf| {
         let name = path.file_name()?.to_str()?;
         let (offset, epoch) = name.strip_prefix(PREFIX)?.strip_suffix(SUFFIX)?.split_once('-')?;
         Some(((offset.parse().ok()?, epoch.parse().ok()?), dir.join(name)))
     };
-    let mut all: Vec<(End, PathBuf)> = disk
+    let mut all: Vec<(SnapshotId, PathBuf)> = disk
         .read_dir(dir)?
         .into_iter()
         .filter_map(|(path, is_dir)| (!is_dir).then(|| read(path)).flatten())
@@ -58,7 +58,7 @@ fn kept(disk: &dyn Disk, dir: &Path) -> std::io::Result<Vec<(End, PathBuf)>> {
 }
 
 /// At the orderly end of a broker under Apache Kafka's controllers. Blocks on the disk.
-pub(in crate::cluster) fn keep(local: &Local, epoch: u64) -> Result<()> {
+pub(in crate::cluster) fn save_snapshot(local: &LocalNode, epoch: u64) -> Result<()> {
     let (disk, dir) = (local.metadata.disk(), local.dirs.metadata().0.path());
     let (offset, bytes) = (local.metadata.applied() + 1, local.metadata.snapshot()?);
     let name = format!("{PREFIX}{offset:020}-{epoch:010}{SUFFIX}");
@@ -75,9 +75,9 @@ pub(in crate::cluster) fn keep(local: &Local, epoch: u64) -> Result<()> {
 }
 
 /// It follows the controllers again: what was kept is old. Blocks on the disk.
-pub(in crate::cluster) fn forget(local: &Local) -> Result<()> {
+pub(in crate::cluster) fn delete_snapshots(local: &LocalNode) -> Result<()> {
     let (disk, dir) = (local.metadata.disk(), local.dirs.metadata().0.path());
-    kept(&**disk, dir)
+    saved_snapshots(&**disk, dir)
         .and_then(|all| all.iter().try_for_each(|(_, path)| disk.remove_file(path)))
         .map_err(|e| io(&e))
 }
@@ -95,10 +95,10 @@ pub(in crate::cluster) fn prepare(
             "the metadata are this cluster's own already: {TAKEOVER}, {CONTROLLERS} and {PROPERTY} \
              have no effect here and can go"
         );
-        leave(config);
+        clear_kafka_config(config);
         return Ok(());
     }
-    let Some((end, _)) = kept(disk, dir).map_err(|e| io(&e))?.pop() else {
+    let Some((end, _)) = saved_snapshots(disk, dir).map_err(|e| io(&e))?.pop() else {
         return Err(Error::invalid_arg(format!(
             "{} has no metadata to take over: they are kept when a broker under Apache Kafka's \
              controllers is stopped in order. Start it without {TAKEOVER} while the controllers \
@@ -110,24 +110,24 @@ pub(in crate::cluster) fn prepare(
     let (done, wait) = std::sync::mpsc::sync_channel(1);
     runtime.spawn(async move {
         let answers = async {
-            let links = Links::to_kafka()?;
+            let links = ConnectionPool::to_kafka()?;
             for (i, address) in at.iter().enumerate() {
-                let place = Place { node: -2 - i as i32, addresses: vec![address.clone()] };
+                let place = NodeAddress { node: -2 - i as i32, addresses: vec![address.clone()] };
                 match links
-                    .ask(&place, Lane::Control, &ApiVersionsRequest::default(), 0, ANSWER)
+                    .request(&place, Lane::Control, &ApiVersionsRequest::default(), 0, REQUEST_TIMEOUT)
                     .await
                 {
                     // Nobody listens there any more.
                     Err(LinkError::Refused(_)) => {}
                     // It may be off, or this node cut off from it: only the operator knows.
                     Err(LinkError::Lost(_)) if unchecked => {}
-                    Err(LinkError::Lost(why)) => {
+                    Err(LinkError::Lost(reason)) => {
                         return Err(Error::invalid_arg(format!(
                             "Apache Kafka's controller at {address} is silent, and may still run \
-                             ({why}). If it is gone for good, take over with {TAKEOVER}=unchecked"
+                             ({reason}). If it is gone for good, take over with {TAKEOVER}=unchecked"
                         )));
                     }
-                    Ok(_) | Err(LinkError::Stranger(_)) => {
+                    Ok(_) | Err(LinkError::Authentication(_)) => {
                         return Err(Error::invalid_arg(format!(
                             "Apache Kafka's controller at {address} still runs, and two sides must \
                              not decide for one cluster: stop all controllers first"
@@ -140,22 +140,22 @@ pub(in crate::cluster) fn prepare(
         let _ = done.send(answers.await);
     });
     wait.recv().map_err(|_| Error::new(Code::FAIL, "the runtime ended meanwhile"))??;
-    secret_file::make(dir)?;
-    config.takes_over = Some(end);
-    leave(config);
+    secret_file::read_or_create(dir)?;
+    config.takeover_snapshot = Some(end);
+    clear_kafka_config(config);
     Ok(())
 }
 
 /// The controllers are gone. The nodes that were named with their addresses are ours, which prove
 /// who they are from now on.
-fn leave(config: &mut Config) {
+fn clear_kafka_config(config: &mut Config) {
     config.kafka_controllers.clear();
     config.kafka = KafkaNodes::default();
 }
 
 /// A broker that was under Apache Kafka's controllers, and is opened without them and without any
 /// other cluster. Blocks on the disk.
-pub(in crate::cluster) fn not_alone(dir: &Path, disk: &dyn Disk) -> Result<()> {
+pub(in crate::cluster) fn check_has_cluster(dir: &Path, disk: &dyn Disk) -> Result<()> {
     if begun(disk, dir) || disk.exists(&dir.join(secret_file::NAME)) {
         return Ok(());
     }
@@ -170,7 +170,7 @@ pub(in crate::cluster) fn not_alone(dir: &Path, disk: &dyn Disk) -> Result<()> {
 /// Takes on what was kept, once no other broker knows more.
 pub(in crate::cluster) async fn restore(
     membership: &Arc<Membership>,
-    (offset, epoch): End,
+    (offset, epoch): SnapshotId,
 ) -> Result<()> {
     let local = &membership.local;
     let (disk, dir) = (local.metadata.disk().clone(), local.dirs.metadata().0.path().to_owned());
@@ -182,18 +182,18 @@ pub(in crate::cluster) async fn restore(
         Ok(bytes)
     };
     let bytes = local.blocking.in_place(read).map_err(|e| io(&e))?;
-    Ours(Arc::downgrade(membership))
+    MetadataPublisher(Arc::downgrade(membership))
         .restore(offset, &bytes)
-        .map_err(|why| Error::new(Code::FS, format!("{}: {why}", path.display())))?;
+        .map_err(|reason| Error::new(Code::FS, format!("{}: {reason}", path.display())))?;
     if local.config.text(TAKEOVER) == "unchecked" {
         return Ok(());
     }
-    let others: Vec<Place> = local
+    let others: Vec<NodeAddress> = local
         .metadata
         .image()
         .nodes()
         .filter(|b| b.id != local.node_id() && !b.fenced)
-        .map(Place::of_broker)
+        .map(NodeAddress::of_broker)
         .collect();
     let partitions = local
         .metadata
@@ -201,32 +201,32 @@ pub(in crate::cluster) async fn restore(
         .topics()
         .flat_map(|t| (0..).zip(&t.partitions).map(|(i, p)| state(t.id, i, p.leader_epoch, &p.isr)))
         .collect();
-    let links = Links::to_kafka()?;
+    let links = ConnectionPool::to_kafka()?;
     for other in others {
-        agrees(&links, &other, &partitions).await?;
+        check_agreement(&links, &other, &partitions).await?;
     }
     Ok(())
 }
 
 /// Who has what was acknowledged: a topic's id and partition, its leader epoch and ISR.
-type State = (TopicId, i32, i32, Vec<i32>);
+type PartitionState = (TopicId, i32, i32, Vec<i32>);
 
-fn state(topic: TopicId, partition: i32, epoch: i32, isr: &[i32]) -> State {
+fn state(topic: TopicId, partition: i32, epoch: i32, isr: &[i32]) -> PartitionState {
     let mut isr = isr.to_vec();
     isr.sort_unstable();
     (topic, partition, epoch, isr)
 }
 
 /// The same, as another broker knows it.
-async fn known(links: &Links, other: &Place) -> std::result::Result<BTreeSet<State>, String> {
+async fn fetch_partition_states(links: &ConnectionPool, other: &NodeAddress) -> std::result::Result<BTreeSet<PartitionState>, String> {
     let all = MetadataRequest {
         topics: None,
         allow_auto_topic_creation: false,
         ..MetadataRequest::default()
     };
-    let told =
-        links.ask(other, Lane::Control, &all, 12, ANSWER).await.map_err(|e| e.to_string())?;
-    let partitions = told.topics.iter().flat_map(|t| {
+    let response =
+        links.request(other, Lane::Control, &all, 12, REQUEST_TIMEOUT).await.map_err(|e| e.to_string())?;
+    let partitions = response.topics.iter().flat_map(|t| {
         t.partitions
             .iter()
             .map(|p| state(t.topic_id, p.partition_index, p.leader_epoch, &p.isr_nodes))
@@ -237,9 +237,9 @@ async fn known(links: &Links, other: &Place) -> std::result::Result<BTreeSet<Sta
 /// The controllers write something twice a second, also when nothing happens, so that one broker
 /// has often heard of a later record than another. It matters only where their partitions are not
 /// the same.
-async fn agrees(links: &Links, other: &Place, partitions: &BTreeSet<State>) -> Result<()> {
+async fn check_agreement(links: &ConnectionPool, other: &NodeAddress, partitions: &BTreeSet<PartitionState>) -> Result<()> {
     let id = other.node;
-    match known(links, other).await {
+    match fetch_partition_states(links, other).await {
         Ok(theirs) if theirs == *partitions => Ok(()),
         Ok(_) => Err(Error::invalid_arg(format!(
             "node {id} knows other leaders or replicas in sync than this one, and the later state \
@@ -247,8 +247,8 @@ async fn agrees(links: &Links, other: &Place, partitions: &BTreeSet<State>) -> R
              controllers, take over with {TAKEOVER}=unchecked; else let node {id} do it, and this \
              one join it"
         ))),
-        Err(why) => Err(Error::invalid_arg(format!(
-            "node {id} may know a later state than this one, and does not tell ({why}). If it is \
+        Err(reason) => Err(Error::invalid_arg(format!(
+            "node {id} may know a later state than this one, and does not tell ({reason}). If it is \
              gone for good, or was stopped before this one, take over with {TAKEOVER}=unchecked"
         ))),
     }

@@ -3,10 +3,10 @@
 
 use super::{Phase, target};
 use crate::cluster::join::{self, JoinRequest, JoinResponse, addresses};
-use crate::contact::hello::{self, Me};
-use crate::contact::links::{Links, address};
-use crate::contact::secret::Token;
-use crate::contact::{address_file, secret_file};
+use crate::inter_broker::handshake::{self, NodeCredentials};
+use crate::inter_broker::links::{ConnectionPool, address};
+use crate::inter_broker::secret::Token;
+use crate::inter_broker::{address_file, secret_file};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use wellhead_base::{Code, Error, Result};
@@ -18,7 +18,7 @@ type Members = BTreeMap<i32, Vec<Address>>;
 /// What a node reports.
 struct Status {
     node: i32,
-    under_way: bool,
+    in_progress: bool,
     members: Members,
 }
 
@@ -28,14 +28,14 @@ pub(crate) async fn rotate(dir: PathBuf, skip: Vec<i32>) -> Result<(String, Vec<
     let nodes = survey(&dir, &skip).await?;
     let new = match target(&me) {
         Some(new) => new.clone(),
-        None => me.secret.successor(hello::nonce().map_err(Error::invalid_arg)?),
+        None => me.secret.successor(handshake::nonce().map_err(Error::invalid_arg)?),
     };
     for phase in [Phase::Stage, Phase::Activate, Phase::Retire] {
         // Of two concurrent rotations, the node with the lowest id admits only one.
         for (id, addresses) in &nodes {
             let secret = identity(&dir)?.seal(phase.purpose(), &new.to_text())?;
             let request = JoinRequest::Rotate { phase, secret };
-            ask(&dir, Some(*id), addresses, &request).await.map_err(|e| unfinished(&e))?;
+            send(&dir, Some(*id), addresses, &request).await.map_err(|e| unfinished(&e))?;
         }
         if phase == Phase::Stage {
             let now = survey(&dir, &skip).await.map_err(|e| unfinished(&e))?;
@@ -53,11 +53,11 @@ fn unfinished(cause: &Error) -> Error {
 }
 
 /// Read for each request, because the rotation changes it.
-fn identity(dir: &Path) -> Result<Me> {
+fn identity(dir: &Path) -> Result<NodeCredentials> {
     let token = Token::parse(&join::token(dir)?).map_err(Error::invalid_arg)?;
-    Ok(Me {
+    Ok(NodeCredentials {
         alternate: secret_file::alternate(&*real_disk(), dir, &token.secret)?,
-        ..Me::guest(token)
+        ..NodeCredentials::guest(token)
     })
 }
 
@@ -68,7 +68,7 @@ async fn survey(dir: &Path, skip: &[i32]) -> Result<Members> {
         .iter()
         .map(|s| address(s.host.as_deref().unwrap_or("localhost"), s.port, s.tls()))
         .collect();
-    let own = ask(dir, None, &home, &JoinRequest::RotationStatus)
+    let own = send(dir, None, &home, &JoinRequest::RotationStatus)
         .await
         .map_err(|e| advise(e, "It must be running this release, with a TCP listener"))?;
     let (mut known, mut nodes) = (own.members, Members::new());
@@ -77,10 +77,10 @@ async fn survey(dir: &Path, skip: &[i32]) -> Result<Members> {
         known.iter().find(|(id, _)| !nodes.contains_key(*id) && !skip.contains(id))
     {
         let advice = format!("Start or upgrade it, or rotate without it: --skip {id}");
-        let status = ask(dir, Some(id), addresses, &JoinRequest::RotationStatus)
+        let status = send(dir, Some(id), addresses, &JoinRequest::RotationStatus)
             .await
             .map_err(|e| advise(e, &advice))?;
-        if status.under_way && !own.under_way {
+        if status.in_progress && !own.in_progress {
             return Err(Error::new(
                 Code::CONFLICT,
                 format!("node {id} has an unfinished rotation: run this command on that node"),
@@ -101,16 +101,16 @@ async fn survey(dir: &Path, skip: &[i32]) -> Result<Members> {
 }
 
 /// Sends the request to node `id`; None stands for the node of `dir`.
-async fn ask(dir: &Path, id: Option<i32>, to: &[Address], request: &JoinRequest) -> Result<Status> {
-    let links = Links::of(identity(dir)?);
+async fn send(dir: &Path, id: Option<i32>, to: &[Address], request: &JoinRequest) -> Result<Status> {
+    let links = ConnectionPool::of(identity(dir)?);
     let mut reason = "its address is unknown".to_owned();
     for address in to {
         reason = match request.send(&links, address).await {
-            Ok(JoinResponse::Rotation { node, under_way, members })
+            Ok(JoinResponse::Rotation { node, under_way: in_progress, members })
                 if id.is_none_or(|id| id == node) =>
             {
-                let members = members.iter().map(|(id, spots)| (*id, addresses(spots))).collect();
-                return Ok(Status { node, under_way, members });
+                let members = members.iter().map(|(id, endpoints)| (*id, addresses(endpoints))).collect();
+                return Ok(Status { node, in_progress, members });
             }
             Ok(JoinResponse::Refused { why, .. } | JoinResponse::Wait { why, .. }) => why,
             Ok(_) => format!("another node answers at {address}"),

@@ -1,0 +1,136 @@
+//! What a member asks of the controller for its own clients: topics that are missing, producer ids.
+//! Owns: how long it tries, and what those who wait are told when nobody answers. Does not own: the
+//! decisions (`state`), the way to the controller (`contact`).
+
+use super::Cluster;
+use crate::local::LocalNode;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+use wellhead_base::{Code, Error, Result};
+use wellhead_state::image::{CreatedTopic, NewTopic, TopicCreated};
+use wellhead_wire::Request;
+use wellhead_wire::messages::create_topics_request::{
+    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
+};
+use wellhead_wire::messages::create_topics_response::CreatableTopicResult;
+use wellhead_wire::messages::{AllocateProducerIdsRequest, CreateTopicsRequest};
+
+/// An election of the controller takes a second or two. Clients wait for longer, and ask again.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(5);
+const RETRY_BACKOFF: Duration = Duration::from_millis(50);
+/// How often a node looks whether what the controller has made is here: a commit comes within
+/// milliseconds.
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
+/// The versions that are spoken between nodes: both know topic ids.
+const CREATE_TOPICS: i16 = 7;
+const ALLOCATE_PRODUCER_IDS: i16 = 0;
+
+/// Asks until the controller has decided, whoever that is by then.
+async fn request_with_retries<R: Request>(
+    cluster: &Cluster,
+    request: &R,
+    version: i16,
+    code: impl Fn(&R::Response) -> Code,
+) -> Result<R::Response> {
+    let end = Instant::now() + RETRY_TIMEOUT;
+    loop {
+        let left = end.saturating_duration_since(Instant::now()).max(RETRY_BACKOFF);
+        let reason = match cluster.request_controller(request, version, left).await {
+            Ok(response) => match code(&response) {
+                Code::NOT_CONTROLLER => Error::code(Code::NOT_CONTROLLER),
+                _ => return Ok(response),
+            },
+            Err(e) => e,
+        };
+        if Instant::now() + RETRY_BACKOFF >= end {
+            return Err(reason);
+        }
+        sleep(RETRY_BACKOFF).await;
+    }
+}
+
+/// Has topics made that clients use and that are not there. Where somebody else has made one
+/// meanwhile that is as good. Returns when this node knows them.
+pub async fn create_missing(
+    local: &LocalNode,
+    cluster: &Cluster,
+    topics: Vec<NewTopic>,
+) -> Result<Vec<CreatedTopic>> {
+    let topics = topics.into_iter().map(to_request).collect();
+    let request = CreateTopicsRequest {
+        topics,
+        timeout_ms: RETRY_TIMEOUT.as_millis() as i32,
+        validate_only: false,
+    };
+    let first = |r: &wellhead_wire::messages::CreateTopicsResponse| {
+        r.topics.first().map_or(Code::NO_ERROR, |t| Code(t.error_code))
+    };
+    let response = request_with_retries(cluster, &request, CREATE_TOPICS, first).await.map_err(|e| {
+        tracing::warn!("the controller was asked for a topic and did not answer: {e}");
+        Error::new(Code::LEADER_NOT_AVAILABLE, "The controller cannot be reached at the moment.")
+    })?;
+    let end = Instant::now() + RETRY_TIMEOUT;
+    let mut created: Vec<CreatedTopic> = response.topics.into_iter().map(from_response).collect();
+    for topic in created.iter_mut().filter(|t| t.result.is_ok()) {
+        while local.topic(&topic.name).is_none() {
+            if Instant::now() >= end {
+                topic.result = Err(Error::code(Code::LEADER_NOT_AVAILABLE));
+                break;
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+    Ok(created)
+}
+
+fn to_request(new: NewTopic) -> CreatableTopic {
+    let assignment =
+        |(partition_index, broker_ids)| CreatableReplicaAssignment { partition_index, broker_ids };
+    CreatableTopic {
+        name: new.name,
+        num_partitions: new.num_partitions,
+        replication_factor: new.replication_factor,
+        assignments: new.assignments.into_iter().map(assignment).collect(),
+        configs: new
+            .configs
+            .into_iter()
+            .map(|(name, value)| CreatableTopicConfig { name, value })
+            .collect(),
+    }
+}
+
+fn from_response(t: CreatableTopicResult) -> CreatedTopic {
+    let result = match Code(t.error_code) {
+        Code::NO_ERROR | Code::TOPIC_ALREADY_EXISTS => Ok(TopicCreated {
+            id: t.topic_id,
+            num_partitions: t.num_partitions,
+            replication_factor: t.replication_factor,
+            configs: BTreeMap::new(),
+        }),
+        code => Err(t.error_message.map_or_else(|| Error::code(code), |reason| Error::new(code, reason))),
+    };
+    CreatedTopic { name: t.name, result }
+}
+
+/// A block of producer ids that nobody else gets: the first, and how many.
+pub async fn producer_ids(cluster: &Cluster) -> Result<(i64, i64)> {
+    // Of the code that Kafka gives, clients know that they are to ask again.
+    let later = |reason: String| {
+        Error::new(
+            Code::COORDINATOR_LOAD_IN_PROGRESS,
+            format!("There are no producer ids at the moment: {reason}"),
+        )
+    };
+    let request =
+        AllocateProducerIdsRequest { broker_id: cluster.node_id, broker_epoch: cluster.broker_epoch() };
+    let r = request_with_retries(cluster, &request, ALLOCATE_PRODUCER_IDS, |r| Code(r.error_code))
+        .await
+        .map_err(|e| later(e.to_string()))?;
+    match Code(r.error_code) {
+        Code::NO_ERROR if r.producer_id_len > 0 => {
+            Ok((r.producer_id_start, i64::from(r.producer_id_len)))
+        }
+        code => Err(later(code.to_string())),
+    }
+}

@@ -1,0 +1,205 @@
+//! This node's part in the quorum: what committed metadata change here, and how the quorum's
+//! messages leave. Owns: the order in which a batch takes effect on this node. Does not own: what
+//! is committed (`quorum`), what a record means (`state::image`).
+
+use super::{Membership, roles};
+use crate::inter_broker::links::{Lane, LinkError, NodeAddress};
+use crate::local::LocalNode;
+use crate::metadata::{replay_batches, verify_snapshot};
+use bytes::Bytes;
+use futures_core::future::BoxFuture;
+use std::collections::BTreeSet;
+use std::io;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+use wellhead_quorum::{Image as Committed, Member, Peers};
+use wellhead_record::BatchRef;
+use wellhead_state::image::{Entry, Image, Record, Replay, decode};
+
+/// What a metadata batch may hold when it is read back.
+const BATCH_BYTES_MAX: usize = 256 << 20;
+
+/// The node as the quorum sees it.
+pub(crate) struct MetadataPublisher(pub Weak<Membership>);
+
+impl MetadataPublisher {
+    fn membership(&self) -> Result<Arc<Membership>, String> {
+        self.0.upgrade().ok_or_else(|| "the node is closed".to_owned())
+    }
+}
+
+impl Committed for MetadataPublisher {
+    fn restore(&self, offset: i64, snapshot: &[u8]) -> Result<(), String> {
+        let membership = self.membership()?;
+        let local = &membership.local;
+        let settings = local.metadata.image().settings().clone();
+        let mut replay = Replay::of_cluster(Image::new(settings));
+        if replay_batches(snapshot, 0, &mut replay)? != snapshot.len() {
+            return Err("a snapshot ends in the middle of a batch".to_owned());
+        }
+        let image = replay.finish().map_err(|e| e.to_string())?;
+        if membership.cluster().is_none() {
+            local.metadata.install(image, offset - 1);
+            return Ok(());
+        }
+        // What was deleted while this one was too far behind to hear of it.
+        let gone = roles::deleted_topics(local, &image);
+        local.metadata.install(image, offset - 1);
+        local.config.apply_dynamic(&local.metadata.image());
+        membership.deferred_deletions.lock().extend(gone);
+        if is_current(local) {
+            local.blocking.in_place(|| reconcile_files(&membership))?;
+        }
+        roles::assign_all(&membership);
+        Ok(())
+    }
+
+    fn replay(&self, batch: &BatchRef<'_>) -> Result<(), String> {
+        let mut pending = None;
+        let records = committed_records(batch, &mut pending)?;
+        if pending.is_some() {
+            return Err("a transaction of metadata, which no voter of ours writes".to_owned());
+        }
+        self.publish(records, batch.last_offset())
+    }
+
+    fn verify(&self, snapshot: &[u8]) -> Result<(), String> {
+        verify_snapshot(snapshot)
+    }
+
+    fn snapshot(&self) -> Result<Vec<u8>, String> {
+        self.membership()?.local.metadata.snapshot().map_err(|e| e.to_string())
+    }
+}
+
+impl MetadataPublisher {
+    /// Committed records, the last of them at this offset: the image changes, and this node's
+    /// partitions with it.
+    pub(super) fn publish(&self, records: Vec<Record>, last_offset: i64) -> Result<(), String> {
+        let membership = self.membership()?;
+        let local = &membership.local;
+        if membership.cluster().is_none() {
+            // At a start the past comes again: a deletion of then is no reason to touch a file of
+            // now. What the end of it means for this node `Cluster::open` says.
+            local.metadata.apply(records)?;
+            local.metadata.set_applied(last_offset);
+            return Ok(());
+        }
+        let new = roles::new_local_replicas(local, &records);
+        let was_current = is_current(local);
+        if was_current && !new.is_empty() {
+            // What a deletion left that a power cut interrupted would pass for the new partition's.
+            local
+                .blocking
+                .in_place(|| local.dirs.set_aside_mismatched(&**local.metadata.disk(), &new))
+                .map_err(|e| e.to_string())?;
+        }
+        let applied = local.metadata.apply(records)?;
+        local.metadata.set_applied(last_offset);
+        membership.settings_changed(&applied);
+        if !was_current {
+            membership.deferred_deletions.lock().extend(applied.removed);
+            if is_current(local) {
+                local.blocking.in_place(|| reconcile_files(&membership))?;
+            }
+        } else if !applied.removed.is_empty() {
+            // Before the next batch: it may make a topic of the same name.
+            local.blocking.in_place(|| local.delete_files(&applied.removed));
+        }
+        roles::assign_changed(&membership, &applied.records);
+        Ok(())
+    }
+}
+
+/// Whether the image is at least as new as the partition files. That is certain only once it has
+/// the registration of this process: a node that lost metadata replays history that its files are
+/// past, such as the deletion of a topic whose name is in use again.
+fn is_current(local: &LocalNode) -> bool {
+    local.is_current(&local.metadata.image())
+}
+
+/// Applies the deferred deletions, and sets aside folders that have a current topic's name but
+/// another topic id. Blocks on the disk.
+fn reconcile_files(membership: &Membership) -> Result<(), String> {
+    let local = &membership.local;
+    let disk = &**local.metadata.disk();
+    let mut deleted = std::mem::take(&mut *membership.deferred_deletions.lock());
+    deleted.retain(|(_, id, _)| local.metadata.image().topic_by_id(*id).is_none());
+    for (_, id, partitions) in &deleted {
+        let open = (0..*partitions as i32).filter_map(|p| local.partitions.remove(*id, p));
+        open.for_each(|partition| partition.waiters.wake());
+    }
+    let current_id = |name: &str| local.topic(name).map(|topic| topic.id);
+    if !deleted.is_empty() {
+        // Deletion goes by name, so it must spare the folders of a topic that was created again.
+        let in_use = local.dirs.find_strays(disk, |name, _, id| current_id(name) != Some(id));
+        let in_use: BTreeSet<String> = in_use.into_iter().map(|(name, _)| name).collect();
+        deleted.retain(|(name, ..)| !in_use.contains(&**name));
+        local.delete_files(&deleted);
+    }
+    let stale = local.dirs.find_strays(disk, |name, _, id| current_id(name).is_none_or(|c| c == id));
+    let with_id =
+        |(name, partition): (String, i32)| current_id(&name).map(|id| (name, partition, id));
+    let stale: Vec<_> = stale.into_iter().filter_map(with_id).collect();
+    local.dirs.set_aside_mismatched(disk, &stale).map_err(|e| e.to_string())
+}
+
+/// What counts of a batch. The records of a transaction, which Apache Kafka's controllers write
+/// over several batches, count with its end and are `pending` until then.
+pub(super) fn committed_records(
+    batch: &BatchRef<'_>,
+    pending: &mut Option<Vec<Record>>,
+) -> Result<Vec<Record>, String> {
+    let (mut out, mut scratch) = (Vec::new(), Vec::new());
+    if batch.is_control() {
+        return Ok(out);
+    }
+    for record in batch.records(&mut scratch, BATCH_BYTES_MAX).map_err(|e| e.to_string())? {
+        let record = record.map_err(|e| e.to_string())?;
+        match decode(record.value.unwrap_or_default()).map_err(|e| e.to_string())? {
+            Entry::Record(r) => pending.as_mut().unwrap_or(&mut out).push(r),
+            Entry::Begin => *pending = Some(Vec::new()),
+            Entry::End => out.extend(pending.take().unwrap_or_default()),
+            Entry::Abort => *pending = None,
+            Entry::Guard { there: false, .. } => {}
+            Entry::Nothing => {}
+            other @ Entry::Guard { .. } => {
+                return Err(format!(
+                    "a record of the cluster's metadata is of a kind that this version does not \
+                     serve: {other:?}"
+                ));
+            }
+        }
+    }
+    Ok(out)
+}
+
+impl Peers for MetadataPublisher {
+    fn ask(
+        &self,
+        to: &Member,
+        request: Bytes,
+        waits: bool,
+        within: Duration,
+    ) -> BoxFuture<'static, io::Result<Bytes>> {
+        let (membership, to) = (self.0.upgrade(), to.clone());
+        Box::pin(async move {
+            let gone = || io::Error::new(io::ErrorKind::NotConnected, "this node has no links");
+            let cluster =
+                membership.as_ref().and_then(|m| m.cluster().cloned()).ok_or_else(gone)?;
+            // A node that has moved says so first when it is let in. It registers its new address
+            // only once it hears of the controller.
+            let status = cluster.quorum.status();
+            let now = status.members().find(|m| m.number() == to.number()).unwrap_or(&to);
+            let mut address = NodeAddress::of_member(now);
+            address.addresses.splice(0..0, cluster.changed_addresses(now));
+            drop(membership);
+            let lane = if waits { Lane::Entries } else { Lane::Votes };
+            cluster.links.send_raft(&address, lane, request, within).await.map_err(|e| match e {
+                LinkError::Refused(reason) => io::Error::new(io::ErrorKind::ConnectionRefused, reason),
+                LinkError::Authentication(reason) => io::Error::new(io::ErrorKind::PermissionDenied, reason),
+                LinkError::Lost(reason) => io::Error::new(io::ErrorKind::TimedOut, reason),
+            })
+        })
+    }
+}

@@ -1,0 +1,572 @@
+//! Connections to other nodes: made when they are needed, proven by the cluster's secret, kept.
+//!
+//! Invariants:
+//! - One connection for each node and lane. Whoever needs it while it is being made waits for the
+//!   same attempt, within his own time; the attempt goes on when he leaves.
+//! - Nothing but the handshake is sent before both sides have proven the secret, and the other one
+//!   to be the node that is meant. Only brokers of Apache Kafka, which an operator has named
+//!   (`security::kafka_nodes`), are believed without it.
+//! - `Refused` is said only when every address of the node refused: others take it as proof that
+//!   its process has ended. Silence is `Lost`.
+
+pub use super::error::LinkError;
+
+use super::handshake::{self, CLIENT_ID, NodeCredentials, AuthenticatedNode};
+use super::secret::{Secret, Token};
+use super::secret_file;
+use crate::dial::{Dialer, TcpDialer};
+use crate::local::LocalNode;
+use crate::security::kafka_nodes::KafkaNodes;
+use bytes::{Bytes, BytesMut};
+use parking_lot::Mutex;
+use std::collections::HashMap;
+use std::io::ErrorKind;
+use std::sync::atomic::{AtomicI32, Ordering};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout, timeout_at};
+use wellhead_base::{Code, Error, Result};
+use wellhead_net::{Address, Connection, NetError, Response};
+use wellhead_quorum::Member;
+use wellhead_state::image::Broker;
+use wellhead_wire::headers::{
+    decode_response, decode_response_header, encode_request, encode_request_header,
+};
+use wellhead_wire::{DecodeError, Reader, Request, Writer};
+
+/// Until a connection to one address stands and is proven.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+/// A connection on which requests time out and nothing came for so long is given up: after a cut
+/// TCP itself tries again ever more rarely.
+const SILENCE_MAX: Duration = Duration::from_secs(3);
+/// A node that wants to join listens, or does not.
+const REACHABILITY_TIMEOUT: Duration = Duration::from_secs(3);
+/// The first node begins the cluster's quorum before it answers.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The key of what nodes say to each other and Kafka has no API for (`api::node`): "WH".
+pub(crate) const INTERNAL_API_KEY: i16 = 0x5748;
+
+/// Which message it is, as the request's version.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[repr(i16)]
+pub(crate) enum RpcKind {
+    /// A voter's, for `Quorum::receive`.
+    Voter = 0,
+    /// From who knows the secret and is no node yet, for `Node::join`.
+    Join = 1,
+    /// A request to the schema registry, for `Schemas::passed_on`.
+    Schemas = 2,
+    /// A node's report on its replicas' logs, for the controller.
+    ReplicaReport = 3,
+    /// A group coordinator's request for the lag of committed offsets.
+    ConsumerLag = 8,
+}
+
+/// A node and where it can be reached, the best first.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NodeAddress {
+    pub node: i32,
+    pub addresses: Vec<Address>,
+}
+
+impl NodeAddress {
+    pub fn of_member(m: &Member) -> NodeAddress {
+        let addresses =
+            m.addresses.iter().map(|a| address(&a.host, a.port, encrypted(&a.listener)));
+        NodeAddress { node: m.node_id, addresses: addresses.collect() }
+    }
+    pub fn of_broker(b: &Broker) -> NodeAddress {
+        // Kafka's numbers of SSL and SASL_SSL.
+        let addresses =
+            b.endpoints.iter().map(|e| address(&e.host, e.port, matches!(e.protocol, 1 | 3)));
+        NodeAddress { node: b.id, addresses: addresses.collect() }
+    }
+}
+
+pub(crate) fn address(host: &str, port: u16, tls: bool) -> Address {
+    let host = host.to_owned();
+    if tls { Address::Tls { host, port } } else { Address::Tcp { host, port } }
+}
+
+/// The quorum's members have no place for a listener's protocol but its name.
+const TLS: &str = "SSL";
+const OTHER: &str = "+PLAINTEXT";
+pub(crate) fn encode_listener_name(listener: &str, tls: bool) -> String {
+    match (tls, listener.ends_with(TLS)) {
+        (true, false) => format!("{listener}+{TLS}"),
+        (false, true) => format!("{listener}{OTHER}"),
+        _ => listener.to_owned(),
+    }
+}
+fn encrypted(listener: &str) -> bool {
+    listener.ends_with(TLS)
+}
+/// The listener's own name.
+pub(crate) fn decode_listener_name(listener: &str) -> &str {
+    listener.split_once('+').map_or(listener, |(name, _)| name)
+}
+
+/// What a request travels with. Answers come in the order of their requests, so that one that waits
+/// long would hold up the others.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub enum Lane {
+    /// Registration, heartbeats, AlterPartition.
+    Control,
+    /// Requests of clients that are passed on to the controller.
+    Forwarding,
+    /// Requests to the schema registry. Small reads wait for neither changes nor large requests.
+    Schemas { changes: bool, large: bool },
+    /// The voters' messages.
+    Votes,
+    /// Entries of the quorum's log and snapshots, which may take long.
+    Entries,
+    /// Requests made for a scrape of the metrics.
+    Metrics,
+    /// One fetcher of replicas.
+    Replicas(u8),
+}
+
+/// See the module.
+pub struct ConnectionPool {
+    credentials: Mutex<NodeCredentials>,
+    dial: Arc<dyn Dialer>,
+    /// Who cannot prove anything.
+    kafka: KafkaNodes,
+    /// Under Apache Kafka's controllers nobody can.
+    under_kafka: bool,
+    /// For `inter.broker.listener.name`, and the listeners that other nodes registered.
+    local: Weak<LocalNode>,
+    slots: Mutex<HashMap<(i32, Lane), Slot>>,
+}
+
+type ConnectResult = Result<Arc<Link>, LinkError>;
+
+/// A connection, or the attempt to make it.
+struct Slot {
+    addresses: Vec<Address>,
+    link: PendingLink,
+}
+
+/// What comes of an attempt, and whose turn it is to send on it: requests go out in the order in
+/// which they were asked for, also those that waited for the connection.
+#[derive(Clone)]
+struct PendingLink {
+    result: watch::Receiver<Option<ConnectResult>>,
+    send_order: Arc<tokio::sync::Mutex<()>>,
+}
+
+impl Slot {
+    /// Whether it may still come to something, or has.
+    fn is_usable(&self, addresses: &[Address]) -> bool {
+        match &*self.link.result.borrow() {
+            Some(connected) => connected.as_ref().is_ok_and(|link| !link.connection.is_closed()),
+            None => self.addresses == addresses && self.link.result.has_changed().is_ok(),
+        }
+    }
+}
+
+impl ConnectionPool {
+    /// Of a node that has the cluster's secret. Blocks on the disk.
+    pub fn new(local: &LocalNode) -> Result<ConnectionPool> {
+        let dir = local.dirs.metadata().0.path();
+        let credentials = NodeCredentials::load(local)?.ok_or_else(|| secret_file::missing(dir))?;
+        Ok(ConnectionPool { kafka: local.config.kafka.clone(), ..ConnectionPool::with_dialer(credentials, local.dial.clone()) })
+    }
+
+    /// Of a broker under Apache Kafka's controllers. Its secret is drawn anew, so that nobody can
+    /// prove anything to it.
+    pub fn under_kafka(local: &LocalNode) -> Result<ConnectionPool> {
+        let secret = Secret::new(handshake::nonce().map_err(|reason| Error::new(Code::FAIL, reason))?);
+        let credentials = NodeCredentials {
+            secret,
+            alternate: None,
+            cluster: local.dirs.cluster_id().to_owned(),
+            node: local.node_id(),
+            directory: local.directory_id,
+        };
+        Ok(ConnectionPool { under_kafka: true, ..ConnectionPool::of(credentials) })
+    }
+
+    /// Of one that has no cluster yet, to ask Apache Kafka's controllers for it.
+    pub fn to_kafka() -> Result<ConnectionPool> {
+        let secret = Secret::new(handshake::nonce().map_err(|reason| Error::new(Code::FAIL, reason))?);
+        let credentials = NodeCredentials::guest(Token { secret, cluster: String::new() });
+        Ok(ConnectionPool { under_kafka: true, ..ConnectionPool::of(credentials) })
+    }
+
+    /// `me` is how this node makes itself known to the others.
+    pub fn of(credentials: NodeCredentials) -> ConnectionPool {
+        ConnectionPool::with_dialer(credentials, Arc::new(TcpDialer))
+    }
+    /// The same on another network.
+    pub fn with_dialer(credentials: NodeCredentials, dial: Arc<dyn Dialer>) -> ConnectionPool {
+        ConnectionPool {
+            credentials: Mutex::new(credentials),
+            dial,
+            kafka: KafkaNodes::default(),
+            under_kafka: false,
+            local: Weak::new(),
+            slots: Mutex::default(),
+        }
+    }
+
+    /// Restricts connections to the inter-broker listener of `local`, if it has one.
+    pub(super) fn routed_by(self, local: &Arc<LocalNode>) -> ConnectionPool {
+        ConnectionPool { local: Arc::downgrade(local), ..self }
+    }
+
+    /// Links that prove the secret without claiming a node id, which the cluster may still
+    /// associate with another directory. Good for [`Self::join`] and [`Self::probe`].
+    pub(crate) fn as_guest(&self) -> ConnectionPool {
+        ConnectionPool::with_dialer(NodeCredentials { node: -1, ..self.credentials() }, self.dial.clone())
+    }
+
+    /// The authenticated identity of the process at `address`.
+    pub(crate) async fn probe(&self, address: &Address) -> Result<AuthenticatedNode, LinkError> {
+        let credentials = self.credentials();
+        let link = connect(&*self.dial, &credentials, std::slice::from_ref(address), ExpectedPeer::Any);
+        Ok(link.await?.peer.expect("only Kafka's brokers skip the handshake"))
+    }
+
+    /// This node, as the others know it.
+    pub fn credentials(&self) -> NodeCredentials {
+        self.credentials.lock().clone()
+    }
+
+    /// New connections use these secrets.
+    pub(crate) fn set_credentials(&self, credentials: NodeCredentials) {
+        *self.credentials.lock() = credentials;
+    }
+
+    /// Later requests use new connections. Those in flight finish.
+    pub(crate) fn reconnect(&self) {
+        self.slots.lock().clear();
+    }
+
+    /// One request and its answer. Several on one lane reach the other side in the order in which
+    /// they were first polled.
+    pub async fn request<R: Request>(
+        &self,
+        to: &NodeAddress,
+        lane: Lane,
+        request: &R,
+        version: i16,
+        time_limit: Duration,
+    ) -> Result<R::Response, LinkError> {
+        let response = self.call(to, lane, |id| framed(request, version, id), time_limit).await?;
+        decode_response(&response, version).map(|(_, m)| m).map_err(|e| unreadable(to, R::NAME, &e))
+    }
+
+    /// As `ask`; gives the answer as it came, and where its body begins in it.
+    pub async fn request_frame<R: Request>(
+        &self,
+        to: &NodeAddress,
+        lane: Lane,
+        request: &R,
+        version: i16,
+        time_limit: Duration,
+    ) -> Result<(BytesMut, usize), LinkError> {
+        let response = self.call(to, lane, |id| framed(request, version, id), time_limit).await?;
+        let mut reader = Reader::new(&response);
+        decode_response_header(&mut reader, R::API_KEY, version)
+            .map_err(|e| unreadable(to, R::NAME, &e))?;
+        let body = reader.position();
+        Ok((response.try_into_mut().unwrap_or_else(|shared| BytesMut::from(&shared[..])), body))
+    }
+
+    /// A message of one voter to another; the other side gives it to `Quorum::receive`.
+    pub async fn send_raft(
+        &self,
+        to: &NodeAddress,
+        lane: Lane,
+        message: Bytes,
+        time_limit: Duration,
+    ) -> Result<Bytes, LinkError> {
+        self.send_internal(RpcKind::Voter, to, lane, message, time_limit).await
+    }
+
+    /// A message that Kafka has no API for, and its answer.
+    pub(crate) async fn send_internal(
+        &self,
+        kind: RpcKind,
+        to: &NodeAddress,
+        lane: Lane,
+        message: Bytes,
+        time_limit: Duration,
+    ) -> Result<Bytes, LinkError> {
+        let response = self.call(to, lane, |id| Ok(internal_frame(kind, id, &message)), time_limit).await?;
+        Ok(response.slice(4.min(response.len())..))
+    }
+
+    async fn call(
+        &self,
+        to: &NodeAddress,
+        lane: Lane,
+        frame: impl FnOnce(i32) -> Result<Bytes, LinkError>,
+        time_limit: Duration,
+    ) -> Result<Bytes, LinkError> {
+        let until = Instant::now() + time_limit;
+        let waiting = self.link(to, lane);
+        let sent = async {
+            let _turn = waiting.send_order.lock().await;
+            let mut connected = waiting.result.clone();
+            let link = match connected.wait_for(Option::is_some).await.as_deref() {
+                Ok(Some(connected)) => connected.clone()?,
+                _ => {
+                    return Err(LinkError::Lost(format!(
+                        "node {}: this node is stopping",
+                        to.node
+                    )));
+                }
+            };
+            let response = link.send(frame(link.next_id.fetch_add(1, Ordering::Relaxed))?);
+            Ok((link, response))
+        };
+        let Ok(sent) = timeout_at(until, sent).await else {
+            return Err(LinkError::Lost(format!(
+                "node {} cannot be reached within {} ms",
+                to.node,
+                time_limit.as_millis()
+            )));
+        };
+        let (link, response) = sent?;
+        link.receive(response, until).await.map_err(|e| match e {
+            NetError::Timeout => LinkError::Lost(format!(
+                "node {} does not answer within {} ms",
+                to.node,
+                time_limit.as_millis()
+            )),
+            e => LinkError::Lost(format!("node {}: {e}", to.node)),
+        })
+    }
+
+    /// Ends the connections to a node, say because it is no member any more.
+    pub fn forget(&self, node: i32) {
+        self.slots.lock().retain(|(n, _), _| *n != node);
+    }
+
+    /// The connection for this lane, or the attempt to make it, which begins if there is none.
+    fn link(&self, to: &NodeAddress, lane: Lane) -> PendingLink {
+        let mut slots = self.slots.lock();
+        if let Some(slot) = slots.get(&(to.node, lane)).filter(|s| s.is_usable(&to.addresses)) {
+            return slot.link.clone();
+        }
+        let (sender, connected) = watch::channel(None);
+        let link = PendingLink { result: connected, send_order: Arc::default() };
+        slots.insert((to.node, lane), Slot { addresses: to.addresses.clone(), link: link.clone() });
+        let (credentials, dial, to) = (self.credentials(), self.dial.clone(), to.clone());
+        let expected = if self.under_kafka || self.kafka.contains(to.node) {
+            ExpectedPeer::Kafka
+        } else {
+            ExpectedPeer::Node(to.node)
+        };
+        let local = self.local.clone();
+        tokio::spawn(async move {
+            let addresses = inter_broker_addresses(&local, to);
+            let connected = connect(&*dial, &credentials, &addresses, expected).await;
+            sender.send_replace(Some(connected.map(Arc::new)));
+        });
+        link
+    }
+
+    /// Of who has a token and is no node yet: good for [`Self::join`] alone.
+    pub fn for_token(token: &Token) -> ConnectionPool {
+        ConnectionPool::of(NodeCredentials::guest(token.clone()))
+    }
+
+    /// Whether somebody listens at one of these addresses.
+    pub async fn check_reachable(&self, addresses: &[Address]) -> Result<(), String> {
+        let mut reason = "it names no address".to_owned();
+        for a in addresses {
+            // Whoever it is need not say so.
+            let plain = match a {
+                Address::Tls { host, port } => Address::Tcp { host: host.clone(), port: *port },
+                other => other.clone(),
+            };
+            match timeout(REACHABILITY_TIMEOUT, self.dial.dial(&plain, None)).await {
+                Ok(Ok(_)) => return Ok(()),
+                Ok(Err(e)) => reason = format!("{plain}: {e}"),
+                Err(_) => reason = format!("{plain}: nobody answers"),
+            }
+        }
+        Err(reason)
+    }
+
+    /// Asks to be taken in: the request goes to the first of `addresses` that lets this one in, and
+    /// there to `Node::join`.
+    pub async fn join(&self, addresses: &[Address], request: Bytes) -> Result<Bytes, LinkError> {
+        let until = Instant::now() + JOIN_TIMEOUT;
+        let late = || {
+            LinkError::Lost(format!(
+                "the cluster did not answer within {} s",
+                JOIN_TIMEOUT.as_secs()
+            ))
+        };
+        let link = timeout_at(until, connect(&*self.dial, &self.credentials(), addresses, ExpectedPeer::Any))
+            .await
+            .map_err(|_| late())??;
+        let frame = internal_frame(RpcKind::Join, link.next_id.fetch_add(1, Ordering::Relaxed), &request);
+        let response = link.receive(link.send(frame), until).await.map_err(|e| match e {
+            NetError::Timeout => late(),
+            e => LinkError::Lost(format!("{}: {e}", link.connection.peer())),
+        })?;
+        Ok(response.slice(4.min(response.len())..))
+    }
+}
+
+/// Drops the addresses of a node's client listeners: `localhost` or a load balancer would lead to
+/// another node, or nowhere.
+fn inter_broker_addresses(local: &Weak<LocalNode>, to: NodeAddress) -> Vec<Address> {
+    let registered = local.upgrade().and_then(|local| {
+        let name = local.config.inter_broker_listener.as_ref()?;
+        let image = local.metadata.image();
+        let broker = image.node(to.node)?;
+        let index = broker.endpoints.iter().position(|e| e.listener == *name)?;
+        Some((NodeAddress::of_broker(broker).addresses, index))
+    });
+    let mut addresses = to.addresses;
+    if let Some((all, index)) = registered.filter(|(all, i)| addresses.contains(&all[*i])) {
+        addresses.retain(|a| *a == all[index] || !all.contains(a));
+    }
+    addresses
+}
+
+fn framed<R: Request>(request: &R, version: i16, correlation_id: i32) -> Result<Bytes, LinkError> {
+    encode_request(request, version, correlation_id, Some(CLIENT_ID))
+        .map_err(|e| LinkError::Lost(format!("{} cannot be sent: {e}", R::NAME)))
+}
+
+/// Its version is another than the handshake's, or somebody has a bug.
+fn unreadable(from: &NodeAddress, what: &str, e: &DecodeError) -> LinkError {
+    LinkError::Authentication(format!(
+        "node {} answers {what} in a way that cannot be read: {e}",
+        from.node
+    ))
+}
+
+/// A request that Kafka has no API for.
+fn internal_frame(kind: RpcKind, correlation_id: i32, message: &[u8]) -> Bytes {
+    let mut w = Writer::with_capacity(32 + message.len());
+    encode_request_header(&mut w, INTERNAL_API_KEY, kind as i16, correlation_id, Some(CLIENT_ID))
+        .expect("the name is short");
+    w.raw(message);
+    w.into_bytes()
+}
+
+/// A proven connection.
+#[derive(Debug)]
+struct Link {
+    connection: Connection,
+    /// None for a broker of Apache Kafka.
+    peer: Option<AuthenticatedNode>,
+    next_id: AtomicI32,
+    /// When the first request was sent that nothing came after.
+    silent_since: Mutex<Option<Instant>>,
+}
+
+impl Link {
+    fn send(&self, frame: Bytes) -> Response {
+        self.silent_since.lock().get_or_insert_with(Instant::now);
+        self.connection.call(vec![frame])
+    }
+
+    async fn receive(&self, response: Response, until: Instant) -> Result<Bytes, NetError> {
+        let response = match timeout_at(until, response).await {
+            Ok(response) => response,
+            Err(_) => Err(NetError::Timeout),
+        };
+        let mut silent = self.silent_since.lock();
+        match &response {
+            Ok(_) => *silent = None,
+            Err(NetError::Timeout)
+                if silent.is_some_and(|since| since.elapsed() >= SILENCE_MAX) =>
+            {
+                self.connection.close();
+            }
+            Err(_) => {}
+        }
+        response
+    }
+}
+
+/// Who should be at the other side.
+#[derive(Debug, Clone, Copy)]
+enum ExpectedPeer {
+    Node(i32),
+    /// Any node of the cluster.
+    Any,
+    /// A broker of Apache Kafka, which knows no handshake.
+    Kafka,
+}
+
+/// Tries the addresses one after the other. The error is the most telling one.
+async fn connect(
+    dial: &dyn Dialer,
+    credentials: &NodeCredentials,
+    addresses: &[Address],
+    expected: ExpectedPeer,
+) -> Result<Link, LinkError> {
+    let mut worst = None;
+    for address in addresses {
+        let e = match timeout(CONNECT_TIMEOUT, connect_to(dial, credentials, address, expected)).await {
+            Ok(Ok(link)) => return Ok(link),
+            Ok(Err(e)) => e,
+            Err(_) => LinkError::Lost(format!(
+                "{address}: no answer within {} ms",
+                CONNECT_TIMEOUT.as_millis()
+            )),
+        };
+        let weight = |e: &LinkError| match e {
+            LinkError::Refused(_) => 0,
+            LinkError::Lost(_) => 1,
+            LinkError::Authentication(_) => 2,
+        };
+        if worst.as_ref().is_none_or(|w| weight(&e) > weight(w)) {
+            worst = Some(e);
+        }
+    }
+    Err(worst.unwrap_or_else(|| LinkError::Lost("no address of this node is known".into())))
+}
+
+async fn connect_to(
+    dial: &dyn Dialer,
+    credentials: &NodeCredentials,
+    address: &Address,
+    expected: ExpectedPeer,
+) -> Result<Link, LinkError> {
+    let tls = match address {
+        Address::Tls { .. } => Some(credentials.tls().map_err(LinkError::Lost)?.client),
+        _ => None,
+    };
+    let connection = dial.dial(address, tls).await.map_err(|e| match e {
+        NetError::Io { kind: ErrorKind::ConnectionRefused, .. } | NetError::NoSuchBroker(_) => {
+            LinkError::Refused(format!("{address}: {e}"))
+        }
+        NetError::Tls(reason) => LinkError::Authentication(format!("{address}: {reason}")),
+        e => LinkError::Lost(format!("{address}: {e}")),
+    })?;
+    let link = |connection, peer| Link {
+        connection,
+        peer,
+        next_id: AtomicI32::new(handshake::IDS_USED + 1),
+        silent_since: Mutex::default(),
+    };
+    if matches!(expected, ExpectedPeer::Kafka) {
+        return Ok(link(connection, None));
+    }
+    let peer @ AuthenticatedNode { node, .. } = handshake::initiate(&connection, credentials).await?;
+    if node < 0 && matches!(expected, ExpectedPeer::Node(_)) {
+        return Err(LinkError::Lost(format!("{address}: an empty node is starting there")));
+    }
+    if let ExpectedPeer::Node(expected) = expected
+        && expected != node
+    {
+        return Err(LinkError::Authentication(format!(
+            "{address}: node {node} is there and not node {expected}: each node must have an \
+             address of its own in advertised.listeners"
+        )));
+    }
+    Ok(link(connection, Some(peer)))
+}

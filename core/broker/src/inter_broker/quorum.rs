@@ -1,0 +1,166 @@
+//! Who keeps the metadata of the cluster that this node is a member of: the quorum of our nodes, or
+//! Apache Kafka's controllers, under which this node is a broker. Owns: the difference between the
+//! two for the rest of the node. Under Kafka's this node never leads and votes.
+
+use bytes::Bytes;
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+use wellhead_quorum::{Batch, Checkpoint, Committed, Member, Quorum, Refused, Status};
+
+/// See the module.
+pub enum MetadataQuorum {
+    Native(Quorum),
+    Kafka(Observer),
+}
+
+fn managed_by_kafka() -> Refused {
+    Refused::Invalid(
+        "Apache Kafka's controllers keep this cluster's metadata, and its members are what they say"
+            .into(),
+    )
+}
+
+/// What the quorum offers, in its words. Under Kafka's controllers nothing is decided here.
+impl MetadataQuorum {
+    /// Whether they are Apache Kafka's.
+    pub fn is_kafka(&self) -> bool {
+        matches!(self, MetadataQuorum::Kafka(_))
+    }
+    pub fn status(&self) -> Status {
+        match self {
+            MetadataQuorum::Native(q) => q.status(),
+            MetadataQuorum::Kafka(o) => o.status(),
+        }
+    }
+    pub async fn changed(&self, seen: &Status) -> Result<Status, Refused> {
+        match self {
+            MetadataQuorum::Native(q) => q.changed(seen).await,
+            MetadataQuorum::Kafka(o) => o.changed(seen).await.ok_or_else(|| {
+                Refused::Stopped("this node follows no controllers any more".into())
+            }),
+        }
+    }
+    pub fn leader(&self) -> Option<Member> {
+        match self {
+            MetadataQuorum::Native(q) => q.leader(),
+            MetadataQuorum::Kafka(o) => o.status().leader,
+        }
+    }
+    pub fn leader_term(&self) -> Option<u64> {
+        match self {
+            MetadataQuorum::Native(q) => q.leads(),
+            MetadataQuorum::Kafka(_) => None,
+        }
+    }
+    pub async fn leadership_changed(&self, seen: Option<u64>) -> Result<Option<u64>, Refused> {
+        match self {
+            MetadataQuorum::Native(q) => q.lead_changed(seen).await,
+            MetadataQuorum::Kafka(_) => Err(managed_by_kafka()),
+        }
+    }
+    pub fn has_majority(&self) -> bool {
+        match self {
+            MetadataQuorum::Native(q) => q.followed(),
+            MetadataQuorum::Kafka(_) => false,
+        }
+    }
+    pub fn probed_by_majority(&self) -> bool {
+        matches!(self, MetadataQuorum::Native(q) if q.probed_by_majority())
+    }
+    pub fn repairing(&self) -> bool {
+        matches!(self, MetadataQuorum::Native(q) if q.repairing())
+    }
+    /// None where no leader pushes the metadata to this node.
+    pub fn leader_messages(&self) -> Option<u64> {
+        match self {
+            MetadataQuorum::Native(q) if q.leads().is_none() => Some(q.leader_messages()),
+            _ => None,
+        }
+    }
+    pub async fn propose_in(&self, term: u64, batch: Batch) -> Result<Committed, Refused> {
+        match self {
+            MetadataQuorum::Native(q) => q.propose_in(term, batch).await,
+            MetadataQuorum::Kafka(_) => Err(managed_by_kafka()),
+        }
+    }
+    pub async fn newest_snapshot(&self) -> Result<Option<Checkpoint>, Refused> {
+        match self {
+            MetadataQuorum::Native(q) => q.newest_snapshot().await,
+            MetadataQuorum::Kafka(_) => Err(managed_by_kafka()),
+        }
+    }
+    /// Answers another voter; with nothing where there is none.
+    pub async fn receive(&self, request: Bytes) -> Bytes {
+        match self {
+            MetadataQuorum::Native(q) => q.receive(request).await,
+            MetadataQuorum::Kafka(_) => Bytes::new(),
+        }
+    }
+    pub async fn add(&self, member: Member) -> Result<(), Refused> {
+        match self {
+            MetadataQuorum::Native(q) => q.add(member).await,
+            MetadataQuorum::Kafka(_) => Err(managed_by_kafka()),
+        }
+    }
+    pub async fn change_voters(&self, voters: Vec<Member>) -> Result<(), Refused> {
+        match self {
+            MetadataQuorum::Native(q) => q.change(voters).await,
+            MetadataQuorum::Kafka(_) => Err(managed_by_kafka()),
+        }
+    }
+    pub async fn remove(&self, member: &Member) -> Result<(), Refused> {
+        match self {
+            MetadataQuorum::Native(q) => q.remove(member).await,
+            MetadataQuorum::Kafka(_) => Err(managed_by_kafka()),
+        }
+    }
+    pub async fn report_dead_leader(&self, leader: &Member) -> Result<(), Refused> {
+        match self {
+            MetadataQuorum::Native(q) => q.gone(leader).await,
+            // They find it out by themselves.
+            MetadataQuorum::Kafka(_) => Ok(()),
+        }
+    }
+    pub async fn transfer_leadership(&self) -> Result<(), Refused> {
+        match self {
+            MetadataQuorum::Native(q) => q.hand_over().await,
+            MetadataQuorum::Kafka(_) => Ok(()),
+        }
+    }
+    pub async fn close(&self) {
+        match self {
+            MetadataQuorum::Native(q) => q.close().await,
+            MetadataQuorum::Kafka(o) => o.close(),
+        }
+    }
+}
+
+/// The task that follows Apache Kafka's controllers (`cluster::kafka::observer`), and what it knows
+/// of them.
+pub struct Observer {
+    status: watch::Receiver<Status>,
+    task: JoinHandle<()>,
+}
+
+impl Drop for Observer {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+impl Observer {
+    pub(crate) fn of(status: watch::Receiver<Status>, task: JoinHandle<()>) -> Observer {
+        Observer { status, task }
+    }
+    pub fn status(&self) -> Status {
+        self.status.borrow().clone()
+    }
+    /// Returns when the status is another than `seen`; None at the end.
+    pub async fn changed(&self, seen: &Status) -> Option<Status> {
+        let mut status = self.status.clone();
+        status.wait_for(|now| now != seen).await.ok().map(|s| s.clone())
+    }
+    pub fn close(&self) {
+        self.task.abort();
+    }
+}

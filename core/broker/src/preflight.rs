@@ -1,0 +1,247 @@
+//! What a node finds in its data directories before it opens them: what it would refuse, and what
+//! it has to say. Owns: those decisions.
+//!
+//! Everything happens on an [`Overlay`], with the code that opens the directories in earnest, so
+//! that it sees what a recovery will come to, and a directory that is refused has not been changed
+//! by a byte.
+
+use crate::config::Config;
+use crate::log_dirs::{LogDirs, LogDirPaths, open_error};
+use crate::metadata::{self, MetadataLogLimits, ReplayedMetadata, cannot_serve, salvage};
+use std::path::Path;
+use std::sync::Arc;
+use tracing::dispatcher::{Dispatch, with_default};
+use wellhead_base::env::{Clock, Disk, Rng};
+use wellhead_base::{Code, Error, Result};
+use wellhead_log::glance::{self, Transactions};
+use wellhead_log::{CommitMode, LogDir, LogDirOptions, LogError, Overlay};
+use wellhead_quorum::{Damage, QUORUM_TOPIC, Quorum, begun, under_repair};
+use wellhead_state::image::{Image, METADATA_TOPIC, Settings};
+
+/// What there is, and what an operator should know of it, each a sentence.
+pub struct PreflightReport {
+    pub metadata: ReplayedMetadata,
+    /// Of a member's metadata; opening the node sets it aside.
+    pub damage: Option<Damage>,
+    pub offline: Vec<String>,
+    pub lost_identity: Option<String>,
+}
+
+/// Looks at the directories and leaves them as they are. The error is the one with which the node
+/// does not start. Blocks on the disk.
+pub fn check(
+    paths: &LogDirPaths,
+    config: &Config,
+    disk: &Arc<dyn Disk>,
+    clock: &Arc<dyn Clock>,
+    options: &LogDirOptions,
+    rng: &mut Rng,
+) -> Result<PreflightReport> {
+    // Whoever has one open would change it meanwhile. Held until this is over.
+    let mut locks = Vec::new();
+    for lock in paths.all().map(|(dir, _)| dir.join(".lock")).filter(|lock| disk.exists(lock)) {
+        match disk.lock(&lock) {
+            Err(e) if e.kind() == std::io::ErrorKind::WouldBlock => {
+                let dir = lock.parent().unwrap_or(&lock);
+                return Err(open_error(dir, &LogError::Locked(dir.to_owned())));
+            }
+            // What else is wrong with it, the open says.
+            lock => locks.extend(lock),
+        }
+    }
+    if let Some((dir, _)) = paths.all().find(|(dir, _)| disk.exists(&dir.join(salvage::STAGING))) {
+        return Err(cannot_serve(dir, "`wellhead cluster recover` was interrupted; run it again"));
+    }
+    let shadow: Arc<dyn Disk> = Overlay::of(disk.clone());
+    let options =
+        LogDirOptions { commit: CommitMode::Manual, recover_at_close_ms: 0, ..options.clone() };
+    // The open in earnest says the same again.
+    with_default(&Dispatch::none(), || {
+        let mut dirs = LogDirs::open(
+            paths,
+            &shadow,
+            clock,
+            &options,
+            config.node_id,
+            config.joining_cluster_id.as_deref(),
+            rng,
+        )?;
+        let (log_dir, _) = dirs.metadata();
+        if dirs.is_member() && !first_join_interrupted(config, &dirs, &shadow)? {
+            let mut damage = None;
+            if config.kafka_controllers.is_empty() && Quorum::possible().is_ok() {
+                let log = metadata::open_log(log_dir, metadata_log_limits(config))?;
+                damage = Quorum::check(&shadow, log_dir, &log, &metadata::verify_snapshot)
+                    .map_err(|e| quorum_error(&e))?;
+            }
+            // What the metadata are the quorum says, once it is open.
+            let metadata = ReplayedMetadata::unknown(Image::new(settings(config, &dirs)));
+            return Ok(PreflightReport { metadata, damage, offline: Vec::new(), lost_identity: None });
+        }
+        if !dirs.is_member() && begun(&**disk, log_dir.path()) {
+            return Err(cannot_serve(
+                log_dir.path(),
+                "it belongs to a cluster member, but its meta.properties is missing or outdated. \
+                 Restore that file, or move the directory aside and let the node join with an \
+                 empty one (docs/guides/recovery.md)",
+            ));
+        }
+        check_has_metadata(&dirs, &**disk)?;
+        let metadata =
+            metadata::replay(log_dir, &*shadow, settings(config, &dirs), metadata_log_limits(config))?;
+        if metadata.is_empty() {
+            check_is_empty(&dirs, log_dir, &**disk)?;
+        }
+        if metadata.written_by_kafka {
+            check_no_transactions(&dirs, &*shadow)?;
+        }
+        dirs.stray_duplicates(&*shadow, &metadata.image)?;
+        dirs.set_kafka_dirs(&metadata.directories);
+        let (offline, lost_identity) =
+            (offline_warnings(&dirs, &metadata.image), lost_identity_warning(paths, &dirs, &**disk));
+        Ok(PreflightReport { metadata, damage: None, offline, lost_identity })
+    })
+}
+
+/// Whether a lone node was marked as a member, and stopped before the quorum had its first
+/// snapshot. Its metadata log is then still that of a lone node, and the only copy.
+fn first_join_interrupted(config: &Config, dirs: &LogDirs, disk: &Arc<dyn Disk>) -> Result<bool> {
+    let (dir, _) = dirs.metadata();
+    let had_quorum = dir.has(QUORUM_TOPIC, 0)
+        || dir.partitions_missing().iter().any(|(topic, _)| topic == QUORUM_TOPIC)
+        || under_repair(&**disk, dir.path())
+        || Quorum::has_snapshot(disk, dir).unwrap_or(true);
+    if had_quorum {
+        return Ok(false);
+    }
+    let folder = dir.path().join(format!("{METADATA_TOPIC}-0"));
+    let found = salvage::read(&**disk, &folder, &[], &settings(config, dirs));
+    let found = found.map_err(|e| quorum_error(&e))?;
+    Ok(found.is_some_and(|found| found.image.nodes().all(|node| node.id == config.node_id)))
+}
+
+pub fn quorum_error(e: &std::io::Error) -> Error {
+    Error::new(
+        Code::FS,
+        format!("this node's part in the cluster's metadata cannot be opened: {e}"),
+    )
+}
+
+pub fn settings(config: &Config, dirs: &LogDirs) -> Settings {
+    Settings {
+        cluster_id: dirs.cluster_id().to_owned(),
+        node_id: config.node_id,
+        default_partitions: config.int("num.partitions") as i32,
+        default_replication_factor: config.int("default.replication.factor") as i16,
+    }
+}
+
+pub fn metadata_log_limits(config: &Config) -> MetadataLogLimits {
+    MetadataLogLimits {
+        segment_bytes: config.int("metadata.log.segment.bytes").max(1) as u64,
+        snapshot_bytes: config.int("metadata.log.max.record.bytes.between.snapshots").max(1) as u64,
+    }
+}
+
+/// What is out of service from the start, a sentence each.
+pub fn offline_warnings(dirs: &LogDirs, image: &Image) -> Vec<String> {
+    let failed = dirs.all().iter().filter_map(|d| Some((d, d.log.as_ref().err()?)));
+    let mut warnings: Vec<String> = failed
+        .map(|(d, e)| format!("the data directory {} is out of service: {e}", d.path.display()))
+        .collect();
+    warnings.extend(dirs.describe_offline(image));
+    warnings
+}
+
+/// Partitions without the metadata that name them are no new directory.
+fn check_has_metadata(dirs: &LogDirs, disk: &dyn Disk) -> Result<()> {
+    let (log_dir, _) = dirs.metadata();
+    if log_dir.has(METADATA_TOPIC, 0) {
+        return Ok(());
+    }
+    check_is_empty(dirs, log_dir, disk)?;
+    // Where the folders are gone too, the recovery points still know what was there.
+    match log_dir.partitions_missing().first() {
+        Some((topic, partition)) => Err(without_metadata(
+            log_dir.path(),
+            &format!("its recovery points name {topic}-{partition}"),
+            disk,
+        )),
+        None => Ok(()),
+    }
+}
+
+fn check_is_empty(dirs: &LogDirs, log_dir: &LogDir, disk: &dyn Disk) -> Result<()> {
+    let partitions: Vec<_> = dirs
+        .partitions_on_disk()
+        .into_iter()
+        .filter(|(topic, _)| topic != METADATA_TOPIC)
+        .collect();
+    match partitions.first() {
+        Some((topic, partition)) => {
+            let what =
+                format!("there are {} partition(s), {topic}-{partition} first", partitions.len());
+            Err(without_metadata(log_dir.path(), &what, disk))
+        }
+        None => Ok(()),
+    }
+}
+
+fn without_metadata(dir: &Path, what: &str, disk: &dyn Disk) -> Error {
+    let zookeepers = glance::meta_properties(disk, dir)
+        .is_ok_and(|m| m.contains_key("broker.id") && !m.contains_key("node.id"));
+    let advice = if zookeepers {
+        "An Apache Kafka that kept them in ZooKeeper has to be migrated to KRaft first, or its \
+         topics copied by a client"
+    } else {
+        "Bring it back from the same backup, or name the directory that has it as metadata.log.dir"
+    };
+    cannot_serve(
+        dir,
+        &format!(
+            "{what}, and the cluster's metadata, {METADATA_TOPIC}-0, are missing, without which \
+             nobody knows the topics. {advice}"
+        ),
+    )
+}
+
+/// Kafka notes aborted transactions beside the log, and where an open one began; a reader of
+/// committed records needs both, and nobody here would tell it yet.
+fn check_no_transactions(dirs: &LogDirs, disk: &dyn Disk) -> Result<()> {
+    for dir in dirs.all() {
+        let Ok(log) = &dir.log else { continue };
+        for (topic, partition) in log.partitions_on_disk() {
+            let name = format!("{topic}-{partition}");
+            let reason = match glance::transactions(disk, &dir.path.join(&name))? {
+                Transactions::None => continue,
+                Transactions::Aborted => {
+                    format!("{name} holds aborted transactions, which are not supported yet")
+                }
+                Transactions::Open { producer_id, first_offset } => format!(
+                    "{name} holds a transaction without an end, of producer {producer_id} from \
+                     offset {first_offset} on, and transactions are not supported yet. Start \
+                     Apache Kafka on it once more, let the transaction be committed, and stop it"
+                ),
+            };
+            return Err(cannot_serve(&dir.path, &reason));
+        }
+    }
+    Ok(())
+}
+
+/// A directory that was in use and has lost its `meta.properties`: what is in it is served, under a
+/// new id.
+fn lost_identity_warning(paths: &LogDirPaths, dirs: &LogDirs, disk: &dyn Disk) -> Option<String> {
+    let known =
+        |dir: &Path| glance::meta_properties(disk, dir).is_ok_and(|m| m.contains_key("cluster.id"));
+    if dirs.partitions_on_disk().is_empty()
+        || paths.dirs.iter().chain([&paths.metadata]).any(|d| known(d))
+    {
+        return None;
+    }
+    let dir = paths.metadata.display();
+    Some(format!(
+        "{dir} has lost its meta.properties, and with it the cluster's id: clients see a new \
+         cluster.id, with the same topics"
+    ))
+}

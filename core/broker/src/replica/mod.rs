@@ -1,0 +1,359 @@
+//! One partition as one of several replicas: `state::replica`'s machines over the real log. Owns:
+//! what the machine is told of the log, what the log is told of the watermark. Does not own: who
+//! leads (`cluster`), the requests between leader and follower (`replication`, `api::fetch`).
+//!
+//! These are methods of `partitions::Partition`, which keeps the machine in its `Seat`.
+//!
+//! Times are the node's monotonic clock's, in milliseconds.
+
+mod leader_hint;
+mod preferred;
+#[cfg(test)]
+mod tests;
+
+pub use crate::changes::{FollowerSessions, ChangedPartitions};
+pub use crate::replica_state::LeaderState;
+pub use leader_hint::LeaderHint;
+
+use crate::partitions::Partition;
+use crate::replica_state::{log_ends, set_high_watermark};
+use std::sync::atomic::Ordering;
+use wellhead_base::Code;
+use wellhead_base::bugs::{self, Bug};
+use wellhead_log::{AppendError, LogError, PartitionLog};
+use wellhead_record::{BatchRef, Batches};
+use wellhead_state::image::Role;
+use wellhead_state::replica::{Ends, EpochEnd, Fetch, Fetched, Proposal, Replica, Step};
+
+/// What a follower asks of its leader next; the offset is its acknowledgement of all before it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FetchPosition {
+    pub leader: i32,
+    pub leader_epoch: i32,
+    pub offset: i64,
+    /// Of the last record here, -1 without one.
+    pub last_epoch: i32,
+    pub log_start: i64,
+    /// What this follower knows of the leader's.
+    pub high_watermark: i64,
+}
+
+/// What the leader of `leader_epoch` answered, also with OFFSET_OUT_OF_RANGE: then without records.
+#[derive(Debug)]
+pub struct LeaderResponse<'a> {
+    pub leader_epoch: i32,
+    pub diverges: Option<EpochEnd>,
+    pub high_watermark: i64,
+    pub log_start: i64,
+    /// Whole batches, or none.
+    pub records: &'a mut [u8],
+}
+
+impl Partition {
+    /// Takes on what the metadata log says now. A partition that was never told is alone: it leads.
+    /// Of one with several replicas it loads the log, which after an unclean stop may take long
+    /// ([`Partition::recover`]). What is older than what was assigned is ignored.
+    pub fn assign(&self, now_ms: i64, me: i32, role: Role) {
+        if role.replicas == [me] && role.leader == me {
+            return self.assign_sole_replica(&role);
+        }
+        // Here, as nobody may wait for it behind the machine's lock.
+        let _ = self.log.load();
+        // Who holds no replica follows nobody.
+        let role = if role.replicas.contains(&me) { role } else { Role { leader: -1, ..role } };
+        let (epoch, leads, has_min_isr) =
+            (role.leader_epoch, role.leader == me, role.isr.len() >= role.min_isr);
+        let shared = &*self.replica_state;
+        {
+            let mut state = shared.state.lock();
+            if role.partition_epoch < state.partition_epoch {
+                return;
+            }
+            let before = shared.leader_state();
+            if !leads || !before.is_leader() || before.leader_epoch() != epoch {
+                // First of all: who waits for an earlier leadership must not take for its own what
+                // the log becomes now.
+                shared.set_leader_state(LeaderState::new(epoch, false, false));
+            }
+            if !shared.replicated.swap(true, Ordering::AcqRel) {
+                // It was alone until now, or this is a new life of the process.
+                let known = if state.partition_epoch >= 0 {
+                    self.log.high_watermark()
+                } else {
+                    self.log.noted_watermark()
+                };
+                state.replica = Replica::Idle { watermark: known.min(log_ends(&self.log).appended) };
+                state.may_be_stale = log_ends(&self.log).appended > 0;
+            }
+            state.partition_epoch = role.partition_epoch;
+            state.was_in_sync |= role.leader >= 0 && role.isr.contains(&me);
+            // Before the log is measured: what the leader before appends from now on is refused.
+            let fenced = self.log.fence(epoch);
+            let begins = state.replica.assign(now_ms, me, role, log_ends(&self.log));
+            if let Err(e) =
+                fenced.and_then(|()| if begins { self.log.begin_epoch(epoch) } else { Ok(()) })
+            {
+                self.log.report(&e);
+            }
+            set_high_watermark(&self.log, state.replica.watermark());
+            shared.set_leader_state(LeaderState::new(epoch, leads, leads && has_min_isr));
+        }
+        shared.wake();
+    }
+
+    /// The only replica: the log decides by itself what is visible.
+    fn assign_sole_replica(&self, role: &Role) {
+        {
+            let mut state = self.replica_state.state.lock();
+            if role.partition_epoch < state.partition_epoch {
+                return;
+            }
+            state.partition_epoch = role.partition_epoch;
+            state.replica = Replica::Idle { watermark: 0 };
+            self.replica_state.replicated.store(false, Ordering::Release);
+            self.replica_state.set_leader_state(LeaderState::sole_replica(role.leader_epoch));
+        }
+        self.log.uncap();
+        self.replica_state.wake();
+    }
+
+    // ---- as its leader ----
+
+    /// A follower asks; see `state::replica::Leader::fetch`.
+    pub fn on_follower_fetch(&self, now_ms: i64, fetch: &Fetch) -> Result<Fetched, Code> {
+        // Before the machine is locked, since appends hold the log for longer. What is true of an
+        // epoch's end now is true of this leader's log later, but for its own epoch, which only
+        // grows.
+        //
+        // A log that cannot be asked, as one that is being deleted, says so: a follower would else
+        // cut all that it has.
+        let unusable = |e: LogError| e.code();
+        let written = match self.log.ends() {
+            Err(_) if bugs::on(Bug::GoneLogAnswers) => {
+                return Ok(Fetched::Diverges(EpochEnd { epoch: fetch.last_epoch, end: 0 }));
+            }
+            ends => ends.map_err(unusable)?,
+        };
+        let mut ours = epoch_end(&self.log, fetch.last_epoch).map_err(unusable)?;
+        if ours.epoch < 0 {
+            // Nothing as old is left here: all of it ended where this log starts.
+            ours = EpochEnd { epoch: fetch.last_epoch, end: self.log.log_start_offset() };
+        }
+        let mut state = self.replica_state.state.lock();
+        let Replica::Leader(leader) = &mut state.replica else {
+            return Err(Code::NOT_LEADER_FOR_PARTITION);
+        };
+        // The follower may know of an append before its hook has run.
+        leader.wrote(Ends { appended: written.appended, durable: written.durable });
+        leader.starts_at(self.start_for_followers(self.log.log_start_offset()));
+        let outcome = leader.fetch(now_ms, fetch, |_| ours)?;
+        let moved = set_high_watermark(&self.log, leader.watermark());
+        drop(state);
+        if moved {
+            self.replica_state.wake();
+        }
+        Ok(outcome)
+    }
+    /// The ISR to ask the controller for, if it should be another.
+    pub fn propose_isr(&self, now_ms: i64, lag_ms: i64) -> Option<Proposal> {
+        match &mut self.replica_state.state.lock().replica {
+            Replica::Leader(leader) => leader.propose(now_ms, lag_ms),
+            _ => None,
+        }
+    }
+    /// What the controller said to the proposal of this partition epoch.
+    pub fn on_isr_response(&self, now_ms: i64, partition_epoch: i32, outcome: Result<(), Code>) {
+        if let Replica::Leader(leader) = &mut self.replica_state.state.lock().replica {
+            leader.answered(now_ms, partition_epoch, outcome);
+        }
+    }
+    /// The end of what readers may see. OFFSET_NOT_AVAILABLE while an earlier leader may have shown
+    /// more.
+    pub fn latest_offset(&self) -> Result<i64, Code> {
+        if self.replica_state.replicated.load(Ordering::Acquire)
+            && let Replica::Leader(leader) = &self.replica_state.state.lock().replica
+        {
+            leader.latest()?;
+        }
+        self.log.offsets().map(|o| o.high_watermark).map_err(|e| e.code())
+    }
+
+    /// Followers delete what lies below the leader's start, so one that has lost records keeps its
+    /// start to itself.
+    pub(crate) fn start_for_followers(&self, start: i64) -> i64 {
+        if start == 0 {
+            return 0;
+        }
+        self.log.defect().and_then(|d| d.distrust_from).map_or(start, |lost| lost.min(start))
+    }
+
+    /// Whether every replica that could be elected has deleted the records below `offset`.
+    pub(crate) fn deleted_everywhere(&self, offset: i64) -> Result<bool, Code> {
+        match &mut self.replica_state.state.lock().replica {
+            Replica::Leader(leader) => {
+                leader.starts_at(offset);
+                Ok(leader.deleted_everywhere(offset))
+            }
+            _ => self.check_leader().map(|()| true),
+        }
+    }
+
+    // ---- as a follower ----
+
+    /// What to ask next; None while it follows nobody, or what it has is not synced yet (`waiters`
+    /// are woken when it is).
+    pub fn fetch_position(&self) -> Option<FetchPosition> {
+        // While an answer is being taken in, which wakes the waiters at its end.
+        let _guard = self.replica_state.follower_write.try_lock()?;
+        let (leader, leader_epoch, offset, high_watermark) = {
+            let state = self.replica_state.state.lock();
+            let Replica::Follower(f) = &state.replica else { return None };
+            (f.leader(), f.leader_epoch(), f.ask(log_ends(&self.log))?, f.watermark())
+        };
+        let offsets = self.log.offsets().ok()?;
+        let last_epoch =
+            if offset > offsets.log_start { self.log.epoch_of(offset - 1) } else { -1 };
+        Some(FetchPosition {
+            leader,
+            leader_epoch,
+            offset,
+            last_epoch,
+            log_start: offsets.log_start,
+            high_watermark,
+        })
+    }
+
+    /// Takes the leader's answer: cuts the log, or appends and takes on the watermark. An answer of
+    /// another leader than the one that is followed now changes nothing.
+    pub fn on_leader_response(&self, wall_ms: i64, response: LeaderResponse<'_>) -> Result<(), AppendError> {
+        let guard = self.replica_state.follower_write.lock();
+        let result = self.apply_response(wall_ms, response);
+        drop(guard);
+        self.replica_state.waiters.wake();
+        result
+    }
+
+    /// Whether the leader has compacted records that this replica never saw, after an absence in
+    /// which tombstones could expire. Keys that they deleted would live on here. Tombstones are
+    /// kept while a replica is out of sync, but a restored or repaired one has gone back in time.
+    fn missed_deletes(&self, wall_ms: i64, mut next: i64, records: &[u8]) -> bool {
+        let config = self.log.config();
+        let stale = || {
+            let state = self.replica_state.state.lock();
+            state.may_be_stale && !state.was_in_sync
+        };
+        let compacted = |batch: BatchRef<'_>| {
+            let from = std::mem::replace(&mut next, batch.last_offset() + 1);
+            i64::from(batch.record_count()) < next - from
+        };
+        if !config.cleanup.compact
+            || !stale()
+            || !Batches::new(records).map_while(Result::ok).any(compacted)
+        {
+            return false;
+        }
+        self.replica_state.state.lock().may_be_stale = false;
+        let newest = self.log.max_timestamp_offset().ok().flatten().map_or(0, |t| t.timestamp);
+        wall_ms.saturating_sub(newest) >= config.delete_retention_ms
+    }
+
+    fn apply_response(&self, wall_ms: i64, response: LeaderResponse<'_>) -> Result<(), AppendError> {
+        let epoch = response.leader_epoch;
+        let offsets = self.log.offsets()?;
+        let (step, watermark) = match &mut self.replica_state.state.lock().replica {
+            Replica::Follower(f) if self.log.defect().is_none() => {
+                let outcome = response.diverges.map_or(Fetched::Matches, Fetched::Diverges);
+                let ours = |of| epoch_end(&self.log, of).unwrap_or(EpochEnd { epoch: -1, end: -1 });
+                let watermark = f.watermark();
+                (f.answered(epoch, outcome, log_ends(&self.log), ours), watermark)
+            }
+            _ => return Ok(()),
+        };
+        match step {
+            Step::Ignore => return Ok(()),
+            Step::Refuse(offset) if self.log.confirm_suspect_epoch(offset) => return Ok(()),
+            Step::Refuse(offset) => return Err(truncation_refused(offset, watermark)),
+            Step::Cut(offset) => {
+                self.log.cut(offset, epoch)?;
+                if let Some(kept) = response.diverges.map(|d| d.end).filter(|end| *end < watermark) {
+                    tracing::warn!(
+                        "{}-{}: after an unclean election, {} committed record(s) from offset \
+                         {kept} on are truncated",
+                        self.log.topic(),
+                        self.log.partition(),
+                        watermark - kept
+                    );
+                }
+                return Ok(());
+            }
+            Step::Append if self.missed_deletes(wall_ms, offsets.log_end, response.records) => {
+                self.log.distrust("it is older than delete.retention.ms and may lack tombstones");
+                return Ok(());
+            }
+            Step::Append => {}
+        }
+        let empty = offsets.log_start == offsets.log_end;
+        if response.log_start > offsets.log_end {
+            self.log.begin_at(response.log_start, epoch)?;
+        } else if empty && (0..offsets.log_start).contains(&response.high_watermark) {
+            // The leader's log ends before this one begins, which an unclean election leaves.
+            self.log.begin_at(response.high_watermark, epoch)?;
+        } else if !response.records.is_empty() {
+            // The leader's records were deleted up to the middle of a batch, which it keeps whole.
+            let first = BatchRef::parse(response.records).map_or(offsets.log_end, |b| b.base_offset());
+            if empty && first < offsets.log_end {
+                self.log.begin_at(first, epoch)?;
+            }
+            self.log.follow(response.records, epoch)?;
+        }
+        let end = log_ends(&self.log).appended;
+        let mut state = self.replica_state.state.lock();
+        if let Replica::Follower(f) = &mut state.replica
+            && f.leader_epoch() == epoch
+        {
+            f.appended(response.high_watermark, end);
+            set_high_watermark(&self.log, f.watermark());
+            let start = response.log_start.min(f.watermark());
+            state.pending_start = (start > self.log.log_start_offset()).then_some((epoch, start));
+        }
+        Ok(())
+    }
+
+    /// Whether [`Self::adopt_starts`] has work to do for this partition.
+    pub(crate) fn has_pending_start(&self) -> bool {
+        self.replica_state.state.lock().pending_start.is_some()
+    }
+
+    /// Raises the log starts of these followers to their leaders', durably. All callers pass the
+    /// partitions in the same order, each once. Blocks on the disk.
+    pub(crate) fn adopt_starts(partitions: &[&Self]) -> Vec<Result<(), LogError>> {
+        let guards: Vec<_> = partitions.iter().map(|p| p.replica_state.follower_write.lock()).collect();
+        let start = |p: &Self| {
+            let pending = p.replica_state.state.lock().pending_start.take();
+            pending.filter(|(epoch, _)| *epoch == p.leader_epoch()).map_or(0, |(_, start)| start)
+        };
+        let starts: Vec<_> = partitions.iter().map(|p| (&*p.log, start(p))).collect();
+        let results = PartitionLog::raise_starts(&starts);
+        drop(guards);
+        partitions.iter().for_each(|p| p.replica_state.waiters.wake());
+        results
+    }
+}
+
+fn truncation_refused(offset: i64, watermark: i64) -> AppendError {
+    let message = format!(
+        "the leader lacks {} committed record(s) from offset {offset} on, so this replica keeps \
+         its log and stays out of the ISR. Copy its folder to save them, then set \
+         unclean.leader.election.enable=true on the topic until it has truncated",
+        watermark - offset
+    );
+    AppendError { code: Code::FAIL, message, record_errors: Vec::new() }
+}
+
+/// Where an epoch ended in this log.
+fn epoch_end(log: &PartitionLog, epoch: i32) -> Result<EpochEnd, LogError> {
+    if epoch < 0 {
+        return Ok(EpochEnd { epoch: -1, end: -1 });
+    }
+    log.offset_for_leader_epoch(epoch).map(|e| EpochEnd { epoch: e.epoch, end: e.end_offset })
+}

@@ -1,0 +1,142 @@
+//! What the node does that leads the topic: it decides, writes and waits.
+//!
+//! Invariant: a change is decided on all that the log holds, also on what an earlier leader or an
+//! attempt that was given up has left there, and is written in the leader epoch of its decision.
+//! Otherwise one id would be given to two schemas.
+
+use super::message::{Budget, Outcome, RegistryRequest};
+use super::{Replica, SchemaRegistry, failed, forbidden};
+use crate::partitions::Partition;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, timeout_at};
+use wellhead_base::Code;
+use wellhead_log::Origin;
+use wellhead_record::{BatchBuilder, BuilderOptions, NO_HEADERS};
+use wellhead_registry::{Answer, Record, TOPIC, too_large};
+
+/// How long a change may take, from its wait for its turn until it is durable.
+pub const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
+/// Records of one change go to the topic in batches of about this size, below what any topic takes.
+const BATCH_BYTES: usize = 256 << 10;
+
+impl SchemaRegistry {
+    /// Answers, if this node is the one that decides.
+    pub(super) async fn handle_as_leader(
+        self: &Arc<Self>,
+        request: &RegistryRequest,
+        budget: Budget,
+    ) -> Result<Answer, Outcome> {
+        if request.may_write {
+            return self.change(request).await;
+        }
+        let none = self.leader()? == self.local().node_id() && self.local().topic(TOPIC).is_none();
+        let replica = if none { None } else { Some(self.led()?) };
+        let decision = self.decide(replica.as_ref(), request, budget).await?;
+        Ok(if decision.records.is_empty() { decision.answer } else { forbidden("write to") })
+    }
+
+    /// Decides when nobody else changes anything.
+    async fn change(self: &Arc<Self>, request: &RegistryRequest) -> Result<Answer, Outcome> {
+        let end = Instant::now() + WRITE_TIMEOUT;
+        let Ok(_turn) = timeout_at(end, self.write_lock.lock()).await else {
+            return Err(Outcome::NotApplied("earlier changes are not durable yet".into()));
+        };
+        let replica = self.led()?;
+        let (partition, epoch) = (&replica.partition, replica.partition.leader_epoch());
+        writable(partition, epoch, end).await?;
+        let decision = self.decide(Some(&replica), request, Budget::Full).await?;
+        if decision.records.is_empty() {
+            return Ok(decision.answer);
+        }
+        let last = self.append(partition, epoch, &decision.records)?;
+        match partition.wait_committed_in(last, epoch, end).await {
+            Ok(()) => Ok(decision.answer),
+            Err(Code::REQUEST_TIMED_OUT) => Err(Outcome::Unknown(format!(
+                "it did not become durable within {} s",
+                WRITE_TIMEOUT.as_secs()
+            ))),
+            Err(code) => Err(Outcome::Unknown(format!("{TOPIC} did not confirm it: {code}"))),
+        }
+    }
+
+    /// The topic, if this node leads it and shows all that an earlier leader has.
+    fn led(&self) -> Result<Replica, Outcome> {
+        let replica = self.replica()?;
+        let not_now = |reason: &str| Outcome::NotApplied(format!("node {} {reason}", self.local().node_id()));
+        let replaced = self.membership.cluster().is_some_and(|c| c.may_have_lost_leadership(TOPIC, 0));
+        if replaced || replica.partition.check_leader().is_err() {
+            return Err(not_now(&format!("does not lead {TOPIC}, or is cut off from the others")));
+        }
+        if replica.partition.latest_offset() == Err(Code::OFFSET_NOT_AVAILABLE) {
+            return Err(not_now(&format!("waits for the other replicas of {TOPIC}")));
+        }
+        Ok(replica)
+    }
+
+    /// Gives the offset of the last record.
+    fn append(
+        &self,
+        partition: &Partition,
+        epoch: i32,
+        records: &[Record],
+    ) -> Result<i64, Outcome> {
+        let broken = |e: String| failed(format!("the topic {TOPIC} cannot be written: {e}"));
+        let clock = &*self.local().clock;
+        let now = clock.wall_ms();
+        let mut last = -1;
+        let mut rest = records;
+        while !rest.is_empty() {
+            let mut builder = BatchBuilder::new(BuilderOptions::default());
+            let mut bytes = 0;
+            while let [record, after @ ..] = rest
+                && (bytes == 0 || bytes < BATCH_BYTES)
+            {
+                let value = record.value.as_ref().map(String::as_bytes);
+                builder
+                    .append(now, Some(record.key.as_bytes()), value, NO_HEADERS)
+                    .map_err(|e| broken(e.to_string()))?;
+                bytes += record.key.len() + value.map_or(0, <[u8]>::len);
+                rest = after;
+            }
+            let mut batch = builder.finish().map_err(|e| broken(e.to_string()))?;
+            let appended = partition.append_in_epoch(epoch, &mut batch, Origin::Client, clock);
+            last = appended.map(|a| a.last_offset).map_err(|e| match e.code {
+                Code::MSG_SIZE_TOO_LARGE => Outcome::Response(Answer::from(too_large(format!(
+                    "the schema does not fit into the topic {TOPIC}: {e}; its max.message.bytes \
+                     can be set"
+                )))),
+                _ if last >= 0 => Outcome::Unknown(format!("{TOPIC} took a part of it: {e}")),
+                _ => unwritten(partition, epoch, &e),
+            })?;
+        }
+        Ok(last)
+    }
+}
+
+fn unwritten(partition: &Partition, epoch: i32, reason: &dyn std::fmt::Display) -> Outcome {
+    let reason = format!("the topic {TOPIC} cannot be written: {reason}");
+    // Another replica may lead in a moment.
+    let passes = !partition.is_leader_in(epoch) || partition.others_in_sync();
+    if passes { Outcome::NotApplied(reason) } else { failed(reason) }
+}
+
+/// Waits until all that the log holds is visible, unless the topic can take no change.
+async fn writable(partition: &Partition, epoch: i32, end: Instant) -> Result<(), Outcome> {
+    if partition.log.config().cleanup.delete {
+        return Err(failed(format!(
+            "the topic {TOPIC} deletes old records, and schemas with them; set its cleanup.policy \
+             to compact before anything is registered"
+        )));
+    }
+    if !partition.leader_state().has_min_isr() {
+        return Err(Outcome::NotApplied(format!(
+            "the topic {TOPIC} has fewer replicas in sync than its min.insync.replicas"
+        )));
+    }
+    let log_end = partition.log.offsets().map_err(|e| unwritten(partition, epoch, &e))?.log_end;
+    partition
+        .wait_committed_in(log_end - 1, epoch, end)
+        .await
+        .map_err(|code| unwritten(partition, epoch, &code))
+}

@@ -1,0 +1,337 @@
+//! The schema registry's machine over the topic `_schemas`. Owns: which node answers, the records'
+//! way to the topic and back, how long a request waits. Does not own: what is decided
+//! (`wellhead-registry`), HTTP and logins (`registry`).
+//!
+//! The state is what was read from the topic, and nothing else changes it. So an answer that
+//! depends on a record is given only when that record is durable, and a registry that runs
+//! elsewhere on the same topic, or a tool that copies one, is followed.
+//!
+//! The node that leads the topic answers (`lead`), whether or not it listens for HTTP itself, and
+//! the others pass their requests on to it. So all nodes are one registry, and what one has
+//! confirmed every other one knows. One change is decided at a time; whatever changes nothing does
+//! not wait for its turn.
+//!
+//! A request first runs with a small budget. One that exceeds it runs again with the full budget,
+//! under a concurrency limit and on another connection between nodes, so it delays no small one.
+
+mod follow;
+mod lead;
+mod message;
+
+pub(crate) use message::RegistryRequest;
+
+use crate::cluster::{Cluster, Membership};
+use crate::commands;
+use crate::inter_broker::links::{RpcKind, Lane, LinkError};
+use crate::local::LocalNode;
+use crate::partitions::Partition;
+use bytes::Bytes;
+use follow::{Followed, follow};
+use message::{Budget, Outcome};
+use parking_lot::RwLock;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, sleep, timeout};
+use wellhead_base::{Code, TopicId};
+use wellhead_registry::{Answer, Decision, Refusal, Request, TOPIC, store};
+
+/// How long a request waits for a leader: longer than it takes to replace one that hangs.
+const LEADER_WAIT: Duration = Duration::from_secs(10);
+/// How long the leader may take, for as long as it leads.
+const FORWARD_TIMEOUT: Duration = lead::WRITE_TIMEOUT.saturating_add(Duration::from_secs(5));
+/// Between two attempts, and two looks at who leads.
+const RETRY_BACKOFF: Duration = Duration::from_millis(50);
+/// How long a node without a controller waits for a leader to tell the schema of an id.
+const BY_ID_TIMEOUT: Duration = Duration::from_secs(1);
+const FORBIDDEN: u16 = 403;
+/// Requests that run with the full budget at once, besides the change that holds the write lock.
+const LARGE_REQUESTS_MAX: usize = 2;
+const LARGE_REQUEST_WAIT: Duration = Duration::from_secs(20);
+
+/// See the module.
+pub(crate) struct SchemaRegistry {
+    membership: Arc<Membership>,
+    followed: RwLock<Followed>,
+    /// Whoever changes something has it, from the decision until its records are visible.
+    write_lock: tokio::sync::Mutex<()>,
+    large_requests: Arc<Semaphore>,
+}
+
+/// This node's replica of the topic.
+#[derive(Clone)]
+struct Replica {
+    topic: TopicId,
+    partition: Arc<Partition>,
+}
+
+/// A refusal that has no code of the registry's own.
+pub(crate) fn error_response(status: u16, message: impl Into<String>) -> Answer {
+    Refusal { status, code: u32::from(status), message: message.into() }.into()
+}
+pub(crate) fn forbidden(to: &str) -> Answer {
+    error_response(FORBIDDEN, format!("no right to {to} the topic {TOPIC}, where the schemas are"))
+}
+/// For a task that did not come to its end.
+pub(crate) fn interrupted() -> Answer {
+    store("the node is stopping, or the request broke it; its log says which").into()
+}
+/// It is of no use to try again.
+fn failed(reason: String) -> Outcome {
+    Outcome::Response(store(reason).into())
+}
+
+impl SchemaRegistry {
+    pub(crate) fn new(membership: &Arc<Membership>) -> Arc<SchemaRegistry> {
+        let (followed, write_lock) = Default::default();
+        Arc::new(SchemaRegistry {
+            membership: membership.clone(),
+            followed,
+            write_lock,
+            large_requests: Arc::new(Semaphore::new(LARGE_REQUESTS_MAX)),
+        })
+    }
+
+    fn local(&self) -> &LocalNode {
+        &self.membership.local
+    }
+
+    /// Has a client's request answered, by whichever node leads the topic.
+    pub(crate) async fn handle(self: Arc<Self>, request: RegistryRequest) -> Answer {
+        let end = Instant::now() + LEADER_WAIT;
+        let mut maybe_applied = false;
+        let mut budget = Budget::Small;
+        loop {
+            let reason = match self.attempt(&request, budget).await {
+                Ok(response) | Err(Outcome::Response(response)) => return response,
+                Err(Outcome::NotApplied(reason)) => reason,
+                Err(Outcome::Large) if budget == Budget::Small => {
+                    budget = Budget::Full;
+                    continue;
+                }
+                Err(Outcome::Large) => "the leader did not grant the full budget".to_owned(),
+                Err(Outcome::Unknown(reason)) => {
+                    maybe_applied = true;
+                    reason
+                }
+            };
+            if request.is_by_id()
+                && let Ok(copy) = self.read_local_replica(&request, budget).await
+                && copy.answer.status == 200
+            {
+                return copy.answer;
+            }
+            let over = Instant::now() >= end || self.local().stopping();
+            if maybe_applied && (over || !request.is_idempotent()) {
+                return store(format!("a change that this asks for may still be made: {reason}"))
+                    .into();
+            }
+            if over {
+                return store(reason).into();
+            }
+            sleep(RETRY_BACKOFF).await;
+        }
+    }
+
+    /// Answers what another node has passed on.
+    pub(crate) async fn handle_forwarded(self: Arc<Self>, message: Bytes) -> Bytes {
+        let outcome = match RegistryRequest::read(&message) {
+            Ok((request, budget)) => {
+                self.handle_as_leader(&request, budget).await.map_or_else(|o| o, Outcome::Response)
+            }
+            Err(e) => failed(format!("another node's request cannot be read: {e}")),
+        };
+        outcome.write()
+    }
+
+    /// First as somebody who may not write: most requests change nothing, also of those that could,
+    /// and they neither wait behind changes nor make the topic.
+    async fn attempt(
+        self: &Arc<Self>,
+        request: &RegistryRequest,
+        budget: Budget,
+    ) -> Result<Answer, Outcome> {
+        let read_only = self.route(&RegistryRequest { may_write: false, ..request.clone() }, budget).await;
+        match read_only {
+            Ok(response) if response.status == FORBIDDEN && request.may_write => {}
+            Err(Outcome::Unknown(reason)) => return Err(Outcome::NotApplied(reason)),
+            done => return done,
+        }
+        if self.local().topic(TOPIC).is_none() {
+            self.create_topic().await?;
+        }
+        self.route(request, Budget::Full).await
+    }
+
+    async fn route(self: &Arc<Self>, request: &RegistryRequest, budget: Budget) -> Result<Answer, Outcome> {
+        let leader = self.leader()?;
+        match self.membership.cluster().filter(|c| c.node_id != leader) {
+            None => self.handle_as_leader(request, budget).await,
+            Some(c) if c.quorum.is_kafka() || self.local().config.kafka.contains(leader) => {
+                self.handle_without_forwarding(leader, request, budget).await
+            }
+            Some(cluster) => match self.forward(cluster, leader, request, budget).await {
+                Outcome::Response(response) => Ok(response),
+                other => Err(other),
+            },
+        }
+    }
+
+    /// The node that leads the topic. That there is no topic, the controller alone knows for sure.
+    fn leader(&self) -> Result<i32, Outcome> {
+        let no_leader = |reason: &str| Outcome::NotApplied(reason.into());
+        if self.membership.starting() {
+            return Err(no_leader("this node is still starting"));
+        }
+        match (self.membership.cluster(), self.local().topic(TOPIC)) {
+            (Some(_), Some(topic)) => {
+                let leader = topic.partitions.first().map(|p| p.leader).filter(|id| *id >= 0);
+                leader.ok_or_else(|| no_leader("no node leads the topic of the schemas"))
+            }
+            (Some(cluster), None) if !cluster.quorum.is_kafka() => {
+                // This node's own lead may have begun and not be ready yet.
+                let ready = |id: &i32| *id != cluster.node_id || cluster.is_controller();
+                let controller = cluster.controller().map(|address| address.node).filter(ready);
+                controller.ok_or_else(|| no_leader("no node leads the cluster's metadata"))
+            }
+            _ => Ok(self.local().node_id()),
+        }
+    }
+
+    async fn create_topic(&self) -> Result<(), Outcome> {
+        let created = commands::create_missing(&self.membership, vec![TOPIC.to_owned()]).await;
+        let Some(e) = created.map_or_else(Some, |mut m| m.pop()?.result.err()) else { return Ok(()) };
+        let reason = format!("the topic {TOPIC} cannot be made: {e}");
+        match e.code {
+            Code::TOPIC_ALREADY_EXISTS => Ok(()),
+            Code::LEADER_NOT_AVAILABLE | Code::NOT_CONTROLLER => Err(Outcome::NotApplied(reason)),
+            _ => Err(failed(reason)),
+        }
+    }
+
+    /// Asks the node that decides, and waits no longer than it is that one.
+    async fn forward(
+        &self,
+        cluster: &Cluster,
+        leader: i32,
+        request: &RegistryRequest,
+        budget: Budget,
+    ) -> Outcome {
+        let Some(address) = cluster.address_of(leader) else {
+            return Outcome::NotApplied(format!("node {leader} is to answer and has no address"));
+        };
+        let message = match request.write(budget) {
+            Ok(message) => message,
+            Err(e) => return failed(format!("it cannot be passed on to node {leader}: {e}")),
+        };
+        let lane = Lane::Schemas { changes: request.may_write, large: budget == Budget::Full };
+        let sent = cluster.links.send_internal(RpcKind::Schemas, &address, lane, message, FORWARD_TIMEOUT);
+        let replaced = async {
+            while self.leader() == Ok(leader) && !self.local().stopping() {
+                // Of another leader a node that is cut off would never hear.
+                if cluster.is_isolated() && request.is_by_id() {
+                    sleep(BY_ID_TIMEOUT).await;
+                    break;
+                }
+                sleep(RETRY_BACKOFF).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            result = sent => match result {
+                Ok(message) => Outcome::read(&message),
+                Err(LinkError::Refused(reason) | LinkError::Authentication(reason)) => {
+                    Outcome::NotApplied(format!("the node that is to answer cannot be asked: {reason}"))
+                }
+                Err(LinkError::Lost(reason)) => {
+                    Outcome::Unknown(format!("the node that is to answer did not: {reason}"))
+                }
+            },
+            () = replaced => Outcome::Unknown(format!("node {leader} was to answer and did not")),
+        }
+    }
+
+    /// Nothing can be passed on to a broker of Apache Kafka, nor under its controllers, where nodes
+    /// have no proof for each other. A replica answers what changes nothing.
+    async fn handle_without_forwarding(
+        self: &Arc<Self>,
+        leader: i32,
+        request: &RegistryRequest,
+        budget: Budget,
+    ) -> Result<Answer, Outcome> {
+        match self.read_local_replica(request, budget).await {
+            Ok(copy) if copy.records.is_empty() => Ok(copy.answer),
+            Err(failed @ (Outcome::Response(_) | Outcome::Large)) => Err(failed),
+            _ => Err(failed(format!(
+                "broker {leader} leads the topic {TOPIC}, and beside Apache Kafka nothing is \
+                 passed on: ask the registry there, or let this node lead the topic"
+            ))),
+        }
+    }
+
+    /// By this node's replica, which may be behind the leader's.
+    async fn read_local_replica(
+        self: &Arc<Self>,
+        request: &RegistryRequest,
+        budget: Budget,
+    ) -> Result<Decision, Outcome> {
+        let request = &RegistryRequest { may_write: false, ..request.clone() };
+        self.decide(Some(&self.replica()?), request, budget).await
+    }
+
+    fn replica(&self) -> Result<Replica, Outcome> {
+        let local = self.local();
+        let unread = |code: Code| format!("the topic {TOPIC} cannot be read: {code}");
+        let Some(topic) = local.topic(TOPIC) else {
+            return Err(Outcome::NotApplied(unread(Code::UNKNOWN_TOPIC_OR_PART)));
+        };
+        if topic.partitions.len() != 1 {
+            return Err(failed(format!(
+                "the topic {TOPIC} has {} partitions: their order says which schema is the \
+                 newest, and only one partition has an order",
+                topic.partitions.len()
+            )));
+        }
+        match local.partition_by_id(topic.id, 0) {
+            Ok(partition) => Ok(Replica { topic: topic.id, partition }),
+            Err(code) if self.membership.is_member() => Err(Outcome::NotApplied(unread(code))),
+            Err(code) => Err(failed(unread(code))),
+        }
+    }
+
+    /// What the request comes to when all is read that the replica shows; without one, in an empty
+    /// registry. Reading schemas may take long, so it runs where blocking is allowed.
+    async fn decide(
+        self: &Arc<Self>,
+        replica: Option<&Replica>,
+        question: &RegistryRequest,
+        budget: Budget,
+    ) -> Result<Decision, Outcome> {
+        let permit = if budget == Budget::Full && !question.may_write {
+            let permit = timeout(LARGE_REQUEST_WAIT, self.large_requests.clone().acquire_owned());
+            Some(permit.await.map_err(|_| {
+                failed(format!(
+                    "the registry handles at most {LARGE_REQUESTS_MAX} requests with large schemas \
+                     at once, and this one waited {} s; try again",
+                    LARGE_REQUEST_WAIT.as_secs()
+                ))
+            })?)
+        } else {
+            None
+        };
+        let (schemas, replica, question) = (self.clone(), replica.cloned(), question.clone());
+        let decided = self.local().spawn_blocking(move || {
+            let _permit = permit;
+            let cluster = schemas.local().metadata.image().cluster_id().to_owned();
+            let RegistryRequest { method, target, body, .. } = &question;
+            let request = Request { method, target, body };
+            let state = replica.map(|r| follow(&schemas.followed, r.topic, &r.partition));
+            let state = state.transpose().map_err(failed)?.unwrap_or_default();
+            match budget {
+                Budget::Small => state.decide_if_small(request, &cluster).ok_or(Outcome::Large),
+                Budget::Full => Ok(state.decide(request, &cluster)),
+            }
+        });
+        decided.await.unwrap_or_else(|_| Err(Outcome::Response(interrupted())))
+    }
+}

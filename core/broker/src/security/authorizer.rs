@@ -1,0 +1,242 @@
+//! Authorization. Owns: when ACLs are enforced, who is exempt, and the logging of denials. Does not
+//! own: the ACLs (`state::image`), their evaluation (`auth::acl`), what APIs need (`api::TABLE`).
+//!
+//! ACLs are enforced as soon as one exists or `authorizer.class.name` is set. The embedding
+//! program, other nodes and the holder of the cluster secret are exempt.
+
+use crate::metadata::MetadataStore;
+use crate::security::ListenerSecurity;
+use crate::security::audit::{AuditLog, clip};
+use crate::security::sasl_state::address;
+use parking_lot::{Mutex, RwLock};
+use serde_json::json;
+use std::collections::HashSet;
+use std::net::IpAddr;
+use std::sync::Arc;
+use wellhead_auth::acl::{Acls, CLUSTER, Kind, Operation};
+use wellhead_auth::{Principal, host};
+use wellhead_base::{Code, Error, Result};
+use wellhead_net::Peer;
+use wellhead_state::image::Image;
+
+/// An operation on a kind of resource.
+pub type RequiredPermission = (Operation, Kind);
+
+/// A principal type that no user can authenticate as.
+const OPERATOR: &str = "Operator";
+
+/// The principal of nodes and of the data directory's owner.
+pub(crate) fn operator() -> Principal {
+    Principal::of(OPERATOR, "node")
+}
+pub(crate) fn is_operator(principal: &Principal) -> bool {
+    principal.kind() == OPERATOR
+}
+
+/// The equivalent of Kafka's `StandardAuthorizer`.
+pub struct Authorizer {
+    /// ACLs are enforced even while there are none.
+    pub always: bool,
+    pub(crate) audit: Arc<AuditLog>,
+    super_users: HashSet<String>,
+    allow_if_no_acl: bool,
+    /// Whether there were ACLs at the last change; None before any metadata is loaded.
+    had_acls: Mutex<Option<bool>>,
+}
+
+impl Authorizer {
+    pub(crate) fn read(
+        class: &str,
+        super_users: &str,
+        allow_if_no_acl: bool,
+        audit: AuditLog,
+    ) -> Result<Authorizer> {
+        let mut all = HashSet::new();
+        for user in super_users.split(';').map(str::trim).filter(|u| !u.is_empty()) {
+            let principal = Principal::parse(user).ok_or_else(|| {
+                Error::invalid_arg(format!(
+                    "Invalid value \"{user}\" for configuration property \"super.users\": expected \
+                     User:NAME, with semicolons between them"
+                ))
+            })?;
+            if principal.kind() != "User" {
+                tracing::warn!("super.users: {user} matches no client; write User:NAME");
+            }
+            all.insert(user.to_owned());
+        }
+        Ok(Authorizer {
+            always: !class.is_empty(),
+            audit: Arc::new(audit),
+            super_users: all,
+            allow_if_no_acl,
+            had_acls: Mutex::default(),
+        })
+    }
+
+    /// Costs one atomic load while ACLs are not enforced.
+    pub(crate) fn for_peer(
+        &self,
+        metadata: &MetadataStore,
+        peer: &Peer,
+        needs: &'static [RequiredPermission],
+    ) -> RequestAuthorizer {
+        if self.enforces(metadata) {
+            return self.for_principal(metadata, peer.principal(), address(peer), needs);
+        }
+        RequestAuthorizer(None)
+    }
+
+    /// A client without an address is in this process.
+    pub(crate) fn for_principal(
+        &self,
+        metadata: &MetadataStore,
+        principal: Principal,
+        from: Option<IpAddr>,
+        permissions: &'static [RequiredPermission],
+    ) -> RequestAuthorizer {
+        let restricted = self.enforces(metadata) && !self.is_exempt(&principal);
+        RequestAuthorizer(from.filter(|_| restricted).map(|from| {
+            Arc::new(AclSubject {
+                principal,
+                host: host::text(from),
+                image: metadata.shared_image(),
+                audit: self.audit.clone(),
+                always: self.always,
+                allow_if_no_acl: self.allow_if_no_acl,
+                permissions,
+            })
+        }))
+    }
+
+    pub(crate) fn is_exempt(&self, principal: &Principal) -> bool {
+        is_operator(principal) || self.super_users.contains(principal.as_str())
+    }
+
+    fn enforces(&self, metadata: &MetadataStore) -> bool {
+        self.always || metadata.has_acls()
+    }
+
+    /// Whether this node neither authenticates clients nor enforces ACLs.
+    pub(crate) fn is_security_disabled(&self, metadata: &MetadataStore, listener_security: &[ListenerSecurity]) -> bool {
+        !listener_security.iter().any(ListenerSecurity::authenticates) && !self.enforces(metadata)
+    }
+
+    /// As [`Self::records_applied`], except that the metadata found at startup is not a change.
+    pub(crate) fn image_loaded(&self, image: &Image) {
+        let is_blank = image.first_record().is_some();
+        if !is_blank {
+            self.had_acls.lock().get_or_insert(!image.acls().is_empty());
+            self.records_applied(image);
+        }
+    }
+
+    /// Logs when ACL enforcement is switched on or off.
+    pub(crate) fn records_applied(&self, image: &Image) {
+        let enforced = !image.acls().is_empty();
+        if self.always || self.had_acls.lock().replace(enforced).unwrap_or(false) == enforced {
+            return;
+        }
+        self.audit.change("acl_enforcement", json!({ "enforced": enforced }));
+        if enforced {
+            tracing::warn!("ACLs are now enforced, because the first ACL was created");
+        } else {
+            tracing::warn!(
+                "ACLs are no longer enforced, because the last ACL was deleted: all clients have \
+                 full access. Set authorizer.class.name to deny access while there are no ACLs"
+            );
+        }
+    }
+}
+
+/// Authorizes the operations of one request.
+#[derive(Clone)]
+pub struct RequestAuthorizer(Option<Arc<AclSubject>>);
+
+struct AclSubject {
+    principal: Principal,
+    host: String,
+    /// Not a snapshot: holding one would make every ACL change copy all ACLs.
+    image: Arc<RwLock<Image>>,
+    audit: Arc<AuditLog>,
+    always: bool,
+    allow_if_no_acl: bool,
+    /// The operations that the request's API declares.
+    permissions: &'static [RequiredPermission],
+}
+
+impl RequestAuthorizer {
+    /// Checks without logging: for filtering a list, or for one of several sufficient permissions.
+    pub fn permits(&self, operation: Operation, kind: Kind, name: &str) -> bool {
+        let Some(client) = &self.0 else { return true };
+        debug_assert!(
+            client.permissions.contains(&(operation, kind)),
+            "api::TABLE does not say that {} on {} is needed",
+            operation.name(),
+            kind.name()
+        );
+        client.permits(operation, kind, name)
+    }
+
+    /// Checks an operation that the client requested, and logs a denial.
+    pub fn authorize(&self, operation: Operation, kind: Kind, name: &str) -> bool {
+        let allowed = self.permits(operation, kind, name);
+        if !allowed && let Some(client) = &self.0 {
+            client.log_denial(operation.name(), kind.name(), clip(name));
+        }
+        allowed
+    }
+    pub fn topic(&self, operation: Operation, name: &str) -> Result<(), Code> {
+        self.authorize(operation, Kind::Topic, name).then_some(()).ok_or(Code::TOPIC_AUTHORIZATION_FAILED)
+    }
+    pub fn group(&self, operation: Operation, name: &str) -> Result<(), Code> {
+        self.authorize(operation, Kind::Group, name).then_some(()).ok_or(Code::GROUP_AUTHORIZATION_FAILED)
+    }
+    pub fn cluster(&self, operation: Operation) -> Result<(), Code> {
+        let allowed = self.authorize(operation, Kind::Cluster, CLUSTER);
+        allowed.then_some(()).ok_or(Code::CLUSTER_AUTHORIZATION_FAILED)
+    }
+
+    /// Whether the operation is allowed on at least one topic. Logs nothing.
+    pub fn permits_any_topic(&self, operation: Operation) -> bool {
+        let Some(c) = &self.0 else { return true };
+        c.check(|acls| {
+            acls.authorize_by_resource_type(&c.principal, &c.host, operation, Kind::Topic, c.allow_if_no_acl)
+        })
+    }
+
+    /// The allowed operations among `all`, a bit set. Logs nothing.
+    pub fn operations(&self, kind: Kind, name: &str, all: i32) -> i32 {
+        let Some(client) = &self.0 else { return all };
+        let allowed =
+            |o: &&Operation| all & 1 << (**o as i8) != 0 && client.permits(**o, kind, name);
+        Operation::ALL.iter().filter(allowed).fold(0, |set, o| set | 1 << (*o as i8))
+    }
+}
+
+impl AclSubject {
+    fn check(&self, allowed: impl FnOnce(&Acls) -> bool) -> bool {
+        let image = self.image.read_recursive();
+        !self.always && image.acls().is_empty() || allowed(image.acls())
+    }
+
+    fn permits(&self, operation: Operation, kind: Kind, name: &str) -> bool {
+        self.check(|acls| {
+            acls.authorize(&self.principal, &self.host, operation, kind, name, self.allow_if_no_acl)
+        })
+    }
+
+    fn log_denial(&self, operation: &str, kind: &str, name: &str) {
+        let (principal, host) = (clip(self.principal.as_str()), &self.host);
+        self.audit
+            .warn(&format!("denied {operation} on {kind} {name:?} to {principal:?} from {host}"));
+        self.audit.client_event("denied", || {
+            json!({
+                "principal": principal,
+                "host": host,
+                "operation": operation,
+                "resource_type": kind,
+                "resource": name,
+            })
+        });
+    }
+}
