@@ -14,7 +14,7 @@ mod call;
 mod configs;
 mod groups;
 mod members;
-mod moves;
+mod reassignments;
 mod quotas;
 mod scaling;
 mod security;
@@ -22,11 +22,11 @@ mod topics;
 
 use crate::cluster::Cluster;
 use crate::config::Config;
-use crate::login::Token;
+use crate::security::Token;
 use crate::stats::{Stats, Throttled};
 use crate::types::{BrokerMetadata, Metadata, TopicMetadata, TopicPartition, TopicPartitionOffset};
-use call::Call;
-pub use moves::Moving;
+use call::AdminCall;
+pub use reassignments::Moving;
 pub use quotas::Quota;
 pub use scaling::WantedState;
 pub use security::{Acl, AclFilter, DeletedAcls, ScramChange, ScramCredential};
@@ -214,7 +214,7 @@ impl Admin {
     /// RESOLVE) and that none can be (ALL_BROKERS_DOWN), also before anything is asked. It must not
     /// block.
     pub fn watch_troubles(&self, listener: impl Fn(Error) + Send + Sync + 'static) {
-        self.inner.cluster.on_trouble(listener);
+        self.inner.cluster.on_connection_error(listener);
         self.inner.cluster.probe();
     }
     /// What this client can tell about itself; begins new windows. Does not block.
@@ -228,7 +228,7 @@ impl Admin {
     }
     /// Over the connections of another client; closing the one does not close the other.
     #[allow(dead_code, reason = "so far only tests share a client's connections")]
-    pub(crate) fn over(cluster: Arc<Cluster>, client_id: impl Into<Arc<str>>) -> Admin {
+    pub(crate) fn with_cluster(cluster: Arc<Cluster>, client_id: impl Into<Arc<str>>) -> Admin {
         Self {
             inner: Arc::new(Inner {
                 cluster,
@@ -249,14 +249,14 @@ impl Admin {
         timeout: Duration,
         validate_only: bool,
     ) -> Result<Outcomes<()>> {
-        once("topic", topics.iter().map(|t| &t.name))?;
+        reject_duplicates("topic", topics.iter().map(|t| &t.name))?;
         let topics = topics.to_vec();
         self.run("creating topics", timeout, |call| {
             topics::create(call, topics.into(), validate_only)
         })
     }
     pub fn delete_topics(&self, topics: &[&str], timeout: Duration) -> Result<Outcomes<()>> {
-        once("topic", topics)?;
+        reject_duplicates("topic", topics)?;
         let topics = owned(topics);
         self.run("deleting topics", timeout, |call| topics::delete(call, topics))
     }
@@ -268,7 +268,7 @@ impl Admin {
         timeout: Duration,
         validate_only: bool,
     ) -> Result<Outcomes<()>> {
-        once("topic", topics.iter().map(|t| t.0))?;
+        reject_duplicates("topic", topics.iter().map(|t| t.0))?;
         let topics: Arc<[_]> = topics
             .iter()
             .map(|(name, total, replicas)| ((*name).to_owned(), *total, replicas.clone()))
@@ -284,21 +284,21 @@ impl Admin {
         before: &[TopicPartitionOffset],
         timeout: Duration,
     ) -> Result<Vec<TopicPartitionOffset>> {
-        once("partition", before.iter().map(TopicPartitionOffset::tp))?;
+        reject_duplicates("partition", before.iter().map(TopicPartitionOffset::tp))?;
         let before: Arc<[_]> = before.into();
         self.run("deleting records", timeout, |call| topics::delete_records(call, before))
     }
     /// One topic or all of them. Does not create it.
     pub fn metadata(&self, topic: Option<&str>, timeout: Duration) -> Result<Metadata> {
-        self.ask_metadata(topic, timeout, false)
+        self.fetch_metadata(topic, timeout, false)
     }
     /// As `metadata`, but a topic that does not exist is made where the broker allows that, unless
     /// allow.auto.create.topics is false: what librdkafka's question does.
     pub fn list_topics(&self, topic: Option<&str>, timeout: Duration) -> Result<Metadata> {
-        let told = self.ask_metadata(topic, timeout, self.inner.cluster.cfg.questions_create);
-        told.map_err(|e| self.inner.cluster.out_of_reach(e))
+        let response = self.fetch_metadata(topic, timeout, self.inner.cluster.cfg.auto_create_topics);
+        response.map_err(|e| self.inner.cluster.map_unreachable(e))
     }
-    fn ask_metadata(
+    fn fetch_metadata(
         &self,
         topic: Option<&str>,
         timeout: Duration,
@@ -307,7 +307,7 @@ impl Admin {
         let topic = topic.map(str::to_owned);
         self.run("metadata", timeout, move |call| async move {
             let one: Option<[&str; 1]> = topic.as_deref().map(|t| [t]);
-            call.cluster.metadata(one.as_ref().map(|t| &t[..]), create, call.left()).await
+            call.cluster.metadata(one.as_ref().map(|t| &t[..]), create, call.remaining()).await
         })
     }
     /// In the order asked for; a topic that does not exist has its `error` set.
@@ -338,7 +338,7 @@ impl Admin {
         resources: &[ConfigResource],
         timeout: Duration,
     ) -> Result<Vec<(ConfigResource, Result<Vec<ConfigEntry>>)>> {
-        once("resource", resources)?;
+        reject_duplicates("resource", resources)?;
         let resources = resources.into();
         self.run("describing configs", timeout, |call| configs::describe(call, resources))
     }
@@ -349,7 +349,7 @@ impl Admin {
         timeout: Duration,
         validate_only: bool,
     ) -> Result<Vec<(ConfigResource, Result<()>)>> {
-        once("resource", changes.iter().map(|c| &c.0))?;
+        reject_duplicates("resource", changes.iter().map(|c| &c.0))?;
         let (resources, values) = changes.iter().cloned().unzip();
         self.run("altering configs", timeout, move |call| {
             configs::alter(call, resources, values, validate_only)
@@ -361,10 +361,10 @@ impl Admin {
         timeout: Duration,
         validate_only: bool,
     ) -> Result<Vec<(ConfigResource, Result<()>)>> {
-        once("resource", changes.iter().map(|c| &c.0))?;
+        reject_duplicates("resource", changes.iter().map(|c| &c.0))?;
         let (resources, changes) = changes.iter().cloned().unzip();
         self.run("altering configs", timeout, move |call| {
-            configs::alter_some(call, resources, changes, validate_only)
+            configs::alter_incrementally(call, resources, changes, validate_only)
         })
     }
     /// Groups of all brokers, by name. `states` (e.g. `Stable`) and `types` (e.g. `classic`)
@@ -384,12 +384,12 @@ impl Admin {
         groups: &[&str],
         timeout: Duration,
     ) -> Result<Outcomes<GroupDescription>> {
-        once("group", groups)?;
+        reject_duplicates("group", groups)?;
         let groups = owned(groups);
         self.run("describing groups", timeout, |call| groups::describe(call, groups))
     }
     pub fn delete_groups(&self, groups: &[&str], timeout: Duration) -> Result<Outcomes<()>> {
-        once("group", groups)?;
+        reject_duplicates("group", groups)?;
         let groups = owned(groups);
         self.run("deleting groups", timeout, |call| groups::delete(call, groups))
     }
@@ -402,7 +402,7 @@ impl Admin {
         require_stable: bool,
         timeout: Duration,
     ) -> Result<Vec<TopicPartitionOffset>> {
-        once("partition", partitions.unwrap_or_default())?;
+        reject_duplicates("partition", partitions.unwrap_or_default())?;
         let (group, partitions) = (group.to_owned(), partitions.map(<[_]>::to_vec));
         self.run("a group's offsets", timeout, move |call| {
             groups::offsets(call, group, partitions, require_stable)
@@ -415,7 +415,7 @@ impl Admin {
         offsets: &[TopicPartitionOffset],
         timeout: Duration,
     ) -> Result<Vec<TopicPartitionOffset>> {
-        once("partition", offsets.iter().map(TopicPartitionOffset::tp))?;
+        reject_duplicates("partition", offsets.iter().map(TopicPartitionOffset::tp))?;
         if let Some(o) = offsets.iter().find(|o| o.offset < 0) {
             return Err(Error::invalid_arg(format!(
                 "{}: an offset to commit must be 0 or more, not {}",
@@ -436,7 +436,7 @@ impl Admin {
         partitions: &[TopicPartition],
         timeout: Duration,
     ) -> Result<Vec<TopicPartitionOffset>> {
-        once("partition", partitions)?;
+        reject_duplicates("partition", partitions)?;
         let group = group.to_owned();
         let partitions = partitions.into();
         self.run("deleting a group's offsets", timeout, |call| {
@@ -450,7 +450,7 @@ impl Admin {
         read_committed: bool,
         timeout: Duration,
     ) -> Result<Vec<(TopicPartition, Result<ListedOffset>)>> {
-        once("partition", specs.iter().map(|s| &s.0))?;
+        reject_duplicates("partition", specs.iter().map(|s| &s.0))?;
         if let Some((tp, _)) =
             specs.iter().find(|s| matches!(s.1, OffsetSpec::Timestamp(t) if t < 0))
         {
@@ -486,7 +486,7 @@ impl Admin {
         &self,
         what: &'static str,
         timeout: Duration,
-        work: impl FnOnce(Call) -> F,
+        work: impl FnOnce(AdminCall) -> F,
     ) -> Result<T>
     where
         T: Send + 'static,
@@ -503,7 +503,7 @@ impl Admin {
                 format!("{what}: {}", crate::cluster::NO_BOOTSTRAP),
             ));
         }
-        let work = work(Call::new(self.inner.cluster.clone(), what, timeout));
+        let work = work(AdminCall::new(self.inner.cluster.clone(), what, timeout));
         self.inner.cluster.block_on(timeout.saturating_add(GRACE), async move {
             tokio::select! {
                 done = work => done,
@@ -516,7 +516,7 @@ impl Admin {
 }
 
 /// Nothing may be named twice: its outcome would be told by name.
-fn once<T: Eq + Hash + Display>(what: &str, names: impl IntoIterator<Item = T>) -> Result<()> {
+fn reject_duplicates<T: Eq + Hash + Display>(what: &str, names: impl IntoIterator<Item = T>) -> Result<()> {
     let mut seen = HashSet::new();
     for n in names {
         if seen.contains(&n) {

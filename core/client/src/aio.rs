@@ -52,13 +52,13 @@ impl Future for Delivery {
 /// Who waits, by the token of the record.
 #[derive(Default)]
 struct Waiters {
-    of: Mutex<HashMap<u64, oneshot::Sender<Result<Written>>>>,
+    by_token: Mutex<HashMap<u64, oneshot::Sender<Result<Written>>>>,
     next: AtomicU64,
 }
 
 impl Waiters {
-    fn tell(&self, report: &DeliveryReport) {
-        let mut of = self.of.lock();
+    fn complete(&self, report: &DeliveryReport) {
+        let mut of = self.by_token.lock();
         for (i, token) in report.tokens.iter().enumerate() {
             let Some(waiter) = of.remove(token) else { continue };
             let written = Written {
@@ -86,15 +86,15 @@ impl AsyncProducer {
     ) -> Result<Self> {
         let producer = Producer::new(pairs)?;
         let waiters = Arc::new(Waiters::default());
-        let told = waiters.clone();
-        producer.reports().on_reports(move |report| told.tell(report));
+        let listener = waiters.clone();
+        producer.reports().on_reports(move |report| listener.complete(report));
         Ok(Self { producer, waiters })
     }
     /// Sends a record and waits until it is written, as `acks` means it. While the queue is full it
     /// waits for room.
     pub async fn send(&self, record: &ProducerRecord<'_>) -> Result<Written> {
         loop {
-            let mut room = pin!(self.producer.reports().room().notified());
+            let mut room = pin!(self.producer.reports().capacity_freed().notified());
             // From here on no room that is made is missed.
             room.as_mut().enable();
             match self.enqueue(record) {
@@ -108,10 +108,10 @@ impl AsyncProducer {
     /// there is no room now.
     pub fn enqueue(&self, record: &ProducerRecord<'_>) -> Result<Delivery> {
         let token = self.waiters.next.fetch_add(1, Ordering::Relaxed);
-        let (told, delivery) = oneshot::channel();
-        self.waiters.of.lock().insert(token, told);
+        let (listener, delivery) = oneshot::channel();
+        self.waiters.by_token.lock().insert(token, listener);
         self.producer.send(&ProducerRecord { token, ..*record }).inspect_err(|_| {
-            self.waiters.of.lock().remove(&token);
+            self.waiters.by_token.lock().remove(&token);
         })?;
         Ok(Delivery(delivery))
     }
@@ -119,17 +119,17 @@ impl AsyncProducer {
     /// after `timeout`.
     pub async fn flush(&self, timeout: Duration) -> Result<usize> {
         let producer = self.producer.clone();
-        self.producer.cluster().aside(move || producer.flush(timeout)).await
+        self.producer.cluster().spawn_blocking(move || producer.flush(timeout)).await
     }
     /// As [`Producer::metadata`].
     pub async fn metadata(&self, topic: Option<&str>, timeout: Duration) -> Result<Metadata> {
         let (producer, topic) = (self.producer.clone(), topic.map(str::to_owned));
-        self.producer.cluster().aside(move || producer.metadata(topic.as_deref(), timeout)).await?
+        self.producer.cluster().spawn_blocking(move || producer.metadata(topic.as_deref(), timeout)).await?
     }
     /// Delivers what was sent, for `timeout` at most, and ends the producer.
     pub async fn close(&self, timeout: Duration) -> Result<()> {
         let producer = self.producer.clone();
-        self.producer.cluster().aside(move || producer.close(timeout)).await
+        self.producer.cluster().spawn_blocking(move || producer.close(timeout)).await
     }
     /// The same producer, for calls that do not wait. Its reports are taken here.
     pub fn sync(&self) -> &Producer {
@@ -176,18 +176,18 @@ impl Received {
 #[derive(Clone)]
 pub struct AsyncConsumer {
     consumer: Consumer,
-    loan: Arc<Mutex<Option<Loan>>>,
-    told: Arc<OnceLock<Told>>,
+    batch: Arc<Mutex<Option<Loan>>>,
+    rebalance_listener: Arc<OnceLock<RebalanceListener>>,
 }
 
-type Told = Box<dyn Fn(&Consumer, &Event) + Send + Sync>;
+type RebalanceListener = Box<dyn Fn(&Consumer, &Event) + Send + Sync>;
 
 impl AsyncConsumer {
     /// As `Consumer::new`. Does not wait for a broker.
     pub fn new<K: AsRef<str>, V: AsRef<str>>(
         pairs: impl IntoIterator<Item = (K, V)>,
     ) -> Result<Self> {
-        Ok(Self { consumer: Consumer::new(pairs)?, loan: Arc::default(), told: Arc::default() })
+        Ok(Self { consumer: Consumer::new(pairs)?, batch: Arc::default(), rebalance_listener: Arc::default() })
     }
     /// As `Consumer::subscribe`. Does not wait.
     pub fn subscribe(&self, topics: &[&str]) -> Result<()> {
@@ -197,8 +197,8 @@ impl AsyncConsumer {
     /// (`Event::Revoke`), before they do. It may answer by `assign`, say with other offsets to
     /// begin at, and begin commits by `commit_async`, which partitions that go wait for. It must
     /// not block. The first one stays.
-    pub fn on_rebalance(&self, told: impl Fn(&Consumer, &Event) + Send + Sync + 'static) {
-        let _ = self.told.set(Box::new(told));
+    pub fn on_rebalance(&self, listener: impl Fn(&Consumer, &Event) + Send + Sync + 'static) {
+        let _ = self.rebalance_listener.set(Box::new(listener));
         self.consumer.set_rebalance_events(true);
     }
     /// The next record. An error is one that `Consumer::poll` tells as an event, and the next call
@@ -209,10 +209,10 @@ impl AsyncConsumer {
             if let Some(received) = self.take() {
                 return Ok(received);
             }
-            let (events, loan) = self.consumer.next_loan().await?;
+            let (events, batch) = self.consumer.next_borrowed().await?;
             // Another may have asked meanwhile: this loan is the later one, and has ended that one.
-            if loan.is_some() {
-                *self.loan.lock() = loan;
+            if batch.is_some() {
+                *self.batch.lock() = batch;
             }
             for event in events {
                 match event {
@@ -228,10 +228,10 @@ impl AsyncConsumer {
                         tracing::warn!("an automatic commit failed: {e}");
                     }
                     Event::Assign(_) | Event::Revoke { .. } => {
-                        if let Some(told) = self.told.get() {
-                            told(&self.consumer, &event);
+                        if let Some(listener) = self.rebalance_listener.get() {
+                            listener(&self.consumer, &event);
                         }
-                        self.consumer.answer(&event)?;
+                        self.consumer.apply_default_rebalance(&event)?;
                     }
                     _ => {}
                 }
@@ -239,11 +239,11 @@ impl AsyncConsumer {
         }
     }
     fn take(&self) -> Option<Received> {
-        let loan = self.loan.lock();
-        let loan = loan.as_ref()?;
-        let taken = loan.take(1);
+        let batch = self.batch.lock();
+        let batch = batch.as_ref()?;
+        let taken = batch.take(1);
         (!taken.is_empty())
-            .then(|| Received { records: loan.records().clone(), index: taken.start })
+            .then(|| Received { records: batch.records().clone(), index: taken.start })
     }
     /// As `Consumer::commit_all`: commits what was handed out, or `offsets`.
     pub async fn commit(
@@ -300,6 +300,6 @@ impl AsyncConsumer {
         call: impl FnOnce(&Consumer) -> Result<T> + Send + 'static,
     ) -> Result<T> {
         let consumer = self.consumer.clone();
-        self.consumer.cluster().aside(move || call(&consumer)).await?
+        self.consumer.cluster().spawn_blocking(move || call(&consumer)).await?
     }
 }

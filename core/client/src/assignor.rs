@@ -103,13 +103,13 @@ fn empty(members: &[&Member]) -> Assignments {
 fn range(members: &[&Member], counts: &BTreeMap<String, i32>) -> Assignments {
     let mut out = empty(members);
     for (topic, &count) in counts {
-        let takers: Vec<_> = members.iter().filter(|m| m.topics.contains(topic)).collect();
-        if takers.is_empty() || count <= 0 {
+        let subscribers: Vec<_> = members.iter().filter(|m| m.topics.contains(topic)).collect();
+        if subscribers.is_empty() || count <= 0 {
             continue;
         }
-        let (each, more) = (count / takers.len() as i32, count % takers.len() as i32);
+        let (each, more) = (count / subscribers.len() as i32, count % subscribers.len() as i32);
         let mut next = 0;
-        for (i, m) in takers.iter().enumerate() {
+        for (i, m) in subscribers.iter().enumerate() {
             let n = each + i32::from((i as i32) < more);
             if let Some(list) = out.get_mut(&m.id) {
                 list.extend((next..next + n).map(|p| (topic.clone(), p)));
@@ -156,12 +156,12 @@ fn copartitioned(members: &[&Member], counts: &BTreeMap<String, i32>) -> Assignm
         }
     }
     for (topic, &count) in counts {
-        let takers: Vec<usize> =
+        let subscribers: Vec<usize> =
             (0..members.len()).filter(|&i| members[i].topics.contains(topic)).collect();
         for (p, owner) in owners.iter().enumerate().take(count.max(0) as usize) {
             let owner = owner
-                .filter(|i| takers.contains(i))
-                .or_else(|| takers.get(p % takers.len().max(1)).copied());
+                .filter(|i| subscribers.contains(i))
+                .or_else(|| subscribers.get(p % subscribers.len().max(1)).copied());
             if let Some(list) = owner.and_then(|i| out.get_mut(&members[i].id)) {
                 list.push((topic.clone(), p as i32));
             }
@@ -230,8 +230,8 @@ fn sticky(members: &[&Member], counts: &BTreeMap<String, i32>) -> Assignments {
     }
     // Those that fewest may take go first, so that they do not land on members that are full by
     // then.
-    let takers = |topic: &str| subscribed.iter().filter(|s| s.contains(topic)).count();
-    free.sort_by_cached_key(|p| (takers(&p.0), p.clone()));
+    let subscribers = |topic: &str| subscribed.iter().filter(|s| s.contains(topic)).count();
+    free.sort_by_cached_key(|p| (subscribers(&p.0), p.clone()));
     for p in free {
         let least = (0..members.len())
             .filter(|&i| subscribed[i].contains(p.0.as_str()))
@@ -241,7 +241,7 @@ fn sticky(members: &[&Member], counts: &BTreeMap<String, i32>) -> Assignments {
         }
     }
     // Each move lowers the sum of squares of the loads, so this ends.
-    while let Some((from, to, p)) = evening_move(&load, &subscribed) {
+    while let Some((from, to, p)) = balancing_move(&load, &subscribed) {
         load[from].remove(&p);
         load[to].insert(p);
     }
@@ -249,7 +249,7 @@ fn sticky(members: &[&Member], counts: &BTreeMap<String, i32>) -> Assignments {
 }
 
 /// A partition that a member with at least two more can give to one with less.
-fn evening_move(
+fn balancing_move(
     load: &[BTreeSet<Partition>],
     subscribed: &[BTreeSet<&str>],
 ) -> Option<(usize, usize, Partition)> {

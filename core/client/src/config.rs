@@ -1,9 +1,9 @@
 //! Typed configuration, read once from the property table; conflicts are explained here.
 
 use crate::assignor::Assignor;
-use crate::login::{self, Login, Texts};
+use crate::security::{self, SaslAuthenticator, PropertySource};
 use crate::partitioner::Partitioner;
-use crate::stats::Identity;
+use crate::stats::ClientInstance;
 use std::sync::Arc;
 use std::time::Duration;
 use wellhead_base::props::{Properties, client::TABLE, find};
@@ -18,15 +18,15 @@ pub(crate) struct ClusterConfig {
     pub client_id: String,
     /// Who this client is among those of its process. A second one with the same properties is
     /// another.
-    pub identity: Identity,
+    pub identity: ClientInstance,
     /// Whether a producer's or an admin's question about a topic may make it: as long as nobody
     /// says otherwise.
-    pub questions_create: bool,
+    pub auto_create_topics: bool,
     pub rack: String,
     pub bootstrap: Vec<Address>,
     pub connect: ConnectOptions,
     /// How it says who it is.
-    pub login: Option<Arc<Login>>,
+    pub sasl: Option<Arc<SaslAuthenticator>>,
     pub request_timeout: Duration,
     pub reconnect_backoff: Backoff,
     pub retry_backoff: Backoff,
@@ -73,7 +73,7 @@ pub(crate) struct ProducerConfig {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Reset {
+pub(crate) enum OffsetReset {
     Earliest,
     Latest,
     Error,
@@ -90,7 +90,7 @@ pub(crate) struct ConsumerConfig {
     pub auto_commit: bool,
     pub auto_commit_ms: i64,
     pub auto_store: bool,
-    pub reset: Reset,
+    pub reset: OffsetReset,
     pub queued_records_min: usize,
     pub queued_bytes_max: usize,
     pub fetch_wait_ms: i32,
@@ -99,13 +99,13 @@ pub(crate) struct ConsumerConfig {
     pub fetch_min_bytes: i32,
     pub fetch_error_backoff_ms: i64,
     /// How long a nearer replica is read from before the leader is asked again.
-    pub near_ms: i64,
+    pub preferred_replica_ttl_ms: i64,
     pub read_committed: bool,
     pub eof: bool,
     pub check_crcs: bool,
     pub auto_create: bool,
     /// offset.store.method, where it is not "broker".
-    pub stores_elsewhere: Option<String>,
+    pub offset_store_method: Option<String>,
     /// Topics that a subscription leaves out.
     pub blacklist: Vec<regex_lite::Regex>,
 }
@@ -147,9 +147,9 @@ impl Config {
         self.props.iter()
     }
 
-    pub fn texts(&self) -> impl Texts + '_ {
+    pub fn source(&self) -> impl PropertySource + '_ {
         struct Of<'a>(&'a Config);
-        impl Texts for Of<'_> {
+        impl PropertySource for Of<'_> {
             fn text(&self, name: &str) -> String {
                 self.0.text(name)
             }
@@ -208,8 +208,8 @@ impl Config {
         let refresh = self.int("topic.metadata.refresh.interval.ms");
         Ok(ClusterConfig {
             client_id: self.text("client.id"),
-            identity: Identity::new(),
-            questions_create: !self.is_set("allow.auto.create.topics")
+            identity: ClientInstance::new(),
+            auto_create_topics: !self.is_set("allow.auto.create.topics")
                 || self.flag("allow.auto.create.topics"),
             rack: self.text("client.rack"),
             bootstrap,
@@ -220,14 +220,14 @@ impl Config {
                 nagle_disable: self.flag("socket.nagle.disable"),
                 keepalive: self.flag("socket.keepalive.enable"),
                 absence: None,
-                tls: login::encryption(&self.texts())?,
+                tls: security::tls_client(&self.source())?,
                 family: match self.text("broker.address.family").as_str() {
                     "v4" => Family::V4,
                     "v6" => Family::V6,
                     _ => Family::Any,
                 },
             },
-            login: Login::read(&self.texts())?,
+            sasl: SaslAuthenticator::read(&self.source())?,
             request_timeout: self.ms("socket.timeout.ms"),
             reconnect_backoff: Backoff {
                 first_ms: self.int("reconnect.backoff.ms") as u64,
@@ -266,8 +266,8 @@ impl Config {
         } else {
             None
         };
-        let asked = self.is_set("enable.idempotence") && self.flag("enable.idempotence");
-        if let (true, Some(needs)) = (asked, excluded) {
+        let requested = self.is_set("enable.idempotence") && self.flag("enable.idempotence");
+        if let (true, Some(needs)) = (requested, excluded) {
             return Err(Error::invalid_arg(format!("enable.idempotence=true needs {needs}")));
         }
         let idempotent = self.flag("enable.idempotence") && excluded.is_none();
@@ -281,18 +281,18 @@ impl Config {
         let records_max = self.int("queue.buffering.max.messages") as usize;
         let message_bytes_max = self.int("message.max.bytes") as usize;
         let mut linger: f64 = self.text("linger.ms").parse().expect("the table checked it");
-        let lives = self.int("message.timeout.ms");
-        if lives != 0 && lives as f64 <= linger {
+        let message_timeout_ms = self.int("message.timeout.ms");
+        if message_timeout_ms != 0 && message_timeout_ms as f64 <= linger {
             self.contradiction(
                 "message.timeout.ms",
                 "linger.ms",
                 "batches linger for half of message.timeout.ms, so that records do not expire",
             );
-            linger = lives as f64 / 2.0;
+            linger = message_timeout_ms as f64 / 2.0;
         }
         if self.flag("enable.gapless.guarantee") && !idempotent {
-            let why = excluded.unwrap_or("enable.idempotence=true");
-            tracing::warn!("enable.gapless.guarantee=true has no effect: it needs {why}");
+            let reason = excluded.unwrap_or("enable.idempotence=true");
+            tracing::warn!("enable.gapless.guarantee=true has no effect: it needs {reason}");
         }
         Ok(ProducerConfig {
             acks,
@@ -371,9 +371,9 @@ impl Config {
             auto_commit_ms: self.int("auto.commit.interval.ms"),
             auto_store: self.flag("enable.auto.offset.store"),
             reset: match self.text("auto.offset.reset").as_str() {
-                "earliest" => Reset::Earliest,
-                "error" => Reset::Error,
-                _ => Reset::Latest,
+                "earliest" => OffsetReset::Earliest,
+                "error" => OffsetReset::Error,
+                _ => OffsetReset::Latest,
             },
             queued_records_min: self.int("queued.min.messages") as usize,
             queued_bytes_max: self.int("queued.max.messages.kbytes") as usize * 1024,
@@ -382,12 +382,12 @@ impl Config {
             fetch_bytes: self.int("fetch.max.bytes") as i32,
             fetch_min_bytes: self.int("fetch.min.bytes") as i32,
             fetch_error_backoff_ms: self.int("fetch.error.backoff.ms"),
-            near_ms: self.int("metadata.max.age.ms").max(1),
+            preferred_replica_ttl_ms: self.int("metadata.max.age.ms").max(1),
             read_committed: self.text("isolation.level") == "read_committed",
             eof: self.flag("enable.partition.eof"),
             check_crcs: self.flag("check.crcs"),
             auto_create: self.flag("allow.auto.create.topics"),
-            stores_elsewhere: Some(self.text("offset.store.method")).filter(|m| m != "broker"),
+            offset_store_method: Some(self.text("offset.store.method")).filter(|m| m != "broker"),
             blacklist: (self
                 .text("topic.blacklist")
                 .split(',')
@@ -451,7 +451,7 @@ mod tests {
         assert!(
             read(&[sasl, ("sasl.mechanism", "scram-sha-256"), user, password])
                 .unwrap()
-                .login
+                .sasl
                 .is_some()
         );
         let line = "org.apache.kafka.common.security.plain.PlainLoginModule required \
@@ -459,10 +459,10 @@ mod tests {
         assert!(
             read(&[sasl, ("sasl.mechanism", "PLAIN"), ("sasl.jaas.config", line)])
                 .unwrap()
-                .login
+                .sasl
                 .is_some()
         );
-        assert!(read(&[user, password]).unwrap().login.is_none());
+        assert!(read(&[user, password]).unwrap().sasl.is_none());
         for (pairs, part) in [
             (&[sasl, user, password][..], "sasl.mechanism=GSSAPI"),
             (&[sasl, ("sasl.mechanism", "PLAIN"), user], "sasl.password"),
@@ -474,8 +474,8 @@ mod tests {
             ),
             (&[("bootstrap.servers", "SSL://h:1")], "security.protocol is plaintext"),
         ] {
-            let said = read(pairs).unwrap_err();
-            assert!(said.message().contains(part), "{said}");
+            let message = read(pairs).unwrap_err();
+            assert!(message.message().contains(part), "{message}");
         }
     }
 

@@ -8,38 +8,38 @@
 //! find, automatic commits). They share `Inner`; its state mutex is held for moments and never
 //! across an await.
 
-mod asked;
+mod commit_queue;
 mod cursor;
 mod fetch;
 mod group;
 mod inner;
-mod loan;
+mod borrowed_batch;
 mod membership;
 mod missing;
 mod offsets;
-mod old;
-mod pack;
+mod legacy;
+mod encode;
 mod queue;
-mod reading;
+mod poll;
 mod records;
 mod session;
 mod state;
 mod subscription;
-mod trail;
-mod upkeep;
+mod epoch_history;
+mod background;
 
-pub use loan::Loan;
+pub use borrowed_batch::Loan;
 pub use records::{RecordRef, RecordSet};
 pub use state::{Done, Ready};
 
 use crate::admin::Admin;
 use crate::cluster::Cluster;
 use crate::config::Config;
-use crate::login::Token;
+use crate::security::Token;
 use crate::stats::{Stats, Throttled};
 use crate::types::{TopicPartition, TopicPartitionOffset};
 use inner::{Inner, lock};
-use state::State;
+use state::ConsumerState;
 use std::collections::BTreeSet;
 use std::os::fd::RawFd;
 use std::sync::Arc;
@@ -87,7 +87,7 @@ pub struct GroupMetadata {
 }
 
 /// How long a consumer that nobody has any more tries to leave its group.
-const FORGOTTEN: Duration = Duration::from_secs(5);
+const DROP_LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Stops the tasks when the last handle is dropped. A member of a group leaves it first, behind the
 /// program's back: whoever makes a consumer anew, as a notebook's cell does that is run twice,
@@ -100,18 +100,18 @@ struct Handle {
 impl Drop for Handle {
     fn drop(&mut self) {
         let inner = &self.inner;
-        if inner.cluster.here().is_err() {
+        if inner.cluster.check_not_forked().is_err() {
             return; // the parent's, and its tasks are not here
         }
         let member = !inner.membership().member_id.is_empty();
         if !member || std::mem::replace(&mut lock(inner).closed, true) {
             return stop(inner);
         }
-        inner.touch();
+        inner.notify_tasks();
         let last = inner.clone();
         inner.cluster.spawn(async move {
             // Who is out of reach learns by the session's end.
-            let _ = tokio::time::timeout(FORGOTTEN, goodbye(&last, false, FORGOTTEN)).await;
+            let _ = tokio::time::timeout(DROP_LEAVE_TIMEOUT, commit_and_leave(&last, false, DROP_LEAVE_TIMEOUT)).await;
             stop(&last);
         });
     }
@@ -119,7 +119,7 @@ impl Drop for Handle {
 
 /// Leaves the group when every commit that was begun has its outcome. `commits`: also a last one of
 /// what is stored (enable.auto.commit).
-async fn goodbye(inner: &Arc<Inner>, commits: bool, timeout: Duration) {
+async fn commit_and_leave(inner: &Arc<Inner>, commits: bool, timeout: Duration) {
     let Some(group) = &inner.cfg.group_id else { return };
     inner.commits_done(timeout).await;
     if commits && inner.cfg.auto_commit {
@@ -135,7 +135,7 @@ async fn goodbye(inner: &Arc<Inner>, commits: bool, timeout: Duration) {
 
 fn stop(inner: &Inner) {
     lock(inner).closed = true;
-    inner.touch();
+    inner.notify_tasks();
     inner.wake_application();
     for t in inner.tasks.lock().drain(..) {
         t.abort();
@@ -163,16 +163,16 @@ impl Consumer {
         let cluster = Cluster::new(config.cluster()?)?;
         let fd = WakeFd::new()
             .map_err(|e| Error::new(Code::CRIT_SYS_RESOURCE, format!("eventfd: {e}")))?;
-        let state = State::new(&cfg, cluster.now_ms());
+        let state = ConsumerState::new(&cfg, cluster.now_ms());
         let inner = Arc::new(Inner::new(cluster, cfg, state, fd));
         let listener = Arc::downgrade(&inner);
-        inner.cluster.on_trouble(move |e| {
+        inner.cluster.on_connection_error(move |e| {
             if let Some(inner) = listener.upgrade() {
                 inner.push(Event::Error(e));
             }
         });
         let mut tasks = vec![inner.cluster.spawn(fetch::run(inner.clone()))];
-        tasks.push(inner.cluster.spawn(upkeep::run(inner.clone())));
+        tasks.push(inner.cluster.spawn(background::run(inner.clone())));
         if let Some(group) = inner.cfg.group_id.clone() {
             tasks.push(inner.cluster.spawn(group::run(inner.clone(), group)));
         }
@@ -186,16 +186,16 @@ impl Consumer {
     pub(crate) fn cluster(&self) -> &Cluster {
         &self.handle.inner.cluster
     }
-    fn open(&self) -> Result<MutexGuard<'_, State>> {
-        self.inner().cluster.here()?;
+    fn lock_open(&self) -> Result<MutexGuard<'_, ConsumerState>> {
+        self.inner().cluster.check_not_forked()?;
         let s = lock(self.inner());
         if s.closed { Err(Error::new(Code::STATE, "the consumer is closed")) } else { Ok(s) }
     }
 
     /// As `open`, for what a member does: after a fatal error (another has taken its
     /// group.instance.id) nothing would come of it.
-    fn member(&self) -> Result<MutexGuard<'_, State>> {
-        let s = self.open()?;
+    fn lock_member(&self) -> Result<MutexGuard<'_, ConsumerState>> {
+        let s = self.lock_open()?;
         match &s.fatal {
             Some(e) => Err(e.clone()),
             None => Ok(s),
@@ -211,18 +211,18 @@ impl Consumer {
                 "group.id is not set: subscribing needs a group",
             ));
         }
-        let mut s = self.member()?;
+        let mut s = self.lock_member()?;
         s.subscribe(topics)?;
         s.last_poll_ms = self.inner().cluster.now_ms();
         drop(s);
-        self.inner().touch();
-        self.inner().want_metadata();
+        self.inner().notify_tasks();
+        self.inner().request_metadata();
         Ok(())
     }
     /// Leaves the group; what it had given is taken away.
     pub fn unsubscribe(&self) -> Result<()> {
-        self.open()?.subscribe(&[])?;
-        self.inner().touch();
+        self.lock_open()?.subscribe(&[])?;
+        self.inner().notify_tasks();
         Ok(())
     }
     pub fn subscription(&self) -> Vec<String> {
@@ -230,16 +230,16 @@ impl Consumer {
     }
 
     /// Changes the assignment, which is also the answer to a rebalance that waits for it.
-    fn reassign(&self, change: impl FnOnce(&mut State) -> Result<()>) -> Result<()> {
-        let mut s = self.open()?;
+    fn reassign(&self, change: impl FnOnce(&mut ConsumerState) -> Result<()>) -> Result<()> {
+        let mut s = self.lock_open()?;
         change(&mut s)?;
-        let left = s.answered();
+        let left = s.acknowledge_rebalance();
         drop(s);
         if !left.is_empty() {
             self.inner().begin_commit(left);
         }
-        self.inner().touch();
-        self.inner().want_metadata();
+        self.inner().notify_tasks();
+        self.inner().request_metadata();
         Ok(())
     }
     /// Replaces the assignment. An offset may be special; OFFSET_INVALID means the committed one,
@@ -253,7 +253,7 @@ impl Consumer {
     }
     pub fn unassign(&self) -> Result<()> {
         self.reassign(|s| {
-            s.give_back(&s.assignment());
+            s.unassign(&s.assignment());
             Ok(())
         })
     }
@@ -264,7 +264,7 @@ impl Consumer {
     pub fn incremental_unassign(&self, partitions: &[TopicPartition]) -> Result<()> {
         self.reassign(|s| {
             s.check_assigned(partitions)?;
-            s.give_back(partitions);
+            s.unassign(partitions);
             Ok(())
         })
     }
@@ -296,7 +296,7 @@ impl Consumer {
         lock(self.inner()).rebalance_events = wanted;
     }
     /// Answers an `Assign` or a `Revoke` as the group means it, unless the application has.
-    pub(crate) fn answer(&self, event: &Event) -> Result<()> {
+    pub(crate) fn apply_default_rebalance(&self, event: &Event) -> Result<()> {
         if !lock(self.inner()).rebalance_pending {
             return Ok(());
         }
@@ -319,7 +319,7 @@ impl Consumer {
     /// changes here and now, and a fetch that is under way for the old one is dropped when it
     /// comes. No broker is asked; what is wrong with the offset is told when it is fetched.
     pub fn seek(&self, partition: &TopicPartition, offset: i64, _timeout: Duration) -> Result<()> {
-        let sought = self.open()?.seek(partition, offset);
+        let sought = self.lock_open()?.seek(partition, offset);
         // librdkafka's distinction: a topic that was never heard of, and one that is not assigned.
         let known = || self.inner().cluster.topic(&partition.topic).is_some();
         sought.map_err(|e| {
@@ -329,18 +329,18 @@ impl Consumer {
                 e
             }
         })?;
-        self.inner().touch();
+        self.inner().notify_tasks();
         Ok(())
     }
     /// Gives nothing of these partitions until `resume`. That belongs to the partition: it need not
     /// be assigned yet, and stays paused when a rebalance or `assign` gives it again.
     pub fn pause(&self, partitions: &[TopicPartition]) -> Result<()> {
-        self.open()?.pause(partitions);
+        self.lock_open()?.pause(partitions);
         Ok(())
     }
     pub fn resume(&self, partitions: &[TopicPartition]) -> Result<()> {
-        self.open()?.resume(partitions);
-        self.inner().touch();
+        self.lock_open()?.resume(partitions);
+        self.inner().notify_tasks();
         Ok(())
     }
     /// The assigned partitions that are paused.
@@ -394,7 +394,7 @@ impl Consumer {
     /// An error ended the work on what was given last as a whole (`Done::Back`), and the program
     /// will close: it is not done, and is read again.
     pub fn work_failed(&self) {
-        lock(self.inner()).work_failed();
+        lock(self.inner()).processing_failed();
     }
     /// As `close`, and commits nothing more: for a program that an error ended in the middle of its
     /// work. What it had in hand is read again, by it or by others.
@@ -402,7 +402,7 @@ impl Consumer {
         self.end(timeout, false)
     }
     fn end(&self, timeout: Duration, commits: bool) -> Result<()> {
-        self.inner().cluster.here()?;
+        self.inner().cluster.check_not_forked()?;
         let inner = self.inner().clone();
         {
             let mut s = lock(&inner);
@@ -411,14 +411,14 @@ impl Consumer {
             }
             s.closed = true;
             if commits {
-                s.ends_in_order();
+                s.on_graceful_end();
             }
         }
-        inner.touch();
+        inner.notify_tasks();
         inner.wake_application();
         let last = inner.clone();
         let done = inner.cluster.block_on(timeout, async move {
-            goodbye(&last, commits, timeout).await;
+            commit_and_leave(&last, commits, timeout).await;
             Ok(())
         });
         lock(&inner).assign(&[]);
@@ -430,7 +430,7 @@ impl Consumer {
         let (inner, cluster) = (self.inner(), &self.inner().cluster);
         let (partitions, records, record_bytes, waiting) = {
             let mut s = lock(inner);
-            (s.stats(), s.given, s.received, s.queue.events.len())
+            (s.stats(), s.delivered, s.received, s.queue.events.len())
         };
         let group =
             inner.cfg.group_id.as_ref().map(|_| {
@@ -458,14 +458,14 @@ impl Consumer {
     }
     /// Whom its log lines are about.
     pub fn speaker(&self) -> Speaker {
-        self.inner().cluster.speaker
+        self.inner().cluster.log_context
     }
     pub fn client_id(&self) -> &str {
         &self.inner().cluster.cfg.client_id
     }
     /// An admin with this consumer's configuration.
     pub fn admin(&self) -> Result<Admin> {
-        drop(self.open()?);
+        drop(self.lock_open()?);
         Admin::new(self.handle.config.pairs())
     }
 }

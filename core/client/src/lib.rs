@@ -8,20 +8,20 @@ pub mod assignor;
 mod cluster;
 mod config;
 pub mod consumer;
-mod login;
+mod security;
 pub mod offset;
-mod offsets;
+mod offset_requests;
 pub mod producer;
 pub mod registry_auth;
 #[cfg(test)]
-mod silence_tests;
+mod failover_tests;
 pub mod stats;
 pub mod types;
 
 pub use admin::Admin;
 pub use config::check_properties;
 pub use consumer::{Consumer, Done, Event, GroupMetadata, Loan, Ready, RecordRef, RecordSet};
-pub use login::Token;
+pub use security::Token;
 pub use offset::Offset;
 pub use producer::{DeliveryReport, Mark, Persisted, Producer, ProducerRecord};
 pub use types::{

@@ -4,7 +4,7 @@
 
 mod accumulator;
 mod driver;
-mod figures;
+mod metrics;
 mod reports;
 mod sender;
 mod shared;
@@ -12,21 +12,21 @@ mod topic;
 
 use crate::cluster::Cluster;
 use crate::config::Config;
-use crate::login::Token;
+use crate::security::Token;
 use crate::stats::{Stats, Throttled};
 use crate::types::{Metadata, TimestampType};
 use accumulator::{BatchLimits, record_bytes};
 use driver::Driver;
-use figures::Figures;
+use metrics::ProducerMetrics;
 use parking_lot::Mutex;
-use reports::Reports;
-use shared::Core;
+use reports::ReportQueue;
+use shared::ProducerCore;
 use std::os::fd::RawFd;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
-use topic::{Sent, Topic, Topics};
+use topic::{AppendOutcome, Topic, Topics};
 use wellhead_base::process::PerProcess;
 use wellhead_base::log_context::Speaker;
 use wellhead_base::{Code, Error, Result};
@@ -114,29 +114,29 @@ pub struct Mark(i64);
 pub struct Producer(Arc<Handle>);
 
 struct Handle {
-    core: Arc<Core>,
+    core: Arc<ProducerCore>,
     config: Config,
 }
 
 /// How long a producer that nobody has any more tries to deliver what was sent.
-const FORGOTTEN: Duration = Duration::from_secs(10);
+const DROP_FLUSH_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often it looks whether it is done.
-const FORGOTTEN_LOOK: Duration = Duration::from_millis(10);
+const DROP_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Producers of this process that were dropped with records under way.
-static LEFT: PerProcess<Mutex<Vec<Weak<Core>>>> = PerProcess::new();
+static DROPPED: PerProcess<Mutex<Vec<Weak<ProducerCore>>>> = PerProcess::new();
 
 impl Drop for Handle {
     fn drop(&mut self) {
         let core = &self.core;
-        if core.cluster.here().is_err() {
+        if core.cluster.check_not_forked().is_err() {
             return; // the parent's, and its tasks are not here
         }
         if core.closing.load(Ordering::Acquire) || core.reports.outstanding() == 0 {
             core.stop();
             return;
         }
-        let mut left = LEFT.get_or_init(Mutex::default).lock();
+        let mut left = DROPPED.get_or_init(Mutex::default).lock();
         left.retain(|core| core.strong_count() > 0);
         left.push(Arc::downgrade(core));
         drop(left);
@@ -145,16 +145,16 @@ impl Drop for Handle {
         core.notify.notify_one();
         let core = core.clone();
         core.cluster.handle.clone().spawn(async move {
-            let looks = FORGOTTEN.as_millis() / FORGOTTEN_LOOK.as_millis();
-            for _ in 0..looks {
+            let polls = DROP_FLUSH_TIMEOUT.as_millis() / DROP_POLL_INTERVAL.as_millis();
+            for _ in 0..polls {
                 if core.reports.outstanding() == 0 || core.closing.load(Ordering::Acquire) {
                     break;
                 }
-                tokio::time::sleep(FORGOTTEN_LOOK).await;
+                tokio::time::sleep(DROP_POLL_INTERVAL).await;
             }
             let lost = core.reports.outstanding();
             if lost > 0 && !core.closing.load(Ordering::Acquire) {
-                let (client, after) = (core.cluster.cfg.client_id.as_str(), FORGOTTEN.as_secs());
+                let (client, after) = (core.cluster.cfg.client_id.as_str(), DROP_FLUSH_TIMEOUT.as_secs());
                 tracing::warn!(
                     "a producer ({client}) was dropped without flush() or close(), and {lost} of \
                      its records could not be delivered within {after} s"
@@ -168,7 +168,7 @@ impl Drop for Handle {
 /// Waits up to `timeout` for what producers still send that were dropped without a flush, and ends
 /// them. Gives the records that were not delivered: for a program that ends.
 pub fn finish_forgotten(timeout: Duration) -> usize {
-    let left = LEFT
+    let left = DROPPED
         .get_or_init(Mutex::default)
         .lock()
         .drain(..)
@@ -202,13 +202,13 @@ impl Producer {
             codec: cfg.codec,
             level: cfg.level,
         };
-        let core = Arc::new(Core {
+        let core = Arc::new(ProducerCore {
             limits,
             topics: Topics::default(),
             mailbox: Mutex::default(),
             notify: Notify::new(),
-            reports: Reports::new(cfg.queue_records_max, cfg.queue_bytes_max, cfg.only_errors)?,
-            figures: Figures::default(),
+            reports: ReportQueue::new(cfg.queue_records_max, cfg.queue_bytes_max, cfg.only_errors)?,
+            metrics: ProducerMetrics::default(),
             flushing: AtomicUsize::new(0),
             closing: AtomicBool::new(false),
             fatal: Mutex::new(None),
@@ -283,17 +283,17 @@ impl Producer {
         let timestamp_ms =
             if record.timestamp_ms == 0 { wall.unwrap_or_default() } else { record.timestamp_ms };
         let wall_ms = || wall.unwrap_or_else(|| clock.wall_ms());
-        match topic.send(&core.placing(), record, size, timestamp_ms, wall_ms, || clock.mono_us()) {
-            Ok(Sent::Quietly | Sent::Waits) => Ok(()),
-            Ok(Sent::Ask) => {
+        match topic.send(&core.partitioning(), record, size, timestamp_ms, wall_ms, || clock.mono_us()) {
+            Ok(AppendOutcome::Appended | AppendOutcome::AwaitingMetadata) => Ok(()),
+            Ok(AppendOutcome::NeedsMetadata) => {
                 core.mailbox.lock().new_topics.push(topic.clone());
                 core.notify.notify_one();
                 Ok(())
             }
-            Ok(Sent::Begun(index)) => {
+            Ok(AppendOutcome::NewBatch(index)) => {
                 // Once per batch: a child of a fork has no driver, and must not go on as if its
                 // records were on their way.
-                if let Err(e) = core.cluster.here() {
+                if let Err(e) = core.cluster.check_not_forked() {
                     core.closing.store(true, Ordering::Release);
                     return Err(e);
                 }
@@ -302,7 +302,7 @@ impl Producer {
                 Ok(())
             }
             Err(e) => {
-                core.reports.refuse(size);
+                core.reports.undo_admit(size);
                 Err(e)
             }
         }
@@ -311,7 +311,7 @@ impl Producer {
     /// Once per topic; also where a fork and a fatal error are noticed.
     fn new_topic(&self, name: &str) -> Result<Arc<Topic>> {
         let core = &*self.0.core;
-        core.cluster.here()?;
+        core.cluster.check_not_forked()?;
         if let Some(e) = self.fatal_error() {
             return Err(e);
         }
@@ -325,7 +325,7 @@ impl Producer {
 
     /// Waits up to `timeout` for reports, and returns up to `max` of them (one per batch).
     pub fn poll_reports(&self, max: usize, timeout: Duration) -> Vec<DeliveryReport> {
-        if self.0.core.cluster.here().is_err() {
+        if self.0.core.cluster.check_not_forked().is_err() {
             return Vec::new();
         }
         self.0.core.reports.poll(max, timeout)
@@ -334,9 +334,9 @@ impl Producer {
     /// also before anything is sent.
     pub fn watch_troubles(&self, at_once: bool) {
         let listener = Arc::downgrade(&self.0.core);
-        self.0.core.cluster.on_trouble(move |e| {
+        self.0.core.cluster.on_connection_error(move |e| {
             if let Some(core) = listener.upgrade() {
-                core.reports.push_trouble(e);
+                core.reports.push_connection_error(e);
             }
         });
         if at_once {
@@ -346,7 +346,7 @@ impl Producer {
     /// What went wrong since the last call and belongs to no record: TRANSPORT, RESOLVE,
     /// ALL_BROKERS_DOWN. They wake `poll_reports` and the descriptor as reports do. Does not block.
     pub fn take_troubles(&self) -> Vec<Error> {
-        self.0.core.reports.take_troubles()
+        self.0.core.reports.take_connection_errors()
     }
     /// With false, reports are dropped as they come; then only `outstanding` and `flush` tell of
     /// delivery.
@@ -368,7 +368,7 @@ impl Producer {
     /// As `flush`, for what was sent before the mark was taken.
     pub fn flush_to(&self, mark: Mark, timeout: Duration) -> usize {
         let core = &*self.0.core;
-        if core.cluster.here().is_err() {
+        if core.cluster.check_not_forked().is_err() {
             return core.reports.outstanding();
         }
         let mut left = core.reports.outstanding();
@@ -384,7 +384,7 @@ impl Producer {
         left
     }
     /// What the other way to wait (`aio`) needs: the reports, and who is told of room.
-    pub(crate) fn reports(&self) -> &Reports {
+    pub(crate) fn reports(&self) -> &ReportQueue {
         &self.0.core.reports
     }
     pub(crate) fn cluster(&self) -> &Cluster {
@@ -414,14 +414,14 @@ impl Producer {
     pub fn metadata(&self, topic: Option<&str>, timeout: Duration) -> Result<Metadata> {
         let cluster = self.0.core.cluster.clone();
         let topic = topic.map(str::to_owned);
-        let asked = self.0.core.cluster.block_on(timeout, async move {
+        let requested = self.0.core.cluster.block_on(timeout, async move {
             let list: Option<Vec<&str>> = topic.as_deref().map(|t| vec![t]);
             cluster
-                .metadata(list.as_deref(), cluster.cfg.questions_create, timeout)
+                .metadata(list.as_deref(), cluster.cfg.auto_create_topics, timeout)
                 .await
                 .map_err(|e| cluster.without_bootstrap(e, Code::TRANSPORT))
         });
-        asked.map_err(|e| self.0.core.cluster.out_of_reach(e))
+        requested.map_err(|e| self.0.core.cluster.map_unreachable(e))
     }
     /// The error that stopped this producer, if any.
     pub fn fatal_error(&self) -> Option<Error> {
@@ -459,7 +459,7 @@ impl Producer {
     }
     /// Whom its log lines are about.
     pub fn speaker(&self) -> Speaker {
-        self.0.core.cluster.speaker
+        self.0.core.cluster.log_context
     }
     /// client.id, or the default.
     pub fn client_id(&self) -> &str {
@@ -472,6 +472,6 @@ impl Producer {
 }
 
 #[cfg(test)]
-mod ends_tests;
+mod shutdown_tests;
 #[cfg(test)]
 mod tests;

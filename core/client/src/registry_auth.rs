@@ -1,7 +1,7 @@
 //! Credentials and TLS settings for a schema registry, under Confluent's property names.
 
 use crate::config::Config;
-use crate::login::{self, Login};
+use crate::security::{self, SaslAuthenticator};
 use std::collections::BTreeMap;
 use std::sync::{Arc, mpsc};
 use wellhead_auth::{Secret, basic};
@@ -33,7 +33,7 @@ pub fn is_property(name: &str) -> bool {
 #[derive(Debug)]
 enum Credentials {
     Header(Secret),
-    Tokens(Arc<Login>),
+    Tokens(Arc<SaslAuthenticator>),
 }
 
 /// How a client authenticates with a registry, and the registry with it.
@@ -57,8 +57,8 @@ impl RegistryAuth {
         let config = |pairs: Vec<_>| {
             Config::read(pairs.into_iter().chain([("security.protocol", "sasl_ssl")]))
         };
-        let login = |pairs| Login::read(&config(pairs)?.texts());
-        let encryption = |pairs| login::encryption(&config(pairs)?.texts());
+        let login = |pairs| SaslAuthenticator::read(&config(pairs)?.source());
+        let encryption = |pairs| security::tls_client(&config(pairs)?.source());
         let required = |name: &str| {
             own.get(name).ok_or_else(|| Error::invalid_arg(format!("{name} is not set")))
         };

@@ -20,7 +20,7 @@ pub use window::Window;
 /// Who a client is among those of its process, and what its brokers told it of quotas that nobody
 /// has taken yet.
 #[derive(Clone, Debug)]
-pub(crate) struct Identity {
+pub(crate) struct ClientInstance {
     number: u32,
     since: Instant,
     /// When the figures first had a topic.
@@ -31,11 +31,11 @@ pub(crate) struct Identity {
 }
 /// Quotas that wait to be taken at most; the oldest go.
 const QUOTAS_MAX: usize = 100;
-impl Identity {
+impl ClientInstance {
     /// Clients are numbered as they are made, whatever their kind.
-    pub fn new() -> Identity {
+    pub fn new() -> ClientInstance {
         static LAST: AtomicU32 = AtomicU32::new(0);
-        Identity {
+        ClientInstance {
             number: LAST.fetch_add(1, Ordering::Relaxed) + 1,
             since: Instant::now(),
             topics: Arc::default(),
@@ -79,7 +79,7 @@ impl Identity {
         std::mem::take(&mut *self.quotas.lock())
     }
     /// Gives the figures of its client their number and age, and these topics with theirs.
-    pub fn sign(&self, stats: &mut Stats, mut topics: HashMap<Arc<str>, TopicStats>) {
+    pub fn annotate(&self, stats: &mut Stats, mut topics: HashMap<Arc<str>, TopicStats>) {
         let mut since = self.topics.lock();
         since.retain(|name, _| topics.contains_key(name));
         for t in topics.values_mut() {
@@ -102,7 +102,7 @@ pub struct RoundTrips {
 
 /// One broker's counters.
 #[derive(Debug)]
-pub(crate) struct Counters {
+pub(crate) struct BrokerCounters {
     since: Instant,
     tx: AtomicU64,
     tx_bytes: AtomicU64,
@@ -112,7 +112,7 @@ pub(crate) struct Counters {
     rx_errors: AtomicU64,
     retries: AtomicU64,
     timeouts: AtomicU64,
-    under_way: AtomicI64,
+    in_flight: AtomicI64,
     /// Microseconds behind `since`; 0: never.
     tx_last: AtomicU64,
     rx_last: AtomicU64,
@@ -125,7 +125,7 @@ pub(crate) struct Counters {
 /// In microseconds, but for throttling, which is in milliseconds.
 #[derive(Debug, Default)]
 struct Windows {
-    answers: Window,
+    round_trips: Window,
     throttled: Window,
     queued: Window,
     /// By API key.
@@ -145,7 +145,7 @@ pub struct Throttled {
     pub ms: i32,
 }
 
-impl Default for Counters {
+impl Default for BrokerCounters {
     fn default() -> Self {
         let zero = AtomicU64::default;
         Self {
@@ -158,7 +158,7 @@ impl Default for Counters {
             rx_errors: zero(),
             retries: zero(),
             timeouts: zero(),
-            under_way: AtomicI64::default(),
+            in_flight: AtomicI64::default(),
             tx_last: zero(),
             rx_last: zero(),
             connects: zero(),
@@ -170,19 +170,19 @@ impl Default for Counters {
 }
 
 /// A request that waits for its answer, or for being forgotten.
-pub(crate) struct UnderWay {
-    counters: Arc<Counters>,
+pub(crate) struct InFlightRequest {
+    counters: Arc<BrokerCounters>,
     since: Instant,
     answered: bool,
 }
-impl UnderWay {
+impl InFlightRequest {
     pub fn answered(mut self, bytes: usize) {
         self.answered = true;
         let (c, after) = (&self.counters, self.since.elapsed());
         c.rx.fetch_add(1, Ordering::Relaxed);
         c.rx_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
         c.rx_last.store(c.micros(self.since + after), Ordering::Relaxed);
-        c.windows.lock().answers.add(after.as_micros() as u64);
+        c.windows.lock().round_trips.add(after.as_micros() as u64);
     }
     /// The connection ended first.
     pub fn failed(mut self) {
@@ -190,15 +190,15 @@ impl UnderWay {
         self.counters.tx_errors.fetch_add(1, Ordering::Relaxed);
     }
 }
-impl Drop for UnderWay {
+impl Drop for InFlightRequest {
     fn drop(&mut self) {
         // Whoever waited has given up.
         self.counters.timeouts.fetch_add(u64::from(!self.answered), Ordering::Relaxed);
-        self.counters.under_way.fetch_sub(1, Ordering::Relaxed);
+        self.counters.in_flight.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
-impl Counters {
+impl BrokerCounters {
     fn micros(&self, at: Instant) -> u64 {
         at.saturating_duration_since(self.since).as_micros() as u64
     }
@@ -212,9 +212,9 @@ impl Counters {
         *self.windows.lock().requests.entry(key).or_default() += 1;
         now
     }
-    pub fn waits(self: &Arc<Self>, since: Instant) -> UnderWay {
-        self.under_way.fetch_add(1, Ordering::Relaxed);
-        UnderWay { counters: self.clone(), since, answered: false }
+    pub fn track(self: &Arc<Self>, since: Instant) -> InFlightRequest {
+        self.in_flight.fetch_add(1, Ordering::Relaxed);
+        InFlightRequest { counters: self.clone(), since, answered: false }
     }
     pub fn connected(&self) {
         self.connects.fetch_add(1, Ordering::Relaxed);
@@ -223,7 +223,7 @@ impl Counters {
         self.disconnects.fetch_add(1, Ordering::Relaxed);
     }
     /// An answer that cannot be read.
-    pub fn unreadable(&self) {
+    pub fn decode_failed(&self) {
         self.rx_errors.fetch_add(1, Ordering::Relaxed);
     }
     /// A batch left its queue for this broker. `again`: not for the first time.
@@ -248,7 +248,7 @@ impl Counters {
         self.throttle_last_ms.swap(ms, Ordering::Relaxed) > 0 || ms > 0
     }
     /// The figures of the broker at `address`; begins new windows.
-    pub fn look(&self, address: String, node: i32, connected: bool) -> BrokerStats {
+    pub fn snapshot(&self, address: String, node: i32, connected: bool) -> BrokerStats {
         let now = Instant::now();
         let mut w = self.windows.lock();
         let changed = w
@@ -256,8 +256,8 @@ impl Counters {
             .filter(|s| s.0 == connected)
             .map_or(if w.state.is_some() { now } else { self.since }, |s| s.1);
         w.state = Some((connected, changed));
-        let (answers, throttled, queued) = (
-            std::mem::take(&mut w.answers),
+        let (responses, throttled, queued) = (
+            std::mem::take(&mut w.round_trips),
             std::mem::take(&mut w.throttled),
             std::mem::take(&mut w.queued),
         );
@@ -277,22 +277,22 @@ impl Counters {
             rx: get(&self.rx),
             rx_bytes: get(&self.rx_bytes),
             round_trips: RoundTrips {
-                count: answers.count,
-                sum_us: answers.sum,
-                min_us: answers.min,
-                max_us: answers.max,
+                count: responses.count,
+                sum_us: responses.sum,
+                min_us: responses.min,
+                max_us: responses.max,
             },
             state_age: now - changed,
             tx_errors: get(&self.tx_errors),
             rx_errors: get(&self.rx_errors),
             retries: get(&self.retries),
             timeouts: get(&self.timeouts),
-            under_way: self.under_way.load(Ordering::Relaxed).max(0) as u64,
+            under_way: self.in_flight.load(Ordering::Relaxed).max(0) as u64,
             tx_idle: idle(get(&self.tx_last)),
             rx_idle: idle(get(&self.rx_last)),
             connects: get(&self.connects),
             disconnects: get(&self.disconnects),
-            answers,
+            answers: responses,
             throttled,
             queued,
             requests,

@@ -4,7 +4,7 @@
 //! Invariants: no request waits longer than the call; an outcome that is final is never asked for
 //! again.
 
-use crate::cluster::{Class, Cluster, Target};
+use crate::cluster::{RequestClass, Cluster, Target};
 use std::collections::HashMap;
 use std::future::Future;
 use std::hash::Hash;
@@ -22,10 +22,10 @@ const TIMER_SLACK: Duration = Duration::from_millis(20);
 type Rows<T> = Vec<(usize, Result<T>)>;
 
 #[derive(Clone)]
-pub(super) struct Call {
+pub(super) struct AdminCall {
     pub cluster: Arc<Cluster>,
     /// For messages: "creating topics".
-    what: &'static str,
+    operation: &'static str,
     timeout: Duration,
     deadline_ms: i64,
     /// Attempts in a row that came to nothing.
@@ -34,7 +34,7 @@ pub(super) struct Call {
 
 /// What may pass by itself or with fresh metadata. Not that a topic is unknown: the metadata was
 /// asked for just before.
-pub(super) fn passing(code: Code) -> bool {
+pub(super) fn is_transient(code: Code) -> bool {
     matches!(
         code,
         Code::TRANSPORT
@@ -68,19 +68,19 @@ pub(super) fn outcome(code: i16, message: Option<String>) -> Result<()> {
 }
 
 /// The rows of `items`, from the answers by name. What the broker left out is an error of its own.
-pub(super) fn match_up<K: Eq + Hash, T>(
+pub(super) fn match_results<K: Eq + Hash, T>(
     items: &[usize],
     key: impl Fn(usize) -> K,
-    answers: impl IntoIterator<Item = (K, Result<T>)>,
+    responses: impl IntoIterator<Item = (K, Result<T>)>,
 ) -> Vec<(usize, Result<T>)> {
-    let mut answers: HashMap<K, Result<T>> = answers.into_iter().collect();
+    let mut responses: HashMap<K, Result<T>> = responses.into_iter().collect();
     let left_out = || Err(Error::new(Code::BAD_MSG, "the broker left it out of its answer"));
-    items.iter().map(|&i| (i, answers.remove(&key(i)).unwrap_or_else(left_out))).collect()
+    items.iter().map(|&i| (i, responses.remove(&key(i)).unwrap_or_else(left_out))).collect()
 }
 
 /// `items` in portions of which each fits a request: their weights come to `max` at most, but for
 /// one that is heavier alone.
-pub(super) fn portions(
+pub(super) fn weighted_chunks(
     items: &[usize],
     max: usize,
     weight: impl Fn(usize) -> usize,
@@ -106,12 +106,12 @@ pub(super) fn all_failed<T>(items: &[usize], e: &Error) -> Vec<(usize, Result<T>
 }
 
 /// Asks several brokers at once, so that one that is silent does not hold up the others' answers.
-pub(super) async fn at_once<T, F>(asks: impl IntoIterator<Item = F>) -> Vec<T>
+pub(super) async fn concurrently<T, F>(requests: impl IntoIterator<Item = F>) -> Vec<T>
 where
     T: Send + 'static,
     F: Future<Output = Vec<T>> + Send + 'static,
 {
-    let mut set: JoinSet<Vec<T>> = asks.into_iter().collect();
+    let mut set: JoinSet<Vec<T>> = requests.into_iter().collect();
     let mut out = Vec::new();
     while let Some(rows) = set.join_next().await {
         out.extend(rows.unwrap_or_default());
@@ -119,22 +119,22 @@ where
     out
 }
 
-impl Call {
-    pub fn new(cluster: Arc<Cluster>, what: &'static str, timeout: Duration) -> Call {
+impl AdminCall {
+    pub fn new(cluster: Arc<Cluster>, operation: &'static str, timeout: Duration) -> AdminCall {
         let deadline_ms = cluster.now_ms() + timeout.as_millis().min(86_400_000) as i64;
-        Call { cluster, what, timeout, deadline_ms, failures: 0 }
+        AdminCall { cluster, operation, timeout, deadline_ms, failures: 0 }
     }
-    pub fn left(&self) -> Duration {
+    pub fn remaining(&self) -> Duration {
         Duration::from_millis((self.deadline_ms - self.cluster.now_ms()).max(0) as u64)
     }
     /// What the broker may take, for requests that tell it.
-    pub fn left_ms(&self) -> i32 {
-        self.left().as_millis() as i32
+    pub fn remaining_ms(&self) -> i32 {
+        self.remaining().as_millis() as i32
     }
 
     /// At most as long as the call.
     pub async fn bounded<T>(&self, work: impl Future<Output = Result<T>>) -> Result<T> {
-        match tokio::time::timeout(self.left() + TIMER_SLACK, work).await {
+        match tokio::time::timeout(self.remaining() + TIMER_SLACK, work).await {
             Ok(done) => done,
             Err(_) => Err(Error::new(Code::TIMED_OUT, "no broker was reached in time")),
         }
@@ -146,7 +146,7 @@ impl Call {
         target: Target,
         make: impl FnOnce(i16) -> R,
     ) -> Result<R::Response> {
-        let timeout = self.left().min(self.cluster.cfg.request_timeout);
+        let timeout = self.remaining().min(self.cluster.cfg.request_timeout);
         let node = match target {
             Target::Node(node) => Some(node),
             // Any broker is asked in the place of one that has no address.
@@ -155,44 +155,44 @@ impl Call {
             }
             Target::Any => None,
         };
-        let asked = self.cluster.call_with(target, Class::Control, timeout, i16::MAX, make);
+        let requested = self.cluster.call_with(target, RequestClass::Control, timeout, i16::MAX, make);
         tokio::select! {
             biased;
-            answer = self.bounded(asked) => answer.map(|(_, response)| response),
-            why = self.cluster.given_up(node.unwrap_or(-1)), if node.is_some() => Err(why),
+            answer = self.bounded(requested) => answer.map(|(_, response)| response),
+            reason = self.cluster.broker_departed(node.unwrap_or(-1)), if node.is_some() => Err(reason),
         }
     }
 
     /// Learns the cluster's brokers and `topics`.
-    pub async fn learn(&self, topics: &[&str]) -> Result<crate::types::Metadata> {
-        self.bounded(self.cluster.metadata_once(Some(topics), false, self.left())).await
+    pub async fn refresh_metadata(&self, topics: &[&str]) -> Result<crate::types::Metadata> {
+        self.bounded(self.cluster.metadata_once(Some(topics), false, self.remaining())).await
     }
     /// Learns the brokers if none is known, or if what is known led nowhere.
-    pub async fn know_brokers(&self) -> Result<()> {
+    pub async fn ensure_brokers(&self) -> Result<()> {
         if self.failures > 0 || self.cluster.with_cache(|c| c.addresses().is_empty()) {
-            self.learn(&[]).await?;
+            self.refresh_metadata(&[]).await?;
         }
         Ok(())
     }
     /// The broker that coordinates a group.
     pub async fn coordinator(&self, group: &str) -> Result<i32> {
-        self.bounded(self.cluster.coordinator(group, self.left())).await
+        self.bounded(self.cluster.coordinator(group, self.remaining())).await
     }
 
     /// Pauses before another attempt; when there is no time left for one, the error that ends the
     /// call.
-    pub async fn again(&mut self, why: Error) -> Result<()> {
+    pub async fn back_off(&mut self, reason: Error) -> Result<()> {
         if self.cluster.is_closed() {
             return Err(Error::new(Code::DESTROY, "the client was closed meanwhile"));
         }
         self.failures += 1;
         let pause = Duration::from_millis(self.cluster.retry_backoff().after(self.failures));
-        if pause >= self.left() {
+        if pause >= self.remaining() {
             let text = format!(
                 "{} was not done within {} ms: {}",
-                self.what,
+                self.operation,
                 self.timeout.as_millis(),
-                why.message()
+                reason.message()
             );
             return Err(Error::new(Code::TIMED_OUT, text));
         }
@@ -200,18 +200,18 @@ impl Call {
         Ok(())
     }
     /// A new thing to wait for begins with short pauses.
-    pub fn calm(&mut self) {
+    pub fn reset_backoff(&mut self) {
         self.failures = 0;
     }
 
     /// Asks until the outcome is final or the time is up.
-    pub async fn one<T, F>(&mut self, mut ask: impl FnMut(Call) -> F) -> Result<T>
+    pub async fn retry<T, F>(&mut self, mut request: impl FnMut(AdminCall) -> F) -> Result<T>
     where
         F: Future<Output = Result<T>>,
     {
         loop {
-            match ask(self.clone()).await {
-                Err(e) if passing(e.code) => self.again(e).await?,
+            match request(self.clone()).await {
+                Err(e) if is_transient(e.code) => self.back_off(e).await?,
                 done => return done,
             }
         }
@@ -219,27 +219,27 @@ impl Call {
 
     /// As `each`, with requests that name no more than a broker takes: the weights of one request's
     /// items come to `max` at most. What one of them fails with is the outcome of its items.
-    pub async fn each_in_portions<T, F>(
+    pub async fn retry_items_chunked<T, F>(
         &mut self,
         count: usize,
         (max, weight): (usize, impl Fn(usize) -> usize + Sync),
-        mut ask: impl FnMut(Call, Vec<usize>) -> F + Send,
+        mut request: impl FnMut(AdminCall, Vec<usize>) -> F + Send,
     ) -> Result<Vec<Result<T>>>
     where
         T: Send + 'static,
         F: Future<Output = Result<Rows<T>>> + Send,
     {
-        self.each(count, |call, open| {
-            let portions = portions(&open, max, &weight);
-            let single = portions.len() == 1;
-            let asks: Vec<_> = portions
+        self.retry_items(count, |call, pending| {
+            let chunks = weighted_chunks(&pending, max, &weight);
+            let single = chunks.len() == 1;
+            let requests: Vec<_> = chunks
                 .into_iter()
-                .map(|items| (items.clone(), ask(call.clone(), items)))
+                .map(|items| (items.clone(), request(call.clone(), items)))
                 .collect();
             async move {
                 let mut out = Vec::new();
-                for (items, ask) in asks {
-                    match ask.await {
+                for (items, request) in requests {
+                    match request.await {
                         Ok(rows) => out.extend(rows),
                         Err(e) if single => return Err(e),
                         Err(e) => out.extend(all_failed(&items, &e)),
@@ -253,10 +253,10 @@ impl Call {
 
     /// Asks about `count` items until each has its final outcome or the time is up; only those that
     /// are open are asked for again. A failure of all without any outcome is the call's error.
-    pub async fn each<T, F>(
+    pub async fn retry_items<T, F>(
         &mut self,
         count: usize,
-        mut ask: impl FnMut(Call, Vec<usize>) -> F + Send,
+        mut request: impl FnMut(AdminCall, Vec<usize>) -> F + Send,
     ) -> Result<Vec<Result<T>>>
     where
         T: Send + 'static,
@@ -265,37 +265,37 @@ impl Call {
         let mut done: Vec<Option<Result<T>>> =
             std::iter::repeat_with(|| None).take(count).collect();
         loop {
-            let open: Vec<usize> = (0..count).filter(|&i| done[i].is_none()).collect();
-            if open.is_empty() {
+            let pending: Vec<usize> = (0..count).filter(|&i| done[i].is_none()).collect();
+            if pending.is_empty() {
                 break;
             }
-            let mut why = None;
-            let end = match ask(self.clone(), open).await {
+            let mut reason = None;
+            let end = match request(self.clone(), pending).await {
                 Ok(rows) => {
                     for (i, row) in rows {
                         match row {
-                            Err(e) if passing(e.code) => why = Some(e),
+                            Err(e) if is_transient(e.code) => reason = Some(e),
                             row => done[i] = Some(row),
                         }
                     }
                     None
                 }
-                Err(e) if passing(e.code) => {
-                    why = Some(e);
+                Err(e) if is_transient(e.code) => {
+                    reason = Some(e);
                     None
                 }
                 Err(e) => Some(e),
             };
-            let end = match (end, why) {
-                (None, Some(why)) => self.again(why).await.err(),
+            let end = match (end, reason) {
+                (None, Some(reason)) => self.back_off(reason).await.err(),
                 (end, _) => end,
             };
             if let Some(e) = end {
                 if done.iter().all(Option::is_none) {
                     return Err(e);
                 }
-                for open in done.iter_mut().filter(|d| d.is_none()) {
-                    *open = Some(Err(e.clone()));
+                for pending in done.iter_mut().filter(|d| d.is_none()) {
+                    *pending = Some(Err(e.clone()));
                 }
             }
         }

@@ -1,11 +1,11 @@
 //! Configs and the cluster as a whole. What belongs to one broker is that broker's business; the
 //! rest any broker answers.
 
-use super::call::{Call, all_failed, at_once, match_up, outcome, portions};
+use super::call::{AdminCall, all_failed, concurrently, match_results, outcome, weighted_chunks};
 use super::{
     ClusterDescription, ConfigChange, ConfigEntry, ConfigResource, ConfigSynonym, ResourceType,
 };
-use crate::cluster::{Target, unsure};
+use crate::cluster::{Target, may_be_stale};
 use crate::types::BrokerMetadata;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -38,7 +38,7 @@ const DOCUMENTED: i16 = 3;
 /// DescribeCluster knows kinds of endpoints from this version on; 1 is brokers.
 const BROKERS: i8 = 1;
 
-type Answers<T> = Vec<((i8, String), Result<T>)>;
+type ResourceResults<T> = Vec<((i8, String), Result<T>)>;
 
 /// Who answers for a resource; None: anybody.
 fn node_of(r: &ConfigResource) -> Result<Option<i32>> {
@@ -57,13 +57,13 @@ fn node_of(r: &ConfigResource) -> Result<Option<i32>> {
 }
 
 /// One attempt at the open items: a request for each broker that has some.
-async fn ask<R, T, M>(
-    call: Call,
+async fn request_by_node<R, T, M>(
+    call: AdminCall,
     resources: Arc<[ConfigResource]>,
-    open: Vec<usize>,
+    pending: Vec<usize>,
     (max, weight): (usize, impl Fn(usize) -> usize),
     make: M,
-    read: fn(R::Response) -> Answers<T>,
+    read: fn(R::Response) -> ResourceResults<T>,
 ) -> Result<Vec<(usize, Result<T>)>>
 where
     R: Request + Send + Sync + 'static,
@@ -73,29 +73,29 @@ where
 {
     let mut rows = Vec::new();
     let mut by_node: BTreeMap<Option<i32>, Vec<usize>> = BTreeMap::new();
-    for i in open {
+    for i in pending {
         match node_of(&resources[i]) {
             Ok(node) => by_node.entry(node).or_default().push(i),
             Err(e) => rows.push((i, Err(e))),
         }
     }
     if by_node.keys().any(Option::is_some) {
-        call.learn(&[]).await?;
+        call.refresh_metadata(&[]).await?;
     }
-    let asks: Vec<_> = by_node
+    let requests: Vec<_> = by_node
         .into_iter()
         .flat_map(|(node, items)| {
-            portions(&items, max, &weight).into_iter().map(move |p| (node, p))
+            weighted_chunks(&items, max, &weight).into_iter().map(move |p| (node, p))
         })
         .collect();
-    let asks = asks.into_iter().map(|(node, items)| {
+    let requests = requests.into_iter().map(|(node, items)| {
         let (call, resources, make) = (call.clone(), resources.clone(), make.clone());
         async move {
             match call
                 .request(node.map_or(Target::Any, Target::Node), |version| make(version, &items))
                 .await
             {
-                Ok(r) => match_up(
+                Ok(r) => match_results(
                     &items,
                     |i| (resources[i].kind as i8, resources[i].name.clone()),
                     read(r),
@@ -104,7 +104,7 @@ where
             }
         }
     });
-    rows.extend(at_once(asks).await);
+    rows.extend(concurrently(requests).await);
     Ok(rows)
 }
 
@@ -123,7 +123,7 @@ fn entry(c: DescribeConfigsResourceResult, of: i8) -> ConfigEntry {
         -1 if c.is_default => SOURCE_DEFAULT,
         -1 if of == ResourceType::Topic as i8 => SOURCE_TOPIC,
         -1 if of == ResourceType::Broker as i8 => SOURCE_BROKER_FILE,
-        told => told,
+        response => response,
     };
     ConfigEntry {
         name: c.name,
@@ -143,11 +143,11 @@ fn entry(c: DescribeConfigsResourceResult, of: i8) -> ConfigEntry {
 }
 
 pub(super) async fn describe(
-    mut call: Call,
+    mut call: AdminCall,
     resources: Arc<[ConfigResource]>,
 ) -> Result<Vec<(ConfigResource, Result<Vec<ConfigEntry>>)>> {
-    let told = call
-        .each(resources.len(), |call, open| {
+    let response = call
+        .retry_items(resources.len(), |call, pending| {
             let all = resources.clone();
             let make = move |version, items: &[usize]| DescribeConfigsRequest {
                 resources: items
@@ -162,7 +162,7 @@ pub(super) async fn describe(
                 include_documentation: version >= DOCUMENTED,
             };
             // Each answers with all its settings, of which there are some hundreds.
-            ask(call, resources.clone(), open, (DESCRIBED_MAX, |_| 1), make, |r| {
+            request_by_node(call, resources.clone(), pending, (DESCRIBED_MAX, |_| 1), make, |r| {
                 let row = |r: DescribeConfigsResult| {
                     let entries =
                         |()| r.configs.into_iter().map(|c| entry(c, r.resource_type)).collect();
@@ -175,18 +175,18 @@ pub(super) async fn describe(
             })
         })
         .await?;
-    Ok(named(&resources, told))
+    Ok(named(&resources, response))
 }
 
 pub(super) async fn alter(
-    mut call: Call,
+    mut call: AdminCall,
     resources: Vec<ConfigResource>,
     values: Vec<Vec<(String, Option<String>)>>,
     validate_only: bool,
 ) -> Result<Vec<(ConfigResource, Result<()>)>> {
     let (resources, values): (Arc<[_]>, Arc<[_]>) = (resources.into(), values.into());
     let done = call
-        .each(resources.len(), |call, open| {
+        .retry_items(resources.len(), |call, pending| {
             let (all, values, counts) = (resources.clone(), values.clone(), values.clone());
             let make = move |_, items: &[usize]| AlterConfigsRequest {
                 resources: items
@@ -208,7 +208,7 @@ pub(super) async fn alter(
             // The controller writes a record for each.
             let records =
                 (METADATA_RECORDS_PER_REQUEST_MAX, move |i: usize| counts[i].len().max(1));
-            ask(call, resources.clone(), open, records, make, |r| {
+            request_by_node(call, resources.clone(), pending, records, make, |r| {
                 r.responses
                     .into_iter()
                     .map(|r| {
@@ -221,15 +221,15 @@ pub(super) async fn alter(
     Ok(named(&resources, done))
 }
 
-pub(super) async fn alter_some(
-    mut call: Call,
+pub(super) async fn alter_incrementally(
+    mut call: AdminCall,
     resources: Vec<ConfigResource>,
     changes: Vec<Vec<ConfigChange>>,
     validate_only: bool,
 ) -> Result<Vec<(ConfigResource, Result<()>)>> {
     let (resources, changes): (Arc<[_]>, Arc<[_]>) = (resources.into(), changes.into());
     let done = call
-        .each(resources.len(), |call, open| {
+        .retry_items(resources.len(), |call, pending| {
             let (all, changes, counts) = (resources.clone(), changes.clone(), changes.clone());
             let config = |c: &ConfigChange| change::AlterableConfig {
                 name: c.name.clone(),
@@ -250,7 +250,7 @@ pub(super) async fn alter_some(
             // The controller writes a record for each.
             let records =
                 (METADATA_RECORDS_PER_REQUEST_MAX, move |i: usize| counts[i].len().max(1));
-            ask(call, resources.clone(), open, records, make, |r| {
+            request_by_node(call, resources.clone(), pending, records, make, |r| {
                 r.responses
                     .into_iter()
                     .map(|r| {
@@ -263,14 +263,14 @@ pub(super) async fn alter_some(
     Ok(named(&resources, done))
 }
 
-pub(super) async fn describe_cluster(mut call: Call) -> Result<ClusterDescription> {
-    call.one(|call| async move {
-        let ask = |_| DescribeClusterRequest {
+pub(super) async fn describe_cluster(mut call: AdminCall) -> Result<ClusterDescription> {
+    call.retry(|call| async move {
+        let request = |_| DescribeClusterRequest {
             include_cluster_authorized_operations: true,
             endpoint_type: BROKERS,
             ..Default::default()
         };
-        match call.request(Target::Any, ask).await {
+        match call.request(Target::Any, request).await {
             Ok(r) => {
                 outcome(r.error_code, r.error_message)?;
                 let brokers = r.brokers.into_iter().map(|b| BrokerMetadata {
@@ -281,8 +281,8 @@ pub(super) async fn describe_cluster(mut call: Call) -> Result<ClusterDescriptio
                 });
                 let mut brokers: Vec<_> = brokers.collect();
                 let mut controller_id = r.controller_id;
-                if unsure(controller_id, brokers.len()) {
-                    let m = call.learn(&[]).await?;
+                if may_be_stale(controller_id, brokers.len()) {
+                    let m = call.refresh_metadata(&[]).await?;
                     (controller_id, brokers) = (m.controller_id, m.brokers);
                 }
                 brokers.sort_by_key(|b| b.id);
@@ -296,7 +296,7 @@ pub(super) async fn describe_cluster(mut call: Call) -> Result<ClusterDescriptio
             // Brokers before DescribeCluster say the same in their metadata, but for the
             // operations.
             Err(e) if e.code == Code::UNSUPPORTED_FEATURE => {
-                let m = call.learn(&[]).await?;
+                let m = call.refresh_metadata(&[]).await?;
                 Ok(ClusterDescription {
                     cluster_id: m.cluster_id.unwrap_or_default(),
                     controller_id: m.controller_id,

@@ -1,10 +1,10 @@
 //! Groups: what their coordinators answer, and the list that all brokers make together.
 
-use super::call::{Call, all_failed, at_once, match_up, outcome, passing, portions};
+use super::call::{AdminCall, all_failed, concurrently, match_results, outcome, is_transient, weighted_chunks};
 use super::{GroupDescription, GroupListing, MemberDescription, Outcomes};
 use crate::assignor::decode_assignment;
 use crate::cluster::{Cluster, Target};
-use crate::offsets::{self, Committer};
+use crate::offset_requests::{self, Committer};
 use crate::types::{BrokerMetadata, OFFSET_INVALID, TopicPartition, TopicPartitionOffset};
 use std::collections::{BTreeMap, HashMap};
 use std::future::Future;
@@ -26,15 +26,15 @@ const WITH_OPERATIONS: i16 = 3;
 const CONSUMER: &str = "consumer";
 
 pub(super) async fn list(
-    mut call: Call,
+    mut call: AdminCall,
     states: Arc<[String]>,
     types: Arc<[String]>,
 ) -> Result<(Vec<GroupListing>, Vec<Error>)> {
-    let brokers = call.one(|call| async move { call.learn(&[]).await.map(|m| m.brokers) }).await?;
-    let asks = brokers.into_iter().map(|b| {
+    let brokers = call.retry(|call| async move { call.refresh_metadata(&[]).await.map(|m| m.brokers) }).await?;
+    let requests = brokers.into_iter().map(|b| {
         let (mut call, states, types) = (call.clone(), states.clone(), types.clone());
         async move {
-            let asked = call.one(|call| {
+            let requested = call.retry(|call| {
                 let request = ListGroupsRequest {
                     states_filter: states.to_vec(),
                     types_filter: types.to_vec(),
@@ -44,7 +44,7 @@ pub(super) async fn list(
                     outcome(r.error_code, None).map(|()| r.groups)
                 }
             });
-            match asked.await {
+            match requested.await {
                 Ok(groups) => groups.into_iter().map(Ok).collect(),
                 Err(e) => {
                     vec![Err(Error::new(e.code, format!("broker {}: {}", b.id, e.message())))]
@@ -53,7 +53,7 @@ pub(super) async fn list(
         }
     });
     let (mut groups, mut errors) = (BTreeMap::new(), Vec::new());
-    for row in at_once(asks).await {
+    for row in concurrently(requests).await {
         match row {
             // A group that moves to another coordinator meanwhile may be told twice.
             Ok(g) => {
@@ -73,13 +73,13 @@ pub(super) async fn list(
 
 /// After an error that another coordinator may not have, it is asked for anew; one that is not in
 /// the metadata comes or goes.
-pub(super) fn of_coordinator(cluster: &Cluster, group: &str, e: Error) -> Error {
+pub(super) fn coordinator_error(cluster: &Cluster, group: &str, e: Error) -> Error {
     let e = if e.code == Code::UNKNOWN_BROKER {
         Error::new(Code::COORDINATOR_NOT_AVAILABLE, e.message())
     } else {
         e
     };
-    if passing(e.code) {
+    if is_transient(e.code) {
         cluster.forget_coordinator(group);
     }
     e
@@ -87,36 +87,36 @@ pub(super) fn of_coordinator(cluster: &Cluster, group: &str, e: Error) -> Error 
 
 /// Asks each group's coordinator until each group has its final outcome.
 async fn by_coordinator<T, F>(
-    call: &mut Call,
+    call: &mut AdminCall,
     groups: &Arc<[String]>,
-    ask: impl Fn(Call, i32, Arc<[String]>, Vec<usize>) -> F + Clone + Send + Sync,
+    request: impl Fn(AdminCall, i32, Arc<[String]>, Vec<usize>) -> F + Clone + Send + Sync,
 ) -> Result<Vec<Result<T>>>
 where
     T: Send + 'static,
     F: Future<Output = Vec<(usize, Result<T>)>> + Send + 'static,
 {
-    call.each(groups.len(), |call, open| {
-        let (groups, ask) = (groups.clone(), ask.clone());
+    call.retry_items(groups.len(), |call, pending| {
+        let (groups, request) = (groups.clone(), request.clone());
         async move {
-            call.know_brokers().await?;
+            call.ensure_brokers().await?;
             let mut rows = Vec::new();
             let mut by_node: BTreeMap<i32, Vec<usize>> = BTreeMap::new();
-            for i in open {
+            for i in pending {
                 match call.coordinator(&groups[i]).await {
                     Ok(node) => by_node.entry(node).or_default().push(i),
                     Err(e) => rows.push((i, Err(e))),
                 }
             }
-            let asks = by_node.into_iter().flat_map(|(node, items)| {
-                let (call, ask, groups) = (call.clone(), ask.clone(), groups.clone());
-                portions(&items, CLIENT_REQUEST_ELEMENTS_MAX, |_| 1)
+            let requests = by_node.into_iter().flat_map(|(node, items)| {
+                let (call, request, groups) = (call.clone(), request.clone(), groups.clone());
+                weighted_chunks(&items, CLIENT_REQUEST_ELEMENTS_MAX, |_| 1)
                     .into_iter()
-                    .map(move |items| ask(call.clone(), node, groups.clone(), items))
+                    .map(move |items| request(call.clone(), node, groups.clone(), items))
             });
-            rows.extend(at_once(asks).await);
+            rows.extend(concurrently(requests).await);
             Ok(rows
                 .into_iter()
-                .map(|(i, row)| (i, row.map_err(|e| of_coordinator(&call.cluster, &groups[i], e))))
+                .map(|(i, row)| (i, row.map_err(|e| coordinator_error(&call.cluster, &groups[i], e))))
                 .collect())
         }
     })
@@ -162,10 +162,10 @@ fn description(g: DescribedGroup, coordinator: &BrokerMetadata) -> Result<GroupD
 }
 
 pub(super) async fn describe(
-    mut call: Call,
+    mut call: AdminCall,
     groups: Arc<[String]>,
 ) -> Result<Outcomes<GroupDescription>> {
-    let told = by_coordinator(&mut call, &groups, |call, node, groups, items| async move {
+    let response = by_coordinator(&mut call, &groups, |call, node, groups, items| async move {
         let make = |version| DescribeGroupsRequest {
             groups: items.iter().map(|&i| groups[i].clone()).collect(),
             include_authorized_operations: version >= WITH_OPERATIONS,
@@ -176,26 +176,26 @@ pub(super) async fn describe(
                     .cluster
                     .broker(node)
                     .unwrap_or(BrokerMetadata { id: node, ..Default::default() });
-                let answers = r
+                let responses = r
                     .groups
                     .into_iter()
                     .map(|g| (g.group_id.clone(), description(g, &coordinator)));
-                match_up(&items, |i| groups[i].clone(), answers)
+                match_results(&items, |i| groups[i].clone(), responses)
             }
             Err(e) => all_failed(&items, &e),
         }
     });
-    let told = told.await?;
-    Ok(groups.iter().cloned().zip(told).collect())
+    let response = response.await?;
+    Ok(groups.iter().cloned().zip(response).collect())
 }
 
-pub(super) async fn delete(mut call: Call, groups: Arc<[String]>) -> Result<Outcomes<()>> {
+pub(super) async fn delete(mut call: AdminCall, groups: Arc<[String]>) -> Result<Outcomes<()>> {
     let gone = by_coordinator(&mut call, &groups, |call, node, groups, items| async move {
         let make = |_| DeleteGroupsRequest {
             groups_names: items.iter().map(|&i| groups[i].clone()).collect(),
         };
         match call.request(Target::Node(node), make).await {
-            Ok(r) => match_up(
+            Ok(r) => match_results(
                 &items,
                 |i| groups[i].clone(),
                 r.results.into_iter().map(|g| (g.group_id, outcome(g.error_code, None))),
@@ -208,7 +208,7 @@ pub(super) async fn delete(mut call: Call, groups: Arc<[String]>) -> Result<Outc
 }
 
 pub(super) async fn offsets(
-    mut call: Call,
+    mut call: AdminCall,
     group: String,
     partitions: Option<Vec<TopicPartition>>,
     require_stable: bool,
@@ -217,13 +217,13 @@ pub(super) async fn offsets(
         return Ok(Vec::new());
     }
     let partitions: Option<Arc<[TopicPartition]>> = partitions.map(Into::into);
-    let told = call.one(|call| {
+    let response = call.retry(|call| {
         let (group, partitions) = (group.clone(), partitions.clone());
         async move {
-            call.know_brokers().await?;
-            let timeout = call.left().min(call.cluster.cfg.request_timeout);
-            let told = call
-                .bounded(offsets::fetch_committed(
+            call.ensure_brokers().await?;
+            let timeout = call.remaining().min(call.cluster.cfg.request_timeout);
+            let response = call
+                .bounded(offset_requests::fetch_committed(
                     &call.cluster,
                     &group,
                     partitions.as_deref(),
@@ -231,51 +231,51 @@ pub(super) async fn offsets(
                     timeout,
                 ))
                 .await;
-            let told = told.map_err(|e| of_coordinator(&call.cluster, &group, e))?;
+            let response = response.map_err(|e| coordinator_error(&call.cluster, &group, e))?;
             // Undecided offsets are waited for: the whole answer is asked for anew, as one picture.
-            match told.iter().find_map(|o| o.error.clone().filter(|e| passing(e.code))) {
-                Some(e) => Err(of_coordinator(&call.cluster, &group, e)),
-                None => Ok(told),
+            match response.iter().find_map(|o| o.error.clone().filter(|e| is_transient(e.code))) {
+                Some(e) => Err(coordinator_error(&call.cluster, &group, e)),
+                None => Ok(response),
             }
         }
     });
-    let mut told = told.await?;
+    let mut response = response.await?;
     Ok(match &partitions {
         None => {
-            told.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
-            told
+            response.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
+            response
         }
-        Some(asked) => {
-            let mut told: HashMap<TopicPartition, TopicPartitionOffset> =
-                told.into_iter().map(|o| (o.tp(), o)).collect();
-            asked
+        Some(requested) => {
+            let mut response: HashMap<TopicPartition, TopicPartitionOffset> =
+                response.into_iter().map(|o| (o.tp(), o)).collect();
+            requested
                 .iter()
-                .map(|tp| told.remove(tp).unwrap_or_else(|| tp.at(OFFSET_INVALID)))
+                .map(|tp| response.remove(tp).unwrap_or_else(|| tp.at(OFFSET_INVALID)))
                 .collect()
         }
     })
 }
 
 pub(super) async fn commit(
-    mut call: Call,
+    mut call: AdminCall,
     group: String,
     offsets: Arc<[TopicPartitionOffset]>,
 ) -> Result<Vec<TopicPartitionOffset>> {
-    let who =
+    let committer =
         Arc::new(Committer { group, generation: -1, member_id: String::new(), instance_id: None });
-    let done = call.each(offsets.len(), |call, open| {
-        let (who, offsets) = (who.clone(), offsets.clone());
+    let done = call.retry_items(offsets.len(), |call, pending| {
+        let (committer, offsets) = (committer.clone(), offsets.clone());
         async move {
-            call.know_brokers().await?;
-            let these: Vec<_> = open.iter().map(|&i| offsets[i].clone()).collect();
-            let timeout = call.left().min(call.cluster.cfg.request_timeout);
-            let told = call.bounded(offsets::commit(&call.cluster, &who, &these, timeout)).await;
-            let told = told.map_err(|e| of_coordinator(&call.cluster, &who.group, e))?;
+            call.ensure_brokers().await?;
+            let these: Vec<_> = pending.iter().map(|&i| offsets[i].clone()).collect();
+            let timeout = call.remaining().min(call.cluster.cfg.request_timeout);
+            let response = call.bounded(offset_requests::commit(&call.cluster, &committer, &these, timeout)).await;
+            let response = response.map_err(|e| coordinator_error(&call.cluster, &committer.group, e))?;
             let row = |o: TopicPartitionOffset| match o.error.clone() {
-                Some(e) => (o.tp(), Err(of_coordinator(&call.cluster, &who.group, e))),
+                Some(e) => (o.tp(), Err(coordinator_error(&call.cluster, &committer.group, e))),
                 None => (o.tp(), Ok(())),
             };
-            Ok(match_up(&open, |i| offsets[i].tp(), told.into_iter().map(row)))
+            Ok(match_results(&pending, |i| offsets[i].tp(), response.into_iter().map(row)))
         }
     });
     let done = done.await?;
@@ -287,18 +287,18 @@ pub(super) async fn commit(
 }
 
 pub(super) async fn delete_offsets(
-    mut call: Call,
+    mut call: AdminCall,
     group: String,
     partitions: Arc<[TopicPartition]>,
 ) -> Result<Vec<TopicPartitionOffset>> {
     let group: Arc<str> = group.into();
     let done =
-        call.each_in_portions(partitions.len(), (CLIENT_REQUEST_ELEMENTS_MAX, |_| 1), |call, open| {
+        call.retry_items_chunked(partitions.len(), (CLIENT_REQUEST_ELEMENTS_MAX, |_| 1), |call, pending| {
             let (group, partitions) = (group.clone(), partitions.clone());
             async move {
-                call.know_brokers().await?;
+                call.ensure_brokers().await?;
                 let mut topics: BTreeMap<&str, Vec<OffsetDeleteRequestPartition>> = BTreeMap::new();
-                for &i in &open {
+                for &i in &pending {
                     let tp = &partitions[i];
                     topics
                         .entry(&tp.topic)
@@ -313,12 +313,12 @@ pub(super) async fn delete_offsets(
                     })
                     .collect();
                 let request = OffsetDeleteRequest { group_id: group.to_string(), topics };
-                let asked = async {
+                let requested = async {
                     let node = call.coordinator(&group).await?;
                     let r = call.request(Target::Node(node), |_| request).await?;
                     outcome(r.error_code, None).map(|()| r.topics)
                 };
-                let topics = asked.await.map_err(|e| of_coordinator(&call.cluster, &group, e))?;
+                let topics = requested.await.map_err(|e| coordinator_error(&call.cluster, &group, e))?;
                 let of_topic = |t: OffsetDeleteResponseTopic| {
                     let rows = t
                         .partitions
@@ -327,8 +327,8 @@ pub(super) async fn delete_offsets(
                     rows.map(|(p, o)| (TopicPartition::new(t.name.as_str(), p), o))
                         .collect::<Vec<_>>()
                 };
-                Ok(match_up(
-                    &open,
+                Ok(match_results(
+                    &pending,
                     |i| partitions[i].clone(),
                     topics.into_iter().flat_map(of_topic),
                 ))

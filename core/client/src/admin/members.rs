@@ -1,8 +1,8 @@
 //! Members of a group that somebody else takes out of it.
 
 use super::call::outcome;
-use super::groups::of_coordinator;
-use super::{Admin, Outcomes, once};
+use super::groups::coordinator_error;
+use super::{Admin, Outcomes, reject_duplicates};
 use crate::cluster::Target;
 use std::time::Duration;
 use wellhead_base::Result;
@@ -18,13 +18,13 @@ impl Admin {
         members: &[&str],
         timeout: Duration,
     ) -> Result<Outcomes<()>> {
-        once("member", members)?;
+        reject_duplicates("member", members)?;
         let group = group.to_owned();
         let members: Vec<String> = members.iter().map(|m| (*m).to_owned()).collect();
         self.run("removing members of a group", timeout, |call| async move {
-            call.know_brokers().await?;
+            call.ensure_brokers().await?;
             let node = call.coordinator(&group).await?;
-            let moved = |e| of_coordinator(&call.cluster, &group, e);
+            let moved = |e| coordinator_error(&call.cluster, &group, e);
             let mut out = Vec::with_capacity(members.len());
             // One by one: old brokers take no more.
             for id in members {
@@ -43,9 +43,9 @@ impl Admin {
                     }
                     request
                 };
-                let answer = call.request(Target::Node(node), make).await.map_err(moved)?;
-                let code = answer.members.first().map_or(answer.error_code, |m| {
-                    if answer.error_code == 0 { m.error_code } else { answer.error_code }
+                let response = call.request(Target::Node(node), make).await.map_err(moved)?;
+                let code = response.members.first().map_or(response.error_code, |m| {
+                    if response.error_code == 0 { m.error_code } else { response.error_code }
                 });
                 out.push((id, outcome(code, None).map_err(moved)));
             }

@@ -1,7 +1,7 @@
 //! What clients may take of each broker in a second.
 
 use super::Admin;
-use super::call::{Call, outcome};
+use super::call::{AdminCall, outcome};
 use crate::cluster::Target;
 use std::time::Duration;
 use wellhead_base::Result;
@@ -32,8 +32,8 @@ impl Admin {
     }
 }
 
-async fn describe(mut call: Call) -> Result<Vec<Quota>> {
-    call.one(|call| async move {
+async fn describe(mut call: AdminCall) -> Result<Vec<Quota>> {
+    call.retry(|call| async move {
         let r = call.request(Target::Any, |_| DescribeClientQuotasRequest::default()).await?;
         outcome(r.error_code, r.error_message)?;
         let of = |e: wellhead_wire::messages::describe_client_quotas_response::EntryData| {
@@ -50,8 +50,8 @@ async fn describe(mut call: Call) -> Result<Vec<Quota>> {
     .await
 }
 
-async fn alter(mut call: Call, quotas: Vec<Quota>) -> Result<Vec<Result<()>>> {
-    call.one(|call| {
+async fn alter(mut call: AdminCall, quotas: Vec<Quota>) -> Result<Vec<Result<()>>> {
+    call.retry(|call| {
         let entry = |q: &Quota| EntryData {
             entity: q
                 .entity
@@ -69,7 +69,7 @@ async fn alter(mut call: Call, quotas: Vec<Quota>) -> Result<Vec<Result<()>>> {
         };
         let entries = quotas.iter().map(entry).collect();
         async move {
-            call.know_brokers().await?;
+            call.ensure_brokers().await?;
             let r = call
                 .request(Target::Controller, |_| AlterClientQuotasRequest {
                     entries,

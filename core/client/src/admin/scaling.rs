@@ -2,8 +2,8 @@
 //! travel as the configs of a broker resource named `wellhead`.
 
 use super::Admin;
-use super::call::{Call, outcome};
-use super::moves::describe_quorum;
+use super::call::{AdminCall, outcome};
+use super::reassignments::describe_quorum;
 use crate::cluster::Target;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
@@ -33,7 +33,7 @@ impl Admin {
     /// Kafka's controllers, or one that is not fully upgraded.
     pub fn wanted_state(&self, timeout: Duration) -> Result<Option<WantedState>> {
         let described = self.run("describing the wanted state", timeout, |mut call| async move {
-            call.one(|call| async move {
+            call.retry(|call| async move {
                 let request = |_| DescribeConfigsRequest {
                     resources: vec![DescribeConfigsResource {
                         resource_type: RESOURCE_TYPE,
@@ -65,7 +65,7 @@ impl Admin {
     /// replicas to other nodes; [`Self::unregister_broker`] ends the state.
     pub fn set_decommissioning(&self, node: i32, on: bool, timeout: Duration) -> Result<()> {
         self.run("decommissioning a node", timeout, move |mut call| async move {
-            call.one(|call| async move {
+            call.retry(|call| async move {
                 let request = |_| IncrementalAlterConfigsRequest {
                     resources: vec![AlterConfigsResource {
                         resource_type: RESOURCE_TYPE,
@@ -108,7 +108,7 @@ impl WantedState {
 }
 
 /// The quorum's leader. Metadata from an Apache Kafka broker names a random broker as controller.
-async fn controller(call: &Call) -> Result<Target> {
+async fn controller(call: &AdminCall) -> Result<Target> {
     let leader = describe_quorum(call).await?.leader_id;
     Ok(call.cluster.broker(leader).map_or(Target::Any, |_| Target::Node(leader)))
 }

@@ -4,8 +4,8 @@
 //! Kinds, operations and permissions are Kafka's numbers, as they are on the wire: a broker may
 //! know more of them than this client.
 
-use super::call::{Call, match_up, outcome};
-use super::{Admin, Outcomes, once};
+use super::call::{AdminCall, match_results, outcome};
+use super::{Admin, Outcomes, reject_duplicates};
 use crate::cluster::Target;
 use crate::types::TopicPartition;
 use std::collections::BTreeMap;
@@ -127,7 +127,7 @@ impl Admin {
         users: Option<&[&str]>,
         timeout: Duration,
     ) -> Result<Outcomes<Vec<ScramCredential>>> {
-        once("user", users.unwrap_or_default())?;
+        reject_duplicates("user", users.unwrap_or_default())?;
         let users: Option<Vec<String>> = users.map(|u| u.iter().map(|u| (*u).to_owned()).collect());
         self.run("describing credentials", timeout, |call| describe_scram(call, users))
     }
@@ -167,13 +167,13 @@ impl Admin {
         partitions: Option<&[TopicPartition]>,
         timeout: Duration,
     ) -> Result<Vec<(TopicPartition, Result<()>)>> {
-        once("partition", partitions.unwrap_or_default())?;
+        reject_duplicates("partition", partitions.unwrap_or_default())?;
         let partitions = partitions.map(<[_]>::to_vec);
         self.run("electing leaders", timeout, move |call| elect(call, unclean, partitions))
     }
 }
 
-async fn create(mut call: Call, acls: Arc<[Acl]>) -> Result<Vec<Result<()>>> {
+async fn create(mut call: AdminCall, acls: Arc<[Acl]>) -> Result<Vec<Result<()>>> {
     let creation = |a: &Acl| AclCreation {
         resource_type: a.resource_type,
         resource_name: a.name.clone(),
@@ -183,15 +183,15 @@ async fn create(mut call: Call, acls: Arc<[Acl]>) -> Result<Vec<Result<()>>> {
         operation: a.operation,
         permission_type: a.permission,
     };
-    call.each(acls.len(), |call, open| {
-        let creations = open.iter().map(|&i| creation(&acls[i])).collect();
+    call.retry_items(acls.len(), |call, pending| {
+        let creations = pending.iter().map(|&i| creation(&acls[i])).collect();
         async move {
-            call.know_brokers().await?;
+            call.ensure_brokers().await?;
             let r = call.request(Target::Controller, |_| CreateAclsRequest { creations }).await?;
-            Ok(match_up(
-                &open,
+            Ok(match_results(
+                &pending,
                 |i| i,
-                open.iter()
+                pending.iter()
                     .copied()
                     .zip(r.results.into_iter().map(|r| outcome(r.error_code, r.error_message))),
             ))
@@ -200,11 +200,11 @@ async fn create(mut call: Call, acls: Arc<[Acl]>) -> Result<Vec<Result<()>>> {
     .await
 }
 
-async fn describe(mut call: Call, filter: AclFilter) -> Result<Vec<Acl>> {
-    call.one(|call| {
+async fn describe(mut call: AdminCall, filter: AclFilter) -> Result<Vec<Acl>> {
+    call.retry(|call| {
         let f = filter.clone();
         async move {
-            let ask = |_| DescribeAclsRequest {
+            let request = |_| DescribeAclsRequest {
                 resource_type_filter: f.resource_type,
                 resource_name_filter: f.name,
                 pattern_type_filter: f.pattern,
@@ -213,7 +213,7 @@ async fn describe(mut call: Call, filter: AclFilter) -> Result<Vec<Acl>> {
                 operation: f.operation,
                 permission_type: f.permission,
             };
-            let r = call.request(Target::Any, ask).await?;
+            let r = call.request(Target::Any, request).await?;
             outcome(r.error_code, r.error_message)?;
             let mut acls = Vec::new();
             for of in r.resources {
@@ -233,7 +233,7 @@ async fn describe(mut call: Call, filter: AclFilter) -> Result<Vec<Acl>> {
     .await
 }
 
-async fn delete(mut call: Call, filters: Arc<[AclFilter]>) -> Result<Vec<DeletedAcls>> {
+async fn delete(mut call: AdminCall, filters: Arc<[AclFilter]>) -> Result<Vec<DeletedAcls>> {
     let filter = |f: &AclFilter| DeleteAclsFilter {
         resource_type_filter: f.resource_type,
         resource_name_filter: f.name.clone(),
@@ -244,10 +244,10 @@ async fn delete(mut call: Call, filters: Arc<[AclFilter]>) -> Result<Vec<Deleted
         permission_type: f.permission,
     };
     let done = call
-        .each(filters.len(), |call, open| {
-            let filters = open.iter().map(|&i| filter(&filters[i])).collect();
+        .retry_items(filters.len(), |call, pending| {
+            let filters = pending.iter().map(|&i| filter(&filters[i])).collect();
             async move {
-                call.know_brokers().await?;
+                call.ensure_brokers().await?;
                 let r = call.request(Target::Controller, |_| DeleteAclsRequest { filters }).await?;
                 let row =
                     |r: wellhead_wire::messages::delete_acls_response::DeleteAclsFilterResult| {
@@ -269,10 +269,10 @@ async fn delete(mut call: Call, filters: Arc<[AclFilter]>) -> Result<Vec<Deleted
                         }
                         Ok(row)
                     };
-                Ok(match_up(
-                    &open,
+                Ok(match_results(
+                    &pending,
                     |i| i,
-                    open.iter().copied().zip(r.filter_results.into_iter().map(row)),
+                    pending.iter().copied().zip(r.filter_results.into_iter().map(row)),
                 ))
             }
         })
@@ -284,42 +284,42 @@ async fn delete(mut call: Call, filters: Arc<[AclFilter]>) -> Result<Vec<Deleted
 }
 
 async fn describe_scram(
-    mut call: Call,
+    mut call: AdminCall,
     users: Option<Vec<String>>,
 ) -> Result<Outcomes<Vec<ScramCredential>>> {
-    call.one(|call| {
+    call.retry(|call| {
         let users =
             users.as_ref().map(|u| u.iter().map(|name| UserName { name: name.clone() }).collect());
         async move {
-            call.know_brokers().await?;
+            call.ensure_brokers().await?;
             let r = call
                 .request(Target::Controller, |_| DescribeUserScramCredentialsRequest { users })
                 .await?;
             outcome(r.error_code, r.error_message)?;
-            let told = r.results.into_iter().map(|u| {
+            let response = r.results.into_iter().map(|u| {
                 let all = u
                     .credential_infos
                     .into_iter()
                     .map(|c| ScramCredential { mechanism: c.mechanism, iterations: c.iterations });
                 (u.user, outcome(u.error_code, u.error_message).map(|()| all.collect()))
             });
-            Ok(told.collect())
+            Ok(response.collect())
         }
     })
     .await
 }
 
 async fn alter_scram(
-    mut call: Call,
+    mut call: AdminCall,
     changes: Arc<[(String, ScramChange)]>,
 ) -> Result<Outcomes<()>> {
-    call.one(|call| {
-        let mut ask = AlterUserScramCredentialsRequest::default();
+    call.retry(|call| {
+        let mut request = AlterUserScramCredentialsRequest::default();
         for (name, change) in changes.iter() {
             let name = name.clone();
             match change {
                 ScramChange::Set { credential: c, salt, salted } => {
-                    ask.upsertions.push(ScramCredentialUpsertion {
+                    request.upsertions.push(ScramCredentialUpsertion {
                         name,
                         mechanism: c.mechanism,
                         iterations: c.iterations,
@@ -328,13 +328,13 @@ async fn alter_scram(
                     });
                 }
                 ScramChange::Delete { mechanism } => {
-                    ask.deletions.push(ScramCredentialDeletion { name, mechanism: *mechanism });
+                    request.deletions.push(ScramCredentialDeletion { name, mechanism: *mechanism });
                 }
             }
         }
         async move {
-            call.know_brokers().await?;
-            let r = call.request(Target::Controller, |_| ask).await?;
+            call.ensure_brokers().await?;
+            let r = call.request(Target::Controller, |_| request).await?;
             Ok(r.results
                 .into_iter()
                 .map(|u| (u.user, outcome(u.error_code, u.error_message)))
@@ -346,14 +346,14 @@ async fn alter_scram(
 
 /// ElectLeaders knows kinds of elections from this version on; before, each is that of preferred
 /// leaders.
-const KINDS: i16 = 1;
+const WITH_ELECTION_TYPE: i16 = 1;
 
 async fn elect(
-    mut call: Call,
+    mut call: AdminCall,
     unclean: bool,
     partitions: Option<Vec<TopicPartition>>,
 ) -> Result<Vec<(TopicPartition, Result<()>)>> {
-    call.one(|call| {
+    call.retry(|call| {
         let by_topic = partitions.as_ref().map(|all| {
             let mut topics: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
             for p in all {
@@ -365,11 +365,11 @@ async fn elect(
                 .collect::<Vec<_>>()
         });
         async move {
-            call.know_brokers().await?;
+            call.ensure_brokers().await?;
             let mut too_old = false;
-            let timeout_ms = call.left_ms();
-            let ask = |version| {
-                too_old = unclean && version < KINDS;
+            let timeout_ms = call.remaining_ms();
+            let request = |version| {
+                too_old = unclean && version < WITH_ELECTION_TYPE;
                 // Nobody is elected where the broker would misunderstand what is asked.
                 let topic_partitions = if too_old { Some(Vec::new()) } else { by_topic };
                 ElectLeadersRequest {
@@ -378,7 +378,7 @@ async fn elect(
                     timeout_ms,
                 }
             };
-            let r = call.request(Target::Controller, ask).await?;
+            let r = call.request(Target::Controller, request).await?;
             if too_old {
                 return Err(Error::new(
                     Code::UNSUPPORTED_FEATURE,

@@ -3,7 +3,7 @@
 
 mod groups;
 mod old_brokers;
-mod portions;
+mod chunking;
 mod quotas;
 mod security;
 
@@ -124,7 +124,7 @@ fn fleet(
                         let mut r = Reader::new(&frame);
                         let h = RequestHeader::decode(&mut r).unwrap();
                         let body = frame.slice(r.position()..);
-                        let said = {
+                        let message = {
                             let mut map = map.lock();
                             match h.api_key {
                                 18 => Some(served(&map, &h)),
@@ -133,7 +133,7 @@ fn fleet(
                                 _ => handler(&mut map, node, &h, &body),
                             }
                         };
-                        if let Some(a) = said
+                        if let Some(a) = message
                             && end.responses.send(a).await.is_err()
                         {
                             return;
@@ -169,9 +169,9 @@ fn served(map: &Map, h: &RequestHeader) -> Frame {
 }
 
 fn metadata(map: &mut Map, names: &[String], h: &RequestHeader, body: &Bytes) -> Frame {
-    let ask = MetadataRequest::decode(&mut Reader::new(body), h.api_version).unwrap();
-    assert!(!ask.allow_auto_topic_creation, "an admin makes no topic by asking for it");
-    let topics = ask.topics.unwrap_or_default();
+    let request = MetadataRequest::decode(&mut Reader::new(body), h.api_version).unwrap();
+    assert!(!request.allow_auto_topic_creation, "an admin makes no topic by asking for it");
+    let topics = request.topics.unwrap_or_default();
     map.metadata_asks += usize::from(!topics.is_empty());
     let leaderless = map.metadata_asks <= map.leaderless;
     let topics = topics.into_iter().map(|t| {
@@ -211,10 +211,10 @@ fn metadata(map: &mut Map, names: &[String], h: &RequestHeader, body: &Bytes) ->
 }
 
 fn coordinators(map: &mut Map, names: &[String], h: &RequestHeader, body: &Bytes) -> Frame {
-    let ask = FindCoordinatorRequest::decode(&mut Reader::new(body), h.api_version).unwrap();
+    let request = FindCoordinatorRequest::decode(&mut Reader::new(body), h.api_version).unwrap();
     map.coordinator_asks += 1;
     let host = &names[map.coordinator as usize - 1];
-    let found = ask.coordinator_keys.into_iter().map(|key| Coordinator {
+    let found = request.coordinator_keys.into_iter().map(|key| Coordinator {
         key,
         node_id: map.coordinator,
         host: host.clone(),
@@ -234,20 +234,20 @@ fn script<R: Request + Send + 'static>(
     size: i32,
     reply: impl Fn(&mut Map, usize, i32, &R) -> Option<R::Response> + Send + Sync + 'static,
 ) -> Script<R> {
-    let asked: Arc<Mutex<Vec<(i32, R)>>> = Arc::default();
-    let log = asked.clone();
+    let requested: Arc<Mutex<Vec<(i32, R)>>> = Arc::default();
+    let log = requested.clone();
     let fleet = fleet(size, move |map, node, h, body| {
         if h.api_key != R::API_KEY {
             return None;
         }
         let request = R::decode(&mut Reader::new(body), h.api_version).unwrap();
         let mut log = log.lock();
-        let said = reply(map, log.len(), node, &request);
+        let message = reply(map, log.len(), node, &request);
         log.push((node, request));
-        said.map(|r| answer(h, &r))
+        message.map(|r| answer(h, &r))
     });
-    let admin = Admin::over(cluster(&fleet.first), "tests");
-    Script { fleet, admin, asked }
+    let admin = Admin::with_cluster(cluster(&fleet.first), "tests");
+    Script { fleet, admin, asked: requested }
 }
 impl<R: Clone> Script<R> {
     fn asked(&self) -> Vec<(i32, R)> {
@@ -328,12 +328,12 @@ fn created_topics_have_their_own_outcomes_and_only_open_ones_are_asked_for_again
         told(&rows),
         ["late: ok", "there: TOPIC_ALREADY_EXISTS Topic 'there' already exists.", "given: ok"]
     );
-    let asked = s.asked();
+    let requested = s.asked();
     assert_eq!(
-        asked.iter().map(|(node, r)| (*node, r.topics.len())).collect::<Vec<_>>(),
+        requested.iter().map(|(node, r)| (*node, r.topics.len())).collect::<Vec<_>>(),
         [(1, 3), (2, 1)]
     );
-    let (late, given) = (&asked[0].1.topics[0], &asked[0].1.topics[2]);
+    let (late, given) = (&requested[0].1.topics[0], &requested[0].1.topics[2]);
     assert_eq!((late.num_partitions, late.replication_factor, late.assignments.len()), (3, 1, 0));
     assert_eq!((given.num_partitions, given.replication_factor), (-1, -1));
     assert_eq!(
@@ -344,10 +344,10 @@ fn created_topics_have_their_own_outcomes_and_only_open_ones_are_asked_for_again
         (given.configs[0].name.as_str(), given.configs[0].value.as_deref()),
         ("retention.ms", Some("7"))
     );
-    let (_, first) = &asked[0];
+    let (_, first) = &requested[0];
     let sent = Duration::from_millis(first.timeout_ms as u64);
     assert!(!first.validate_only && sent > LONG && sent <= NEVER, "{first:?}");
-    assert_eq!(asked[1].1.topics[0].name, "late");
+    assert_eq!(requested[1].1.topics[0].name, "late");
 }
 
 #[test]
@@ -463,10 +463,10 @@ fn records_are_deleted_at_their_leaders_and_a_moved_leader_is_followed() {
             (9, OFFSET_INVALID, unknown)
         ]
     );
-    let asked = s.asked();
-    assert_eq!(asked.iter().map(|a| a.0).collect::<Vec<_>>(), [1, 2]);
+    let requested = s.asked();
+    assert_eq!(requested.iter().map(|a| a.0).collect::<Vec<_>>(), [1, 2]);
     let offsets: Vec<_> =
-        asked[1].1.topics[0].partitions.iter().map(|p| (p.partition_index, p.offset)).collect();
+        requested[1].1.topics[0].partitions.iter().map(|p| (p.partition_index, p.offset)).collect();
     assert_eq!(offsets, [(2, 7), (0, -1)]);
     assert_eq!(
         s.admin.delete_records(&[tp("t", 0).at(OFFSET_INVALID)], LONG).unwrap_err().code,
@@ -519,7 +519,7 @@ fn offsets_are_listed_at_the_leaders() {
 #[test]
 fn topics_are_described_in_the_order_asked_for() {
     let f = fleet(1, |_, _, _, _| None);
-    let a = Admin::over(cluster(&f.first), "tests");
+    let a = Admin::with_cluster(cluster(&f.first), "tests");
     let t = a.describe_topics(&["t", "missing", "a", "t"], LONG).unwrap();
     assert_eq!(
         t.iter().map(|t| (&*t.name, t.partitions.len())).collect::<Vec<_>>(),
@@ -635,11 +635,11 @@ fn configs_are_altered_where_they_live() {
         told(&s.admin.alter_configs(&changes, LONG, true).unwrap()),
         ["Broker 2: ok", "Topic t: INVALID_CONFIG Unknown config bad"]
     );
-    let asked = s.asked();
+    let requested = s.asked();
     assert!(
-        asked.len() == 2 && asked.iter().all(|(_, r)| r.validate_only && r.resources.len() == 1)
+        requested.len() == 2 && requested.iter().all(|(_, r)| r.validate_only && r.resources.len() == 1)
     );
-    let of_broker = asked.iter().find(|(_, r)| r.resources[0].resource_type == 4).unwrap();
+    let of_broker = requested.iter().find(|(_, r)| r.resources[0].resource_type == 4).unwrap();
     assert_eq!((of_broker.0, of_broker.1.resources[0].configs[0].value.as_deref()), (2, Some("1")));
 
     let s = script::<IncrementalAlterConfigsRequest>(1, |_, n, _, r| {
@@ -674,9 +674,9 @@ fn configs_are_altered_where_they_live() {
         ),
         ["Topic t: ok"]
     );
-    let asked = s.asked();
-    let configs = &asked[1].1.resources[0].configs;
-    assert_eq!(asked.len(), 2);
+    let requested = s.asked();
+    let configs = &requested[1].1.resources[0].configs;
+    assert_eq!(requested.len(), 2);
     assert_eq!((configs[0].config_operation, configs[0].value.as_deref()), (1, None));
     assert_eq!((configs[1].config_operation, configs[1].value.as_deref()), (2, Some("x")));
 }
@@ -709,7 +709,7 @@ fn the_cluster_is_described_by_old_brokers_too() {
 
     let f = fleet(2, |_, _, _, _| None);
     f.map.lock().lacking = Some(DescribeClusterRequest::API_KEY);
-    let d = Admin::over(cluster(&f.first), "tests").describe_cluster(LONG).unwrap();
+    let d = Admin::with_cluster(cluster(&f.first), "tests").describe_cluster(LONG).unwrap();
     assert_eq!(
         (d.cluster_id.as_str(), d.controller_id, d.brokers.len(), d.authorized_operations),
         ("c", 1, 2, i32::MIN)
@@ -721,7 +721,7 @@ fn the_cluster_is_described_by_old_brokers_too() {
 #[test]
 fn what_is_open_at_the_end_is_timed_out_with_what_was_waited_for() {
     // Nobody there.
-    let a = Admin::over(cluster("embedded:nobody-is-here-either"), "tests");
+    let a = Admin::with_cluster(cluster("embedded:nobody-is-here-either"), "tests");
     let e = a.create_topics(&[new_topic("a")], SHORT, false).unwrap_err();
     assert!(
         e.code == Code::TIMED_OUT
@@ -789,7 +789,7 @@ fn an_answer_that_cannot_be_read_spoils_only_itself() {
             .collect();
         Some(answer(h, &DeleteGroupsResponse { results, ..Default::default() }))
     });
-    let a = Admin::over(cluster(&f.first), "tests");
+    let a = Admin::with_cluster(cluster(&f.first), "tests");
     // What cannot be read is not repeated by itself, and does not spoil what comes after.
     assert_eq!(
         told(&a.delete_groups(&["g"], LONG).unwrap())[0].split(' ').nth(1),

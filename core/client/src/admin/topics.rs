@@ -1,9 +1,9 @@
 //! Topics, partitions, records: what the controller and the leaders of partitions answer.
 
-use super::call::{Call, all_failed, at_once, match_up, outcome, portions};
+use super::call::{AdminCall, all_failed, concurrently, match_results, outcome, weighted_chunks};
 use super::{ListedOffset, NewTopic, OffsetSpec, Outcomes};
 use crate::cluster::Target;
-use crate::offsets;
+use crate::offset_requests;
 use crate::types::{
     OFFSET_END, OFFSET_INVALID, TopicMetadata, TopicPartition, TopicPartitionOffset,
 };
@@ -72,40 +72,40 @@ fn total(t: &NewTopic) -> Option<usize> {
 }
 
 pub(super) async fn create(
-    mut call: Call,
+    mut call: AdminCall,
     topics: Arc<[NewTopic]>,
     validate_only: bool,
 ) -> Result<Outcomes<()>> {
     let records =
         |i: usize| 1 + topics[i].configs.len() + total(&topics[i]).unwrap_or(PARTITIONS_GUESSED);
-    let mut made = call
-        .each_in_portions(
+    let mut created = call
+        .retry_items_chunked(
             topics.len(),
             (METADATA_RECORDS_PER_REQUEST_MAX, records),
-            |call, open| {
+            |call, pending| {
                 let topics = topics.clone();
                 async move {
-                    call.know_brokers().await?;
+                    call.ensure_brokers().await?;
                     let make = |_| CreateTopicsRequest {
-                        topics: open.iter().map(|&i| creatable(&topics[i])).collect(),
-                        timeout_ms: call.left_ms(),
+                        topics: pending.iter().map(|&i| creatable(&topics[i])).collect(),
+                        timeout_ms: call.remaining_ms(),
                         validate_only,
                     };
                     let r = call.request(Target::Controller, make).await?;
-                    let answers = r.topics.into_iter().map(|t| {
+                    let responses = r.topics.into_iter().map(|t| {
                         (t.name, outcome(t.error_code, t.error_message).map(|()| t.num_partitions))
                     });
-                    Ok(match_up(&open, |i| topics[i].name.clone(), answers))
+                    Ok(match_results(&pending, |i| topics[i].name.clone(), responses))
                 }
             },
         )
         .await?;
     if !validate_only {
-        for (t, made) in topics.iter().zip(&mut made) {
+        for (t, created) in topics.iter().zip(&mut created) {
             let (first, Some(total)) = (first_partitions(t), total(t)) else { continue };
-            if total > first && made.is_ok() {
+            if total > first && created.is_ok() {
                 let grown = grow(&mut call, &t.name, first, total, &t.assignment).await;
-                *made = grown.map(|()| total as i32).map_err(|(have, e)| {
+                *created = grown.map(|()| total as i32).map_err(|(have, e)| {
                     Error::new(
                         e.code,
                         format!(
@@ -117,24 +117,24 @@ pub(super) async fn create(
                 });
             }
         }
-        let count = |t: &NewTopic, told: i32| {
+        let count = |t: &NewTopic, response: i32| {
             // Older brokers do not tell how many partitions there are; then it is what was asked
             // for, or at least one.
-            if told > 0 { told as usize } else { total(t).unwrap_or(1).max(1) }
+            if response > 0 { response as usize } else { total(t).unwrap_or(1).max(1) }
         };
         let new = topics
             .iter()
-            .zip(&made)
+            .zip(&created)
             .filter_map(|(t, m)| Some((t.name.clone(), count(t, *m.as_ref().ok()?))));
         wait_for_leaders(&mut call, new.collect()).await;
     }
-    Ok(topics.iter().map(|t| t.name.clone()).zip(made.into_iter().map(|m| m.map(|_| ()))).collect())
+    Ok(topics.iter().map(|t| t.name.clone()).zip(created.into_iter().map(|m| m.map(|_| ()))).collect())
 }
 
 /// Adds partitions from `have` to `total`, as many at once as a request may make. `replicas` are
 /// those of all partitions, or none. An error comes with the number that there is.
 async fn grow(
-    call: &mut Call,
+    call: &mut AdminCall,
     name: &str,
     mut have: usize,
     total: usize,
@@ -150,12 +150,12 @@ async fn grow(
         let assignments = (!replicas.is_empty()).then(|| new.collect());
         let topic =
             CreatePartitionsTopic { name: name.to_owned(), count: next as i32, assignments };
-        let done = call.one(|call| {
+        let done = call.retry(|call| {
             let topic = topic.clone();
             async move {
                 let make = |_| CreatePartitionsRequest {
                     topics: vec![topic],
-                    timeout_ms: call.left_ms(),
+                    timeout_ms: call.remaining_ms(),
                     validate_only: false,
                 };
                 let r = call.request(Target::Controller, make).await?;
@@ -174,13 +174,13 @@ async fn grow(
 
 /// Waits until the metadata shows that many partitions of each topic, all with leaders, or until
 /// the call's time is up.
-async fn wait_for_leaders(call: &mut Call, mut missing: Vec<(String, usize)>) {
-    call.calm();
+async fn wait_for_leaders(call: &mut AdminCall, mut missing: Vec<(String, usize)>) {
+    call.reset_backoff();
     while !missing.is_empty() {
         let names: Vec<&str> = missing.iter().map(|m| m.0.as_str()).collect();
-        if let Ok(told) = call.learn(&names).await {
+        if let Ok(response) = call.refresh_metadata(&names).await {
             let topics: HashMap<&str, &TopicMetadata> =
-                told.topics.iter().map(|t| (&*t.name, t)).collect();
+                response.topics.iter().map(|t| (&*t.name, t)).collect();
             let shown = |name: &str, count: usize| {
                 let t = topics.get(name);
                 t.is_some_and(|t| {
@@ -190,23 +190,23 @@ async fn wait_for_leaders(call: &mut Call, mut missing: Vec<(String, usize)>) {
             };
             missing.retain(|(name, count)| !shown(name, *count));
         }
-        if !missing.is_empty() && call.again(Error::code(Code::LEADER_NOT_AVAILABLE)).await.is_err()
+        if !missing.is_empty() && call.back_off(Error::code(Code::LEADER_NOT_AVAILABLE)).await.is_err()
         {
             return;
         }
     }
 }
 
-pub(super) async fn delete(mut call: Call, topics: Arc<[String]>) -> Result<Outcomes<()>> {
+pub(super) async fn delete(mut call: AdminCall, topics: Arc<[String]>) -> Result<Outcomes<()>> {
     let gone = call
-        .each_in_portions(topics.len(), (METADATA_RECORDS_PER_REQUEST_MAX, |_| 1), |call, open| {
+        .retry_items_chunked(topics.len(), (METADATA_RECORDS_PER_REQUEST_MAX, |_| 1), |call, pending| {
             let topics = topics.clone();
             async move {
-                call.know_brokers().await?;
-                let names = || open.iter().map(|&i| topics[i].clone());
+                call.ensure_brokers().await?;
+                let names = || pending.iter().map(|&i| topics[i].clone());
                 let make = |version| {
                     let mut r =
-                        DeleteTopicsRequest { timeout_ms: call.left_ms(), ..Default::default() };
+                        DeleteTopicsRequest { timeout_ms: call.remaining_ms(), ..Default::default() };
                     if version >= DELETE_BY_STATE {
                         r.topics = names()
                             .map(|name| DeleteTopicState {
@@ -220,11 +220,11 @@ pub(super) async fn delete(mut call: Call, topics: Arc<[String]>) -> Result<Outc
                     r
                 };
                 let r = call.request(Target::Controller, make).await?;
-                let answers = r
+                let responses = r
                     .responses
                     .into_iter()
                     .filter_map(|t| Some((t.name?, outcome(t.error_code, t.error_message))));
-                Ok(match_up(&open, |i| topics[i].clone(), answers))
+                Ok(match_results(&pending, |i| topics[i].clone(), responses))
             }
         })
         .await?;
@@ -235,7 +235,7 @@ pub(super) async fn delete(mut call: Call, topics: Arc<[String]>) -> Result<Outc
 type MorePartitions = (String, i32, Vec<Vec<i32>>);
 
 pub(super) async fn add_partitions(
-    mut call: Call,
+    mut call: AdminCall,
     topics: Arc<[MorePartitions]>,
     validate_only: bool,
 ) -> Result<Outcomes<()>> {
@@ -244,11 +244,11 @@ pub(super) async fn add_partitions(
     let (small, large): (Vec<usize>, Vec<usize>) = (0..topics.len())
         .partition(|&i| validate_only || topics[i].1 <= METADATA_RECORDS_PER_REQUEST_MAX as i32);
     let weight = |at: usize| topics[small[at]].1.max(1) as usize;
-    let made = call
-        .each_in_portions(small.len(), (METADATA_RECORDS_PER_REQUEST_MAX, weight), |call, open| {
+    let created = call
+        .retry_items_chunked(small.len(), (METADATA_RECORDS_PER_REQUEST_MAX, weight), |call, pending| {
             let (topics, small) = (topics.clone(), small.clone());
             async move {
-                call.know_brokers().await?;
+                call.ensure_brokers().await?;
                 let topic = |at: usize| {
                     let (name, count, replicas) = &topics[small[at]];
                     let assignments = replicas
@@ -262,39 +262,39 @@ pub(super) async fn add_partitions(
                     }
                 };
                 let make = |_| CreatePartitionsRequest {
-                    topics: open.iter().map(|&at| topic(at)).collect(),
-                    timeout_ms: call.left_ms(),
+                    topics: pending.iter().map(|&at| topic(at)).collect(),
+                    timeout_ms: call.remaining_ms(),
                     validate_only,
                 };
                 let r = call.request(Target::Controller, make).await?;
-                let answers =
+                let responses =
                     r.results.into_iter().map(|t| (t.name, outcome(t.error_code, t.error_message)));
-                Ok(match_up(&open, |at| topics[small[at]].0.clone(), answers))
+                Ok(match_results(&pending, |at| topics[small[at]].0.clone(), responses))
             }
         })
         .await?;
-    let mut made: HashMap<usize, Result<()>> = small.into_iter().zip(made).collect();
+    let mut created: HashMap<usize, Result<()>> = small.into_iter().zip(created).collect();
     for i in large {
-        made.insert(i, add_many(&mut call, &topics[i]).await);
+        created.insert(i, add_many(&mut call, &topics[i]).await);
     }
     if !validate_only {
         let new = topics
             .iter()
             .enumerate()
-            .filter(|(i, _)| made[i].is_ok())
+            .filter(|(i, _)| created[i].is_ok())
             .map(|(_, t)| (t.0.clone(), t.1.max(1) as usize));
         wait_for_leaders(&mut call, new.collect()).await;
     }
     Ok(topics
         .iter()
         .enumerate()
-        .filter_map(|(i, t)| Some((t.0.clone(), made.remove(&i)?)))
+        .filter_map(|(i, t)| Some((t.0.clone(), created.remove(&i)?)))
         .collect())
 }
 
-async fn add_many(call: &mut Call, (name, total, replicas): &MorePartitions) -> Result<()> {
-    let told = call.one(|call| async move { call.learn(&[name.as_str()]).await }).await?;
-    let have = told.topics.iter().find(|t| *t.name == **name).map_or(0, |t| t.partitions.len());
+async fn add_many(call: &mut AdminCall, (name, total, replicas): &MorePartitions) -> Result<()> {
+    let response = call.retry(|call| async move { call.refresh_metadata(&[name.as_str()]).await }).await?;
+    let have = response.topics.iter().find(|t| *t.name == **name).map_or(0, |t| t.partitions.len());
     let total = *total as usize;
     if have == 0 || have >= total {
         // Its error is the broker's to tell.
@@ -318,18 +318,18 @@ async fn add_many(call: &mut Call, (name, total, replicas): &MorePartitions) -> 
     })
 }
 
-pub(super) async fn describe(mut call: Call, topics: Arc<[String]>) -> Result<Vec<TopicMetadata>> {
+pub(super) async fn describe(mut call: AdminCall, topics: Arc<[String]>) -> Result<Vec<TopicMetadata>> {
     if topics.is_empty() {
         return Ok(Vec::new());
     }
-    let told = call
-        .one(|call| {
+    let response = call
+        .retry(|call| {
             let mut names: Vec<String> = topics.to_vec();
             names.sort();
             names.dedup();
             async move {
                 let names: Vec<&str> = names.iter().map(String::as_str).collect();
-                call.learn(&names).await
+                call.refresh_metadata(&names).await
             }
         })
         .await?;
@@ -340,10 +340,10 @@ pub(super) async fn describe(mut call: Call, topics: Arc<[String]>) -> Result<Ve
         partitions: Vec::new(),
         error: Some(Error::code(Code::UNKNOWN_TOPIC_OR_PART)),
     };
-    let told: HashMap<&str, &TopicMetadata> = told.topics.iter().map(|t| (&*t.name, t)).collect();
+    let response: HashMap<&str, &TopicMetadata> = response.topics.iter().map(|t| (&*t.name, t)).collect();
     Ok(topics
         .iter()
-        .map(|n| told.get(n.as_str()).map_or_else(|| left_out(n), |t| (*t).clone()))
+        .map(|n| response.get(n.as_str()).map_or_else(|| left_out(n), |t| (*t).clone()))
         .collect())
 }
 
@@ -351,32 +351,32 @@ pub(super) async fn describe(mut call: Call, topics: Arc<[String]>) -> Result<Ve
 const WITH_OPERATIONS: i16 = 8;
 
 pub(super) async fn operations(
-    mut call: Call,
+    mut call: AdminCall,
     topics: Arc<[String]>,
 ) -> Result<Vec<(String, i32)>> {
     if topics.is_empty() {
         return Ok(Vec::new());
     }
-    let told = call
-        .one(|call| {
+    let response = call
+        .retry(|call| {
             let topics = topics.clone();
             async move {
                 let topic = |name: &String| MetadataRequestTopic {
                     name: Some(name.clone()),
                     ..MetadataRequestTopic::default()
                 };
-                let ask = |version: i16| MetadataRequest {
+                let request = |version: i16| MetadataRequest {
                     topics: Some(topics.iter().map(topic).collect()),
                     // Older ones cannot be told.
                     allow_auto_topic_creation: version < 4,
                     include_topic_authorized_operations: version >= WITH_OPERATIONS,
                     ..MetadataRequest::default()
                 };
-                call.request(Target::Any, ask).await
+                call.request(Target::Any, request).await
             }
         })
         .await?;
-    let of: HashMap<String, i32> = told
+    let of: HashMap<String, i32> = response
         .topics
         .into_iter()
         .filter_map(|t| Some((t.name?, t.topic_authorized_operations)))
@@ -385,7 +385,7 @@ pub(super) async fn operations(
 }
 
 /// The leader of a partition as the metadata has it, which was just asked for.
-fn leader(call: &Call, topic: &str, partition: i32) -> Result<i32> {
+fn leader(call: &AdminCall, topic: &str, partition: i32) -> Result<i32> {
     match call.cluster.with_cache(|c| c.leader(topic, partition)) {
         Some(p) if p.leader >= 0 => Ok(p.leader),
         Some(_) => Err(Error::new(
@@ -402,7 +402,7 @@ fn leader(call: &Call, topic: &str, partition: i32) -> Result<i32> {
 }
 
 /// A broker that is no longer in the metadata may come back, or another becomes leader.
-fn of_leader(e: Error) -> Error {
+fn leader_error(e: Error) -> Error {
     if e.code == Code::UNKNOWN_BROKER {
         Error::new(Code::LEADER_NOT_AVAILABLE, e.message())
     } else {
@@ -411,7 +411,7 @@ fn of_leader(e: Error) -> Error {
 }
 
 pub(super) async fn delete_records(
-    mut call: Call,
+    mut call: AdminCall,
     before: Arc<[TopicPartitionOffset]>,
 ) -> Result<Vec<TopicPartitionOffset>> {
     // Everything: up to the high watermark, which is -1 in this request.
@@ -423,28 +423,28 @@ pub(super) async fn delete_records(
         )));
     }
     let firsts = call
-        .each(before.len(), |call, open| {
+        .retry_items(before.len(), |call, pending| {
             let before = before.clone();
             async move {
-                let mut names: Vec<&str> = open.iter().map(|&i| &*before[i].topic).collect();
+                let mut names: Vec<&str> = pending.iter().map(|&i| &*before[i].topic).collect();
                 names.sort_unstable();
                 names.dedup();
-                call.learn(&names).await?;
+                call.refresh_metadata(&names).await?;
                 let mut rows = Vec::new();
                 let mut by_leader: BTreeMap<i32, Vec<usize>> = BTreeMap::new();
-                for i in open {
+                for i in pending {
                     match leader(&call, &before[i].topic, before[i].partition) {
                         Ok(node) => by_leader.entry(node).or_default().push(i),
                         Err(e) => rows.push((i, Err(e))),
                     }
                 }
-                let asks = by_leader.into_iter().flat_map(|(node, items)| {
+                let requests = by_leader.into_iter().flat_map(|(node, items)| {
                     let (call, before) = (call.clone(), before.clone());
-                    portions(&items, CLIENT_REQUEST_ELEMENTS_MAX, |_| 1)
+                    weighted_chunks(&items, CLIENT_REQUEST_ELEMENTS_MAX, |_| 1)
                         .into_iter()
                         .map(move |items| delete_at(call.clone(), node, before.clone(), items))
                 });
-                rows.extend(at_once(asks).await);
+                rows.extend(concurrently(requests).await);
                 Ok(rows)
             }
         })
@@ -460,7 +460,7 @@ pub(super) async fn delete_records(
 }
 
 async fn delete_at(
-    call: Call,
+    call: AdminCall,
     node: i32,
     before: Arc<[TopicPartitionOffset]>,
     items: Vec<usize>,
@@ -477,7 +477,7 @@ async fn delete_at(
         .into_iter()
         .map(|(name, partitions)| DeleteRecordsTopic { name: name.to_owned(), partitions })
         .collect();
-    let request = DeleteRecordsRequest { topics, timeout_ms: call.left_ms() };
+    let request = DeleteRecordsRequest { topics, timeout_ms: call.remaining_ms() };
     match call.request(Target::Node(node), |_| request).await {
         Ok(r) => {
             let of_topic = |name: &str, p: &DeleteRecordsPartitionResult| {
@@ -486,50 +486,50 @@ async fn delete_at(
                     outcome(p.error_code, None).map(|()| p.low_watermark),
                 )
             };
-            let answers =
+            let responses =
                 r.topics.iter().flat_map(|t| t.partitions.iter().map(|p| of_topic(&t.name, p)));
-            match_up(&items, |i| (before[i].topic.to_string(), before[i].partition), answers)
+            match_results(&items, |i| (before[i].topic.to_string(), before[i].partition), responses)
         }
-        Err(e) => all_failed(&items, &of_leader(e)),
+        Err(e) => all_failed(&items, &leader_error(e)),
     }
 }
 
 fn timestamp(spec: OffsetSpec) -> i64 {
     match spec {
-        OffsetSpec::Earliest => offsets::EARLIEST,
-        OffsetSpec::Latest => offsets::LATEST,
-        OffsetSpec::MaxTimestamp => offsets::MAX_TIMESTAMP,
-        OffsetSpec::EarliestLocal => offsets::EARLIEST_LOCAL,
-        OffsetSpec::LatestTiered => offsets::LATEST_TIERED,
+        OffsetSpec::Earliest => offset_requests::EARLIEST,
+        OffsetSpec::Latest => offset_requests::LATEST,
+        OffsetSpec::MaxTimestamp => offset_requests::MAX_TIMESTAMP,
+        OffsetSpec::EarliestLocal => offset_requests::EARLIEST_LOCAL,
+        OffsetSpec::LatestTiered => offset_requests::LATEST_TIERED,
         OffsetSpec::Timestamp(ms) => ms,
     }
 }
 
 pub(super) async fn list_offsets(
-    mut call: Call,
+    mut call: AdminCall,
     specs: Arc<[(TopicPartition, OffsetSpec)]>,
     read_committed: bool,
 ) -> Result<Vec<(TopicPartition, Result<ListedOffset>)>> {
     let listed = call
-        .each(specs.len(), |call, open| {
+        .retry_items(specs.len(), |call, pending| {
             let specs = specs.clone();
             async move {
-                let mut names: Vec<&str> = open.iter().map(|&i| &*specs[i].0.topic).collect();
+                let mut names: Vec<&str> = pending.iter().map(|&i| &*specs[i].0.topic).collect();
                 names.sort_unstable();
                 names.dedup();
-                call.learn(&names).await?;
-                let asked: Vec<_> =
-                    open.iter().map(|&i| (specs[i].0.clone(), timestamp(specs[i].1))).collect();
-                let timeout = call.left().min(call.cluster.cfg.request_timeout);
+                call.refresh_metadata(&names).await?;
+                let requested: Vec<_> =
+                    pending.iter().map(|&i| (specs[i].0.clone(), timestamp(specs[i].1))).collect();
+                let timeout = call.remaining().min(call.cluster.cfg.request_timeout);
                 let rows = call
-                    .bounded(offsets::list(&call.cluster, &asked, read_committed, timeout))
+                    .bounded(offset_requests::list(&call.cluster, &requested, read_committed, timeout))
                     .await?;
-                let answers = rows.into_iter().map(|(tp, listed)| (tp, listed.map_err(of_leader)));
-                Ok(match_up(&open, |i| specs[i].0.clone(), answers))
+                let responses = rows.into_iter().map(|(tp, listed)| (tp, listed.map_err(leader_error)));
+                Ok(match_results(&pending, |i| specs[i].0.clone(), responses))
             }
         })
         .await?;
-    let public = |l: offsets::Listed| ListedOffset {
+    let public = |l: offset_requests::Listed| ListedOffset {
         offset: l.offset,
         timestamp: l.timestamp,
         leader_epoch: l.leader_epoch,

@@ -48,7 +48,7 @@ impl AsyncAdmin {
     /// As [`Admin::delete_topics`].
     pub async fn delete_topics(&self, topics: &[&str], timeout: Duration) -> Result<Outcomes<()>> {
         let topics = owned(topics);
-        self.call(move |a| a.delete_topics(&lent(&topics), timeout)).await
+        self.call(move |a| a.delete_topics(&borrowed(&topics), timeout)).await
     }
     /// As [`Admin::create_partitions`].
     pub async fn create_partitions(
@@ -90,7 +90,7 @@ impl AsyncAdmin {
         timeout: Duration,
     ) -> Result<Vec<TopicMetadata>> {
         let topics = owned(topics);
-        self.call(move |a| a.describe_topics(&lent(&topics), timeout)).await
+        self.call(move |a| a.describe_topics(&borrowed(&topics), timeout)).await
     }
     /// As [`Admin::topic_operations`].
     pub async fn topic_operations(
@@ -99,7 +99,7 @@ impl AsyncAdmin {
         timeout: Duration,
     ) -> Result<Vec<(String, i32)>> {
         let topics = owned(topics);
-        self.call(move |a| a.topic_operations(&lent(&topics), timeout)).await
+        self.call(move |a| a.topic_operations(&borrowed(&topics), timeout)).await
     }
     /// As [`Admin::describe_cluster`].
     pub async fn describe_cluster(&self, timeout: Duration) -> Result<ClusterDescription> {
@@ -143,7 +143,7 @@ impl AsyncAdmin {
     ) -> Result<(Vec<GroupListing>, Vec<Error>)> {
         let states = owned(states);
         let types = owned(types);
-        self.call(move |a| a.list_groups(&lent(&states), &lent(&types), timeout)).await
+        self.call(move |a| a.list_groups(&borrowed(&states), &borrowed(&types), timeout)).await
     }
     /// As [`Admin::describe_groups`].
     pub async fn describe_groups(
@@ -152,12 +152,12 @@ impl AsyncAdmin {
         timeout: Duration,
     ) -> Result<Outcomes<GroupDescription>> {
         let groups = owned(groups);
-        self.call(move |a| a.describe_groups(&lent(&groups), timeout)).await
+        self.call(move |a| a.describe_groups(&borrowed(&groups), timeout)).await
     }
     /// As [`Admin::delete_groups`].
     pub async fn delete_groups(&self, groups: &[&str], timeout: Duration) -> Result<Outcomes<()>> {
         let groups = owned(groups);
-        self.call(move |a| a.delete_groups(&lent(&groups), timeout)).await
+        self.call(move |a| a.delete_groups(&borrowed(&groups), timeout)).await
     }
     /// As [`Admin::list_group_offsets`].
     pub async fn list_group_offsets(
@@ -215,7 +215,7 @@ impl AsyncAdmin {
     ) -> Result<Outcomes<()>> {
         let group = group.to_owned();
         let members = owned(members);
-        self.call(move |a| a.remove_members(&group, &lent(&members), timeout)).await
+        self.call(move |a| a.remove_members(&group, &borrowed(&members), timeout)).await
     }
     /// As [`Admin::reassign`].
     pub async fn reassign(
@@ -298,7 +298,7 @@ impl AsyncAdmin {
         timeout: Duration,
     ) -> Result<Outcomes<Vec<ScramCredential>>> {
         let users = users.map(owned);
-        self.call(move |a| a.describe_scram(users.as_deref().map(lent).as_deref(), timeout)).await
+        self.call(move |a| a.describe_scram(users.as_deref().map(borrowed).as_deref(), timeout)).await
     }
     /// As [`Admin::alter_scram`].
     pub async fn alter_scram(
@@ -338,6 +338,6 @@ impl AsyncAdmin {
 fn owned(names: &[&str]) -> Vec<String> {
     names.iter().map(|name| (*name).to_owned()).collect()
 }
-fn lent(names: &[String]) -> Vec<&str> {
+fn borrowed(names: &[String]) -> Vec<&str> {
     names.iter().map(String::as_str).collect()
 }

@@ -17,7 +17,7 @@ pub(crate) struct TopicInfo {
     pub error: Code,
     /// By number, without gaps.
     pub partitions: Vec<PartitionInfo>,
-    pub told_ms: i64,
+    pub updated_ms: i64,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PartitionInfo {
@@ -51,7 +51,7 @@ impl MetadataCache {
         Some(Address::Tcp { host: host.to_owned(), port })
     }
 
-    pub fn learn_brokers(
+    pub fn update_brokers(
         &mut self,
         from: &Address,
         brokers: &[BrokerMetadata],
@@ -78,21 +78,21 @@ impl MetadataCache {
     }
 
     /// As `learn_brokers`, of a broker that may be behind: whom it does not know stays.
-    pub fn learn_brokers_unsure(
+    pub fn merge_stale_brokers(
         &mut self,
         from: &Address,
         brokers: &[BrokerMetadata],
         cluster_id: Option<String>,
     ) {
         let mut known = std::mem::take(&mut self.brokers);
-        self.learn_brokers(from, brokers, -1, cluster_id);
+        self.update_brokers(from, brokers, -1, cluster_id);
         known.retain(|id, _| !self.brokers.contains_key(id));
         let room = CLUSTER_BROKERS_MAX.saturating_sub(self.brokers.len());
         self.brokers.extend(known.into_iter().take(room));
     }
 
     /// A broker named outside of metadata, as a coordinator is.
-    pub fn learn_node(&mut self, from: &Address, id: i32, host: &str, port: i32) {
+    pub fn add_node(&mut self, from: &Address, id: i32, host: &str, port: i32) {
         if id >= 0
             && !self.brokers.contains_key(&id)
             && let Some(a) = Self::address_of(from, host, port, false)
@@ -104,14 +104,14 @@ impl MetadataCache {
 
     /// `asked`: the topics asked for; what of them is not in the answer is forgotten. None: all
     /// were asked for.
-    pub fn learn_topics(&mut self, asked: Option<&[&str]>, told: &[TopicMetadata], now_ms: i64) {
+    pub fn update_topics(&mut self, requested: Option<&[&str]>, response: &[TopicMetadata], now_ms: i64) {
         self.version += 1;
-        if asked.is_none() {
+        if requested.is_none() {
             // A consumer with a pattern comes here each second, with every topic of the cluster.
-            let names: HashSet<&str> = told.iter().map(|t| &*t.name).collect();
+            let names: HashSet<&str> = response.iter().map(|t| &*t.name).collect();
             self.topics.retain(|name, _| names.contains(&**name));
         }
-        for t in told {
+        for t in response {
             let before = self.topics.get(&t.name).filter(|b| b.id == t.id).cloned();
             let mut partitions = Vec::with_capacity(t.partitions.len());
             for p in &t.partitions {
@@ -141,24 +141,24 @@ impl MetadataCache {
                 self.ids.insert(t.id, t.name.clone());
             }
             let info =
-                TopicInfo { name: t.name.clone(), id: t.id, error, partitions, told_ms: now_ms };
+                TopicInfo { name: t.name.clone(), id: t.id, error, partitions, updated_ms: now_ms };
             self.topics.insert(t.name.clone(), Arc::new(info));
         }
     }
 
     /// As `learn_topics`, of a broker that may be behind: what it says against a topic that is
     /// known does not count.
-    pub fn learn_unsure(&mut self, told: &[TopicMetadata], now_ms: i64) {
+    pub fn merge_stale_topics(&mut self, response: &[TopicMetadata], now_ms: i64) {
         let agrees = |t: &&TopicMetadata| {
             let known = self.topics.get(&t.name).filter(|known| known.error.is_ok());
             known.is_none_or(|known| t.error.is_none() && t.id == known.id)
         };
-        let told: Vec<TopicMetadata> = told.iter().filter(agrees).cloned().collect();
-        self.learn_topics(Some(&[]), &told, now_ms);
+        let response: Vec<TopicMetadata> = response.iter().filter(agrees).cloned().collect();
+        self.update_topics(Some(&[]), &response, now_ms);
     }
 
     /// A leader told by an answer to produce or fetch (KIP-951). Gives whether it was news.
-    pub fn learn_leader(&mut self, topic: &str, partition: i32, leader: i32, epoch: i32) -> bool {
+    pub fn update_leader(&mut self, topic: &str, partition: i32, leader: i32, epoch: i32) -> bool {
         let Some(info) = self.topics.get(topic) else { return false };
         let Some(p) = usize::try_from(partition).ok().and_then(|i| info.partitions.get(i)) else {
             return false;

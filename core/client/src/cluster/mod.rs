@@ -12,24 +12,24 @@
 //! - An answer that is `unsure` takes no broker or topic away, and replaces no topic.
 
 mod cache;
-mod figures;
-mod identity;
-mod link;
-mod reach;
-mod turns;
+mod statistics;
+mod cluster_id;
+mod connection;
+mod pool;
+mod rotation;
 
 pub(crate) use cache::{MetadataCache, PartitionInfo, TopicInfo};
-pub(crate) use link::Link;
+pub(crate) use connection::BrokerConnection;
 #[cfg(test)]
-pub(crate) use link::Versions;
-pub(crate) use reach::SILENCE;
+pub(crate) use connection::BrokerApiVersions;
+pub(crate) use pool::UNRESPONSIVE_AFTER;
 
 use crate::config::{Backoff, ClusterConfig};
-use crate::login::Token;
-use crate::stats::Counters;
+use crate::security::Token;
+use crate::stats::BrokerCounters;
 use crate::types::{BrokerMetadata, Metadata, PartitionMetadata, TopicMetadata};
 use parking_lot::Mutex;
-use reach::Reach;
+use pool::ConnectionPool;
 use std::collections::HashMap;
 use std::future::Future;
 use std::pin::Pin;
@@ -59,17 +59,17 @@ pub(crate) enum Target {
 }
 
 /// After so long without an answer of a coordinator the others are asked whether it still is one.
-const COORDINATOR_SILENCE: Duration = Duration::from_secs(3);
+const COORDINATOR_RECHECK_INTERVAL: Duration = Duration::from_secs(3);
 
 /// Requests that may keep a connection waiting have one of their own, so that none waits behind
 /// another: a broker may answer the requests of one connection one after the other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum Class {
+pub(crate) enum RequestClass {
     Control,
     Produce,
     Fetch,
     /// Fetches that must not wait behind a fetch that waits for data.
-    FetchAside,
+    ImmediateFetch,
     /// Heartbeat, OffsetCommit, OffsetFetch, LeaveGroup.
     Group,
     /// JoinGroup and SyncGroup, which wait for other members: commits and the goodbye must not wait
@@ -80,15 +80,15 @@ pub(crate) enum Class {
 pub(crate) const NO_BOOTSTRAP: &str = "bootstrap.servers is not set: no broker to begin with";
 
 /// A boxed future.
-pub(crate) type Work<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+pub(crate) type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 pub(crate) struct Cluster {
     pub cfg: ClusterConfig,
     pub handle: Handle,
     pub clock: Arc<dyn Clock>,
     cache: Mutex<MetadataCache>,
-    reach: Reach,
-    counters: Mutex<HashMap<Address, Arc<Counters>>>,
+    pool: ConnectionPool,
+    counters: Mutex<HashMap<Address, Arc<BrokerCounters>>>,
     coordinators: Mutex<HashMap<String, i32>>,
     /// The id of the other cluster that was last warned about.
     foreign_cluster: Mutex<Option<String>>,
@@ -96,9 +96,9 @@ pub(crate) struct Cluster {
     /// Counts changes of the cache.
     changed: watch::Sender<u64>,
     closed: watch::Sender<bool>,
-    born: ForkGeneration,
+    fork_generation: ForkGeneration,
     /// Whom its tasks speak for.
-    pub speaker: Speaker,
+    pub log_context: Speaker,
 }
 
 impl Cluster {
@@ -110,22 +110,22 @@ impl Cluster {
             handle,
             clock: Arc::new(SystemClock::default()),
             cache: Mutex::default(),
-            reach: Reach::default(),
+            pool: ConnectionPool::default(),
             counters: Mutex::default(),
             coordinators: Mutex::default(),
             foreign_cluster: Mutex::default(),
             correlation: AtomicI32::new(0),
             changed: watch::channel(0).0,
             closed: watch::channel(false).0,
-            born: ForkGeneration::current(),
-            speaker: Speaker::new(),
+            fork_generation: ForkGeneration::current(),
+            log_context: Speaker::new(),
         }))
     }
 
     /// Fails in a child of a fork: the tasks of this client run in the parent alone. Costs next to
     /// nothing.
-    pub fn here(&self) -> Result<()> {
-        Ok(wellhead_net::born_here(self.born)?)
+    pub fn check_not_forked(&self) -> Result<()> {
+        Ok(wellhead_net::born_here(self.fork_generation)?)
     }
 
     /// Runs a task of this client; what it has to say is said in the client's name.
@@ -133,7 +133,7 @@ impl Cluster {
         &self,
         work: impl Future<Output = T> + Send + 'static,
     ) -> JoinHandle<T> {
-        self.handle.spawn(self.speaker.scope(work))
+        self.handle.spawn(self.log_context.scope(work))
     }
 
     /// Runs `work` on the runtime and blocks this thread for its end, which is an error `TIMED_OUT`
@@ -145,7 +145,7 @@ impl Cluster {
         timeout: Duration,
         work: impl Future<Output = Result<T>> + Send + 'static,
     ) -> Result<T> {
-        self.here()?;
+        self.check_not_forked()?;
         let (tx, rx) = std::sync::mpsc::sync_channel(1);
         let mut closed = self.closed.subscribe();
         self.spawn(async move {
@@ -167,18 +167,18 @@ impl Cluster {
 
     /// Runs a call that blocks on a thread made for that, so that who awaits it holds none. It goes
     /// on when nobody awaits it any more.
-    pub async fn aside<T: Send + 'static>(
+    pub async fn spawn_blocking<T: Send + 'static>(
         &self,
         call: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T> {
-        self.here()?;
+        self.check_not_forked()?;
         wellhead_net::runtime::aside_on(&self.handle, call).await
     }
 
     /// Closes every connection; what is under way fails with TRANSPORT.
     pub fn close(&self) {
         self.closed.send_replace(true);
-        self.reach.close();
+        self.pool.close();
     }
 
     pub fn is_closed(&self) -> bool {
@@ -212,13 +212,13 @@ impl Cluster {
     pub async fn call<R: Request>(
         &self,
         target: Target,
-        class: Class,
+        class: RequestClass,
         timeout: Duration,
         request: &R,
     ) -> Result<R::Response> {
-        let link = self.link(target, class).await?;
-        let version = link.versions.newest::<R>(i16::MAX)?;
-        self.call_on(&link, version, timeout, request).await.map(|(_, r)| r)
+        let connection = self.connection(target, class).await?;
+        let version = connection.versions.newest::<R>(i16::MAX)?;
+        self.call_on(&connection, version, timeout, request).await.map(|(_, r)| r)
     }
 
     /// As `call`, for requests whose fields depend on the version, which is at most `version_max`.
@@ -226,14 +226,14 @@ impl Cluster {
     pub async fn call_with<R: Request>(
         &self,
         target: Target,
-        class: Class,
+        class: RequestClass,
         timeout: Duration,
         version_max: i16,
         make: impl FnOnce(i16) -> R,
     ) -> Result<(i16, R::Response)> {
-        let link = self.link(target, class).await?;
-        let version = link.versions.newest::<R>(version_max)?;
-        self.call_on(&link, version, timeout, &make(version)).await
+        let connection = self.connection(target, class).await?;
+        let version = connection.versions.newest::<R>(version_max)?;
+        self.call_on(&connection, version, timeout, &make(version)).await
     }
 
     /// Asks any broker what all of them know, in one attempt. Who keeps silent is not waited for
@@ -242,32 +242,32 @@ impl Cluster {
         &self,
         timeout: Duration,
         make: impl Fn(i16) -> R + Sync,
-    ) -> Result<(Arc<Link>, R::Response)> {
+    ) -> Result<(Arc<BrokerConnection>, R::Response)> {
         let make = &make;
-        let ask = |link: Arc<Link>| async move {
-            let version = link.versions.newest::<R>(i16::MAX)?;
-            let (_, response) = self.call_on(&link, version, timeout, &make(version)).await?;
-            Ok::<_, Error>((link, response))
+        let request = |connection: Arc<BrokerConnection>| async move {
+            let version = connection.versions.newest::<R>(i16::MAX)?;
+            let (_, response) = self.call_on(&connection, version, timeout, &make(version)).await?;
+            Ok::<_, Error>((connection, response))
         };
-        let first = self.link(Target::Any, Class::Control).await?;
-        let mut asked = vec![first.address.clone()];
-        let mut waits = vec![Box::pin(ask(first))];
+        let first = self.connection(Target::Any, RequestClass::Control).await?;
+        let mut requested = vec![first.address.clone()];
+        let mut waits = vec![Box::pin(request(first))];
         let mut others = true;
         loop {
             tokio::select! {
-                (i, outcome) = reach::first_of(&mut waits) => {
+                (i, outcome) = pool::first_of(&mut waits) => {
                     drop(waits.swap_remove(i));
-                    if let Ok((link, _)) = &outcome {
-                        self.reach.answers(&link.address);
+                    if let Ok((connection, _)) = &outcome {
+                        self.pool.mark_responsive(&connection.address);
                     }
                     if outcome.is_ok() || waits.is_empty() {
                         return outcome;
                     }
                 }
-                next = self.link_beside(&asked), if others => match next {
-                    Some(link) => {
-                        asked.push(link.address.clone());
-                        waits.push(Box::pin(ask(link)));
+                next = self.hedge_connection(&requested), if others => match next {
+                    Some(connection) => {
+                        requested.push(connection.address.clone());
+                        waits.push(Box::pin(request(connection)));
                     }
                     None => others = false,
                 }
@@ -278,7 +278,7 @@ impl Cluster {
     /// As `call`, on a connection and in a version already chosen.
     pub async fn call_on<R: Request>(
         &self,
-        link: &Link,
+        connection: &BrokerConnection,
         version: i16,
         timeout: Duration,
         request: &R,
@@ -287,24 +287,24 @@ impl Cluster {
         let frame =
             wellhead_wire::headers::encode_request(request, version, id, Some(&self.cfg.client_id))
                 .map_err(|e| Error::new(Code::UNSUPPORTED_FEATURE, format!("{}: {e}", R::NAME)))?;
-        link.calm().await;
-        let bytes = link.answer(timeout, link.call(vec![frame])).await?;
+        connection.wait_unthrottled().await;
+        let bytes = connection.await_response(timeout, connection.call(vec![frame])).await?;
         let (_, response) = wellhead_wire::headers::decode_response::<R::Response>(&bytes, version)
-            .map_err(|e| link.broken(R::NAME, &e))?;
-        link.throttled(R::API_KEY, version, response.throttle_ms());
+            .map_err(|e| connection.decode_failed(R::NAME, &e))?;
+        connection.throttled(R::API_KEY, version, response.throttle_ms());
         Ok((version, response))
     }
 
     /// Ends, with what is to be said, when the cluster goes on without this broker. For who waits
     /// for its answer: one that stands still or is cut off closes no connection.
-    pub fn given_up(&self, node: i32) -> Work<'_, Error> {
+    pub fn broker_departed(&self, node: i32) -> BoxFuture<'_, Error> {
         Box::pin(async move {
             loop {
-                tokio::time::sleep(SILENCE).await;
-                let told = self.metadata_once(Some(&[]), false, self.cfg.request_timeout).await;
-                if told.is_ok() && self.broker(node).is_none() {
-                    let why = format!("broker {node} gave no answer, and has left the cluster");
-                    return Error::new(Code::TRANSPORT, why);
+                tokio::time::sleep(UNRESPONSIVE_AFTER).await;
+                let response = self.metadata_once(Some(&[]), false, self.cfg.request_timeout).await;
+                if response.is_ok() && self.broker(node).is_none() {
+                    let reason = format!("broker {node} gave no answer, and has left the cluster");
+                    return Error::new(Code::TRANSPORT, reason);
                 }
             }
         })
@@ -345,11 +345,11 @@ impl Cluster {
                     let pause = self.cfg.retry_backoff.after(failures) as i64;
                     // A user who was just made may not be known everywhere yet, and a broker that
                     // starts may end a handshake. What such an error asks for it names.
-                    let stranger = match e.code {
+                    let misconfigured = match e.code {
                         Code::AUTHENTICATION => failures > 1,
                         _ => failures > 3 && e.message().contains("security.protocol"),
                     };
-                    if stranger
+                    if misconfigured
                         || matches!(e.code, Code::INVALID_ARG | Code::UNSUPPORTED_FEATURE)
                         || self.now_ms() + pause >= deadline
                         || self.is_closed()
@@ -375,12 +375,12 @@ impl Cluster {
 
     /// A question that no broker was reached for in time fails as it does with librdkafka: the way
     /// to the brokers is what is wrong.
-    pub fn out_of_reach(&self, e: Error) -> Error {
-        let reached = e.code != Code::TIMED_OUT || !self.reach.standing().is_empty();
+    pub fn map_unreachable(&self, e: Error) -> Error {
+        let reached = e.code != Code::TIMED_OUT || !self.pool.connected_addresses().is_empty();
         if reached { e } else { Error::new(Code::TRANSPORT, "no broker has answered in time") }
     }
 
-    fn counters(&self, address: &Address) -> Arc<Counters> {
+    fn counters(&self, address: &Address) -> Arc<BrokerCounters> {
         self.counters.lock().entry(address.clone()).or_default().clone()
     }
 
@@ -392,17 +392,17 @@ impl Cluster {
         timeout: Duration,
     ) -> Result<Metadata> {
         let Some(names) = topics.filter(|names| names.len() > CLIENT_REQUEST_ELEMENTS_MAX) else {
-            return self.metadata_portion(topics, create, timeout).await;
+            return self.metadata_chunk(topics, create, timeout).await;
         };
-        let mut portions = names.chunks(CLIENT_REQUEST_ELEMENTS_MAX);
-        let mut all = self.metadata_portion(portions.next(), create, timeout).await?;
-        for portion in portions {
-            let next = self.metadata_portion(Some(portion), create, timeout).await?;
+        let mut chunks = names.chunks(CLIENT_REQUEST_ELEMENTS_MAX);
+        let mut all = self.metadata_chunk(chunks.next(), create, timeout).await?;
+        for chunk in chunks {
+            let next = self.metadata_chunk(Some(chunk), create, timeout).await?;
             all.topics.extend(next.topics);
         }
         Ok(all)
     }
-    async fn metadata_portion(
+    async fn metadata_chunk(
         &self,
         topics: Option<&[&str]>,
         create: bool,
@@ -424,33 +424,33 @@ impl Cluster {
             ..Default::default()
         };
         let (began_ms, timeout) = (self.now_ms(), timeout.min(self.cfg.request_timeout));
-        let (link, response) = self.call_any(timeout, request).await?;
+        let (connection, response) = self.call_any(timeout, request).await?;
         if response.brokers.len() > CLUSTER_BROKERS_MAX {
             let message = format!(
                 "{}: a cluster of {} brokers; at most {CLUSTER_BROKERS_MAX} are believed",
-                link.address,
+                connection.address,
                 response.brokers.len()
             );
             return Err(Error::new(Code::BAD_MSG, message));
         }
-        let own = self.replace_foreign_metadata(&link, &response, request);
-        let (link, response) = own.await.unwrap_or((link, response));
+        let own = self.replace_foreign_metadata(&connection, &response, request);
+        let (connection, response) = own.await.unwrap_or((connection, response));
         let taken = Duration::from_millis((self.now_ms() - began_ms).max(0) as u64);
-        let other = self.second_opinion(&link, &response, timeout.saturating_sub(taken), request);
-        let (link, response) = other.await.unwrap_or((link, response));
-        Ok(self.learn(&link, topics, response))
+        let other = self.replace_stale_metadata(&connection, &response, timeout.saturating_sub(taken), request);
+        let (connection, response) = other.await.unwrap_or((connection, response));
+        Ok(self.apply_metadata(&connection, topics, response))
     }
 
     /// Where `first` is `unsure`: the answer of another broker that is not, if one comes soon
     /// enough for `first` to be given within `left` otherwise.
-    async fn second_opinion(
+    async fn replace_stale_metadata(
         &self,
-        from: &Link,
+        from: &BrokerConnection,
         first: &MetadataResponse,
         left: Duration,
         make: impl Fn(i16) -> MetadataRequest + Sync,
-    ) -> Option<(Arc<Link>, MetadataResponse)> {
-        if !unsure(first.controller_id, first.brokers.len()) {
+    ) -> Option<(Arc<BrokerConnection>, MetadataResponse)> {
+        if !may_be_stale(first.controller_id, first.brokers.len()) {
             return None;
         }
         let named = first.brokers.iter();
@@ -458,19 +458,19 @@ impl Cluster {
             .filter_map(|b| MetadataCache::address_of(&from.address, &b.host, b.port, false))
             .filter(|address| *address != from.address);
         let make = &make;
-        let ask = |link: Arc<Link>| async move {
-            let version = link.versions.newest::<MetadataRequest>(i16::MAX).ok()?;
+        let request = |connection: Arc<BrokerConnection>| async move {
+            let version = connection.versions.newest::<MetadataRequest>(i16::MAX).ok()?;
             let timeout = self.cfg.request_timeout;
-            let (_, r) = self.call_on(&link, version, timeout, &make(version)).await.ok()?;
+            let (_, r) = self.call_on(&connection, version, timeout, &make(version)).await.ok()?;
             let sure = r.controller_id >= 0 && r.cluster_id == first.cluster_id;
-            (sure && r.brokers.len() <= CLUSTER_BROKERS_MAX).then_some((link, r))
+            (sure && r.brokers.len() <= CLUSTER_BROKERS_MAX).then_some((connection, r))
         };
-        let found = self.first_among(others.collect(), ask);
-        tokio::time::timeout(SILENCE.min(left / 2), found).await.ok()?
+        let found = self.first_among(others.collect(), request);
+        tokio::time::timeout(UNRESPONSIVE_AFTER.min(left / 2), found).await.ok()?
     }
 
     /// Takes an answer into the cache.
-    fn learn(&self, link: &Link, asked: Option<&[&str]>, r: MetadataResponse) -> Metadata {
+    fn apply_metadata(&self, connection: &BrokerConnection, requested: Option<&[&str]>, r: MetadataResponse) -> Metadata {
         let brokers: Vec<BrokerMetadata> = r
             .brokers
             .into_iter()
@@ -502,27 +502,27 @@ impl Cluster {
                 })
             })
             .collect();
-        let unsure = unsure(r.controller_id, brokers.len());
+        let stale = may_be_stale(r.controller_id, brokers.len());
         let (changed, new) = {
             let mut cache = self.cache.lock();
             let before = cache.addresses();
-            if unsure {
-                cache.learn_brokers_unsure(&link.address, &brokers, r.cluster_id.clone());
-                cache.learn_unsure(&topics, self.now_ms());
+            if stale {
+                cache.merge_stale_brokers(&connection.address, &brokers, r.cluster_id.clone());
+                cache.merge_stale_topics(&topics, self.now_ms());
             } else {
-                cache.learn_brokers(&link.address, &brokers, r.controller_id, r.cluster_id.clone());
-                cache.learn_topics(asked, &topics, self.now_ms());
+                cache.update_brokers(&connection.address, &brokers, r.controller_id, r.cluster_id.clone());
+                cache.update_topics(requested, &topics, self.now_ms());
             }
             (
                 cache.version,
                 cache.addresses().into_iter().filter(|a| !before.contains(a)).collect::<Vec<_>>(),
             )
         };
-        self.reach.named(&new);
+        self.pool.clear_backoff(&new);
         self.changed.send_replace(changed);
         let me = brokers
             .iter()
-            .find(|b| self.cache.lock().address(b.id).as_ref() == Some(&link.address))
+            .find(|b| self.cache.lock().address(b.id).as_ref() == Some(&connection.address))
             .cloned()
             .unwrap_or_default();
         Metadata {
@@ -535,15 +535,15 @@ impl Cluster {
     }
 
     /// A leader that an answer named; gives whether it was news.
-    pub fn learn_leader(&self, topic: &str, partition: i32, leader: i32, epoch: i32) -> bool {
+    pub fn update_leader(&self, topic: &str, partition: i32, leader: i32, epoch: i32) -> bool {
         let mut cache = self.cache.lock();
-        let news = cache.learn_leader(topic, partition, leader, epoch);
+        let changed = cache.update_leader(topic, partition, leader, epoch);
         let version = cache.version;
         drop(cache);
-        if news {
+        if changed {
             self.changed.send_replace(version);
         }
-        news
+        changed
     }
 
     // --- coordinators ---
@@ -572,7 +572,7 @@ impl Cluster {
                 FindCoordinatorRequest { key: group.to_owned(), key_type: 0, ..Default::default() }
             }
         };
-        let (link, r) = self.call_any(timeout.min(self.cfg.request_timeout), request).await?;
+        let (connection, r) = self.call_any(timeout.min(self.cfg.request_timeout), request).await?;
         let (error, message, node, host, port) = match r.coordinators.into_iter().next() {
             Some(c) => (c.error_code, c.error_message, c.node_id, c.host, c.port),
             None => (r.error_code, r.error_message, r.node_id, r.host, r.port),
@@ -583,13 +583,13 @@ impl Cluster {
                 None => Error::code(Code(error)),
             });
         }
-        self.cache.lock().learn_node(&link.address, node, &host, port);
+        self.cache.lock().add_node(&connection.address, node, &host, port);
         self.coordinators.lock().insert(group.to_owned(), node);
         Ok(node)
     }
     /// An answer of the group's coordinator, waited for as long as it is that: one that stands
     /// still or is cut off cannot say that another has its place.
-    pub async fn while_coordinates<T>(
+    pub async fn while_coordinator<T>(
         &self,
         group: &str,
         node: i32,
@@ -597,7 +597,7 @@ impl Cluster {
     ) -> Result<T> {
         let mut answer = std::pin::pin!(answer);
         loop {
-            if let Ok(outcome) = tokio::time::timeout(COORDINATOR_SILENCE, &mut answer).await {
+            if let Ok(outcome) = tokio::time::timeout(COORDINATOR_RECHECK_INTERVAL, &mut answer).await {
                 return outcome;
             }
             let timeout = self.cfg.request_timeout;
@@ -622,7 +622,7 @@ impl Cluster {
 
 /// Whether an answer may be old news. One of several brokers that knows no controller is cut off
 /// from the others, or the cluster has none; only another broker can tell which.
-pub(crate) fn unsure(controller: i32, brokers: usize) -> bool {
+pub(crate) fn may_be_stale(controller: i32, brokers: usize) -> bool {
     controller < 0 && brokers > 1
 }
 
@@ -646,7 +646,7 @@ fn transport_code(e: &NetError) -> Code {
 impl Cluster {
     /// What this client logs in with from the next connection on, if it logs in by a password.
     pub fn set_credentials(&self, user: &str, password: &str) {
-        if let Some(login) = &self.cfg.login {
+        if let Some(login) = &self.cfg.sasl {
             login.set_credentials(user, password);
         }
     }
@@ -657,7 +657,7 @@ impl Cluster {
                 "sasl.mechanisms of this client is not OAUTHBEARER: it shows no token",
             )
         };
-        self.cfg.login.as_ref().ok_or_else(no)?.set_token(token)?.then_some(()).ok_or_else(no)
+        self.cfg.sasl.as_ref().ok_or_else(no)?.set_token(token)?.then_some(()).ok_or_else(no)
     }
 }
 

@@ -61,11 +61,11 @@ impl FakeBroker {
                         let mut r = Reader::new(&frame);
                         let h = RequestHeader::decode(&mut r).unwrap();
                         let body = frame.slice(r.position()..);
-                        let answer = match h.api_key {
+                        let response = match h.api_key {
                             18 => Some(versions(&h)),
                             _ => handler(h, body),
                         };
-                        if let Some(a) = answer
+                        if let Some(a) = response
                             && end.responses.send(a).await.is_err()
                         {
                             return;
@@ -94,10 +94,10 @@ pub(crate) fn versions(h: &RequestHeader) -> Frame {
 }
 
 pub(crate) fn metadata(h: &RequestHeader, body: &Bytes, partitions: i32) -> Frame {
-    let ask = MetadataRequest::decode(&mut Reader::new(body), h.api_version).unwrap();
+    let request = MetadataRequest::decode(&mut Reader::new(body), h.api_version).unwrap();
     // A broker refuses much more.
-    assert!(ask.topics.as_ref().is_none_or(|t| t.len() <= CLIENT_REQUEST_ELEMENTS_MAX));
-    let topics = ask.topics.unwrap_or_default().into_iter().map(|t| {
+    assert!(request.topics.as_ref().is_none_or(|t| t.len() <= CLIENT_REQUEST_ELEMENTS_MAX));
+    let topics = request.topics.unwrap_or_default().into_iter().map(|t| {
         let name = t.name.unwrap();
         let missing = name.starts_with("missing");
         MetadataResponseTopic {
@@ -150,13 +150,13 @@ fn many_topics_are_asked_for_in_several_requests() {
     let broker = FakeBroker::start("many", 1, Arc::new(|_, _| None));
     let c = cluster(&broker.address());
     let d = c.clone();
-    let told = c.block_on(Duration::from_secs(60), async move {
+    let reported = c.block_on(Duration::from_secs(60), async move {
         let names: Vec<String> = (0..2 * CLIENT_REQUEST_ELEMENTS_MAX + 5).map(|i| format!("t{i}")).collect();
-        let asked: Vec<&str> = names.iter().map(String::as_str).collect();
-        let told = d.metadata_once(Some(&asked), false, Duration::from_secs(30)).await?;
-        Ok(told.topics.iter().map(|t| t.name.to_string()).eq(names))
+        let requested: Vec<&str> = names.iter().map(String::as_str).collect();
+        let reported = d.metadata_once(Some(&requested), false, Duration::from_secs(30)).await?;
+        Ok(reported.topics.iter().map(|t| t.name.to_string()).eq(names))
     });
-    assert!(told.unwrap() && c.topic("t100004").is_some());
+    assert!(reported.unwrap() && c.topic("t100004").is_some());
 }
 
 #[test]
@@ -183,10 +183,10 @@ fn a_broker_that_only_knows_version_0_is_asked_in_it() {
     let mut acceptor = in_process::listen(&name).unwrap();
     wellhead_net::runtime().unwrap().spawn(async move {
         let mut end = acceptor.accept().await.unwrap();
-        let mut asked = Vec::new();
+        let mut requested = Vec::new();
         while let Some(frame) = end.requests.recv().await {
             let h = RequestHeader::decode(&mut Reader::new(&frame)).unwrap();
-            asked.push(h.api_version);
+            requested.push(h.api_version);
             let keys = vec![
                 ApiVersion { api_key: 18, min_version: 0, max_version: 2 },
                 ApiVersion { api_key: 3, min_version: 0, max_version: 1 },
@@ -201,15 +201,15 @@ fn a_broker_that_only_knows_version_0_is_asked_in_it() {
             assert!(decode_response::<ApiVersionsResponse>(&bytes, v).is_ok());
             end.responses.send(bytes.into()).await.unwrap();
         }
-        assert_eq!(asked, [4, 2]);
+        assert_eq!(requested, [4, 2]);
     });
     let c = cluster(&format!("embedded:{name}"));
     let d = c.clone();
-    let link = c
-        .block_on(Duration::from_secs(5), async move { d.link(Target::Any, Class::Control).await })
+    let connection = c
+        .block_on(Duration::from_secs(5), async move { d.connection(Target::Any, RequestClass::Control).await })
         .unwrap();
-    assert_eq!(link.versions.newest::<MetadataRequest>(i16::MAX).unwrap(), 1);
-    let e = link.versions.newest::<FindCoordinatorRequest>(i16::MAX).unwrap_err();
+    assert_eq!(connection.versions.newest::<MetadataRequest>(i16::MAX).unwrap(), 1);
+    let e = connection.versions.newest::<FindCoordinatorRequest>(i16::MAX).unwrap_err();
     assert!(e.code == Code::UNSUPPORTED_FEATURE && e.message().contains("FindCoordinator"), "{e}");
 }
 
@@ -223,22 +223,22 @@ fn a_refusal_that_cannot_be_read_is_followed_by_lower_versions() {
         let mut end = acceptor.accept().await.unwrap();
         while let Some(frame) = end.requests.recv().await {
             let h = RequestHeader::decode(&mut Reader::new(&frame)).unwrap();
-            let answer: Frame = if h.api_version > 3 {
+            let response: Frame = if h.api_version > 3 {
                 let mut b = h.correlation_id.to_be_bytes().to_vec();
                 b.extend_from_slice(&[0, 35, 1, 0, 18, 0, 0, 0, 3, 0, 0, 0, 0]);
                 b.into()
             } else {
                 versions(&h)
             };
-            end.responses.send(answer).await.unwrap();
+            end.responses.send(response).await.unwrap();
         }
     });
     let c = cluster(&format!("embedded:{name}"));
     let d = c.clone();
-    let link = c
-        .block_on(Duration::from_secs(5), async move { d.link(Target::Any, Class::Control).await })
+    let connection = c
+        .block_on(Duration::from_secs(5), async move { d.connection(Target::Any, RequestClass::Control).await })
         .unwrap();
-    assert!(link.versions.newest::<MetadataRequest>(i16::MAX).is_ok());
+    assert!(connection.versions.newest::<MetadataRequest>(i16::MAX).is_ok());
 }
 
 #[test]
@@ -314,11 +314,11 @@ fn a_broker_that_is_cut_off_from_its_cluster_is_not_the_only_one_asked() {
     let d = c.clone();
     let found = c.block_on(Duration::from_secs(60), async move {
         let leader = async || {
-            let told = d.metadata_once(Some(&["t"]), false, Duration::from_secs(30)).await?;
-            Ok::<_, Error>(told.topics[0].partitions[0].leader)
+            let reported = d.metadata_once(Some(&["t"]), false, Duration::from_secs(30)).await?;
+            Ok::<_, Error>(reported.topics[0].partitions[0].leader)
         };
         assert_eq!(leader().await?, 2);
-        [1, 3].into_iter().for_each(|node| d.keeps_silent(node));
+        [1, 3].into_iter().for_each(|node| d.mark_unresponsive(node));
         while leader().await? == 2 {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
@@ -341,17 +341,17 @@ fn who_knows_no_controller_has_the_last_word_only_where_nobody_else_answers() {
         let first_answer = || {
             let c = cluster(&first.address());
             let (d, long) = (c.clone(), Duration::from_secs(60));
-            let told = c.block_on(long, async move { d.metadata(Some(&["t"]), false, long).await });
-            told.map(|told| (told.controller_id, told.topics[0].partitions[0].leader)).unwrap()
+            let reported = c.block_on(long, async move { d.metadata(Some(&["t"]), false, long).await });
+            reported.map(|reported| (reported.controller_id, reported.topics[0].partitions[0].leader)).unwrap()
         };
         // The others are waited for only shortly, and a busy machine may take longer.
-        assert!(std::iter::repeat_with(first_answer).take(10).any(|told| told == want));
+        assert!(std::iter::repeat_with(first_answer).take(10).any(|reported| reported == want));
     }
 }
 
 #[test]
 fn a_broker_that_is_behind_takes_nothing_away() {
-    let told = |id: u8, partitions: i32| TopicMetadata {
+    let reported = |id: u8, partitions: i32| TopicMetadata {
         name: "t".into(),
         id: wellhead_base::TopicId([id; 16]),
         internal: false,
@@ -369,17 +369,17 @@ fn a_broker_that_is_behind_takes_nothing_away() {
     };
     let known = |k: &MetadataCache| k.topics.get("t").map(|t| (t.id.0[0], t.partitions.len()));
     let mut k = MetadataCache::default();
-    for (answer, want) in [
-        (vec![told(0, 0)], (0, 0)),
-        (vec![told(2, 4)], (2, 4)),
-        (vec![told(2, 3)], (2, 4)),
-        (vec![told(1, 6)], (2, 4)),
-        (vec![told(0, 0)], (2, 4)),
+    for (response, want) in [
+        (vec![reported(0, 0)], (0, 0)),
+        (vec![reported(2, 4)], (2, 4)),
+        (vec![reported(2, 3)], (2, 4)),
+        (vec![reported(1, 6)], (2, 4)),
+        (vec![reported(0, 0)], (2, 4)),
         (vec![], (2, 4)),
-        (vec![told(2, 5)], (2, 5)),
+        (vec![reported(2, 5)], (2, 5)),
     ] {
-        k.learn_unsure(&answer, 0);
-        assert_eq!(known(&k), Some(want), "{answer:?}");
+        k.merge_stale_topics(&response, 0);
+        assert_eq!(known(&k), Some(want), "{response:?}");
     }
     let (from, at) = (Address::Embedded("a".into()), |id| BrokerMetadata {
         id,
@@ -387,19 +387,19 @@ fn a_broker_that_is_behind_takes_nothing_away() {
         port: 9,
         rack: None,
     });
-    k.learn_brokers(&from, &[at(1), at(4)], 1, None);
-    k.learn_brokers_unsure(&from, &[at(1), at(2)], None);
+    k.update_brokers(&from, &[at(1), at(4)], 1, None);
+    k.merge_stale_brokers(&from, &[at(1), at(2)], None);
     assert!([1, 2, 4].iter().all(|id| k.address(*id).is_some()));
     // One that knows its controller is believed, but for what cannot be.
-    for (answer, want) in [(told(2, 3), (2, 5)), (told(3, 3), (3, 3)), (told(0, 0), (0, 0))] {
-        k.learn_topics(None, &[answer], 0);
+    for (response, want) in [(reported(2, 3), (2, 5)), (reported(3, 3), (3, 3)), (reported(0, 0), (0, 0))] {
+        k.update_topics(None, &[response], 0);
         assert_eq!(known(&k), Some(want));
     }
 }
 
 #[test]
 fn an_older_leader_epoch_does_not_replace_a_newer() {
-    let told = |leader, epoch| TopicMetadata {
+    let reported = |leader, epoch| TopicMetadata {
         name: "t".into(),
         id: wellhead_base::TopicId([1; 16]),
         internal: false,
@@ -415,7 +415,7 @@ fn an_older_leader_epoch_does_not_replace_a_newer() {
     };
     let mut k = MetadataCache::default();
     for (leader, epoch, want) in [(1, 5, 1), (2, 4, 1), (2, 6, 2), (3, -1, 3)] {
-        k.learn_topics(Some(&["t"]), &[told(leader, epoch)], 0);
+        k.update_topics(Some(&["t"]), &[reported(leader, epoch)], 0);
         assert_eq!(k.leader("t", 0).unwrap().leader, want, "{leader} {epoch}");
     }
 }
@@ -446,16 +446,16 @@ fn versions_that_end_before_they_begin_are_no_answer() {
     let c = cluster(&format!("embedded:{name}"));
     let d = c.clone();
     // The third connection gets an answer that can be.
-    let link = c.block_on(Duration::from_secs(20), async move {
+    let connection = c.block_on(Duration::from_secs(20), async move {
         loop {
-            match d.link(Target::Any, Class::Control).await {
+            match d.connection(Target::Any, RequestClass::Control).await {
                 Err(e) => assert!(
                     e.message().contains("ApiVersions: versions") || e.code == Code::TRANSPORT,
                     "{e}"
                 ),
-                Ok(link) => return Ok(link),
+                Ok(connection) => return Ok(connection),
             }
         }
     });
-    assert_eq!(link.unwrap().versions.newest::<MetadataRequest>(i16::MAX).unwrap(), 13);
+    assert_eq!(connection.unwrap().versions.newest::<MetadataRequest>(i16::MAX).unwrap(), 13);
 }

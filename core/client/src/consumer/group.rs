@@ -9,11 +9,11 @@
 
 use super::Event;
 use super::inner::{Inner, lock};
-use super::membership::{Membership, Next};
-use super::state::Step;
+use super::membership::{Membership, GroupAction};
+use super::state::RevocationStep;
 use crate::assignor::{self, Assignor, Partition};
-use crate::cluster::{Class, Target};
-use crate::offsets;
+use crate::cluster::{RequestClass, Target};
+use crate::offset_requests;
 use crate::types::TopicPartition;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -35,14 +35,14 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Runs while the consumer lives.
 pub(super) async fn run(inner: Arc<Inner>, group: String) {
-    let mut driver = Driver {
+    let mut driver = GroupDriver {
         inner,
         group,
         failures: 0,
         topics: Vec::new(),
         counts: BTreeMap::new(),
         subscription_version: 0,
-        had: Vec::new(),
+        previous_assignment: Vec::new(),
         claims: BTreeSet::new(),
     };
     let mut tick = driver.inner.tick.subscribe();
@@ -57,7 +57,7 @@ pub(super) async fn run(inner: Arc<Inner>, group: String) {
             !s.subscription.topics.is_empty()
         };
         if subscribed && !driver.poll_overdue() {
-            driver.round().await;
+            driver.rebalance().await;
         } else {
             if driver.inner.membership().generation >= 0 {
                 // Who has unsubscribed may have assigned others by itself since.
@@ -66,7 +66,7 @@ pub(super) async fn run(inner: Arc<Inner>, group: String) {
                 } else {
                     lock(&driver.inner).unsubscribed()
                 };
-                driver.take(taken, false).await;
+                driver.revoke(taken, false).await;
                 driver.leave("the consumer unsubscribed").await;
             }
             let _ = tick.changed().await;
@@ -74,7 +74,7 @@ pub(super) async fn run(inner: Arc<Inner>, group: String) {
     }
 }
 
-struct Driver {
+struct GroupDriver {
     inner: Arc<Inner>,
     group: String,
     failures: u32,
@@ -84,27 +84,27 @@ struct Driver {
     counts: BTreeMap<String, i32>,
     subscription_version: u64,
     /// What it had before the rebalance took it. `copartitioned` gives it back where it can.
-    had: Vec<Partition>,
+    previous_assignment: Vec<Partition>,
     /// What it had when everything before a join was finished. The group is told of these: what the
     /// application gives back later may have a commit under way.
     claims: BTreeSet<TopicPartition>,
 }
 
-impl Driver {
+impl GroupDriver {
     fn poll_overdue(&self) -> bool {
         lock(&self.inner).overdue(self.inner.cluster.now_ms(), self.inner.cfg.max_poll_interval_ms)
     }
     fn cooperative(&self) -> bool {
         self.inner.cfg.assignors.iter().all(|a| a.cooperative())
     }
-    async fn pause(&mut self) {
+    async fn back_off(&mut self) {
         self.failures += 1;
         let ms = self.inner.cluster.retry_backoff().after(self.failures);
         tokio::time::sleep(Duration::from_millis(ms)).await;
     }
     /// What is assigned. None: the application has unsubscribed meanwhile, and what it has assigned
     /// by itself since is not the group's to take.
-    fn held(&self) -> Option<Vec<TopicPartition>> {
+    fn group_assignment(&self) -> Option<Vec<TopicPartition>> {
         let s = lock(&self.inner);
         (!s.subscription.topics.is_empty()).then(|| s.assignment())
     }
@@ -113,41 +113,41 @@ impl Driver {
     }
 
     /// One join, sync and the time until the next is due.
-    async fn round(&mut self) {
+    async fn rebalance(&mut self) {
         let version = lock(&self.inner).subscription.version;
         self.topics = match self.inner.subscribed_topics().await {
             Ok(t) => t,
             Err(e) => {
                 tracing::debug!(error = %e, "the subscribed topics are not known");
-                return self.pause().await;
+                return self.back_off().await;
             }
         };
         self.subscription_version = version;
-        let Some(owned) = self.held() else { return };
+        let Some(owned) = self.group_assignment() else { return };
         if self.cooperative() {
             let unsubscribed = lock(&self.inner).unsubscribed();
-            self.take(unsubscribed, false).await;
+            self.revoke(unsubscribed, false).await;
         } else {
             if !owned.is_empty() {
-                self.had = self.owned();
+                self.previous_assignment = self.owned();
             }
-            self.take(owned, false).await;
+            self.revoke(owned, false).await;
         }
         if self.poll_overdue() {
             // It did not even answer that its partitions go. Who joined for it would hold a share
             // that nobody reads.
-            return self.give_up().await;
+            return self.leave_on_poll_timeout().await;
         }
         let next = match self.join_and_sync().await {
             Ok(next) => next,
-            Err(e) if offsets::coordinator_moved(e.code) || e.retriable() => {
+            Err(e) if offset_requests::coordinator_moved(e.code) || e.retriable() => {
                 tracing::debug!(error = %e, "joining failed");
-                Next::FindCoordinator
+                GroupAction::FindCoordinator
             }
-            Err(e) => Next::Report(e),
+            Err(e) => GroupAction::Report(e),
         };
         match next {
-            Next::Proceed => {
+            GroupAction::Proceed => {
                 self.failures = 0;
                 let next = self.stable().await;
                 self.after(next).await;
@@ -156,19 +156,19 @@ impl Driver {
         }
     }
 
-    async fn after(&mut self, next: Next) {
+    async fn after(&mut self, next: GroupAction) {
         match next {
-            Next::Proceed | Next::Join => {}
-            Next::FindCoordinator => {
+            GroupAction::Proceed | GroupAction::Join => {}
+            GroupAction::FindCoordinator => {
                 self.inner.cluster.forget_coordinator(&self.group);
-                self.pause().await;
+                self.back_off().await;
             }
-            Next::Lost => self.lose().await,
-            Next::Report(e) => {
+            GroupAction::Lost => self.lose().await,
+            GroupAction::Report(e) => {
                 self.report(e);
-                self.pause().await;
+                self.back_off().await;
             }
-            Next::Fatal(e) => {
+            GroupAction::Fatal(e) => {
                 self.lose().await;
                 lock(&self.inner).fatal = Some(e.clone());
                 self.report(e);
@@ -179,20 +179,20 @@ impl Driver {
     /// The partitions are gone without a chance to commit.
     async fn lose(&mut self) {
         *self.inner.member.lock() = Membership::default();
-        self.had.clear();
+        self.previous_assignment.clear();
         {
             let mut s = lock(&self.inner);
             s.assignment_lost |= !s.cursors.is_empty();
             s.expelled = true;
         }
-        self.take_all(true).await;
+        self.revoke_all(true).await;
     }
 
     async fn coordinator(&self) -> Result<i32> {
         self.inner.cluster.coordinator(&self.group, self.inner.cluster.cfg.request_timeout).await
     }
 
-    async fn join_and_sync(&mut self) -> Result<Next> {
+    async fn join_and_sync(&mut self) -> Result<GroupAction> {
         let node = self.coordinator().await?;
         let inner = self.inner.clone();
         let (cfg, cluster) = (&inner.cfg, &inner.cluster);
@@ -201,7 +201,7 @@ impl Driver {
             () if self.cooperative() => {
                 self.claims.iter().map(|tp| (tp.topic.to_string(), tp.partition)).collect()
             }
-            () if cfg.assignors.contains(&Assignor::Copartitioned) => self.had.clone(),
+            () if cfg.assignors.contains(&Assignor::Copartitioned) => self.previous_assignment.clone(),
             () => Vec::new(),
         };
         let metadata = assignor::encode_subscription(&self.topics, &owned, member.generation);
@@ -220,23 +220,23 @@ impl Driver {
             ..JoinGroupRequest::default()
         };
         let timeout = Duration::from_millis(cfg.max_poll_interval_ms as u64) + JOIN_GRACE;
-        let joined = cluster.while_coordinates(
+        let joined = cluster.while_coordinator(
             &self.group,
             node,
-            cluster.call(Target::Node(node), Class::Join, timeout, &request),
+            cluster.call(Target::Node(node), RequestClass::Join, timeout, &request),
         );
         let r = tokio::select! {
             r = joined => r?,
-            () = self.inner.closing() => return Ok(Next::Join),
+            () = self.inner.closing() => return Ok(GroupAction::Join),
         };
         let next = member.joined(&r);
         *self.inner.member.lock() = member.clone();
-        if next != Next::Proceed {
+        if next != GroupAction::Proceed {
             return Ok(next);
         }
         let strategy = cfg.assignors.iter().copied().find(|a| a.name() == member.protocol);
         let Some(strategy) = strategy else {
-            return Ok(Next::Report(Error::new(
+            return Ok(GroupAction::Report(Error::new(
                 Code::UNKNOWN_PROTOCOL,
                 format!(
                     "the group chose the strategy \"{}\", which this member did not offer",
@@ -254,11 +254,11 @@ impl Driver {
                     "the group's leader is not among its members",
                 ));
             }
-            self.count(&members).await?;
+            self.count_partitions(&members).await?;
             // Who leads again after a restart finds the partitions shared, and looks after their
             // number.
             if !r.skip_assignment {
-                assignments = self.share(strategy, &members);
+                assignments = self.compute_assignments(strategy, &members);
             }
         }
         let request = SyncGroupRequest {
@@ -271,22 +271,22 @@ impl Driver {
             assignments,
         };
         let r = cluster
-            .while_coordinates(
+            .while_coordinator(
                 &self.group,
                 node,
-                cluster.call(Target::Node(node), Class::Join, timeout, &request),
+                cluster.call(Target::Node(node), RequestClass::Join, timeout, &request),
             )
             .await?;
         let next = member.synced(Code(r.error_code));
         *self.inner.member.lock() = member;
-        if next != Next::Proceed {
+        if next != GroupAction::Proceed {
             return Ok(next);
         }
         cluster.cfg.identity.rebalanced();
         let mine = assignor::decode_assignment(&r.assignment).map_err(|e| {
             Error::new(Code::BAD_MSG, format!("the assignment cannot be read: {e}"))
         })?;
-        Ok(self.take_assignment(strategy, mine).await)
+        Ok(self.apply_assignment(strategy, mine).await)
     }
 
     /// As the leader: what another member asks for. One whose subscription cannot be read gets
@@ -310,7 +310,7 @@ impl Driver {
     }
 
     /// As the leader: learns how many partitions everybody's topics have.
-    async fn count(&mut self, members: &[assignor::Member]) -> Result<()> {
+    async fn count_partitions(&mut self, members: &[assignor::Member]) -> Result<()> {
         let topics: BTreeSet<&str> =
             members.iter().flat_map(|m| m.topics.iter().map(String::as_str)).collect();
         let topics: Vec<&str> = topics.into_iter().collect();
@@ -326,7 +326,7 @@ impl Driver {
         Ok(())
     }
     /// As the leader: shares those partitions.
-    fn share(
+    fn compute_assignments(
         &self,
         strategy: Assignor,
         members: &[assignor::Member],
@@ -360,7 +360,7 @@ impl Driver {
     }
 
     /// Hands over what this member got.
-    async fn take_assignment(&mut self, strategy: Assignor, mine: Vec<Partition>) -> Next {
+    async fn apply_assignment(&mut self, strategy: Assignor, mine: Vec<Partition>) -> GroupAction {
         let mine: BTreeSet<TopicPartition> =
             mine.into_iter().map(|(t, p)| TopicPartition::new(t, p)).collect();
         {
@@ -371,53 +371,53 @@ impl Driver {
         }
         let topics: BTreeSet<Arc<str>> = mine.iter().map(|tp| tp.topic.clone()).collect();
         let timeout = self.inner.cluster.cfg.request_timeout;
-        if let Err(e) = offsets::know_topics(&self.inner.cluster, topics.iter(), timeout).await {
+        if let Err(e) = offset_requests::ensure_topics(&self.inner.cluster, topics.iter(), timeout).await {
             tracing::debug!(error = %e, "metadata of the assigned topics");
-            self.inner.want_metadata();
+            self.inner.request_metadata();
         }
-        let Some(has) = self.held().map(BTreeSet::from_iter) else { return Next::Join };
+        let Some(has) = self.group_assignment().map(BTreeSet::from_iter) else { return GroupAction::Join };
         let gone: BTreeSet<TopicPartition> =
             has.union(&self.claims).filter(|tp| !mine.contains(tp)).cloned().collect();
         let new: Vec<TopicPartition> = mine.difference(&has).cloned().collect();
         if strategy.cooperative() {
             let revoked = !gone.is_empty();
             if revoked {
-                self.take(gone.intersection(&has).cloned().collect(), false).await;
+                self.revoke(gone.intersection(&has).cloned().collect(), false).await;
             }
-            self.give(&new, true).await;
-            if revoked { Next::Join } else { Next::Proceed }
+            self.assign(&new, true).await;
+            if revoked { GroupAction::Join } else { GroupAction::Proceed }
         } else {
-            self.give(&mine.into_iter().collect::<Vec<_>>(), false).await;
-            Next::Proceed
+            self.assign(&mine.into_iter().collect::<Vec<_>>(), false).await;
+            GroupAction::Proceed
         }
     }
 
     /// Gives partitions to the application, or assigns them when it did not ask to be told.
-    async fn give(&mut self, partitions: &[TopicPartition], incremental: bool) {
-        let asked = lock(&self.inner).offer(partitions, incremental);
+    async fn assign(&mut self, partitions: &[TopicPartition], incremental: bool) {
+        let requested = lock(&self.inner).offer(partitions, incremental);
         self.inner.wake_application();
         let until = self.inner.cluster.now_ms() + self.inner.cfg.max_poll_interval_ms;
         let mut tick = self.inner.tick.subscribe();
-        if asked {
+        if requested {
             tick.borrow_and_update();
-            while lock(&self.inner).unanswered(until, self.inner.cluster.now_ms(), &self.inner.cfg)
+            while lock(&self.inner).awaits_application(until, self.inner.cluster.now_ms(), &self.inner.cfg)
             {
-                self.wait_alive(&mut tick).await;
+                self.wait_heartbeating(&mut tick).await;
                 tick.borrow_and_update();
             }
         }
-        self.inner.touch();
+        self.inner.notify_tasks();
     }
 
-    async fn take_all(&mut self, lost: bool) {
+    async fn revoke_all(&mut self, lost: bool) {
         let all = lock(&self.inner).assignment();
-        self.take(all, lost).await;
+        self.revoke(all, lost).await;
     }
 
     /// Takes partitions away, in the order that the state knows.
-    async fn take(&mut self, partitions: Vec<TopicPartition>, lost: bool) {
+    async fn revoke(&mut self, partitions: Vec<TopicPartition>, lost: bool) {
         let mut tick = self.inner.tick.subscribe();
-        lock(&self.inner).begin_leaving(
+        lock(&self.inner).begin_revocation(
             partitions,
             lost,
             self.inner.cluster.now_ms(),
@@ -429,38 +429,38 @@ impl Driver {
             let step = {
                 let mut s = lock(&self.inner);
                 let step = s.next_step(self.inner.cluster.now_ms(), &self.inner.cfg);
-                if step == Step::Done {
+                if step == RevocationStep::Done {
                     self.claims = s.assignment().into_iter().collect();
                 }
                 step
             };
             match step {
-                Step::Wait => self.wait_alive(&mut tick).await,
-                Step::Commit(offsets) => self.inner.commit_and_tell(offsets, LEAVE_TIMEOUT).await,
-                Step::Done => break,
+                RevocationStep::Wait => self.wait_heartbeating(&mut tick).await,
+                RevocationStep::Commit(offsets) => self.inner.commit_and_report(offsets, LEAVE_TIMEOUT).await,
+                RevocationStep::Done => break,
             }
         }
-        self.inner.touch();
+        self.inner.notify_tasks();
     }
 
     /// Waits for a change, at most until the next heartbeat, which goes out: a group gives up
     /// members that it does not hear of.
-    async fn wait_alive(&mut self, tick: &mut tokio::sync::watch::Receiver<u64>) {
+    async fn wait_heartbeating(&mut self, tick: &mut tokio::sync::watch::Receiver<u64>) {
         tokio::select! {
             _ = tick.changed() => {}
             () = tokio::time::sleep(Duration::from_millis(self.inner.cfg.heartbeat_ms as u64)) => {
                 // What it says about a new round is heard again once this one is over.
-                if let Ok(Next::Lost) = self.heartbeat().await {
+                if let Ok(GroupAction::Lost) = self.heartbeat().await {
                     lock(&self.inner).lost_meanwhile();
                 }
             }
         }
     }
 
-    async fn heartbeat(&mut self) -> Result<Next> {
+    async fn heartbeat(&mut self) -> Result<GroupAction> {
         let mut member = self.inner.membership();
         if member.outside_generation() {
-            return Ok(Next::Proceed);
+            return Ok(GroupAction::Proceed);
         }
         let node = self.coordinator().await?;
         let request = HeartbeatRequest {
@@ -472,21 +472,21 @@ impl Driver {
         let timeout = Duration::from_millis(self.inner.cfg.session_timeout_ms as u64);
         let cluster = &self.inner.cluster;
         let r = cluster
-            .while_coordinates(
+            .while_coordinator(
                 &self.group,
                 node,
-                cluster.call(Target::Node(node), Class::Group, timeout, &request),
+                cluster.call(Target::Node(node), RequestClass::Group, timeout, &request),
             )
             .await?;
         let next = member.heartbeat(Code(r.error_code));
-        if next == Next::Lost {
+        if next == GroupAction::Lost {
             *self.inner.member.lock() = member;
         }
         Ok(next)
     }
 
     /// The application does not poll any more: the others need not wait for it.
-    async fn say_stuck(&mut self) {
+    async fn report_poll_timeout(&mut self) {
         let ms = self.inner.cfg.max_poll_interval_ms;
         self.report(Error::new(
             Code::MAX_POLL_EXCEEDED,
@@ -498,13 +498,13 @@ impl Driver {
         lock(&self.inner).expelled = true;
         self.leave("max.poll.interval.ms exceeded").await;
     }
-    async fn give_up(&mut self) {
-        self.say_stuck().await;
+    async fn leave_on_poll_timeout(&mut self) {
+        self.report_poll_timeout().await;
         self.lose().await;
     }
 
     /// Heartbeats until something asks for another round.
-    async fn stable(&mut self) -> Next {
+    async fn stable(&mut self) -> GroupAction {
         let beat = Duration::from_millis(self.inner.cfg.heartbeat_ms as u64);
         let mut metadata = self.inner.cluster.watch();
         let mut tick = self.inner.tick.subscribe();
@@ -516,28 +516,28 @@ impl Driver {
             {
                 let s = lock(&self.inner);
                 if s.closed || s.subscription.version != self.subscription_version {
-                    return Next::Join;
+                    return GroupAction::Join;
                 }
             }
             if self.poll_overdue() {
-                self.say_stuck().await;
-                return Next::Lost;
+                self.report_poll_timeout().await;
+                return GroupAction::Lost;
             }
             if self.topics_changed() {
-                return Next::Join;
+                return GroupAction::Join;
             }
-            let patience = lock(&self.inner)
-                .patience(self.inner.cluster.now_ms(), self.inner.cfg.max_poll_interval_ms);
+            let until_overdue = lock(&self.inner)
+                .until_overdue(self.inner.cluster.now_ms(), self.inner.cfg.max_poll_interval_ms);
             tokio::select! {
                 _ = tick.changed() => continue,
                 r = metadata.changed() => if r.is_ok() { continue },
-                () = tokio::time::sleep(patience) => continue,
+                () = tokio::time::sleep(until_overdue) => continue,
                 () = tokio::time::sleep_until(due) => {}
             }
             due = tokio::time::Instant::now() + beat;
             match self.heartbeat().await {
-                Ok(Next::Proceed) => answered_ms = self.inner.cluster.now_ms(),
-                Ok(Next::FindCoordinator) => self.inner.cluster.forget_coordinator(&self.group),
+                Ok(GroupAction::Proceed) => answered_ms = self.inner.cluster.now_ms(),
+                Ok(GroupAction::FindCoordinator) => self.inner.cluster.forget_coordinator(&self.group),
                 Ok(next) => return next,
                 Err(e) => {
                     tracing::debug!(error = %e, "heartbeat failed");
@@ -552,7 +552,7 @@ impl Driver {
                     "no heartbeat was answered for session.timeout.ms: the group has given this \
                      member up",
                 ));
-                return Next::Lost;
+                return GroupAction::Lost;
             }
         }
     }
@@ -564,11 +564,11 @@ impl Driver {
         (leads
             && self.counts_of(self.counts.keys().map(String::as_str)) != self.counts
             && !self.counts.is_empty())
-            || self.newly_there(leads)
+            || self.has_new_topic(leads)
             || self.inner.resolve_now().is_some_and(|t| t != self.topics)
     }
     /// A subscribed topic that was not there when the partitions were shared.
-    fn newly_there(&self, leads: bool) -> bool {
+    fn has_new_topic(&self, leads: bool) -> bool {
         leads
             && self.topics.iter().any(|t| {
                 !self.counts.contains_key(t)
@@ -576,8 +576,8 @@ impl Driver {
             })
     }
 
-    async fn leave(&mut self, why: &str) {
-        leave(&self.inner, &self.group, why).await;
+    async fn leave(&mut self, reason: &str) {
+        leave(&self.inner, &self.group, reason).await;
     }
 }
 
@@ -615,7 +615,7 @@ pub(super) async fn leave(inner: &Arc<Inner>, group: &str, why: &str) {
         };
         inner
             .cluster
-            .call_with(Target::Node(node), Class::Group, LEAVE_TIMEOUT, i16::MAX, make)
+            .call_with(Target::Node(node), RequestClass::Group, LEAVE_TIMEOUT, i16::MAX, make)
             .await
     };
     if let Ok(Err(e)) = tokio::time::timeout(LEAVE_TIMEOUT, send).await {

@@ -2,12 +2,12 @@
 //! other, in the order in which they were asked for, each with its outcome told.
 
 use super::Event;
-use super::asked::{self, Asked, Outcome};
+use super::commit_queue::{self, PendingCommit, CommitResult};
 use super::membership::Membership;
-use super::state::State;
+use super::state::ConsumerState;
 use crate::cluster::Cluster;
 use crate::config::ConsumerConfig;
-use crate::offsets::{self, Committer};
+use crate::offset_requests::{self, Committer};
 use crate::types::TopicPartitionOffset;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,19 +18,19 @@ use wellhead_base::{Code, Error, Result};
 use wellhead_net::WakeFd;
 
 /// A consumer that closes while its cluster is away tries for so long to commit.
-const GOODBYE: Duration = Duration::from_secs(5);
+const CLOSE_OUTAGE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a commit is tried while the group shares its partitions anew.
-const SHARING: Duration = Duration::from_secs(2);
+const REBALANCE_RETRY_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) struct Inner {
     pub cluster: Arc<Cluster>,
     pub cfg: ConsumerConfig,
     /// Taken before `member`, for moments only.
-    pub state: Mutex<State>,
+    pub state: Mutex<ConsumerState>,
     pub arrived: Condvar,
     pub fd: WakeFd,
     /// As `arrived`, for who waits without a thread.
-    pub news: tokio::sync::Notify,
+    pub arrived_async: tokio::sync::Notify,
     /// Counts changes that tasks wait for: assignment, places, room in the queue, subscription,
     /// close.
     pub tick: watch::Sender<u64>,
@@ -40,38 +40,38 @@ pub(crate) struct Inner {
     pub leaving: tokio::sync::Mutex<()>,
     pub cooperative: AtomicBool,
     /// Commits that wait for their turn: an older one must not overtake a newer.
-    asked: Mutex<asked::Queue>,
+    commit_queue: Mutex<commit_queue::CommitQueue>,
     committing: tokio::sync::Mutex<()>,
     pub tasks: Mutex<Vec<tokio::task::JoinHandle<()>>>,
 }
 
 /// The state, for a moment.
-pub(super) fn lock(inner: &Inner) -> MutexGuard<'_, State> {
+pub(super) fn lock(inner: &Inner) -> MutexGuard<'_, ConsumerState> {
     inner.state.lock()
 }
 
 impl Inner {
-    pub fn new(cluster: Arc<Cluster>, cfg: ConsumerConfig, state: State, fd: WakeFd) -> Self {
+    pub fn new(cluster: Arc<Cluster>, cfg: ConsumerConfig, state: ConsumerState, fd: WakeFd) -> Self {
         Self {
             cluster,
             cfg,
             state: Mutex::new(state),
             arrived: Condvar::new(),
             fd,
-            news: tokio::sync::Notify::new(),
+            arrived_async: tokio::sync::Notify::new(),
             tick: watch::channel(0).0,
             metadata_wanted: tokio::sync::Notify::new(),
             member: Mutex::default(),
             leaving: tokio::sync::Mutex::default(),
             cooperative: AtomicBool::new(false),
-            asked: Mutex::default(),
+            commit_queue: Mutex::default(),
             committing: tokio::sync::Mutex::new(()),
             tasks: Mutex::default(),
         }
     }
 
     /// Something changed that a task may wait for.
-    pub fn touch(&self) {
+    pub fn notify_tasks(&self) {
         self.tick.send_modify(|n| *n += 1);
     }
     /// Ends when the consumer closes.
@@ -85,14 +85,14 @@ impl Inner {
     }
     pub fn wake_application(&self) {
         self.arrived.notify_all();
-        self.news.notify_waiters();
+        self.arrived_async.notify_waiters();
         self.fd.raise();
     }
     pub fn push(&self, event: Event) {
         lock(self).queue.events.push_back(event);
         self.wake_application();
     }
-    pub fn want_metadata(&self) {
+    pub fn request_metadata(&self) {
         self.metadata_wanted.notify_one();
     }
     pub fn membership(&self) -> Membership {
@@ -136,27 +136,27 @@ impl Inner {
     }
 
     /// Queues a commit, here and now, and sends it when its turn comes.
-    fn ask_commit(
+    fn enqueue_commit(
         self: &Arc<Self>,
         offsets: Vec<TopicPartitionOffset>,
         deadline: tokio::time::Instant,
-        reply: Option<tokio::sync::oneshot::Sender<Outcome>>,
+        reply: Option<tokio::sync::oneshot::Sender<CommitResult>>,
     ) {
         let ticket = lock(self).commit_begins(&offsets);
-        self.asked.lock().push(Asked { offsets, deadline, reply, ticket });
+        self.commit_queue.lock().push(PendingCommit { offsets, deadline, reply, ticket });
         let me = self.clone();
         self.cluster.spawn(async move {
             let _turn = me.committing.lock().await;
-            let run = me.asked.lock().next();
+            let run = me.commit_queue.lock().next();
             // It went out with the one before it.
             let Some(last) = run.last() else { return };
-            let outcome = me.commit_now(&asked::together(&run), last.deadline, last.ticket).await;
-            let refused = asked::refusals(&outcome);
+            let outcome = me.commit_now(&commit_queue::coalesce(&run), last.deadline, last.ticket).await;
+            let refused = commit_queue::partition_errors(&outcome);
             // Who hears of the outcome may ask at once what is left to commit.
             let mut state = lock(&me);
-            let mut told = false;
-            for Asked { offsets, reply, .. } in run {
-                let outcome = asked::share(&outcome, &refused, &offsets);
+            let mut has_events = false;
+            for PendingCommit { offsets, reply, .. } in run {
+                let outcome = commit_queue::result_for(&outcome, &refused, &offsets);
                 match &outcome {
                     Ok(rows) => state.committed(rows),
                     Err(_) => state.not_committed(&offsets),
@@ -167,20 +167,20 @@ impl Inner {
                     Some(reply) => drop(reply.send(outcome)),
                     None => {
                         state.queue.events.push_back(committed_event(outcome, offsets));
-                        told = true;
+                        has_events = true;
                     }
                 }
             }
             drop(state);
-            if told {
+            if has_events {
                 me.wake_application();
             }
-            me.touch();
+            me.notify_tasks();
         });
     }
     /// Commits in its turn; the outcome is an event.
     pub fn begin_commit(self: &Arc<Self>, offsets: Vec<TopicPartitionOffset>) {
-        self.ask_commit(offsets, soon(self.cluster.cfg.request_timeout), None);
+        self.enqueue_commit(offsets, deadline_after(self.cluster.cfg.request_timeout), None);
     }
     /// Commits in its turn, following the coordinator, until `timeout`. Outcomes are per partition.
     pub async fn commit(
@@ -189,7 +189,7 @@ impl Inner {
         timeout: Duration,
     ) -> Result<Vec<TopicPartitionOffset>> {
         let (reply, outcome) = tokio::sync::oneshot::channel();
-        self.ask_commit(offsets, soon(timeout), Some(reply));
+        self.enqueue_commit(offsets, deadline_after(timeout), Some(reply));
         outcome.await.unwrap_or_else(|_| Err(Error::code(Code::DESTROY)))
     }
     async fn commit_now(
@@ -199,14 +199,14 @@ impl Inner {
         ticket: u64,
     ) -> Result<Vec<TopicPartitionOffset>> {
         let mut failures = 0;
-        let shared_by = tokio::time::Instant::now() + SHARING;
+        let rebalance_deadline = tokio::time::Instant::now() + REBALANCE_RETRY_TIMEOUT;
         loop {
-            let who = self.committer()?;
+            let committer = self.committer()?;
             if !lock(self).may_commit(ticket) {
                 return Err(expelled());
             }
             let once =
-                offsets::commit(&self.cluster, &who, offsets, self.cluster.cfg.request_timeout);
+                offset_requests::commit(&self.cluster, &committer, offsets, self.cluster.cfg.request_timeout);
             let outcome = tokio::time::timeout_at(deadline, once).await.unwrap_or_else(|_| {
                 Err(Error::new(Code::TIMED_OUT, "the commit was not answered in time"))
             });
@@ -214,21 +214,21 @@ impl Inner {
                 Ok(rows) => rows.iter().filter_map(|r| r.error.as_ref()).any(|e| is(e.code)),
                 Err(e) => is(e.code),
             };
-            let moved = any(&offsets::coordinator_moved);
+            let moved = any(&offset_requests::coordinator_moved);
             // Its partitions are still this member's, and wait for this commit before they go.
-            let sharing = any(&|c| {
+            let rebalancing = any(&|c| {
                 c == Code::REBALANCE_IN_PROGRESS
                     || c == Code::ILLEGAL_GENERATION
-                        && self.membership().generation > who.generation
+                        && self.membership().generation > committer.generation
             });
             failures += 1;
             let pause = Duration::from_millis(self.cluster.retry_backoff().after(failures));
-            let until = if moved { deadline } else { deadline.min(shared_by) };
-            if !moved && !sharing || tokio::time::Instant::now() + pause >= until {
+            let until = if moved { deadline } else { deadline.min(rebalance_deadline) };
+            if !moved && !rebalancing || tokio::time::Instant::now() + pause >= until {
                 return outcome;
             }
             if moved {
-                self.cluster.forget_coordinator(&who.group);
+                self.cluster.forget_coordinator(&committer.group);
             }
             tokio::time::sleep(pause).await;
         }
@@ -237,7 +237,7 @@ impl Inner {
     /// member has its share, which takes moments: who gives up at once has all of it read again by
     /// others.
     pub async fn commit_last(self: &Arc<Self>, timeout: Duration) {
-        let deadline = tokio::time::Instant::now() + timeout.min(SHARING);
+        let deadline = tokio::time::Instant::now() + timeout.min(REBALANCE_RETRY_TIMEOUT);
         loop {
             let offsets = lock(self).uncommitted();
             if offsets.is_empty() {
@@ -245,10 +245,10 @@ impl Inner {
             }
             let outcome = tokio::select! {
                 outcome = self.commit(offsets.clone(), timeout) => outcome,
-                () = self.cluster.outage(GOODBYE) => {
-                    let why = format!("no broker could be reached for {} s while the consumer \
-                                       closed", GOODBYE.as_secs());
-                    Err(Error::new(Code::TRANSPORT, why))
+                () = self.cluster.outage(CLOSE_OUTAGE_TIMEOUT) => {
+                    let reason = format!("no broker could be reached for {} s while the consumer \
+                                       closed", CLOSE_OUTAGE_TIMEOUT.as_secs());
+                    Err(Error::new(Code::TRANSPORT, reason))
                 }
             };
             let code = match &outcome {
@@ -270,15 +270,15 @@ impl Inner {
     pub async fn commits_done(&self, timeout: Duration) {
         let mut tick = self.tick.subscribe();
         let begun = lock(self).begun();
-        let done = async { while lock(self).awaits(begun) && tick.changed().await.is_ok() {} };
+        let done = async { while lock(self).has_pending_commits(begun) && tick.changed().await.is_ok() {} };
         // Whoever waits has something to do that cannot wait for ever.
         tokio::select! {
             _ = tokio::time::timeout(timeout.min(Duration::from_secs(86_400)), done) => {}
-            () = self.cluster.outage(GOODBYE) => {}
+            () = self.cluster.outage(CLOSE_OUTAGE_TIMEOUT) => {}
         }
     }
     /// Commits these and tells the application how it went.
-    pub async fn commit_and_tell(
+    pub async fn commit_and_report(
         self: &Arc<Self>,
         offsets: Vec<TopicPartitionOffset>,
         timeout: Duration,
@@ -290,14 +290,14 @@ impl Inner {
 
 /// Why nothing is committed for a member that its group goes on without.
 pub(super) fn expelled() -> Error {
-    let why = "the group goes on without this member, and gave its partitions to others: its \
+    let reason = "the group goes on without this member, and gave its partitions to others: its \
                session ended, or it did not poll for max.poll.interval.ms. It joins again when it \
                polls";
-    Error::new(Code::UNKNOWN_MEMBER_ID, why)
+    Error::new(Code::UNKNOWN_MEMBER_ID, reason)
 }
 
 /// When `timeout` is over; the clock cannot tell of a time too far off.
-fn soon(timeout: Duration) -> tokio::time::Instant {
+fn deadline_after(timeout: Duration) -> tokio::time::Instant {
     tokio::time::Instant::now() + timeout.min(Duration::from_secs(86_400))
 }
 

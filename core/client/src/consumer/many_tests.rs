@@ -81,9 +81,9 @@ fn all_topics_of_a_large_cluster_are_taken_in_at_once() {
         partitions: Vec::new(),
         error: None,
     };
-    let told: Vec<TopicMetadata> = (0..MANY).map(topic).collect();
+    let reported: Vec<TopicMetadata> = (0..MANY).map(topic).collect();
     let mut cache = crate::cluster::MetadataCache::default();
-    cache.learn_topics(None, &told, 0);
-    cache.learn_topics(None, &told[1..], 1);
-    assert_eq!(cache.topics.len(), told.len() - 1);
+    cache.update_topics(None, &reported, 0);
+    cache.update_topics(None, &reported[1..], 1);
+    assert_eq!(cache.topics.len(), reported.len() - 1);
 }

@@ -24,7 +24,7 @@ impl Default for Membership {
 
 /// What to do after an answer.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Next {
+pub(crate) enum GroupAction {
     /// It was granted.
     Proceed,
     /// Join at once.
@@ -39,52 +39,52 @@ pub(crate) enum Next {
     Fatal(Error),
 }
 
-fn common(code: Code, doing: &str) -> Next {
+fn common(code: Code, doing: &str) -> GroupAction {
     match code {
-        Code::NO_ERROR => Next::Proceed,
+        Code::NO_ERROR => GroupAction::Proceed,
         Code::NOT_COORDINATOR
         | Code::COORDINATOR_NOT_AVAILABLE
-        | Code::COORDINATOR_LOAD_IN_PROGRESS => Next::FindCoordinator,
-        Code::REBALANCE_IN_PROGRESS => Next::Join,
-        Code::UNKNOWN_MEMBER_ID | Code::ILLEGAL_GENERATION => Next::Lost,
-        Code::FENCED_INSTANCE_ID => Next::Fatal(Error::fatal(
+        | Code::COORDINATOR_LOAD_IN_PROGRESS => GroupAction::FindCoordinator,
+        Code::REBALANCE_IN_PROGRESS => GroupAction::Join,
+        Code::UNKNOWN_MEMBER_ID | Code::ILLEGAL_GENERATION => GroupAction::Lost,
+        Code::FENCED_INSTANCE_ID => GroupAction::Fatal(Error::fatal(
             code,
             format!("{doing}: another member uses this group.instance.id"),
         )),
-        code => Next::Report(Error::new(code, format!("{doing}: {}", code.description()))),
+        code => GroupAction::Report(Error::new(code, format!("{doing}: {}", code.description()))),
     }
 }
 
 impl Membership {
     /// Takes a JoinGroup answer; after `Proceed` this is the new generation.
-    pub fn joined(&mut self, r: &JoinGroupResponse) -> Next {
+    pub fn joined(&mut self, r: &JoinGroupResponse) -> GroupAction {
         let next = match Code(r.error_code) {
             Code::MEMBER_ID_REQUIRED => {
                 self.member_id.clone_from(&r.member_id);
-                return Next::Join;
+                return GroupAction::Join;
             }
             code => common(code, "joining the group"),
         };
         match next {
-            Next::Proceed => {
+            GroupAction::Proceed => {
                 self.member_id.clone_from(&r.member_id);
                 self.generation = r.generation_id;
                 self.protocol = r.protocol_name.clone().unwrap_or_default();
                 self.leader = r.leader == r.member_id;
             }
-            Next::Lost => *self = Self::default(),
+            GroupAction::Lost => *self = Self::default(),
             _ => {}
         }
         next
     }
-    pub fn synced(&mut self, code: Code) -> Next {
+    pub fn synced(&mut self, code: Code) -> GroupAction {
         self.after(common(code, "getting the assignment"))
     }
-    pub fn heartbeat(&mut self, code: Code) -> Next {
+    pub fn heartbeat(&mut self, code: Code) -> GroupAction {
         self.after(common(code, "heartbeat"))
     }
-    fn after(&mut self, next: Next) -> Next {
-        if next == Next::Lost {
+    fn after(&mut self, next: GroupAction) -> GroupAction {
+        if next == GroupAction::Lost {
             *self = Self::default();
         }
         next
@@ -114,29 +114,29 @@ mod tests {
     #[test]
     fn a_member_takes_its_id_then_its_generation_and_loses_both_together() {
         let mut m = Membership::default();
-        assert_eq!(m.joined(&join(Code::MEMBER_ID_REQUIRED, "m-1", "", -1)), Next::Join);
+        assert_eq!(m.joined(&join(Code::MEMBER_ID_REQUIRED, "m-1", "", -1)), GroupAction::Join);
         assert_eq!((m.member_id.as_str(), m.generation), ("m-1", -1));
-        assert_eq!(m.joined(&join(Code::NO_ERROR, "m-1", "m-1", 4)), Next::Proceed);
+        assert_eq!(m.joined(&join(Code::NO_ERROR, "m-1", "m-1", 4)), GroupAction::Proceed);
         assert!(m.leader && m.generation == 4);
-        assert_eq!(m.heartbeat(Code::REBALANCE_IN_PROGRESS), Next::Join);
+        assert_eq!(m.heartbeat(Code::REBALANCE_IN_PROGRESS), GroupAction::Join);
         assert_eq!(m.member_id, "m-1");
-        assert_eq!(m.heartbeat(Code::UNKNOWN_MEMBER_ID), Next::Lost);
+        assert_eq!(m.heartbeat(Code::UNKNOWN_MEMBER_ID), GroupAction::Lost);
         assert_eq!(m, Membership::default());
     }
 
     #[test]
     fn codes_have_their_next_step() {
         for (code, next) in [
-            (Code::NO_ERROR, Next::Proceed),
-            (Code::NOT_COORDINATOR, Next::FindCoordinator),
-            (Code::COORDINATOR_LOAD_IN_PROGRESS, Next::FindCoordinator),
-            (Code::ILLEGAL_GENERATION, Next::Lost),
+            (Code::NO_ERROR, GroupAction::Proceed),
+            (Code::NOT_COORDINATOR, GroupAction::FindCoordinator),
+            (Code::COORDINATOR_LOAD_IN_PROGRESS, GroupAction::FindCoordinator),
+            (Code::ILLEGAL_GENERATION, GroupAction::Lost),
         ] {
             assert_eq!(Membership::default().synced(code), next);
         }
         let synced = |code| Membership::default().synced(code);
-        assert!(matches!(synced(Code::FENCED_INSTANCE_ID), Next::Fatal(e) if e.fatal));
+        assert!(matches!(synced(Code::FENCED_INSTANCE_ID), GroupAction::Fatal(e) if e.fatal));
         let denied = Code::GROUP_AUTHORIZATION_FAILED;
-        assert!(matches!(synced(denied), Next::Report(e) if e.code == denied));
+        assert!(matches!(synced(denied), GroupAction::Report(e) if e.code == denied));
     }
 }

@@ -11,33 +11,33 @@ use wellhead_base::{Code, Error};
 
 /// What an answer says of a topic.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Shown {
+pub(super) struct TopicStatus {
     pub code: Code,
     pub partitions: usize,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Missing {
+pub(super) struct MissingTopics {
     topics: BTreeSet<String>,
     /// With how many answers have lacked it.
     partitions: BTreeMap<TopicPartition, u32>,
 }
 
 /// Answers that must lack an assigned partition before it is told.
-const LOOKS: u32 = 2;
+const MISSES_BEFORE_ERROR: u32 = 2;
 
-impl Missing {
+impl MissingTopics {
     /// Takes an answer in; what the application is to be told.
-    pub fn look(
+    pub fn update(
         &mut self,
         subscribed: &[String],
         assigned: &[TopicPartition],
-        shown: impl Fn(&str) -> Option<Shown>,
+        status: impl Fn(&str) -> Option<TopicStatus>,
     ) -> Vec<Error> {
         let mut out = Vec::new();
         self.topics.retain(|t| subscribed.contains(t));
         for topic in subscribed {
-            let Some(Shown { code, .. }) = shown(topic) else { continue };
+            let Some(TopicStatus { code, .. }) = status(topic) else { continue };
             let gone = matches!(
                 code,
                 Code::UNKNOWN_TOPIC_OR_PART
@@ -57,15 +57,15 @@ impl Missing {
         // A group gives partitions of topics that were subscribed, which are told above.
         let alone = |tp: &&TopicPartition| {
             subscribed.is_empty()
-                && shown(&tp.topic).is_none_or(|s| tp.partition as usize >= s.partitions)
+                && status(&tp.topic).is_none_or(|s| tp.partition as usize >= s.partitions)
         };
         let missing: BTreeSet<&TopicPartition> = assigned.iter().filter(alone).collect();
         self.partitions.retain(|tp, _| missing.contains(tp));
         for tp in missing {
-            let looks = self.partitions.entry(tp.clone()).or_default();
-            *looks = looks.saturating_add(1);
-            if *looks == LOOKS {
-                let code = shown(&tp.topic).map_or(Code::NO_ERROR, |s| s.code);
+            let misses = self.partitions.entry(tp.clone()).or_default();
+            *misses = misses.saturating_add(1);
+            if *misses == MISSES_BEFORE_ERROR {
+                let code = status(&tp.topic).map_or(Code::NO_ERROR, |s| s.code);
                 let code = if code.is_ok() { Code::UNKNOWN_TOPIC_OR_PART } else { code };
                 let e = Error::new(
                     code,
@@ -94,16 +94,16 @@ mod tests {
         let subscribed: Vec<String> = subscribed.iter().map(|t| (*t).to_owned()).collect();
         let assigned: Vec<TopicPartition> =
             assigned.iter().map(|p| TopicPartition::new("t", *p)).collect();
-        let mut m = Missing::default();
+        let mut m = MissingTopics::default();
         let mut look = |a: &Option<(Code, usize)>| {
-            let told = m.look(&subscribed, &assigned, |_| {
-                a.map(|(code, partitions)| Shown { code, partitions })
+            let response = m.update(&subscribed, &assigned, |_| {
+                a.map(|(code, partitions)| TopicStatus { code, partitions })
             });
             assert!(
-                told.iter().all(|e| e.message().contains('t') && e.code != Code::NO_ERROR),
-                "{told:?}"
+                response.iter().all(|e| e.message().contains('t') && e.code != Code::NO_ERROR),
+                "{response:?}"
             );
-            told.len()
+            response.len()
         };
         answers.iter().map(&mut look).collect()
     }

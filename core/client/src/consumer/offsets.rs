@@ -2,8 +2,8 @@
 //! and end. Each call that asks the cluster waits at most as long as it is told.
 
 use super::inner::{expelled, lock};
-use super::{Consumer, Event, upkeep};
-use crate::offsets;
+use super::{Consumer, Event, background};
+use crate::offset_requests;
 use crate::types::{Metadata, OFFSET_END, OFFSET_INVALID, TopicPartition, TopicPartitionOffset};
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -60,12 +60,12 @@ impl Consumer {
         offsets: Option<&[TopicPartitionOffset]>,
     ) -> Result<Vec<TopicPartitionOffset>> {
         self.inner().committer()?;
-        let mut s = self.member()?;
+        let mut s = self.lock_member()?;
         let offsets: Vec<_> = match offsets {
             Some(given) => given.iter().filter(|o| o.offset >= 0).cloned().collect(),
             None => {
                 // Who commits by hand says that it is done.
-                s.came_back();
+                s.mark_processed();
                 match s.uncommitted() {
                     // Nothing is left of what it had read, and none of that is committed.
                     none if none.is_empty() && s.is_expelled() => return Err(expelled()),
@@ -79,7 +79,7 @@ impl Consumer {
     /// read. An offset below zero is no position: nothing is stored for it. The partitions must be
     /// assigned: those that are not are left out, and the call fails when that is all of them.
     pub fn store_offsets(&self, offsets: &[TopicPartitionOffset]) -> Result<()> {
-        let mut s = self.open()?;
+        let mut s = self.lock_open()?;
         let known = |o: &TopicPartitionOffset| {
             self.inner().cluster.with_cache(|c| c.leader(&o.topic, o.partition)).is_some()
         };
@@ -107,18 +107,18 @@ impl Consumer {
         timeout: Duration,
     ) -> Result<Vec<TopicPartitionOffset>> {
         let group = self.inner().committer()?.group;
-        drop(self.open()?);
-        let (cluster, asked) = (self.inner().cluster.clone(), Arc::new(partitions.to_vec()));
+        drop(self.lock_open()?);
+        let (cluster, requested) = (self.inner().cluster.clone(), Arc::new(partitions.to_vec()));
         let rows = self.inner().cluster.block_on(timeout, async move {
-            upkeep::patiently(&cluster, timeout, |left| {
-                let (cluster, asked, group) = (cluster.clone(), asked.clone(), group.clone());
+            background::with_retries(&cluster, timeout, |left| {
+                let (cluster, requested, group) = (cluster.clone(), requested.clone(), group.clone());
                 async move {
                     let moved = |e: Error| {
                         cluster.forget_coordinator(&group);
-                        let again = offsets::coordinator_moved(e.code) || e.retriable();
+                        let again = offset_requests::coordinator_moved(e.code) || e.retriable();
                         (e, again)
                     };
-                    offsets::fetch_committed(&cluster, &group, Some(&asked), true, left)
+                    offset_requests::fetch_committed(&cluster, &group, Some(&requested), true, left)
                         .await
                         .map_err(moved)
                 }
@@ -141,17 +141,17 @@ impl Consumer {
     /// The offsets of timestamps, asked until they are all known or the time is over.
     fn list(
         &self,
-        asked: Vec<(TopicPartition, i64)>,
+        requested: Vec<(TopicPartition, i64)>,
         timeout: Duration,
-    ) -> Result<Vec<(TopicPartition, Result<offsets::Listed>)>> {
-        drop(self.open()?);
-        let (cluster, read_committed, asked) =
-            (self.inner().cluster.clone(), self.inner().cfg.read_committed, Arc::new(asked));
+    ) -> Result<Vec<(TopicPartition, Result<offset_requests::Listed>)>> {
+        drop(self.lock_open()?);
+        let (cluster, read_committed, requested) =
+            (self.inner().cluster.clone(), self.inner().cfg.read_committed, Arc::new(requested));
         self.inner().cluster.block_on(timeout, async move {
-            upkeep::patiently(&cluster, timeout, |left| {
-                let (cluster, asked) = (cluster.clone(), asked.clone());
+            background::with_retries(&cluster, timeout, |left| {
+                let (cluster, requested) = (cluster.clone(), requested.clone());
                 async move {
-                    let rows = offsets::list(&cluster, &asked, read_committed, left)
+                    let rows = offset_requests::list(&cluster, &requested, read_committed, left)
                         .await
                         .map_err(|e| (e.clone(), e.retriable()))?;
                     match rows.iter().find_map(|(_, r)| {
@@ -175,7 +175,7 @@ impl Consumer {
         timeout: Duration,
     ) -> Result<(i64, i64)> {
         let mut ends = [0; 2];
-        for (end, timestamp) in ends.iter_mut().zip([offsets::EARLIEST, offsets::LATEST]) {
+        for (end, timestamp) in ends.iter_mut().zip([offset_requests::EARLIEST, offset_requests::LATEST]) {
             *end = self
                 .list(vec![(partition.clone(), timestamp)], timeout)?
                 .pop()
@@ -203,17 +203,17 @@ impl Consumer {
     ) -> Result<Vec<TopicPartitionOffset>> {
         let rows = self.list(times.iter().map(|t| (t.tp(), t.offset)).collect(), timeout)?;
         let is_unknown = |e: &Error| e.code == Code::UNKNOWN_PARTITION;
-        let mut answers: HashMap<TopicPartition, VecDeque<Result<offsets::Listed>>> =
+        let mut responses: HashMap<TopicPartition, VecDeque<Result<offset_requests::Listed>>> =
             HashMap::with_capacity(rows.len());
         for (tp, r) in rows {
-            answers.entry(tp).or_default().push_back(r.map_err(unknown));
+            responses.entry(tp).or_default().push_back(r.map_err(unknown));
         }
-        if answers.values().flatten().all(|r| r.as_ref().is_err_and(is_unknown))
-            && let Some(Err(e)) = times.first().and_then(|t| answers.get_mut(&t.tp())?.pop_front())
+        if responses.values().flatten().all(|r| r.as_ref().is_err_and(is_unknown))
+            && let Some(Err(e)) = times.first().and_then(|t| responses.get_mut(&t.tp())?.pop_front())
         {
             return Err(e);
         }
-        let answer = |t: &TopicPartitionOffset| match answers
+        let response = |t: &TopicPartitionOffset| match responses
             .get_mut(&t.tp())
             .and_then(VecDeque::pop_front)
         {
@@ -224,21 +224,21 @@ impl Consumer {
             Some(Err(e)) => TopicPartitionOffset { error: Some(e), ..t.tp().at(OFFSET_INVALID) },
             None => t.tp().at(OFFSET_INVALID),
         };
-        Ok(times.iter().map(answer).collect())
+        Ok(times.iter().map(response).collect())
     }
     /// Asks the cluster: one topic, or all of them. Blocks up to `timeout`.
     pub fn metadata(&self, topic: Option<&str>, timeout: Duration) -> Result<Metadata> {
-        drop(self.open()?);
+        drop(self.lock_open()?);
         let (cluster, topic, create) =
             (self.inner().cluster.clone(), topic.map(str::to_owned), self.inner().cfg.auto_create);
-        let asked = self.inner().cluster.block_on(timeout, async move {
+        let requested = self.inner().cluster.block_on(timeout, async move {
             let names: Option<Vec<&str>> = topic.as_deref().map(|t| vec![t]);
             cluster
                 .metadata(names.as_deref(), create, timeout)
                 .await
                 .map_err(|e| cluster.without_bootstrap(e, Code::TRANSPORT))
         });
-        asked.map_err(|e| self.inner().cluster.out_of_reach(e))
+        requested.map_err(|e| self.inner().cluster.map_unreachable(e))
     }
 }
 

@@ -116,21 +116,21 @@ impl RecordSet {
         partition: i32,
         batches: Bytes,
     ) -> Result<Vec<RecordSet>> {
-        let mut left = Some(Fetched {
+        let mut left = Some(FetchedBatches {
             topic: topic.into(),
             partition,
             offset: 0,
             records: batches,
-            aborted: Aborted::default(),
+            aborted: AbortedTransactions::default(),
             check_crcs: true,
-            open: Open::default(),
+            transactions: TransactionState::default(),
         });
         let mut out = Vec::new();
-        while let Some(share) = left.take() {
-            let read = share.decode();
+        while let Some(fetched) = left.take() {
+            let read = fetched.decode();
             out.extend(read.sets);
-            if let Some(damage) = read.damage {
-                return Err(damage.error);
+            if let Some(corruption) = read.corruption {
+                return Err(corruption.error);
             }
             left = read.rest;
         }
@@ -224,35 +224,35 @@ impl RecordSet {
 
 /// One partition's share of a fetch response, not read yet.
 #[derive(Debug)]
-pub(crate) struct Fetched {
+pub(crate) struct FetchedBatches {
     pub topic: Arc<str>,
     pub partition: i32,
     /// Records before it are not wanted: they only share a batch with the first that is.
     pub offset: i64,
     pub records: Bytes,
     /// Empty unless the consumer reads committed records only.
-    pub aborted: Aborted,
+    pub aborted: AbortedTransactions,
     pub check_crcs: bool,
     /// Of the part that was read already.
-    pub open: Open,
+    pub transactions: TransactionState,
 }
 
 /// The aborted transactions of a fetch response: (producer id, first offset), by first offset.
 #[derive(Debug, Default)]
-pub(crate) struct Aborted(Vec<(i64, i64)>);
+pub(crate) struct AbortedTransactions(Vec<(i64, i64)>);
 
-impl Aborted {
+impl AbortedTransactions {
     /// Takes any order. Apache Kafka lists them in the order of their abort markers.
-    pub fn new(transactions: impl IntoIterator<Item = (i64, i64)>) -> Aborted {
+    pub fn new(transactions: impl IntoIterator<Item = (i64, i64)>) -> AbortedTransactions {
         let mut sorted: Vec<_> = transactions.into_iter().collect();
         sorted.sort_unstable_by_key(|&(_, first_offset)| first_offset);
-        Aborted(sorted)
+        AbortedTransactions(sorted)
     }
 }
 
 /// Transactions at some point of a share.
 #[derive(Debug, Default)]
-pub(crate) struct Open {
+pub(crate) struct TransactionState {
     /// Producers whose open transaction was aborted.
     aborted: HashSet<i64>,
     /// How many of the share's aborted transactions have begun.
@@ -261,54 +261,54 @@ pub(crate) struct Open {
 
 /// Some of a share's records.
 #[derive(Debug)]
-pub(crate) struct Decoded {
+pub(crate) struct DecodedRecords {
     pub sets: Vec<RecordSet>,
     /// Why nothing behind them is given.
-    pub damage: Option<Damage>,
+    pub corruption: Option<Corruption>,
     /// What was not read yet.
-    pub rest: Option<Fetched>,
+    pub rest: Option<FetchedBatches>,
     /// Bytes that were decompressed, with the entries of their records.
-    pub opened: usize,
+    pub decompressed_bytes: usize,
 }
 
 /// Records that can never be read.
 #[derive(Clone, Debug)]
-pub(crate) struct Damage {
+pub(crate) struct Corruption {
     /// The first offset that is lost with them.
     pub at: i64,
     /// Who goes on here has left them out; None where only the broker can tell.
-    pub behind: Option<i64>,
+    pub resume_offset: Option<i64>,
     /// Names the partition, the offsets and the way past them.
     pub error: Error,
 }
 
-impl Damage {
+impl Corruption {
     pub fn new(
         topic: &str,
         partition: i32,
         at: i64,
-        behind: Option<i64>,
-        why: impl std::fmt::Display,
-    ) -> Damage {
-        let place = match behind {
+        resume_offset: Option<i64>,
+        reason: impl std::fmt::Display,
+    ) -> Corruption {
+        let place = match resume_offset {
             Some(next) if next > at + 1 => {
                 format!("the records at the offsets {at} to {} of {topic} [{partition}]", next - 1)
             }
             _ => format!("the record at offset {at} of {topic} [{partition}]"),
         };
-        let past = behind
+        let past = resume_offset
             .map_or_else(|| "an offset behind it".to_owned(), |next| format!("offset {next}"));
         let message = format!(
-            "{place} cannot be read: {why}; a seek to {past}, or a reset of the group to it, goes \
+            "{place} cannot be read: {reason}; a seek to {past}, or a reset of the group to it, goes \
              past it, and `wellhead doctor` looks at the broker's data directory"
         );
-        Damage { at, behind, error: Error::new(Code::BAD_MSG, message) }
+        Corruption { at, resume_offset, error: Error::new(Code::BAD_MSG, message) }
     }
 }
 
 /// What is known of a share from its batches' headers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Extent {
+pub(crate) struct BatchExtent {
     /// Where the next fetch goes on.
     pub offset_next: i64,
     pub records: usize,
@@ -317,19 +317,19 @@ pub(crate) struct Extent {
     pub epoch_from: i64,
 }
 
-impl Fetched {
+impl FetchedBatches {
     /// Walks the batches' headers, up to one that cannot be read unless it is the first. None when
     /// not even one whole batch is there.
-    pub fn extent(&self) -> Result<Option<Extent>, Damage> {
-        let mut out: Option<Extent> = None;
+    pub fn extent(&self) -> Result<Option<BatchExtent>, Corruption> {
+        let mut out: Option<BatchExtent> = None;
         for batch in StoredBatches::new(&self.records) {
             let b = match batch {
                 Ok(b) => b,
                 Err(_) if out.is_some() => break, // `decode` comes to it behind the others.
-                Err(e) => return Err(self.damage(self.offset, None, e)),
+                Err(e) => return Err(self.corruption(self.offset, None, e)),
             };
             if out.is_some_and(|o| b.base_offset() < o.offset_next) {
-                return Err(self.damage(
+                return Err(self.corruption(
                     self.offset,
                     None,
                     BatchError::BadHeader("its offsets go back"),
@@ -339,7 +339,7 @@ impl Fetched {
             let (leader_epoch, begins) = (b.leader_epoch(), b.base_offset());
             let epoch_from =
                 out.filter(|o| o.leader_epoch == leader_epoch).map_or(begins, |o| o.epoch_from);
-            out = Some(Extent {
+            out = Some(BatchExtent {
                 offset_next: b.last_offset() + 1,
                 records,
                 leader_epoch,
@@ -349,21 +349,21 @@ impl Fetched {
         Ok(out)
     }
 
-    fn damage(&self, at: i64, behind: Option<i64>, why: BatchError) -> Damage {
-        Damage::new(&self.topic, self.partition, at.max(self.offset), behind, why)
+    fn corruption(&self, at: i64, resume_offset: Option<i64>, reason: BatchError) -> Corruption {
+        Corruption::new(&self.topic, self.partition, at.max(self.offset), resume_offset, reason)
     }
 
     /// Finds the records of as many batches as decompress to `FETCH_DECOMPRESSED_BYTES`, one at
     /// least: a share of a megabyte may hold batches of many gigabytes. What stands before a
     /// damaged batch is given.
-    pub fn decode(mut self) -> Decoded {
-        let mut open = std::mem::take(&mut self.open);
+    pub fn decode(mut self) -> DecodedRecords {
+        let mut transactions = std::mem::take(&mut self.transactions);
         let mut out = Decoder {
             fetched: &self,
             sets: Vec::new(),
             run: None,
             scratch: Vec::new(),
-            open: &mut open,
+            transactions: &mut transactions,
             decompressed: 0,
         };
         let (mut broken, mut read) = (None, None);
@@ -371,7 +371,7 @@ impl Fetched {
         // Where the next batch begins, by the one before.
         let mut next = self.offset;
         while let Some(batch) = batches.next() {
-            let (at, behind) = batch
+            let (at, resume_offset) = batch
                 .as_ref()
                 .map_or((next, None), |b| (b.base_offset(), Some(b.last_offset() + 1)));
             let outcome = batch.and_then(|b| match b {
@@ -379,26 +379,26 @@ impl Fetched {
                 Stored::Message(m) => out.message(&m),
             });
             if let Err(e) = outcome {
-                broken = Some((at, behind, e));
+                broken = Some((at, resume_offset, e));
                 break;
             }
-            next = behind.unwrap_or(next);
+            next = resume_offset.unwrap_or(next);
             if out.decompressed >= FETCH_DECOMPRESSED_BYTES {
                 read = Some(batches.consumed());
                 break;
             }
         }
         out.end_run();
-        let (sets, opened) = (out.sets, out.decompressed);
+        let (sets, decompressed_bytes) = (out.sets, out.decompressed);
         // Of a batch that is not compressed the records before the broken one are given.
         let given = sets.last().map_or(0, |s| s.last_offset() + 1);
-        let damage = broken.map(|(at, behind, e)| self.damage(at.max(given), behind, e));
-        let rest = read.filter(|n| *n < self.records.len()).map(|n| Fetched {
+        let corruption = broken.map(|(at, resume_offset, e)| self.corruption(at.max(given), resume_offset, e));
+        let rest = read.filter(|n| *n < self.records.len()).map(|n| FetchedBatches {
             records: self.records.slice(n..),
-            open,
+            transactions,
             ..self
         });
-        Decoded { sets, damage, rest, opened }
+        DecodedRecords { sets, corruption, rest, decompressed_bytes }
     }
 }
 
@@ -410,11 +410,11 @@ struct Run {
 }
 
 pub(super) struct Decoder<'f> {
-    pub fetched: &'f Fetched,
+    pub fetched: &'f FetchedBatches,
     sets: Vec<RecordSet>,
     run: Option<Run>,
     scratch: Vec<u8>,
-    open: &'f mut Open,
+    transactions: &'f mut TransactionState,
     /// Bytes of the batches that were compressed, and of the entries of their records.
     pub decompressed: usize,
 }
@@ -424,24 +424,24 @@ impl Decoder<'_> {
         if self.fetched.check_crcs {
             b.verify_crc()?;
         }
-        while let Some(&(producer, first_offset)) = self.fetched.aborted.0.get(self.open.begun)
+        while let Some(&(producer, first_offset)) = self.fetched.aborted.0.get(self.transactions.begun)
             && first_offset <= b.last_offset()
         {
-            self.open.aborted.insert(producer);
-            self.open.begun += 1;
+            self.transactions.aborted.insert(producer);
+            self.transactions.begun += 1;
         }
         if b.is_control() {
             // A marker ends its producer's transaction, whether aborted or not.
             for r in b.records(&mut self.scratch, DECOMPRESSED_BATCH_BYTES_MAX)? {
                 let r = r?;
                 if EndTxnMarker::parse(r.key, r.value)?.is_some() {
-                    self.open.aborted.remove(&b.producer_id());
+                    self.transactions.aborted.remove(&b.producer_id());
                 }
             }
             return Ok(());
         }
         if b.last_offset() < self.fetched.offset
-            || (b.is_transactional() && self.open.aborted.contains(&b.producer_id()))
+            || (b.is_transactional() && self.transactions.aborted.contains(&b.producer_id()))
         {
             return Ok(());
         }
@@ -452,7 +452,7 @@ impl Decoder<'_> {
                 b.body(),
                 records,
                 from,
-                self.rows(whose(Some(b.timestamp_type())), b.leader_epoch()),
+                self.rows(convert_timestamp_type(Some(b.timestamp_type())), b.leader_epoch()),
             )
         } else {
             self.end_run();
@@ -461,7 +461,7 @@ impl Decoder<'_> {
             let body = b.plain_body(&mut plain, DECOMPRESSED_BATCH_BYTES_MAX)?;
             collect(b, body, body, self.fetched.offset, &mut rows)?;
             self.decompressed += body.len() + rows.bytes();
-            self.push(Bytes::from(plain), rows, whose(Some(b.timestamp_type())), b.leader_epoch());
+            self.push(Bytes::from(plain), rows, convert_timestamp_type(Some(b.timestamp_type())), b.leader_epoch());
             Ok(())
         }
     }
@@ -511,7 +511,7 @@ impl Decoder<'_> {
 }
 
 /// Whose clock made the timestamps; the oldest format has none.
-pub(super) fn whose(t: Option<wellhead_record::TimestampType>) -> TimestampType {
+pub(super) fn convert_timestamp_type(t: Option<wellhead_record::TimestampType>) -> TimestampType {
     match t {
         None => TimestampType::NotAvailable,
         Some(wellhead_record::TimestampType::CreateTime) => TimestampType::CreateTime,
@@ -576,15 +576,15 @@ mod tests {
         b.finish().expect("a batch")
     }
 
-    fn fetched(offset: i64, records: Vec<u8>) -> Fetched {
-        Fetched {
+    fn fetched(offset: i64, records: Vec<u8>) -> FetchedBatches {
+        FetchedBatches {
             topic: "t".into(),
             partition: 3,
             offset,
             records: records.into(),
-            aborted: Aborted::default(),
+            aborted: AbortedTransactions::default(),
             check_crcs: true,
-            open: Open::default(),
+            transactions: TransactionState::default(),
         }
     }
 
@@ -609,15 +609,15 @@ mod tests {
         let (whole, f) = (all.len(), fetched(11, all));
         assert_eq!(
             f.extent().expect("whole batches"),
-            Some(Extent {
+            Some(BatchExtent {
                 offset_next: 16,
                 records: 6,
                 leader_epoch: f.extent().unwrap().unwrap().leader_epoch,
                 epoch_from: 10
             })
         );
-        let Decoded { sets, damage, .. } = f.decode();
-        assert!(damage.is_none() && cut < whole, "{damage:?}");
+        let DecodedRecords { sets, corruption, .. } = f.decode();
+        assert!(corruption.is_none() && cut < whole, "{corruption:?}");
         assert_eq!(sets.iter().map(RecordSet::len).collect::<Vec<_>>(), [2, 2, 1]);
         assert_eq!(
             values(&sets),
@@ -637,16 +637,16 @@ mod tests {
         let last = all.len() - 3;
         all[last] ^= 1;
         assert!(last > first);
-        let Decoded { sets, damage, .. } = fetched(0, all).decode();
+        let DecodedRecords { sets, corruption, .. } = fetched(0, all).decode();
         assert_eq!(values(&sets), [(0, "a".to_owned())]);
-        let d = damage.expect("the CRC differs");
-        let said = d.error.message();
-        assert_eq!((d.at, d.behind, d.error.code), (1, Some(2), Code::BAD_MSG));
+        let d = corruption.expect("the CRC differs");
+        let message = d.error.message();
+        assert_eq!((d.at, d.resume_offset, d.error.code), (1, Some(2), Code::BAD_MSG));
         assert!(
-            said.contains("offset 1 of t [3]")
-                && said.contains("a seek to offset 2")
-                && said.contains("wellhead doctor"),
-            "{said}"
+            message.contains("offset 1 of t [3]")
+                && message.contains("a seek to offset 2")
+                && message.contains("wellhead doctor"),
+            "{message}"
         );
     }
 
@@ -683,7 +683,7 @@ mod tests {
                 Some(5),
             ),
         ];
-        for (kind, codec, harm, at, behind) in kinds {
+        for (kind, codec, harm, at, resume_offset) in kinds {
             let mut damaged = batch(2, codec, &["c", "d", "e"]);
             harm(&mut damaged);
             let all = [
@@ -694,13 +694,13 @@ mod tests {
             .concat();
             let f = fetched(0, all);
             assert!(f.extent().is_ok_and(|e| e.is_some_and(|e| e.offset_next >= 2)), "{kind}");
-            let Decoded { sets, damage, rest, .. } = f.decode();
+            let DecodedRecords { sets, corruption, rest, .. } = f.decode();
             let given: Vec<i64> = values(&sets).into_iter().map(|(o, _)| o).collect();
             assert_eq!(given, (0..at).collect::<Vec<_>>(), "{kind}");
-            let d = damage.unwrap_or_else(|| panic!("{kind}"));
+            let d = corruption.unwrap_or_else(|| panic!("{kind}"));
             assert_eq!(
-                (d.at, d.behind, d.error.code, rest.is_none()),
-                (at, behind, Code::BAD_MSG, true),
+                (d.at, d.resume_offset, d.error.code, rest.is_none()),
+                (at, resume_offset, Code::BAD_MSG, true),
                 "{kind}: {:?}",
                 d.error
             );
@@ -708,7 +708,7 @@ mod tests {
             let again = fetched(at, damaged);
             let d = match again.extent() {
                 Err(d) => d,
-                Ok(_) => again.decode().damage.unwrap_or_else(|| panic!("{kind}")),
+                Ok(_) => again.decode().corruption.unwrap_or_else(|| panic!("{kind}")),
             };
             assert_eq!(d.at, at, "{kind}, again");
         }
@@ -761,7 +761,7 @@ mod tests {
             }
             let from = rng.below(20) as i64;
             let mut f = fetched(from, log[from as usize..].concat());
-            f.aborted = Aborted::new(aborted.iter().filter(|t| t.2 >= from).map(|t| (t.0, t.1)));
+            f.aborted = AbortedTransactions::new(aborted.iter().filter(|t| t.2 >= from).map(|t| (t.0, t.1)));
             let read: Vec<i64> = values(&f.decode().sets).iter().map(|r| r.0).collect();
             committed.retain(|offset| *offset >= from);
             committed.sort_unstable();
@@ -776,9 +776,9 @@ mod tests {
         all.extend(marker(2, 7, false));
         all.extend(transactional(3, 7, "next"));
         let mut f = fetched(0, all);
-        f.aborted = Aborted::new([(7, 0)]);
-        let Decoded { sets, damage, .. } = f.decode();
-        assert!(damage.is_none(), "{damage:?}");
+        f.aborted = AbortedTransactions::new([(7, 0)]);
+        let DecodedRecords { sets, corruption, .. } = f.decode();
+        assert!(corruption.is_none(), "{corruption:?}");
         assert_eq!(values(&sets), [(1, "other".to_owned()), (3, "next".to_owned())]);
     }
 
@@ -805,7 +805,7 @@ mod tests {
 
     #[test]
     fn a_set_is_cut_without_copying() {
-        let Decoded { mut sets, .. } = fetched(0, batch(0, Codec::None, &["a", "b", "c"])).decode();
+        let DecodedRecords { mut sets, .. } = fetched(0, batch(0, Codec::None, &["a", "b", "c"])).decode();
         let head = sets[0].split_to(2);
         assert_eq!(
             (head.len(), sets[0].len(), head.last_offset(), sets[0].first_offset()),

@@ -13,7 +13,7 @@ use wellhead_wire::messages::fetch_request::{FetchPartition, FetchTopic, Forgott
 
 /// What is asked of one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Want {
+pub(crate) struct FetchTarget {
     pub topic_id: TopicId,
     pub offset: i64,
     pub leader_epoch: i32,
@@ -24,17 +24,17 @@ pub(crate) struct Want {
 pub(crate) struct FetchSession {
     id: i32,
     epoch: i32,
-    sent: BTreeMap<TopicPartition, Want>,
+    sent: BTreeMap<TopicPartition, FetchTarget>,
     /// What the broker last told of each partition; it says nothing of one in which nothing
     /// changed.
-    told: BTreeMap<TopicPartition, Ends>,
+    watermarks: BTreeMap<TopicPartition, Watermarks>,
     /// Where the next request begins when the last one could not name all that there was to say.
     from: Option<TopicPartition>,
 }
 
 /// Where a partition begins and ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Ends {
+pub(crate) struct Watermarks {
     pub high: i64,
     pub last_stable: i64,
     pub low: i64,
@@ -44,11 +44,11 @@ impl FetchSession {
     /// Fills in session and partitions of the next request, which asks for exactly `wants`; or for
     /// as many of them as a broker takes in one request. Then the broker waits for records for a
     /// part of the time, and the next request has the others.
-    pub fn next(&mut self, wants: &BTreeMap<TopicPartition, Want>, request: &mut FetchRequest) {
+    pub fn next(&mut self, targets: &BTreeMap<TopicPartition, FetchTarget>, request: &mut FetchRequest) {
         // A topic made anew under its name has another id: the session holds the old one, which
         // must go first.
         let renamed =
-            wants.iter().any(|(tp, w)| self.sent.get(tp).is_some_and(|s| s.topic_id != w.topic_id));
+            targets.iter().any(|(tp, w)| self.sent.get(tp).is_some_and(|s| s.topic_id != w.topic_id));
         if renamed {
             self.reset();
         }
@@ -58,8 +58,8 @@ impl FetchSession {
         request.topics.clear();
         request.forgotten_topics_data.clear();
         let first = self.from.take();
-        let behind = first.iter().flat_map(|f| wants.range(f..));
-        let before = wants.iter().take_while(|(tp, _)| first.as_ref().is_none_or(|f| *tp < f));
+        let behind = first.iter().flat_map(|f| targets.range(f..));
+        let before = targets.iter().take_while(|(tp, _)| first.as_ref().is_none_or(|f| *tp < f));
         let mut named = Vec::new();
         for (tp, w) in behind.chain(before) {
             if !full && self.sent.get(tp) == Some(w) {
@@ -67,7 +67,7 @@ impl FetchSession {
             }
             if named.len() == CLIENT_REQUEST_ELEMENTS_MAX {
                 self.from = Some(tp.clone());
-                request.max_wait_ms /= (wants.len() / CLIENT_REQUEST_ELEMENTS_MAX + 1) as i32;
+                request.max_wait_ms /= (targets.len() / CLIENT_REQUEST_ELEMENTS_MAX + 1) as i32;
                 break;
             }
             named.push((tp, w));
@@ -87,7 +87,7 @@ impl FetchSession {
                 }),
             }
         }
-        for (tp, s) in self.sent.iter().filter(|(tp, _)| !full && !wants.contains_key(tp)) {
+        for (tp, s) in self.sent.iter().filter(|(tp, _)| !full && !targets.contains_key(tp)) {
             match request.forgotten_topics_data.last_mut().filter(|t| *t.topic == *tp.topic) {
                 Some(t) => t.partitions.push(tp.partition),
                 None => request.forgotten_topics_data.push(ForgottenTopic {
@@ -98,16 +98,16 @@ impl FetchSession {
             }
         }
         if self.from.is_none() {
-            self.sent.clone_from(wants);
+            self.sent.clone_from(targets);
         } else {
-            self.sent.retain(|tp, _| !full && wants.contains_key(tp));
+            self.sent.retain(|tp, _| !full && targets.contains_key(tp));
             self.sent.extend(named.into_iter().map(|(tp, w)| (tp.clone(), *w)));
         }
     }
 
     /// Takes the response's session. False when the session is over and the request is to be sent
     /// again, full.
-    pub fn answered(&mut self, error: Code, session_id: i32) -> bool {
+    pub fn on_response(&mut self, error: Code, session_id: i32) -> bool {
         match error {
             Code::FETCH_SESSION_ID_NOT_FOUND | Code::INVALID_FETCH_SESSION_EPOCH | Code(106) => {
                 self.reset();
@@ -127,17 +127,17 @@ impl FetchSession {
     }
 
     /// The ends of a partition that an answer named.
-    pub fn told(&mut self, tp: &TopicPartition, ends: Ends) {
-        self.told.insert(tp.clone(), ends);
+    pub fn watermarks(&mut self, tp: &TopicPartition, watermarks: Watermarks) {
+        self.watermarks.insert(tp.clone(), watermarks);
     }
     /// Partitions that were asked for and that an answer left out because nothing changed since the
     /// broker told these ends.
     pub fn unchanged<'a>(
         &'a self,
         named: &'a BTreeSet<TopicPartition>,
-    ) -> impl Iterator<Item = (&'a TopicPartition, i64, Ends)> {
+    ) -> impl Iterator<Item = (&'a TopicPartition, i64, Watermarks)> {
         let left_out = self.sent.iter().filter(|(tp, _)| self.epoch > 0 && !named.contains(tp));
-        left_out.filter_map(|(tp, w)| self.told.get(tp).map(|e| (tp, w.offset, *e)))
+        left_out.filter_map(|(tp, w)| self.watermarks.get(tp).map(|e| (tp, w.offset, *e)))
     }
 
     /// After a lost connection or response nobody knows what the broker remembers.
@@ -151,12 +151,12 @@ mod tests {
     use super::*;
     use std::fmt::Write;
 
-    fn wants(rows: &[(&str, i32, i64)]) -> BTreeMap<TopicPartition, Want> {
+    fn wants(rows: &[(&str, i32, i64)]) -> BTreeMap<TopicPartition, FetchTarget> {
         rows.iter()
             .map(|(t, p, offset)| {
                 (
                     TopicPartition::new(*t, *p),
-                    Want {
+                    FetchTarget {
                         topic_id: TopicId([t.as_bytes()[0]; 16]),
                         offset: *offset,
                         leader_epoch: -1,
@@ -188,8 +188,8 @@ mod tests {
         let (mut s, mut r) = (FetchSession::default(), FetchRequest::default());
         let mut step = |rows: &[(&str, i32, i64)], code: Code, id: i32| {
             s.next(&wants(rows), &mut r);
-            let said = text(&r);
-            (said, s.answered(code, id))
+            let message = text(&r);
+            (message, s.on_response(code, id))
         };
         let ok = Code::NO_ERROR;
         assert_eq!(step(&[("t", 0, 5), ("t", 1, 5)], ok, 77), ("0/0 t0@5 t1@5".into(), true));
@@ -208,12 +208,12 @@ mod tests {
     #[test]
     fn many_partitions_are_asked_for_in_turns() {
         let rows: Vec<_> = (0..2 * CLIENT_REQUEST_ELEMENTS_MAX as i32 + 3).map(|p| ("t", p, 5)).collect();
-        let wants = wants(&rows);
+        let targets = wants(&rows);
         for session in [0, 7] {
             let (mut s, mut asked) = (FetchSession::default(), BTreeSet::new());
             for turn in 0..3 {
                 let mut r = FetchRequest { max_wait_ms: 500, ..FetchRequest::default() };
-                s.next(&wants, &mut r);
+                s.next(&targets, &mut r);
                 let named: Vec<i32> = r
                     .topics
                     .iter()
@@ -222,11 +222,11 @@ mod tests {
                 assert!(named.len() <= CLIENT_REQUEST_ELEMENTS_MAX && !named.is_empty(), "turn {turn}");
                 assert!(r.forgotten_topics_data.is_empty());
                 asked.extend(named);
-                assert!(s.answered(Code::NO_ERROR, session));
+                assert!(s.on_response(Code::NO_ERROR, session));
             }
-            assert_eq!(asked.len(), wants.len(), "session {session}");
+            assert_eq!(asked.len(), targets.len(), "session {session}");
             let mut r = FetchRequest { max_wait_ms: 500, ..FetchRequest::default() };
-            s.next(&wants, &mut r);
+            s.next(&targets, &mut r);
             // With a session there is nothing left to say, and the broker may wait for records.
             assert_eq!(
                 (r.topics.is_empty(), r.max_wait_ms),
@@ -239,7 +239,7 @@ mod tests {
     fn a_topic_made_anew_starts_a_new_session() {
         let (mut s, mut r) = (FetchSession::default(), FetchRequest::default());
         s.next(&wants(&[("t", 0, 5)]), &mut r);
-        assert!(s.answered(Code::NO_ERROR, 9));
+        assert!(s.on_response(Code::NO_ERROR, 9));
         let mut again = wants(&[("t", 0, 0)]);
         for w in again.values_mut() {
             w.topic_id = TopicId([9; 16]);
@@ -255,14 +255,14 @@ mod tests {
         let mut s = FetchSession::default();
         let mut r = FetchRequest::default();
         s.next(&wants(&[("t", 0, 5), ("t", 1, 6)]), &mut r);
-        let ends = Ends { high: 5, last_stable: 5, low: 0 };
+        let watermarks = Watermarks { high: 5, last_stable: 5, low: 0 };
         let first = TopicPartition::new("t", 0);
-        s.told(&first, ends);
+        s.watermarks(&first, watermarks);
         assert_eq!(s.unchanged(&BTreeSet::new()).count(), 0, "there is no session yet");
-        assert!(s.answered(Code::NO_ERROR, 7));
+        assert!(s.on_response(Code::NO_ERROR, 7));
         assert_eq!(
             s.unchanged(&BTreeSet::new()).collect::<Vec<_>>(),
-            [(&first, 5, ends)],
+            [(&first, 5, watermarks)],
             "of the other nothing was told"
         );
         assert_eq!(s.unchanged(&BTreeSet::from([first.clone()])).count(), 0);

@@ -23,25 +23,25 @@
 mod commits;
 mod faults;
 mod fetched;
-mod give;
+mod delivery;
 mod leaders;
-mod leave;
+mod rebalance;
 
 pub use commits::Done;
-pub(crate) use fetched::Answer;
-pub use give::Ready;
-pub(crate) use give::{Look, event_of};
-pub(crate) use leaders::Doubt;
-pub(crate) use leave::Step;
+pub(crate) use fetched::PartitionResponse;
+pub use delivery::Ready;
+pub(crate) use delivery::{Readiness, event_of};
+pub(crate) use leaders::PositionValidation;
+pub(crate) use rebalance::RevocationStep;
 
 use faults::Fault;
 
 use super::Event;
-use super::cursor::{Cursor, Place, Start, check_offset, place_of};
-use super::queue::{Item, Lent, Queue};
-use super::session::Want;
+use super::cursor::{Cursor, FetchPosition, OffsetLookup, check_offset, position_of};
+use super::queue::{QueueItem, LeasedFetch, FetchBuffer};
+use super::session::FetchTarget;
 use super::subscription::Subscription;
-use super::trail::Trail;
+use super::epoch_history::EpochHistory;
 use crate::cluster::MetadataCache;
 use crate::config::ConsumerConfig;
 use crate::stats::PartitionStats;
@@ -52,22 +52,22 @@ use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
 
 #[derive(Debug, Default)]
-pub(crate) struct State {
+pub(crate) struct ConsumerState {
     pub cursors: BTreeMap<TopicPartition, Cursor>,
-    pub queue: Queue,
-    lent: Vec<Lent>,
+    pub queue: FetchBuffer,
+    leases: Vec<LeasedFetch>,
     /// Partitions of which the application wants nothing, assigned or not.
     paused: BTreeSet<TopicPartition>,
     /// There is a group to commit for.
     pub grouped: bool,
     /// enable.auto.commit, in a group.
-    pub commits: bool,
+    pub auto_commit: bool,
     /// The group takes everything before it shares anew.
     eager: bool,
     /// Handed out and not done yet.
-    held: BTreeMap<TopicPartition, commits::Held>,
+    processing: BTreeMap<TopicPartition, commits::ProcessingOffset>,
     /// Stored of partitions that the application gave back, and not committed yet.
-    left: BTreeMap<TopicPartition, commits::Left>,
+    unassigned: BTreeMap<TopicPartition, commits::UnassignedOffset>,
     /// Commits that were begun, and those that have their outcome. They have it in the order in
     /// which they were begun.
     commits_begun: u64,
@@ -77,20 +77,20 @@ pub(crate) struct State {
     /// As a cursor's, in bytes of all partitions.
     resumes_below: usize,
     /// There is room again for what was held back: the sources are to be woken.
-    pub room: bool,
+    pub capacity_freed: bool,
     /// Records given out since the consumer was made, and bytes that were fetched.
-    pub given: u64,
+    pub delivered: u64,
     pub received: u64,
     versions: u64,
     pub subscription: Subscription,
-    leaving: Option<leave::Leaving>,
+    revocation: Option<rebalance::Revocation>,
     /// What the application was given and did not answer yet.
     offered: BTreeSet<TopicPartition>,
     /// What it was told of and did not answer in time: others have it. Its answer, if it still
     /// comes before the next rebalance is told, means nothing.
     withdrawn: BTreeSet<TopicPartition>,
     /// The same of partitions that the group took.
-    gone: BTreeSet<TopicPartition>,
+    revoked: BTreeSet<TopicPartition>,
     /// The group gave partitions, or takes them, and the application must answer before it goes on.
     pub rebalance_pending: bool,
     pub rebalance_events: bool,
@@ -99,7 +99,7 @@ pub(crate) struct State {
     pub expelled: bool,
     pub last_poll_ms: i64,
     /// The group was told that the application does not poll any more; the next poll ends that.
-    pub given_up: bool,
+    pub poll_timed_out: bool,
     /// Threads inside `poll`.
     pub polling: usize,
     pub fatal: Option<Error>,
@@ -108,13 +108,13 @@ pub(crate) struct State {
     fault: Option<Fault>,
 }
 
-impl State {
+impl ConsumerState {
     pub fn new(cfg: &ConsumerConfig, now_ms: i64) -> Self {
         let grouped = cfg.group_id.is_some();
         Self {
             last_poll_ms: now_ms,
             grouped,
-            commits: grouped && cfg.auto_commit,
+            auto_commit: grouped && cfg.auto_commit,
             eager: !cfg.assignors.iter().all(|a| a.cooperative()),
             subscription: Subscription::new(cfg.blacklist.clone()),
             ..Self::default()
@@ -130,32 +130,32 @@ impl State {
     /// at what is stored and about to be committed, else at what is committed. Without a group one
     /// that stays keeps its place.
     pub fn assign(&mut self, partitions: &[TopicPartitionOffset]) {
-        self.recall();
+        self.end_leases();
         let mut old = std::mem::take(&mut self.cursors);
         // The group is taking these, whatever the application says of them meanwhile; but who has
         // unsubscribed assigns by itself.
         let grouped = !self.subscription.topics.is_empty();
         let leaving: BTreeSet<TopicPartition> =
-            old.iter().filter(|(_, c)| c.leaving && grouped).map(|(tp, _)| tp.clone()).collect();
+            old.iter().filter(|(_, c)| c.revoking && grouped).map(|(tp, _)| tp.clone()).collect();
         let kept: Vec<_> = partitions
             .iter()
             .map(|p| {
-                let anew = self.grouped && !self.has(Fault::AssignmentKeepsPlace)
+                let restart = self.grouped && !self.has(Fault::AssignmentKeepsPlace)
                     || p.offset != OFFSET_INVALID;
-                if anew { None } else { old.remove(&p.tp()) }
+                if restart { None } else { old.remove(&p.tp()) }
             })
             .collect();
         for (tp, cursor) in old {
-            self.leave(tp, cursor);
+            self.retire_cursor(tp, cursor);
         }
         for (p, kept) in partitions.iter().zip(kept) {
             if self.withdrawn.contains(&p.tp()) {
                 continue;
             }
-            let mut cursor = kept.unwrap_or_else(|| self.begin(p));
+            let mut cursor = kept.unwrap_or_else(|| self.new_cursor(p));
             // Who assigns it again hears again why it does not go on.
             cursor.halt = None;
-            cursor.leaving = leaving.contains(&p.tp());
+            cursor.revoking = leaving.contains(&p.tp());
             self.cursors.insert(p.tp(), cursor);
         }
         self.purge_orphans();
@@ -166,7 +166,7 @@ impl State {
         }
         for p in partitions.iter().filter(|p| !self.withdrawn.contains(&p.tp())).collect::<Vec<_>>()
         {
-            let cursor = self.begin(p);
+            let cursor = self.new_cursor(p);
             self.cursors.insert(p.tp(), cursor);
         }
         Ok(())
@@ -174,38 +174,38 @@ impl State {
     /// Refuses to give back what is not assigned, unless the group took it while the application
     /// was thinking about it.
     pub fn check_assigned(&self, partitions: &[TopicPartition]) -> Result<()> {
-        match partitions.iter().find(|p| !self.cursors.contains_key(p) && !self.gone.contains(p)) {
+        match partitions.iter().find(|p| !self.cursors.contains_key(p) && !self.revoked.contains(p)) {
             Some(p) => Err(Error::invalid_arg(format!("{p} is not assigned"))),
             None => Ok(()),
         }
     }
     /// The application gives these back. Those that the group is taking go when what is stored of
     /// them is committed.
-    pub fn give_back(&mut self, partitions: &[TopicPartition]) {
-        self.recall();
+    pub fn unassign(&mut self, partitions: &[TopicPartition]) {
+        self.end_leases();
         for p in partitions {
-            if self.cursors.get(p).is_some_and(|c| !c.leaving)
+            if self.cursors.get(p).is_some_and(|c| !c.revoking)
                 && let Some(c) = self.cursors.remove(p)
             {
-                self.leave(p.clone(), c);
+                self.retire_cursor(p.clone(), c);
             }
         }
         self.purge_orphans();
     }
 
-    fn begin(&mut self, p: &TopicPartitionOffset) -> Cursor {
+    fn new_cursor(&mut self, p: &TopicPartitionOffset) -> Cursor {
         let tp = p.tp();
-        let mut cursor = Cursor::new(self.next_version(), place_of(p.offset));
-        cursor.given_at = p.offset;
-        cursor.trail = Trail::noted(p.offset, p.leader_epoch);
+        let mut cursor = Cursor::new(self.next_version(), position_of(p.offset));
+        cursor.assigned_offset = p.offset;
+        cursor.epochs = EpochHistory::from_position(p.offset, p.leader_epoch);
         cursor.paused = self.paused.contains(&tp) && !self.has(Fault::PauseForgotten);
         // An answer to the group that comes behind a new subscription.
-        cursor.unsubscribed = self.offered.contains(&tp) && !self.subscription.means(&tp.topic);
-        if cursor.place == Place::Find(Start::Committed)
-            && let Some(commits::Left { stored, .. }) = self.left.remove(&tp)
+        cursor.unsubscribed = self.offered.contains(&tp) && !self.subscription.matches(&tp.topic);
+        if cursor.fetch_position == FetchPosition::Lookup(OffsetLookup::Committed)
+            && let Some(commits::UnassignedOffset { stored, .. }) = self.unassigned.remove(&tp)
         {
-            cursor.go_to(Place::At(stored.0));
-            cursor.trail = Trail::noted(stored.0, stored.1);
+            cursor.reset_to(FetchPosition::At(stored.0));
+            cursor.epochs = EpochHistory::from_position(stored.0, stored.1);
             cursor.stored = Some(stored);
         }
         cursor
@@ -221,17 +221,17 @@ impl State {
         let grouped =
             !self.subscription.topics.is_empty() || self.cursors.values().any(|c| c.unsubscribed);
         self.subscription.set(topics)?;
-        self.ends_in_order();
+        self.on_graceful_end();
         if grouped && !self.has(Fault::FormerTopics) {
             let all = self.assignment();
-            let meant = self.meant(all.iter());
+            let subscribed = self.subscribed_among(all.iter());
             let eager = self.eager;
-            self.stop_or_go(&all, |tp, c| c.unsubscribed |= eager || !meant.contains(&tp.topic));
+            self.update_fetchable(&all, |tp, c| c.unsubscribed |= eager || !subscribed.contains(&tp.topic));
             // What the group gave for the former subscription and the application has not heard of
             // yet.
             for e in &mut self.queue.events {
                 if let Event::Assign(offers) = e {
-                    offers.retain(|o| self.subscription.means(&o.topic));
+                    offers.retain(|o| self.subscription.matches(&o.topic));
                 }
             }
         }
@@ -244,35 +244,35 @@ impl State {
     }
 
     /// Which of their topics the subscription means.
-    fn meant<'a>(
+    fn subscribed_among<'a>(
         &self,
         partitions: impl Iterator<Item = &'a TopicPartition>,
     ) -> BTreeSet<Arc<str>> {
         let topics: BTreeSet<&Arc<str>> = partitions.map(|tp| &tp.topic).collect();
-        topics.into_iter().filter(|t| self.subscription.means(t)).cloned().collect()
+        topics.into_iter().filter(|t| self.subscription.matches(t)).cloned().collect()
     }
 
     /// Changes what holds partitions back. Those that stop have nothing waiting any more, and go on
     /// behind what the application got.
-    fn stop_or_go(
+    fn update_fetchable(
         &mut self,
         partitions: &[TopicPartition],
         change: impl Fn(&TopicPartition, &mut Cursor),
     ) {
-        self.recall();
+        self.end_leases();
         let (mut waited, skips) = (false, self.has(Fault::PauseSkips));
         for tp in partitions {
             let Some(c) = self.cursors.get_mut(tp) else { continue };
-            let flowed = c.flows();
+            let was_fetchable = c.is_fetchable();
             change(tp, c);
-            if flowed && !c.flows() {
+            if was_fetchable && !c.is_fetchable() {
                 self.versions += 1;
                 if skips {
-                    c.next = if let Place::At(offset) = c.place { offset } else { c.next };
+                    c.next = if let FetchPosition::At(offset) = c.fetch_position { offset } else { c.next };
                 }
                 // Who stops thousands one by one does not look through all of them for each.
-                waited |= c.queued_bytes > 0 || c.eof_at != c.eof_given;
-                c.go_back(self.versions);
+                waited |= c.queued_bytes > 0 || c.eof_at != c.eof_delivered;
+                c.rewind(self.versions);
             }
         }
         if waited {
@@ -284,15 +284,15 @@ impl State {
     fn purge_orphans(&mut self) {
         let cursors = &self.cursors;
         self.queue.retain(|item| match item {
-            Item::Load(l) => cursors.get(&l.tp).is_some_and(|c| c.version == l.version),
-            Item::Eof { tp, version, .. } => cursors.get(tp).is_some_and(|c| c.version == *version),
-            Item::Error(_) => true,
+            QueueItem::CompletedFetch(l) => cursors.get(&l.tp).is_some_and(|c| c.version == l.version),
+            QueueItem::Eof { tp, version, .. } => cursors.get(tp).is_some_and(|c| c.version == *version),
+            QueueItem::Error(_) => true,
         });
         for c in self.cursors.values_mut() {
             (c.queued_records, c.queued_bytes) = (0, 0);
         }
         for item in &self.queue.items {
-            if let Item::Load(l) = item
+            if let QueueItem::CompletedFetch(l) = item
                 && let Some(c) = self.cursors.get_mut(&l.tp)
             {
                 c.queued_records += l.records;
@@ -305,7 +305,7 @@ impl State {
         if self.queue.bytes < self.resumes_below {
             self.resumes_below = 0;
         }
-        self.room = true;
+        self.capacity_freed = true;
     }
 
     fn cursor(&mut self, tp: &TopicPartition) -> Result<&mut Cursor> {
@@ -316,17 +316,17 @@ impl State {
 
     pub fn seek(&mut self, tp: &TopicPartition, offset: i64) -> Result<()> {
         check_offset(offset)?;
-        self.recall();
+        self.end_leases();
         let version = self.next_version();
         let c = self.cursor(tp)?;
         c.version = version;
-        c.go_to(place_of(offset));
+        c.reset_to(position_of(offset));
         c.position = c.next;
-        (c.eof_at, c.eof_given, c.halt) = (-1, -1, None);
+        (c.eof_at, c.eof_delivered, c.halt) = (-1, -1, None);
         let waits = c.queued_bytes > 0;
         // Who goes elsewhere has not finished what it held.
-        self.held.remove(tp);
-        if waits || self.queue.items.iter().any(|i| matches!(i, Item::Eof { tp: t, .. } if t == tp))
+        self.processing.remove(tp);
+        if waits || self.queue.items.iter().any(|i| matches!(i, QueueItem::Eof { tp: t, .. } if t == tp))
         {
             self.purge_orphans();
         }
@@ -337,13 +337,13 @@ impl State {
     /// queued of them is fetched again.
     pub fn pause(&mut self, partitions: &[TopicPartition]) {
         self.paused.extend(partitions.iter().cloned());
-        self.stop_or_go(partitions, |_, c| c.paused = true);
+        self.update_fetchable(partitions, |_, c| c.paused = true);
     }
     pub fn resume(&mut self, partitions: &[TopicPartition]) {
         for tp in partitions {
             self.paused.remove(tp);
         }
-        self.stop_or_go(partitions, |_, c| c.paused = false);
+        self.update_fetchable(partitions, |_, c| c.paused = false);
     }
     /// Assigned and paused.
     pub fn paused(&self) -> Vec<TopicPartition> {
@@ -351,33 +351,33 @@ impl State {
     }
 
     /// Partitions whose place must be found, and are due.
-    pub fn lookups(&self, now_ms: i64) -> Vec<(TopicPartition, u64, Start)> {
-        let due = self.cursors.iter().filter(|(_, c)| c.retry_at_ms <= now_ms && !c.leaving);
+    pub fn lookups(&self, now_ms: i64) -> Vec<(TopicPartition, u64, OffsetLookup)> {
+        let due = self.cursors.iter().filter(|(_, c)| c.retry_at_ms <= now_ms && !c.revoking);
         due.filter_map(|(tp, c)| {
-            if let Place::Find(s) = c.place { Some((tp.clone(), c.version, s)) } else { None }
+            if let FetchPosition::Lookup(s) = c.fetch_position { Some((tp.clone(), c.version, s)) } else { None }
         })
         .collect()
     }
     /// The answer to a lookup: a place, another lookup (no commit: the reset policy), or nowhere.
     /// `committed`: with the leader epoch of the record before it.
-    pub fn found(
+    pub fn lookup_succeeded(
         &mut self,
         tp: &TopicPartition,
         version: u64,
-        place: Place,
+        position: FetchPosition,
         committed: Option<(i64, i32)>,
     ) {
         if let Some(c) = self.cursors.get_mut(tp).filter(|c| c.version == version) {
-            c.go_to(place);
+            c.reset_to(position);
             if let Some((offset, epoch)) = committed {
                 c.committed = offset;
-                c.trail = Trail::noted(offset, epoch);
+                c.epochs = EpochHistory::from_position(offset, epoch);
             }
         }
     }
     /// A lookup failed and is tried again, ever more seldom. What waiting does not cure is told
     /// once.
-    pub fn not_found(
+    pub fn lookup_failed(
         &mut self,
         tp: &TopicPartition,
         version: u64,
@@ -392,28 +392,28 @@ impl State {
             c.retry_at_ms = now_ms + backoff_ms;
             return false;
         }
-        let news = c.halts(OFFSET_INVALID, None, e.code, now_ms, backoff_ms);
-        if news {
-            self.queue.push(Item::Error(e.at(tp.topic.clone(), tp.partition, OFFSET_INVALID)));
+        let is_new = c.record_halt(OFFSET_INVALID, None, e.code, now_ms, backoff_ms);
+        if is_new {
+            self.queue.push(QueueItem::Error(e.at(tp.topic.clone(), tp.partition, OFFSET_INVALID)));
         }
-        news
+        is_new
     }
 
     /// Whether a partition waits because the cache has a topic that was deleted in its place.
-    pub fn misled_by(&self, cache: &MetadataCache) -> bool {
+    pub fn has_stale_topic_id(&self, cache: &MetadataCache) -> bool {
         self.cursors
             .iter()
-            .any(|(tp, c)| cache.topics.get(&tp.topic).is_some_and(|t| c.has_left(t.id)))
+            .any(|(tp, c)| cache.topics.get(&tp.topic).is_some_and(|t| c.is_former_topic_id(t.id)))
     }
 
     /// What to ask of `node`, by the leaders that the cache knows.
-    pub fn wants(
+    pub fn fetch_targets(
         &mut self,
         node: i32,
         cache: &MetadataCache,
         cfg: &ConsumerConfig,
         now_ms: i64,
-    ) -> BTreeMap<TopicPartition, Want> {
+    ) -> BTreeMap<TopicPartition, FetchTarget> {
         if self.queue.bytes >= cfg.queued_bytes_max || self.closed {
             self.resumes_below = (cfg.queued_bytes_max / 2).max(1);
             return BTreeMap::new();
@@ -422,7 +422,7 @@ impl State {
         let mut renewed = false;
         for (tp, c) in &mut self.cursors {
             let Some(topic) = cache.topics.get(&tp.topic) else { continue };
-            if c.disbelieves(topic.id, now_ms) {
+            if c.is_stale_topic_id(topic.id, now_ms) {
                 continue;
             }
             if topic.id != c.topic_id && !topic.id.is_zero() {
@@ -431,29 +431,29 @@ impl State {
                 } else {
                     tracing::warn!("{tp} was deleted and made anew: it is read from its beginning");
                     self.versions += 1;
-                    c.renew(self.versions, topic.id);
-                    self.held.remove(tp);
+                    c.reset_for_new_topic(self.versions, topic.id);
+                    self.processing.remove(tp);
                     renewed = true;
                 }
             }
-            let Place::At(offset) = c.place else { continue };
+            let FetchPosition::At(offset) = c.fetch_position else { continue };
             let Some(p) = usize::try_from(tp.partition).ok().and_then(|i| topic.partitions.get(i))
             else {
                 continue;
             };
-            if !c.flows() || c.waits(*p, now_ms) {
+            if !c.is_fetchable() || c.is_backing_off(*p, now_ms) {
                 continue;
             }
             if c.queued_records >= cfg.queued_records_min {
                 c.resumes_below = (cfg.queued_records_min / 2).max(1);
                 continue;
             }
-            if c.asks(*p, cache, now_ms) != node || c.doubt(offset, *p).is_some() {
+            if c.fetch_node(*p, cache, now_ms) != node || c.needed_validation(offset, *p).is_some() {
                 continue;
             }
             out.insert(
                 tp.clone(),
-                Want {
+                FetchTarget {
                     topic_id: topic.id,
                     offset,
                     leader_epoch: p.leader_epoch,
@@ -472,8 +472,8 @@ impl State {
     /// is not known, and where there is no offset to go on from.
     pub fn halted(&self) -> Vec<TopicPartitionOffset> {
         let behind = |c: &Cursor| match c.halt {
-            Some(h) => Some(h.behind.unwrap_or(OFFSET_INVALID)),
-            None => (c.place == Place::Nowhere).then_some(OFFSET_INVALID),
+            Some(h) => Some(h.resume_offset.unwrap_or(OFFSET_INVALID)),
+            None => (c.fetch_position == FetchPosition::Unset).then_some(OFFSET_INVALID),
         };
         self.cursors.iter().filter_map(|(tp, c)| behind(c).map(|offset| tp.at(offset))).collect()
     }
@@ -481,32 +481,32 @@ impl State {
     /// The soonest time at which something that waits after an error is due, or its leader is asked
     /// again for a nearer replica.
     pub fn next_retry(&self, now_ms: i64) -> Option<i64> {
-        let near = |c: &Cursor| c.near.map_or(0, |n| n.until_ms);
+        let near = |c: &Cursor| c.preferred_replica.map_or(0, |n| n.until_ms);
         self.cursors.values().flat_map(|c| [c.retry_at_ms, near(c)]).filter(|&t| t > now_ms).min()
     }
 
     /// Whether the application has not polled for `max_ms`. Taking records of a loan is polling.
     pub fn overdue(&mut self, now_ms: i64, max_ms: i64) -> bool {
-        if self.loans_moved() {
+        if self.leases_advanced() {
             self.last_poll_ms = now_ms;
         }
-        self.given_up = self.polling == 0 && now_ms - self.last_poll_ms > max_ms;
-        self.given_up
+        self.poll_timed_out = self.polling == 0 && now_ms - self.last_poll_ms > max_ms;
+        self.poll_timed_out
     }
 
     /// How long it cannot be overdue yet.
-    pub fn patience(&self, now_ms: i64, max_ms: i64) -> Duration {
+    pub fn until_overdue(&self, now_ms: i64, max_ms: i64) -> Duration {
         let left = if self.polling > 0 { max_ms } else { self.last_poll_ms + max_ms - now_ms };
         Duration::from_millis(left.max(0) as u64 + 1)
     }
 
     /// Where the assigned partitions stand; leaders are left to who knows them.
     pub fn stats(&mut self) -> Vec<PartitionStats> {
-        self.recall();
+        self.end_leases();
         let row = |(tp, c): (&TopicPartition, &Cursor)| PartitionStats {
             waiting_records: c.queued_records as u64,
             waiting_bytes: c.queued_bytes as u64,
-            records: c.given,
+            records: c.delivered,
             record_bytes: c.received,
             position: c.position,
             stored: c.stored.as_ref().map_or(OFFSET_INVALID, |s| s.0),
@@ -514,13 +514,13 @@ impl State {
             low: c.low,
             high: c.high,
             last_stable: c.last_stable,
-            next: if let Place::At(offset) = c.place { offset } else { OFFSET_INVALID },
+            next: if let FetchPosition::At(offset) = c.fetch_position { offset } else { OFFSET_INVALID },
             stored_epoch: c.stored.as_ref().map_or(-1, |s| s.1),
-            fetching: match c.place {
-                _ if !c.flows() => "stopped",
-                Place::At(_) => "active",
-                Place::Find(_) => "offset-query",
-                Place::Nowhere => "none",
+            fetching: match c.fetch_position {
+                _ if !c.is_fetchable() => "stopped",
+                FetchPosition::At(_) => "active",
+                FetchPosition::Lookup(_) => "offset-query",
+                FetchPosition::Unset => "none",
             },
             ..PartitionStats::new(tp.topic.clone(), tp.partition, -1)
         };
@@ -530,7 +530,7 @@ impl State {
     /// One past the last record given out; OFFSET_INVALID before the first, and where it is not
     /// assigned.
     pub fn position(&mut self, tp: &TopicPartition) -> i64 {
-        self.recall();
+        self.end_leases();
         self.cursors.get(tp).map_or(OFFSET_INVALID, |c| c.position)
     }
     pub fn assignment(&self) -> Vec<TopicPartition> {
@@ -538,7 +538,7 @@ impl State {
     }
     /// The assignment as it was given, with the offsets to begin at.
     pub fn assigned(&self) -> Vec<TopicPartitionOffset> {
-        self.cursors.iter().map(|(tp, c)| tp.at(c.given_at)).collect()
+        self.cursors.iter().map(|(tp, c)| tp.at(c.assigned_offset)).collect()
     }
 }
 

@@ -57,15 +57,15 @@ impl Subscription {
         out
     }
     /// Whether records of this topic are wanted.
-    pub fn means(&self, topic: &str) -> bool {
+    pub fn matches(&self, topic: &str) -> bool {
         (self.topics.iter().any(|t| t == topic) || self.patterns.iter().any(|p| p.is_match(topic)))
             && !self.excludes(topic)
     }
     /// The topics that are meant, of those that are there.
-    pub fn resolve<'t>(&self, there: impl Iterator<Item = &'t str>) -> Vec<String> {
+    pub fn resolve<'t>(&self, existing: impl Iterator<Item = &'t str>) -> Vec<String> {
         let mut out = self.named();
         out.extend(
-            there
+            existing
                 .filter(|t| self.patterns.iter().any(|p| p.is_match(t)) && !self.excludes(t))
                 .map(str::to_owned),
         );
@@ -89,11 +89,11 @@ mod tests {
             ["a", "b", "orders", "orders-private-2"]
         );
         assert!(
-            s.means("orders")
-                && s.means("a")
-                && !s.means("orders-private")
-                && !s.means("tmp-1")
-                && !s.means("x")
+            s.matches("orders")
+                && s.matches("a")
+                && !s.matches("orders-private")
+                && !s.matches("tmp-1")
+                && !s.matches("x")
         );
         assert_eq!(
             (s.named(), s.has_patterns(), s.version),

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::cluster::tests::{FakeBroker, answer};
-use crate::consumer::records::Aborted;
+use crate::consumer::records::AbortedTransactions;
 use crate::types::OFFSET_INVALID;
 use parking_lot::{Condvar, Mutex};
 use rustix::event::{PollFd, PollFlags, Timespec};
@@ -104,20 +104,20 @@ fn an_address_where_nobody_is_is_told_of_once() {
     ])
     .unwrap();
     c.subscribe(&["t"]).unwrap();
-    let (mut told, until) = (Vec::new(), Instant::now() + LONG);
-    while told.len() < 3 && Instant::now() < until {
-        told.extend(c.poll(10, Duration::from_millis(10)).unwrap());
+    let (mut reported, until) = (Vec::new(), Instant::now() + LONG);
+    while reported.len() < 3 && Instant::now() < until {
+        reported.extend(c.poll(10, Duration::from_millis(10)).unwrap());
     }
     // Many more attempts, and no more news.
     for _ in 0..10 {
-        told.extend(c.poll(10, Duration::from_millis(10)).unwrap());
+        reported.extend(c.poll(10, Duration::from_millis(10)).unwrap());
     }
-    let mut codes: Vec<Code> = told
+    let mut codes: Vec<Code> = reported
         .iter()
         .map(|e| if let Event::Error(e) = e { e.code } else { panic!("{e:?}") })
         .collect();
     codes.sort_by_key(|c| c.get());
-    assert_eq!(codes, [Code::TRANSPORT, Code::TRANSPORT, Code::ALL_BROKERS_DOWN], "{told:?}");
+    assert_eq!(codes, [Code::TRANSPORT, Code::TRANSPORT, Code::ALL_BROKERS_DOWN], "{reported:?}");
 }
 
 /// A thread that asks the cluster without a bound is let go when another one closes the consumer.
@@ -167,27 +167,27 @@ fn with_large_batches(name: &str, batches: i64) -> (FakeBroker, Consumer) {
         }
         bytes.extend(b.finish().unwrap());
     }
-    let fetched = records::Fetched {
+    let fetched = records::FetchedBatches {
         topic: tp.topic.clone(),
         partition: 0,
         offset: 0,
         records: bytes.into(),
-        aborted: Aborted::default(),
+        aborted: AbortedTransactions::default(),
         check_crcs: true,
-        open: records::Open::default(),
+        transactions: records::TransactionState::default(),
     };
     let end = 2 * batches;
-    let answer = state::Answer {
+    let response = state::PartitionResponse {
         code: Code::NO_ERROR,
         high: end,
         last_stable: end,
         low: 0,
         node: 1,
         leader_epoch: 0,
-        nearer: -1,
+        preferred_read_replica: -1,
         fetched,
     };
-    lock(c.inner()).fetched(&tp, 0, answer, &c.inner().cfg, 0);
+    lock(c.inner()).fetched(&tp, 0, response, &c.inner().cfg, 0);
     (broker, c)
 }
 
@@ -371,11 +371,11 @@ fn a_stuck_member_does_not_join_again_by_itself() {
     for offsets in [Some(&[TopicPartition::new("t", 0).at(1)][..]), None] {
         assert_eq!(c.commit(offsets, LONG).unwrap_err().code, Code::UNKNOWN_MEMBER_ID);
     }
-    let told = [c.next_event().unwrap(), c.next_event().unwrap()];
-    assert!(matches!(&told[0], Some(Event::Revoke { lost: false, .. })), "{told:?}");
+    let reported = [c.next_event().unwrap(), c.next_event().unwrap()];
+    assert!(matches!(&reported[0], Some(Event::Revoke { lost: false, .. })), "{reported:?}");
     assert!(
-        matches!(&told[1], Some(Event::Error(e)) if e.code == Code::MAX_POLL_EXCEEDED),
-        "{told:?}"
+        matches!(&reported[1], Some(Event::Error(e)) if e.code == Code::MAX_POLL_EXCEEDED),
+        "{reported:?}"
     );
     let until = Instant::now() + LONG;
     while joins.load(Ordering::SeqCst) < 2 {
@@ -451,10 +451,10 @@ fn a_partition_may_be_asked_for_several_times_at_once() {
     let rows = c
         .offsets_for_times(&[at(0, 2000), at(1, 3000), at(0, 7000), at(9, 1), at(0, 4000)], LONG)
         .unwrap();
-    let told: Vec<_> =
+    let reported: Vec<_> =
         rows.iter().map(|r| (r.partition, r.offset, r.error.as_ref().map(|e| e.code))).collect();
     let missing = (9, OFFSET_INVALID, Some(Code::UNKNOWN_PARTITION));
-    assert_eq!(told, [(0, 2, None), (1, 3, None), (0, 7, None), missing, (0, 4, None)]);
+    assert_eq!(reported, [(0, 2, None), (1, 3, None), (0, 7, None), missing, (0, 4, None)]);
 }
 
 #[test]
@@ -472,19 +472,19 @@ fn each_asynchronous_commit_has_an_outcome_and_a_synchronous_one_wakes_nobody() 
     c.commit_async_told(None).unwrap();
     c.commit_async_told(Some(&[TopicPartitionOffset::new("t", 0, OFFSET_INVALID)])).unwrap();
     assert!(readable());
-    let told = c.poll_events().unwrap().into_iter().map(|e| match e {
+    let reported = c.poll_events().unwrap().into_iter().map(|e| match e {
         Event::Committed { error, offsets } => (error.map(|e| e.code), offsets.len()),
         e => panic!("{e:?}"),
     });
-    assert_eq!(told.collect::<Vec<_>>(), [(Some(Code::NO_OFFSET), 0), (Some(Code::NO_OFFSET), 1)]);
+    assert_eq!(reported.collect::<Vec<_>>(), [(Some(Code::NO_OFFSET), 0), (Some(Code::NO_OFFSET), 1)]);
 }
 
 /// Who commits each message met the moment in which a group shares its partitions anew, and got an
 /// exception though nothing of its own went.
 #[test]
 fn a_commit_waits_until_the_group_has_shared() {
-    let asked = Arc::new(AtomicUsize::new(0));
-    let counted = asked.clone();
+    let requested = Arc::new(AtomicUsize::new(0));
+    let counted = requested.clone();
     let broker = FakeBroker::start(
         "sharing",
         1,
@@ -511,7 +511,7 @@ fn a_commit_waits_until_the_group_has_shared() {
     ];
     let c = Consumer::new(pairs).unwrap();
     assert!(c.commit(Some(&[TopicPartition::new("t", 0).at(1)]), LONG).unwrap()[0].error.is_none());
-    assert_eq!(asked.load(Ordering::SeqCst), 3);
+    assert_eq!(requested.load(Ordering::SeqCst), 3);
 }
 
 /// Whoever commits each message asks for more commits than a broker answers in that time.
@@ -543,11 +543,11 @@ fn commits_that_nobody_waits_for_share_a_request() {
     *all_asked.0.lock() = true;
     all_asked.1.notify_all();
     c.close(LONG).unwrap();
-    let told = c.last_events().into_iter().map(|e| match e {
+    let reported = c.last_events().into_iter().map(|e| match e {
         Event::Committed { error: None, offsets } => offsets[0].offset,
         e => panic!("{e:?}"),
     });
-    assert_eq!(told.collect::<Vec<_>>(), (1..=COMMITS).collect::<Vec<_>>());
+    assert_eq!(reported.collect::<Vec<_>>(), (1..=COMMITS).collect::<Vec<_>>());
     let requests = requests.lock();
     assert!(requests.len() <= 2 && requests.last() == Some(&COMMITS), "{requests:?}");
 }
@@ -556,8 +556,8 @@ fn commits_that_nobody_waits_for_share_a_request() {
 /// times the limit.
 #[test]
 fn a_fetch_asks_for_a_part_of_what_may_wait() {
-    let asked = Arc::new(Mutex::new(None));
-    let seen = asked.clone();
+    let requested = Arc::new(Mutex::new(None));
+    let seen = requested.clone();
     let broker = FakeBroker::start(
         "share",
         1,
@@ -577,8 +577,8 @@ fn a_fetch_asks_for_a_part_of_what_may_wait() {
     .unwrap();
     c.assign(&[TopicPartitionOffset::new("t", 0, 0)]).unwrap();
     let until = Instant::now() + LONG;
-    while asked.lock().is_none() && Instant::now() < until {
+    while requested.lock().is_none() && Instant::now() < until {
         c.poll(1, Duration::from_millis(5)).unwrap();
     }
-    assert_eq!(*asked.lock(), Some(2 << 20));
+    assert_eq!(*requested.lock(), Some(2 << 20));
 }

@@ -15,7 +15,7 @@ fn own() -> TopicPartition {
 /// `when` for the first time. The channel has the requests from that one on; no leave is answered.
 fn turns_away(when: ApiKey, strategy: &'static str) -> (FakeBroker, Consumer, Receiver<i16>) {
     let waiting = Arc::new(parking_lot::Mutex::new(None::<Consumer>));
-    let (slot, (tell, asked)) = (waiting.clone(), channel());
+    let (slot, (tell, requested)) = (waiting.clone(), channel());
     let handler = move |h: wellhead_wire::RequestHeader, body: bytes::Bytes| {
         let mut slot = slot.lock();
         if let Some(c) = slot.take_if(|_| h.api_key == when as i16) {
@@ -56,13 +56,13 @@ fn turns_away(when: ApiKey, strategy: &'static str) -> (FakeBroker, Consumer, Re
     .unwrap();
     c.subscribe(&["t"]).unwrap();
     *slot = Some(c.clone());
-    (broker, c, asked)
+    (broker, c, requested)
 }
 
 /// Waits for a request of one of these kinds.
-fn until(asked: &Receiver<i16>, kinds: &[ApiKey]) {
+fn until(requested: &Receiver<i16>, kinds: &[ApiKey]) {
     loop {
-        let key = asked.recv_timeout(LONG).expect("a request");
+        let key = requested.recv_timeout(LONG).expect("a request");
         if kinds.iter().any(|kind| *kind as i16 == key) {
             return;
         }
@@ -72,12 +72,12 @@ fn until(asked: &Receiver<i16>, kinds: &[ApiKey]) {
 #[test]
 fn what_it_assigns_by_itself_is_not_the_groups_to_take() {
     for strategy in ["range", "cooperative-sticky"] {
-        let (_broker, c, asked) = turns_away(ApiKey::Metadata, strategy);
-        until(&asked, &[ApiKey::Fetch, ApiKey::LeaveGroup]);
+        let (_broker, c, requested) = turns_away(ApiKey::Metadata, strategy);
+        until(&requested, &[ApiKey::Fetch, ApiKey::LeaveGroup]);
         assert_eq!(c.assignment(), [own()], "{strategy}, before the join");
 
-        let (_broker, c, asked) = turns_away(ApiKey::SyncGroup, strategy);
-        until(&asked, &[ApiKey::LeaveGroup]);
+        let (_broker, c, requested) = turns_away(ApiKey::SyncGroup, strategy);
+        until(&requested, &[ApiKey::LeaveGroup]);
         assert_eq!(c.assignment(), [own()], "{strategy}, behind the join");
         let _ = c.close(Duration::ZERO);
     }
@@ -86,8 +86,8 @@ fn what_it_assigns_by_itself_is_not_the_groups_to_take() {
 /// Else the leave may never be sent, and the next member waits for this one's session to end.
 #[test]
 fn a_close_waits_for_the_leave_that_is_under_way() {
-    let (_broker, c, asked) = turns_away(ApiKey::SyncGroup, "range");
-    until(&asked, &[ApiKey::LeaveGroup]);
+    let (_broker, c, requested) = turns_away(ApiKey::SyncGroup, "range");
+    until(&requested, &[ApiKey::LeaveGroup]);
     let closed = c.close(Duration::from_millis(50));
     assert_eq!(closed.map_err(|e| e.code), Err(Code::TIMED_OUT));
 }

@@ -44,7 +44,7 @@ enum Content {
     Encoded(Bytes),
 }
 
-pub(crate) struct Batch {
+pub(crate) struct ProducerBatch {
     content: Content,
     pub tokens: Vec<u64>,
     pub timestamps: Vec<i64>,
@@ -66,17 +66,17 @@ pub(crate) struct Batch {
 }
 
 /// What a small record takes beside its key, value and headers, about.
-const RECORD_REST: usize = 10;
+const RECORD_OVERHEAD: usize = 10;
 
-impl Batch {
-    fn open(limits: &BatchLimits, now_us: i64, like_bytes: usize, like_records: usize) -> Batch {
+impl ProducerBatch {
+    fn open(limits: &BatchLimits, now_us: i64, like_bytes: usize, like_records: usize) -> ProducerBatch {
         let mut builder = BatchBuilder::new(BuilderOptions {
             codec: limits.codec,
             level: limits.level,
             ..Default::default()
         });
         builder.reserve(like_bytes);
-        Batch {
+        ProducerBatch {
             content: Content::Filling(builder),
             tokens: Vec::with_capacity(like_records),
             timestamps: Vec::with_capacity(like_records),
@@ -138,7 +138,7 @@ impl Batch {
         codec: Codec,
         level: i32,
         bytes_max: usize,
-    ) -> Result<(Vec<Batch>, usize), BatchError> {
+    ) -> Result<(Vec<ProducerBatch>, usize), BatchError> {
         let Content::Encoded(encoded) = &self.content else { return Err(BatchError::Empty) };
         let whole = BatchRef::parse(encoded)?;
         let mut scratch = Vec::new();
@@ -152,7 +152,7 @@ impl Batch {
             codec,
             level,
         };
-        let mut parts: Vec<Batch> = Vec::new();
+        let mut parts: Vec<ProducerBatch> = Vec::new();
         let mut filled = 0;
         for (i, record) in wellhead_record::Records::new(&whole.meta(), body)?.enumerate() {
             let r = record?;
@@ -160,13 +160,13 @@ impl Batch {
             let bytes = key.map_or(0, <[u8]>::len)
                 + value.map_or(0, <[u8]>::len)
                 + headers.as_bytes().len()
-                + RECORD_REST;
+                + RECORD_OVERHEAD;
             // Whatever the sizes add up to, there are two parts at least.
             if parts.is_empty()
                 || filled + bytes > bytes_max
                 || (parts.len() == 1 && i == self.records().div_ceil(2))
             {
-                let mut part = Batch::open(&limits, self.created_us, 0, 0);
+                let mut part = ProducerBatch::open(&limits, self.created_us, 0, 0);
                 part.sequence = self.sequence.map(|s| s.after(i));
                 part.position = self.position + i as u64;
                 part.renewals = self.renewals;
@@ -175,7 +175,7 @@ impl Batch {
                 filled = 0;
             }
             filled += bytes;
-            let Some(Batch { content: Content::Filling(builder), tokens, timestamps, .. }) =
+            let Some(ProducerBatch { content: Content::Filling(builder), tokens, timestamps, .. }) =
                 parts.last_mut()
             else {
                 continue;
@@ -197,7 +197,7 @@ impl Batch {
 
 /// Whether a partition has something to send.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Ready {
+pub(crate) enum BatchReadiness {
     Now,
     /// When the open batch has lingered long enough, in monotonic microseconds.
     At(i64),
@@ -206,19 +206,19 @@ pub(crate) enum Ready {
 
 /// The batches of one partition that were never sent.
 #[derive(Default)]
-pub(crate) struct Queue {
-    open: Option<Batch>,
-    sealed: VecDeque<Batch>,
+pub(crate) struct BatchQueue {
+    open: Option<ProducerBatch>,
+    sealed: VecDeque<ProducerBatch>,
     last_bytes: usize,
     last_records: usize,
     /// The broker refused a batch above this as too large: no further one becomes so large.
     bytes_max: Option<usize>,
     /// What the sender has of the partition: records sent or to be sent again, and the number that
     /// the next one gets. For the figures.
-    pub beyond: Beyond,
+    pub sender_progress: SenderProgress,
 }
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Beyond {
+pub(crate) struct SenderProgress {
     pub records: usize,
     pub next_sequence: i32,
 }
@@ -234,7 +234,7 @@ pub(crate) fn record_bytes(r: &ProducerRecord<'_>) -> usize {
     )
 }
 
-impl Queue {
+impl BatchQueue {
     /// Adds a record of `size` bytes. Gives whether the driver must look: the first record of a
     /// batch, which begins its linger. `now_us` is asked only then.
     pub fn append(
@@ -255,7 +255,7 @@ impl Queue {
         let (like_bytes, like_records) = (self.last_bytes, self.last_records);
         let batch = self
             .open
-            .get_or_insert_with(|| Batch::open(limits, now_us(), like_bytes, like_records));
+            .get_or_insert_with(|| ProducerBatch::open(limits, now_us(), like_bytes, like_records));
         let Content::Filling(builder) = &mut batch.content else {
             unreachable!("an open batch is filling")
         };
@@ -295,19 +295,19 @@ impl Queue {
         self.bytes_max.unwrap_or(usize::MAX)
     }
 
-    pub fn ready(&self, now_us: i64, linger_us: i64) -> Ready {
+    pub fn ready(&self, now_us: i64, linger_us: i64) -> BatchReadiness {
         if !self.sealed.is_empty() {
-            return Ready::Now;
+            return BatchReadiness::Now;
         }
         match &self.open {
-            None => Ready::Empty,
-            Some(b) if now_us >= b.created_us + linger_us => Ready::Now,
-            Some(b) => Ready::At(b.created_us + linger_us),
+            None => BatchReadiness::Empty,
+            Some(b) if now_us >= b.created_us + linger_us => BatchReadiness::Now,
+            Some(b) => BatchReadiness::At(b.created_us + linger_us),
         }
     }
     /// Bytes of the oldest batch as it is now; an open one may still grow.
     pub fn front_size(&self) -> usize {
-        self.sealed.front().or(self.open.as_ref()).map_or(0, Batch::size)
+        self.sealed.front().or(self.open.as_ref()).map_or(0, ProducerBatch::size)
     }
     /// Records that were never sent, and their bytes as counted against the queue's bound.
     pub fn waiting(&self) -> (usize, usize) {
@@ -324,7 +324,7 @@ impl Queue {
         self.sealed.front().or(self.open.as_ref()).map(|b| b.created_us)
     }
     /// The oldest batch, sealed now if it is still open.
-    pub fn take(&mut self) -> Option<Batch> {
+    pub fn take(&mut self) -> Option<ProducerBatch> {
         if self.sealed.is_empty() {
             self.seal();
         }
@@ -339,7 +339,7 @@ pub(crate) struct Accumulator {
     pub partition: i32,
     /// Its place in the driver's list.
     pub index: usize,
-    pub queue: Mutex<Queue>,
+    pub queue: Mutex<BatchQueue>,
     /// Records without a key prefer partitions that have a leader.
     pub has_leader: AtomicBool,
 }

@@ -6,17 +6,17 @@ mod produce;
 mod topics;
 
 use super::DeliveryReport;
-use super::sender::{Answer, Effect, Sender};
-use super::shared::Core;
-use crate::cluster::{Class, Link, Target};
+use super::sender::{PartitionResponse, Effect, Sender};
+use super::shared::ProducerCore;
+use crate::cluster::{RequestClass, BrokerConnection, Target};
 use bytes::Bytes;
-use produce::Outcome;
+use produce::ProduceOutcome;
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::task::JoinSet;
-use topics::Tracked;
+use topics::TrackedTopic;
 use wellhead_base::{Code, Error, Result};
 use wellhead_wire::messages::describe_configs_request::DescribeConfigsResource;
 use wellhead_wire::messages::{DescribeConfigsRequest, InitProducerIdRequest};
@@ -27,55 +27,55 @@ const REQUEST_MAX: &str = "socket.request.max.bytes";
 const BROKER_RESOURCE: i8 = 4;
 /// How often a driver that ends looks, a millisecond apart, for records whose sender it met in the
 /// middle.
-const LATE_RECORDS_TURNS: usize = 1000;
+const LATE_RECORD_POLLS: usize = 1000;
 
 /// Something that was waited for.
-enum Done {
-    Connected(i32, Result<Arc<Link>>),
-    LoginDue(i32),
-    Answered { node: i32, request: u64, outcome: Result<Outcome> },
-    Ids(Result<(i64, i16)>),
+enum Completion {
+    Connected(i32, Result<Arc<BrokerConnection>>),
+    ReauthDue(i32),
+    Response { node: i32, request: u64, outcome: Result<ProduceOutcome> },
+    ProducerId(Result<(i64, i16)>),
     RequestMax(i32, Option<usize>),
     Metadata(Vec<Arc<str>>, Result<()>),
 }
 
-type UnderWay = VecDeque<(u64, Option<Result<Outcome>>)>;
+type InFlightRequests = VecDeque<(u64, Option<Result<ProduceOutcome>>)>;
 
 pub(crate) struct Driver {
-    core: Arc<Core>,
+    core: Arc<ProducerCore>,
     sender: Sender,
-    tasks: JoinSet<Done>,
-    links: HashMap<i32, Arc<Link>>,
+    tasks: JoinSet<Completion>,
+    connections: HashMap<i32, Arc<BrokerConnection>>,
     /// Per node its requests in the order in which they went out, with the outcomes that came
     /// before an older one's: tasks end in any order, and reports must come in the order of the
     /// records.
-    under_way: HashMap<i32, UnderWay>,
-    topics: HashMap<Arc<str>, Tracked>,
+    in_flight: HashMap<i32, InFlightRequests>,
+    topics: HashMap<Arc<str>, TrackedTopic>,
     /// Topics without partitions: their records wait.
     unknown: BTreeSet<Arc<str>>,
     /// Topics to ask about.
     stale: BTreeSet<Arc<str>>,
-    asking: bool,
-    ask_not_before_us: i64,
-    ask_failures: u32,
+    metadata_in_flight: bool,
+    metadata_not_before_us: i64,
+    metadata_failures: u32,
     refresh_at_us: Option<i64>,
     reports: Vec<(DeliveryReport, usize)>,
 }
 
 impl Driver {
-    pub fn new(core: Arc<Core>) -> Driver {
+    pub fn new(core: Arc<ProducerCore>) -> Driver {
         let sender = Sender::new(core.cfg.clone(), core.cluster.retry_backoff());
         Driver {
             sender,
             tasks: JoinSet::new(),
-            links: HashMap::new(),
-            under_way: HashMap::new(),
+            connections: HashMap::new(),
+            in_flight: HashMap::new(),
             topics: HashMap::new(),
             unknown: BTreeSet::new(),
             stale: BTreeSet::new(),
-            asking: false,
-            ask_not_before_us: 0,
-            ask_failures: 0,
+            metadata_in_flight: false,
+            metadata_not_before_us: 0,
+            metadata_failures: 0,
             refresh_at_us: None,
             reports: Vec::new(),
             core,
@@ -89,15 +89,15 @@ impl Driver {
     pub async fn run(mut self) {
         loop {
             let now = self.now_us();
-            self.take_mail(now);
+            self.drain_mailbox(now);
             if self.core.closing.load(Ordering::Acquire) {
                 break;
             }
-            let mut next = self.mind_topics(now);
+            let mut next = self.poll_metadata(now);
             let flushing = self.core.flushing.load(Ordering::Acquire) > 0;
             let (effects, due) = self.sender.poll(now, flushing);
             let acted = self.perform(now, effects);
-            self.hand_over();
+            self.publish_reports();
             if flushing {
                 // What is sent from `now` on may not be seen yet; what was sent before is.
                 self.core.reports.settled_before(self.oldest_us().unwrap_or(now).min(now));
@@ -128,11 +128,11 @@ impl Driver {
         // record, which is waited for: a record that `send` took always gets its report.
         let gone = |code| Error::new(code, "the producer was closed");
         self.core.reports.close();
-        for _ in 0..LATE_RECORDS_TURNS {
+        for _ in 0..LATE_RECORD_POLLS {
             let now = self.now_us();
-            self.take_mail(now);
+            self.drain_mailbox(now);
             self.purge(now, true, true, &gone(Code::PURGE_QUEUE), &gone(Code::PURGE_INFLIGHT));
-            self.hand_over();
+            self.publish_reports();
             if self.core.reports.outstanding() == 0 {
                 break;
             }
@@ -142,11 +142,11 @@ impl Driver {
         self.core.cluster.close();
     }
 
-    fn take_mail(&mut self, now: i64) {
+    fn drain_mailbox(&mut self, now: i64) {
         let mail = std::mem::take(&mut *self.core.mailbox.lock());
         for topic in mail.new_topics {
-            if self.sender.wants_ids_early() {
-                self.want_ids(0);
+            if self.sender.needs_producer_id() {
+                self.init_producer_id(0);
             }
             self.track(topic, now);
         }
@@ -187,7 +187,7 @@ impl Driver {
         }
     }
 
-    fn hand_over(&mut self) {
+    fn publish_reports(&mut self) {
         if let Some(e) = &self.sender.fatal {
             self.core.fatal.lock().get_or_insert_with(|| e.clone());
         }
@@ -207,17 +207,17 @@ impl Driver {
                 Effect::Connect(node) => {
                     let cluster = self.core.cluster.clone();
                     self.tasks.spawn(async move {
-                        Done::Connected(
+                        Completion::Connected(
                             node,
-                            cluster.link(Target::Node(node), Class::Produce).await,
+                            cluster.connection(Target::Node(node), RequestClass::Produce).await,
                         )
                     });
                 }
-                Effect::WantIds => self.want_ids(0),
-                Effect::WantRequestMax(node) => self.want_request_max(node),
+                Effect::InitProducerId => self.init_producer_id(0),
+                Effect::DescribeRequestMax(node) => self.describe_request_max(node),
                 Effect::Refresh(topic) => drop(self.stale.insert(topic)),
-                Effect::Silent(node) => {
-                    self.core.cluster.keeps_silent(node);
+                Effect::Unresponsive(node) => {
+                    self.core.cluster.mark_unresponsive(node);
                     acted = true; // There are topics to ask about.
                 }
                 Effect::Send { node, request, batches } => {
@@ -228,7 +228,7 @@ impl Driver {
         acted
     }
 
-    fn want_ids(&mut self, after_ms: u64) {
+    fn init_producer_id(&mut self, after_ms: u64) {
         let cluster = self.core.cluster.clone();
         self.tasks.spawn(async move {
             if after_ms > 0 {
@@ -242,7 +242,7 @@ impl Driver {
                 ..Default::default()
             };
             let r = cluster.call_any(cluster.cfg.request_timeout, request).await;
-            Done::Ids(r.and_then(|(_, r)| {
+            Completion::ProducerId(r.and_then(|(_, r)| {
                 if r.error_code == 0 {
                     Ok((r.producer_id, r.producer_epoch))
                 } else {
@@ -252,7 +252,7 @@ impl Driver {
         });
     }
 
-    fn want_request_max(&mut self, node: i32) {
+    fn describe_request_max(&mut self, node: i32) {
         let cluster = self.core.cluster.clone();
         self.tasks.spawn(async move {
             let resource = DescribeConfigsResource {
@@ -262,19 +262,19 @@ impl Driver {
             };
             let request =
                 DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
-            let answer = cluster
-                .call(Target::Node(node), Class::Control, cluster.cfg.request_timeout, &request)
+            let response = cluster
+                .call(Target::Node(node), RequestClass::Control, cluster.cfg.request_timeout, &request)
                 .await;
             let rows =
-                answer.map(|r| r.results.into_iter().flat_map(|r| r.configs)).into_iter().flatten();
+                response.map(|r| r.results.into_iter().flat_map(|r| r.configs)).into_iter().flatten();
             let max = rows.filter(|c| c.name == REQUEST_MAX).find_map(|c| c.value?.parse().ok());
-            Done::RequestMax(node, max)
+            Completion::RequestMax(node, max)
         });
     }
 
     fn send(&mut self, now: i64, node: i32, request: u64, batches: Vec<(usize, Bytes)>) -> bool {
-        let Some(link) = self.links.get(&node).cloned() else {
-            let effects = self.sender.on_broken(now, node, request, &Error::code(Code::TRANSPORT));
+        let Some(connection) = self.connections.get(&node).cloned() else {
+            let effects = self.sender.on_request_failed(now, node, request, &Error::code(Code::TRANSPORT));
             self.perform(now, effects);
             return true;
         };
@@ -284,27 +284,27 @@ impl Driver {
         };
         for (i, bytes) in &batches {
             if let Some((since_us, again, records)) = self.sender.newest(*i) {
-                link.counters.left_queue(now - since_us, again);
-                self.core.figures.sent(&self.sender.accumulator(*i).topic, bytes.len(), records);
+                connection.counters.left_queue(now - since_us, again);
+                self.core.metrics.sent(&self.sender.accumulator(*i).topic, bytes.len(), records);
             }
         }
-        let (version, parts, places) =
-            match produce::encode(&self.core, &self.sender, &link, timeout_ms, batches) {
+        let (version, parts, indexes) =
+            match produce::encode(&self.core, &self.sender, &connection, timeout_ms, batches) {
                 Ok(x) => x,
                 Err(e) => {
                     self.sender.fatal.get_or_insert(e.clone());
-                    let effects = self.sender.on_broken(now, node, request, &e);
+                    let effects = self.sender.on_request_failed(now, node, request, &e);
                     self.perform(now, effects);
                     return true;
                 }
             };
         if self.core.cfg.acks == 0 {
-            let effects = match link.cast(parts) {
+            let effects = match connection.send_one_way(parts) {
                 Ok(()) => {
                     let ok = |i| {
                         (
                             i,
-                            Answer {
+                            PartitionResponse {
                                 code: Code::NO_ERROR,
                                 message: None,
                                 base_offset: -1,
@@ -312,16 +312,16 @@ impl Driver {
                             },
                         )
                     };
-                    self.sender.on_answers(
+                    self.sender.on_responses(
                         now,
                         node,
                         request,
-                        places.into_values().map(ok).collect(),
+                        indexes.into_values().map(ok).collect(),
                     )
                 }
                 Err(e) => {
                     self.sink_down(now, node, false);
-                    self.sender.on_broken(now, node, request, &e.into())
+                    self.sender.on_request_failed(now, node, request, &e.into())
                 }
             };
             self.perform(now, effects);
@@ -329,15 +329,15 @@ impl Driver {
         }
         // The call is queued here and now, so that requests go out in the order of the sender's
         // effects.
-        let answer = link.call(parts);
-        self.under_way.entry(node).or_default().push_back((request, None));
+        let response = connection.call(parts);
+        self.in_flight.entry(node).or_default().push_back((request, None));
         let wait = Duration::from_millis(timeout_ms as u64 + 500);
         self.tasks.spawn(async move {
-            let outcome = match link.answer(wait, answer).await {
-                Ok(bytes) => produce::decode(&link, &bytes, version, places),
+            let outcome = match connection.await_response(wait, response).await {
+                Ok(bytes) => produce::decode(&connection, &bytes, version, indexes),
                 Err(e) => Err(e),
             };
-            Done::Answered { node, request, outcome }
+            Completion::Response { node, request, outcome }
         });
         false
     }
@@ -345,104 +345,104 @@ impl Driver {
     // --- what came ---
 
     fn sink_down(&mut self, now: i64, node: i32, failed_to_connect: bool) {
-        self.links.remove(&node);
+        self.connections.remove(&node);
         let effects = self.sender.on_down(now, node, failed_to_connect);
         self.perform(now, effects);
     }
 
-    fn on_done(&mut self, done: Done) {
+    fn on_done(&mut self, done: Completion) {
         let now = self.now_us();
         match done {
-            Done::Connected(node, Ok(link)) => {
-                if let Some(after) = link.login_due() {
+            Completion::Connected(node, Ok(connection)) => {
+                if let Some(after) = connection.reauth_due() {
                     self.tasks.spawn(async move {
                         tokio::time::sleep(after).await;
-                        Done::LoginDue(node)
+                        Completion::ReauthDue(node)
                     });
                 }
-                self.links.insert(node, link);
+                self.connections.insert(node, connection);
                 self.sender.on_up(node);
             }
             // It is asked for again when there is something to send, and has logged in then.
-            Done::LoginDue(node) => {
+            Completion::ReauthDue(node) => {
                 if self
-                    .links
+                    .connections
                     .get(&node)
-                    .and_then(|l| l.login_due())
+                    .and_then(|l| l.reauth_due())
                     .is_some_and(|left| left.is_zero())
                 {
                     self.sink_down(now, node, false);
                 }
             }
-            Done::Connected(node, Err(e)) => {
+            Completion::Connected(node, Err(e)) => {
                 tracing::debug!(node, error = %e, "no connection");
                 self.sink_down(now, node, true);
             }
-            Done::Answered { node, request, outcome } => {
-                let queue = self.under_way.entry(node).or_default();
+            Completion::Response { node, request, outcome } => {
+                let queue = self.in_flight.entry(node).or_default();
                 if let Some(at) = queue.iter().position(|r| r.0 == request) {
                     queue[at].1 = Some(outcome);
                 }
                 while let Some((request, outcome)) = self.next_outcome(node) {
-                    self.on_answered(now, node, request, outcome);
+                    self.on_response(now, node, request, outcome);
                 }
             }
-            Done::Ids(Ok((id, epoch))) => {
-                self.core.figures.named(id, epoch, now);
-                self.sender.on_ids(id, epoch);
+            Completion::ProducerId(Ok((id, epoch))) => {
+                self.core.metrics.set_producer_id(id, epoch, now);
+                self.sender.on_producer_id(id, epoch);
             }
-            Done::Ids(Err(e)) if e.code == Code::UNSUPPORTED_FEATURE => {
+            Completion::ProducerId(Err(e)) if e.code == Code::UNSUPPORTED_FEATURE => {
                 tracing::warn!("the broker has no producer ids: going on without idempotence");
-                self.sender.on_no_ids();
+                self.sender.disable_idempotence();
             }
-            Done::Ids(Err(e)) if e.retriable() || e.code == Code::RESOLVE => {
+            Completion::ProducerId(Err(e)) if e.retriable() || e.code == Code::RESOLVE => {
                 tracing::debug!(error = %e, "no producer id");
                 let pause = self.core.cluster.retry_backoff().first_ms;
-                self.want_ids(pause);
+                self.init_producer_id(pause);
             }
             // A producer without an address takes records as others do whose brokers are away: they
             // wait, and end with their time.
-            Done::Ids(Err(_)) if self.core.cluster.cfg.bootstrap.is_empty() => {}
-            Done::Ids(Err(e)) => {
+            Completion::ProducerId(Err(_)) if self.core.cluster.cfg.bootstrap.is_empty() => {}
+            Completion::ProducerId(Err(e)) => {
                 let fatal = Error::fatal(e.code, format!("no producer id: {}", e.message()));
                 self.sender.fatal.get_or_insert(fatal);
             }
-            Done::RequestMax(node, max) => self.sender.on_request_max(node, max),
-            Done::Metadata(asked, outcome) => self.on_metadata(now, &asked, outcome),
+            Completion::RequestMax(node, max) => self.sender.on_request_max(node, max),
+            Completion::Metadata(requested, outcome) => self.on_metadata(now, &requested, outcome),
         }
     }
 
     /// The outcome of the node's oldest request, once it is there.
-    fn next_outcome(&mut self, node: i32) -> Option<(u64, Result<Outcome>)> {
-        let queue = self.under_way.get_mut(&node)?;
+    fn next_outcome(&mut self, node: i32) -> Option<(u64, Result<ProduceOutcome>)> {
+        let queue = self.in_flight.get_mut(&node)?;
         let outcome = queue.front_mut()?.1.take()?;
         queue.pop_front().map(|(request, _)| (request, outcome))
     }
 
-    fn on_answered(&mut self, now: i64, node: i32, request: u64, outcome: Result<Outcome>) {
+    fn on_response(&mut self, now: i64, node: i32, request: u64, outcome: Result<ProduceOutcome>) {
         let effects = match outcome {
             Ok(o) => {
-                let muted = self.links.get(&node).map_or(Duration::ZERO, |l| l.muted());
+                let muted = self.connections.get(&node).map_or(Duration::ZERO, |l| l.muted());
                 if !muted.is_zero() {
                     self.sender.on_muted(node, now + muted.as_micros() as i64);
                 }
-                let effects = self.sender.on_answers(now, node, request, o.answers);
+                let effects = self.sender.on_responses(now, node, request, o.responses);
                 // Behind the answers: what is to be sent again need not pause when it is known
                 // where to.
                 for (i, leader, epoch) in o.leaders {
                     let acc = self.sender.accumulator(i).clone();
-                    if self.core.cluster.learn_leader(&acc.topic, acc.partition, leader, epoch) {
-                        self.learn(&acc.topic, now);
+                    if self.core.cluster.update_leader(&acc.topic, acc.partition, leader, epoch) {
+                        self.apply_metadata(&acc.topic, now);
                     }
                 }
                 effects
             }
             Err(e) => {
                 tracing::debug!(node, error = %e, "a produce request was not answered");
-                if self.links.get(&node).is_some_and(|l| l.conn.is_closed()) {
+                if self.connections.get(&node).is_some_and(|l| l.conn.is_closed()) {
                     self.sink_down(now, node, false);
                 }
-                self.sender.on_broken(now, node, request, &e)
+                self.sender.on_request_failed(now, node, request, &e)
             }
         };
         self.perform(now, effects);

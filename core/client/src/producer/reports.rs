@@ -16,13 +16,13 @@ type Sums = BTreeMap<(Arc<str>, i32), (u64, u64)>;
 
 /// The queue of reports, and the bounds of what may wait. The queue itself is bounded by them: a
 /// record counts until its report was polled.
-pub(crate) struct Reports {
+pub(crate) struct ReportQueue {
     queue: Mutex<VecDeque<DeliveryReport>>,
     arrived: Condvar,
     wake: WakeFd,
     wanted: AtomicBool,
     /// The application has asked for reports, or for what comes with them: none is dropped.
-    asked: AtomicBool,
+    polled: AtomicBool,
     /// A record was refused; and the application has flushed since.
     refused: AtomicBool,
     flushed: AtomicBool,
@@ -47,11 +47,11 @@ pub(crate) struct Reports {
     ended: AtomicBool,
     /// Troubles that belong to no record, for who asked for them; the oldest go when nobody takes
     /// them.
-    troubles: Mutex<VecDeque<Error>>,
+    connection_errors: Mutex<VecDeque<Error>>,
     /// Who is told of each report as it comes; then none of them is queued.
     listener: OnceLock<Listener>,
     /// Told whenever records have left `outstanding`.
-    room: Notify,
+    capacity_freed: Notify,
     /// Records and bytes that were acknowledged, by partition. One entry for each that was ever
     /// written to.
     acknowledged: Mutex<Sums>,
@@ -60,18 +60,18 @@ pub(crate) struct Reports {
 type Listener = Box<dyn Fn(&DeliveryReport) + Send + Sync>;
 
 /// Troubles that wait at most.
-const TROUBLES_MAX: usize = 32;
+const CONNECTION_ERRORS_MAX: usize = 32;
 
-impl Reports {
-    pub fn new(records_max: usize, bytes_max: usize, only_errors: bool) -> Result<Reports> {
+impl ReportQueue {
+    pub fn new(records_max: usize, bytes_max: usize, only_errors: bool) -> Result<ReportQueue> {
         let wake = WakeFd::new()
             .map_err(|e| Error::new(Code::CRIT_SYS_RESOURCE, format!("eventfd: {e}")))?;
-        Ok(Reports {
+        Ok(ReportQueue {
             queue: Mutex::default(),
             arrived: Condvar::new(),
             wake,
             wanted: AtomicBool::new(true),
-            asked: AtomicBool::new(false),
+            polled: AtomicBool::new(false),
             refused: AtomicBool::new(false),
             flushed: AtomicBool::new(false),
             only_errors,
@@ -85,9 +85,9 @@ impl Reports {
             idle: Condvar::new(),
             closed: AtomicBool::new(false),
             ended: AtomicBool::new(false),
-            troubles: Mutex::default(),
+            connection_errors: Mutex::default(),
             listener: OnceLock::new(),
-            room: Notify::new(),
+            capacity_freed: Notify::new(),
             acknowledged: Mutex::default(),
         })
     }
@@ -102,26 +102,26 @@ impl Reports {
             self.outstanding.fetch_add(1, Ordering::SeqCst) + self.waiting.load(Ordering::Relaxed);
         let before = self.bytes.fetch_add(bytes, Ordering::Relaxed);
         if records >= self.records_max || (before > 0 && before + bytes > self.bytes_max) {
-            self.refuse(bytes);
-            return if self.makes_room() { self.admit(bytes) } else { Err(self.full()) };
+            self.undo_admit(bytes);
+            return if self.discard_unpolled() { self.admit(bytes) } else { Err(self.full()) };
         }
         if self.closed.load(Ordering::SeqCst) {
-            self.refuse(bytes);
+            self.undo_admit(bytes);
             return Err(Error::new(Code::STATE, "the producer is closed"));
         }
         Ok(())
     }
     /// Takes back an `admit`.
-    pub fn refuse(&self, bytes: usize) {
+    pub fn undo_admit(&self, bytes: usize) {
         self.bytes.fetch_sub(bytes, Ordering::Relaxed);
-        self.gone(1);
+        self.release(1);
     }
     /// Why a record is refused. Whoever polls reports knows what makes room.
     #[cold]
     fn full(&self) -> Error {
         let waiting = self.waiting();
         self.refused.store(true, Ordering::SeqCst);
-        if waiting == 0 || self.asked.load(Ordering::SeqCst) {
+        if waiting == 0 || self.polled.load(Ordering::SeqCst) {
             return Error::code(Code::QUEUE_FULL);
         }
         let text = format!(
@@ -132,8 +132,8 @@ impl Reports {
     /// A program that never polls reports would stay at a full queue for ever. When it answers a
     /// refusal by a flush, they make room; failures among them go to the log.
     #[cold]
-    fn makes_room(&self) -> bool {
-        if self.asked.load(Ordering::SeqCst) || !self.flushed.swap(false, Ordering::SeqCst) {
+    fn discard_unpolled(&self) -> bool {
+        if self.polled.load(Ordering::SeqCst) || !self.flushed.swap(false, Ordering::SeqCst) {
             return false;
         }
         self.refused.store(false, Ordering::SeqCst);
@@ -151,10 +151,10 @@ impl Reports {
         self.flushed.store(self.refused.load(Ordering::SeqCst), Ordering::SeqCst);
     }
     /// The application asks for reports, now or later.
-    pub fn asks(&self) {
-        self.asked.store(true, Ordering::SeqCst);
+    pub fn mark_polled(&self) {
+        self.polled.store(true, Ordering::SeqCst);
     }
-    fn gone(&self, records: usize) {
+    fn release(&self, records: usize) {
         if self.outstanding.fetch_sub(records, Ordering::AcqRel) == records {
             drop(self.idle_lock.lock());
             self.idle.notify_all();
@@ -201,12 +201,12 @@ impl Reports {
             }
         }
         self.arrived.notify_all();
-        self.room.notify_waiters();
+        self.capacity_freed.notify_waiters();
     }
     /// These have their reports.
     fn settle(&self, records: usize, bytes: usize) {
         self.bytes.fetch_sub(bytes, Ordering::Relaxed);
-        self.gone(records);
+        self.release(records);
     }
     /// From now on `listener` has the reports, one for each batch, from a task of the runtime. It
     /// must not block. The first one stays.
@@ -214,8 +214,8 @@ impl Reports {
         let _ = self.listener.set(Box::new(listener));
     }
     /// Told whenever records have left the queue.
-    pub fn room(&self) -> &Notify {
-        &self.room
+    pub fn capacity_freed(&self) -> &Notify {
+        &self.capacity_freed
     }
 
     /// The bounds of what may wait, in records and bytes.
@@ -228,12 +228,12 @@ impl Reports {
     }
 
     pub fn poll(&self, max: usize, timeout: Duration) -> Vec<DeliveryReport> {
-        self.asks();
+        self.mark_polled();
         let mut queue = self.queue.lock();
         if queue.is_empty() && !timeout.is_zero() {
             let until = Instant::now() + timeout.min(Duration::from_secs(86_400));
             while queue.is_empty()
-                && self.troubles.lock().is_empty()
+                && self.connection_errors.lock().is_empty()
                 && !self.ended.load(Ordering::SeqCst)
             {
                 if self.arrived.wait_until(&mut queue, until).timed_out() {
@@ -246,7 +246,7 @@ impl Reports {
     fn take(&self, max: usize, queue: &mut VecDeque<DeliveryReport>) -> Vec<DeliveryReport> {
         let n = queue.len().min(max);
         let out: Vec<DeliveryReport> = queue.drain(..n).collect();
-        if queue.is_empty() && self.troubles.lock().is_empty() {
+        if queue.is_empty() && self.connection_errors.lock().is_empty() {
             self.wake.clear();
         }
         self.waiting.fetch_sub(out.iter().map(|r| r.tokens.len()).sum(), Ordering::Relaxed);
@@ -254,7 +254,7 @@ impl Reports {
     }
     pub fn set_wanted(&self, wanted: bool) {
         if wanted {
-            self.asks();
+            self.mark_polled();
         }
         self.wanted.store(wanted, Ordering::Relaxed);
     }
@@ -265,7 +265,7 @@ impl Reports {
         self.waiting.load(Ordering::Relaxed)
     }
     pub fn fd(&self) -> RawFd {
-        self.asks();
+        self.mark_polled();
         self.wake.raw()
     }
     /// Blocks until nothing is outstanding that was sent up to `sent_us`, or the time is over.
@@ -305,21 +305,21 @@ impl Reports {
         self.wake.raise();
     }
     /// Something went wrong that belongs to no record.
-    pub fn push_trouble(&self, e: Error) {
+    pub fn push_connection_error(&self, e: Error) {
         // Under the queue's lock, as `poll` decides under it whether the descriptor stays readable.
         let queue = self.queue.lock();
-        let mut troubles = self.troubles.lock();
-        if troubles.len() == TROUBLES_MAX {
-            troubles.pop_front();
+        let mut errors = self.connection_errors.lock();
+        if errors.len() == CONNECTION_ERRORS_MAX {
+            errors.pop_front();
         }
-        troubles.push_back(e);
+        errors.push_back(e);
         self.wake.raise();
-        drop((troubles, queue));
+        drop((errors, queue));
         self.arrived.notify_all();
     }
-    pub fn take_troubles(&self) -> Vec<Error> {
+    pub fn take_connection_errors(&self) -> Vec<Error> {
         let queue = self.queue.lock();
-        let out = self.troubles.lock().drain(..).collect();
+        let out = self.connection_errors.lock().drain(..).collect();
         if queue.is_empty() {
             self.wake.clear();
         }

@@ -33,11 +33,11 @@
 //! Here is what goes out when; `answers` has what an answer means, `silence` what its absence does,
 //! and `fail` the batches that end without one.
 
-mod answers;
+mod responses;
 mod fail;
-mod silence;
+mod failover;
 
-use super::accumulator::{Accumulator, Batch, Beyond, Ready, Sequence};
+use super::accumulator::{Accumulator, ProducerBatch, SenderProgress, BatchReadiness, Sequence};
 use super::{DeliveryReport, Persisted};
 use crate::config::{Backoff, ProducerConfig};
 use crate::types::TimestampType;
@@ -52,11 +52,11 @@ use wellhead_base::{Code, Error};
 const REQUEST_BYTES: usize = 8 * 1024 * 1024;
 /// What a produce request has beside its batches, at most: names of topics, numbers, the client's
 /// name.
-const REQUEST_REST: usize = 4 * 1024;
+const REQUEST_OVERHEAD: usize = 4 * 1024;
 
 /// A producer id from the cluster. `generation` counts them, so that a partition knows a newer one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Ids {
+pub(crate) struct ProducerIdentity {
     pub producer_id: i64,
     pub producer_epoch: i16,
     pub generation: u32,
@@ -64,7 +64,7 @@ pub(crate) struct Ids {
 
 /// What a broker answered for one partition.
 #[derive(Clone, Debug)]
-pub(crate) struct Answer {
+pub(crate) struct PartitionResponse {
     pub code: Code,
     pub message: Option<String>,
     pub base_offset: i64,
@@ -81,13 +81,13 @@ pub(crate) enum Effect {
     },
     Connect(i32),
     /// Ask this broker how large a request may be; the answer comes to `on_request_max`.
-    WantRequestMax(i32),
+    DescribeRequestMax(i32),
     /// Ask for a producer id; the answer comes to `on_ids`.
-    WantIds,
+    InitProducerId,
     /// The leader of this topic's partitions is in doubt.
     Refresh(Arc<str>),
     /// This broker leaves requests without an answer: others are to be asked first.
-    Silent(i32),
+    Unresponsive(i32),
     Report {
         report: DeliveryReport,
         queued_bytes: usize,
@@ -97,7 +97,7 @@ pub(crate) enum Effect {
 struct InFlight {
     request: u64,
     /// None once it was reported although unanswered (purged).
-    batch: Option<Batch>,
+    batch: Option<ProducerBatch>,
     /// The answer came and asks for a retry.
     retry: bool,
     sent_us: i64,
@@ -110,11 +110,11 @@ struct Partition {
     leader: i32,
     leader_epoch: i32,
     /// To be sent again, in order, before anything of the accumulator.
-    retry: VecDeque<Batch>,
+    retry: VecDeque<ProducerBatch>,
     in_flight: VecDeque<InFlight>,
     /// Where the batches in flight went.
     in_flight_node: i32,
-    ids: Option<Ids>,
+    ids: Option<ProducerIdentity>,
     next_sequence: i32,
     /// The partition has a batch of `ids`, so that its broker refuses one that is not the next.
     known: bool,
@@ -129,7 +129,7 @@ struct Partition {
 
 impl Partition {
     /// The next batch to send.
-    fn next_batch(&mut self) -> Option<Batch> {
+    fn next_batch(&mut self) -> Option<ProducerBatch> {
         self.retry.pop_front().or_else(|| {
             let mut batch = self.acc.queue.lock().take()?;
             batch.position = self.next_position;
@@ -140,9 +140,9 @@ impl Partition {
     /// Reports a batch that was sent, once all earlier ones are reported.
     fn report_in_order(
         &mut self,
-        batch: Batch,
+        batch: ProducerBatch,
         now_us: i64,
-        outcome: Result<&Answer, (Error, Persisted)>,
+        outcome: Result<&PartitionResponse, (Error, Persisted)>,
         out: &mut Vec<Effect>,
     ) {
         self.held_reports.insert(batch.position, report(&self.acc, batch, now_us, outcome));
@@ -159,16 +159,16 @@ impl Partition {
         self.in_flight.iter().any(|f| f.retry)
     }
     /// Something that was sent before is in flight again, or is to be.
-    fn again(&self) -> bool {
+    fn is_retrying(&self) -> bool {
         !self.retry.is_empty()
             || self.in_flight.iter().any(|f| f.batch.as_ref().is_some_and(|b| b.attempts > 1))
     }
     /// Tells the accumulator what of its records is here.
-    fn tell(&self) {
+    fn publish_progress(&self) {
         let here = self.in_flight.iter().filter_map(|f| f.batch.as_ref()).chain(&self.retry);
-        let beyond =
-            Beyond { records: here.map(Batch::records).sum(), next_sequence: self.next_sequence };
-        self.acc.queue.lock().beyond = beyond;
+        let progress =
+            SenderProgress { records: here.map(ProducerBatch::records).sum(), next_sequence: self.next_sequence };
+        self.acc.queue.lock().sender_progress = progress;
     }
     fn idle(&self) -> bool {
         self.retry.is_empty() && self.in_flight.is_empty() && self.acc.queue.lock().is_empty()
@@ -185,7 +185,7 @@ struct Sink {
     /// It reads no request before: a quota was exceeded.
     muted_until_us: i64,
     /// When its silence was last minded.
-    looked_us: i64,
+    checked_us: i64,
     requests: HashMap<u64, Request>,
     request_max: RequestMax,
 }
@@ -193,8 +193,8 @@ impl Sink {
     /// Bytes that the batches of one request may have together; a single larger batch goes alone.
     fn request_bytes(&self) -> usize {
         match self.request_max {
-            RequestMax::Known(max) => REQUEST_BYTES.min(max.saturating_sub(REQUEST_REST)),
-            RequestMax::Unknown | RequestMax::Asked => REQUEST_BYTES,
+            RequestMax::Known(max) => REQUEST_BYTES.min(max.saturating_sub(REQUEST_OVERHEAD)),
+            RequestMax::Unknown | RequestMax::Requested => REQUEST_BYTES,
         }
     }
 }
@@ -202,7 +202,7 @@ impl Sink {
 /// One that is under way: the partitions in it, and the bytes of their batches.
 #[derive(Default)]
 struct Request {
-    parts: Vec<usize>,
+    partitions: Vec<usize>,
     bytes: usize,
     sent_us: i64,
 }
@@ -213,7 +213,7 @@ struct Request {
 enum RequestMax {
     #[default]
     Unknown,
-    Asked,
+    Requested,
     Known(usize),
 }
 
@@ -221,11 +221,11 @@ pub(crate) struct Sender {
     cfg: ProducerConfig,
     backoff: Backoff,
     pub idempotent: bool,
-    parts: Vec<Partition>,
+    partitions: Vec<Partition>,
     /// Those with anything queued or under way.
     active: BTreeSet<usize>,
     sinks: BTreeMap<i32, Sink>,
-    ids: Option<Ids>,
+    ids: Option<ProducerIdentity>,
     ids_wanted: bool,
     next_request: u64,
     /// Where the last round ended, so that no partition is always last.
@@ -243,7 +243,7 @@ impl Sender {
             idempotent: cfg.idempotent,
             cfg,
             backoff,
-            parts: Vec::new(),
+            partitions: Vec::new(),
             active: BTreeSet::new(),
             sinks: BTreeMap::new(),
             ids: None,
@@ -257,8 +257,8 @@ impl Sender {
 
     /// Takes in a partition; its accumulator's `index` must be the number of those before it.
     pub fn add(&mut self, acc: Arc<Accumulator>) {
-        assert_eq!(acc.index, self.parts.len(), "accumulators are numbered as they are added");
-        self.parts.push(Partition {
+        assert_eq!(acc.index, self.partitions.len(), "accumulators are numbered as they are added");
+        self.partitions.push(Partition {
             acc,
             leader: -1,
             leader_epoch: -1,
@@ -276,13 +276,13 @@ impl Sender {
         });
     }
     pub fn len(&self) -> usize {
-        self.parts.len()
+        self.partitions.len()
     }
     pub fn accumulator(&self, index: usize) -> &Arc<Accumulator> {
-        &self.parts[index].acc
+        &self.partitions[index].acc
     }
     /// Whether a producer id will be needed and was not asked for; then it counts as asked for.
-    pub fn wants_ids_early(&mut self) -> bool {
+    pub fn needs_producer_id(&mut self) -> bool {
         let wants = self.idempotent && self.ids.is_none() && !self.ids_wanted;
         self.ids_wanted |= wants;
         wants
@@ -293,26 +293,26 @@ impl Sender {
         self.active.insert(index);
         let Some((flushing, next)) = &mut self.quiet else { return };
         let linger = if *flushing { 0 } else { self.cfg.linger_us };
-        let ready = self.parts[index].acc.queue.lock().ready(now_us, linger);
+        let ready = self.partitions[index].acc.queue.lock().ready(now_us, linger);
         match ready {
-            Ready::Empty => {}
+            BatchReadiness::Empty => {}
             // It may linger for longer than it may live; `poll` knows which comes first.
-            Ready::At(at)
+            BatchReadiness::At(at)
                 if self.cfg.message_timeout_ms == 0
                     || linger < self.cfg.message_timeout_ms * 1000 =>
             {
                 *next = Some(next.map_or(at, |n| n.min(at)));
             }
-            Ready::At(_) | Ready::Now => self.quiet = None,
+            BatchReadiness::At(_) | BatchReadiness::Now => self.quiet = None,
         }
     }
     /// The cluster has no producer ids: goes on without idempotence.
-    pub fn on_no_ids(&mut self) {
+    pub fn disable_idempotence(&mut self) {
         (self.idempotent, self.quiet) = (false, None);
     }
     pub fn on_leader(&mut self, index: usize, leader: i32, epoch: i32) {
         self.quiet = None;
-        let p = &mut self.parts[index];
+        let p = &mut self.partitions[index];
         if leader >= 0 && (leader != p.leader || epoch > p.leader_epoch) {
             // News about the leader ends the pause that its absence caused.
             (p.not_before_us, p.failures) = (0, 0);
@@ -336,17 +336,17 @@ impl Sender {
         let mut topics: Vec<Arc<str>> = self
             .active
             .iter()
-            .map(|&i| &self.parts[i])
+            .map(|&i| &self.partitions[i])
             .filter(|p| p.leader == node)
             .map(|p| p.acc.topic.clone())
             .collect();
         topics.dedup();
         topics.into_iter().map(Effect::Refresh).collect()
     }
-    pub fn on_ids(&mut self, producer_id: i64, producer_epoch: i16) {
+    pub fn on_producer_id(&mut self, producer_id: i64, producer_epoch: i16) {
         self.quiet = None;
         let generation = self.ids.map_or(0, |i| i.generation + 1);
-        self.ids = Some(Ids { producer_id, producer_epoch, generation });
+        self.ids = Some(ProducerIdentity { producer_id, producer_epoch, generation });
         self.ids_wanted = false;
     }
 
@@ -363,7 +363,7 @@ impl Sender {
             let queued = p.acc.queue.lock().oldest_us();
             sent.into_iter().chain(queued).min()
         };
-        self.active.iter().filter_map(|&i| oldest(&self.parts[i])).min()
+        self.active.iter().filter_map(|&i| oldest(&self.partitions[i])).min()
     }
 
     /// Everything that is due. Also gives when to come again at the latest, in microseconds.
@@ -381,7 +381,7 @@ impl Sender {
         {
             return (out, next);
         }
-        self.mind_silence(now_us, &mut out);
+        self.check_failover(now_us, &mut out);
         self.expire(now_us, &mut out, &mut next);
         let linger = if flushing { 0 } else { self.cfg.linger_us };
         // Rounds: each gives every sink with room one request, until nothing is ready.
@@ -395,7 +395,7 @@ impl Sender {
                 .collect();
             for i in order {
                 if let Some(size) = self.due(i, now_us, linger, &mut out, &mut next) {
-                    let node = self.parts[i].leader;
+                    let node = self.partitions[i].leader;
                     let bytes_max =
                         self.sinks.get(&node).map_or(REQUEST_BYTES, Sink::request_bytes);
                     let (list, bytes) = picked.entry(node).or_default();
@@ -414,8 +414,8 @@ impl Sender {
                 self.send(now_us, node, &list, &mut out);
             }
         }
-        next = next.into_iter().chain(self.next_look()).min();
-        self.active.retain(|&i| !self.parts[i].idle());
+        next = next.into_iter().chain(self.next_failover_check()).min();
+        self.active.retain(|&i| !self.partitions[i].idle());
         self.quiet = Some((flushing, next));
         (out, next)
     }
@@ -430,28 +430,28 @@ impl Sender {
         next: &mut Option<i64>,
     ) -> Option<usize> {
         let idempotent = self.idempotent;
-        let p = &mut self.parts[i];
+        let p = &mut self.partitions[i];
         let mut later = |at: i64| *next = Some(next.map_or(at, |n: i64| n.min(at)));
         let (ready, size) = match p.retry.front() {
-            Some(b) => (Ready::Now, b.size()),
+            Some(b) => (BatchReadiness::Now, b.size()),
             None => {
                 let q = p.acc.queue.lock();
                 (q.ready(now_us, linger), q.front_size())
             }
         };
         match ready {
-            Ready::Empty => return None,
-            Ready::At(t) => {
+            BatchReadiness::Empty => return None,
+            BatchReadiness::At(t) => {
                 later(t);
                 return None;
             }
-            Ready::Now => {}
+            BatchReadiness::Now => {}
         }
         if p.stalled()
             || (!p.in_flight.is_empty()
                 && (p.in_flight_node != p.leader
                     || p.renew
-                    || (idempotent && (p.again() || !p.known))))
+                    || (idempotent && (p.is_retrying() || !p.known))))
         {
             return None;
         }
@@ -473,7 +473,7 @@ impl Sender {
             if !usable {
                 if !self.ids_wanted {
                     self.ids_wanted = true;
-                    out.push(Effect::WantIds);
+                    out.push(Effect::InitProducerId);
                 }
                 return None;
             }
@@ -509,7 +509,7 @@ impl Sender {
             if bytes_so_far > bytes_max {
                 break;
             }
-            let p = &mut self.parts[i];
+            let p = &mut self.partitions[i];
             let Some(mut batch) = p.next_batch() else {
                 continue;
             };
@@ -550,7 +550,7 @@ impl Sender {
                         sent_us: now_us,
                         leader_epoch: p.leader_epoch,
                     });
-                    p.tell();
+                    p.publish_progress();
                     batches.push((i, bytes));
                 }
                 Err(e) => {
@@ -567,7 +567,7 @@ impl Sender {
         sink.requests.insert(
             request,
             Request {
-                parts: batches.iter().map(|b| b.0).collect(),
+                partitions: batches.iter().map(|b| b.0).collect(),
                 bytes: bytes_so_far,
                 sent_us: now_us,
             },
@@ -583,7 +583,7 @@ impl Sender {
     /// Since when the newest batch of the partition that is under way existed, whether it was sent
     /// before, and how many records it has.
     pub fn newest(&self, index: usize) -> Option<(i64, bool, usize)> {
-        self.parts[index]
+        self.partitions[index]
             .in_flight
             .back()
             .and_then(|f| f.batch.as_ref())
@@ -599,15 +599,15 @@ impl Sender {
     /// The partition's log was made anew: whatever sequence it sees first, it takes.
     pub fn on_new_log(&mut self, index: usize) {
         self.quiet = None;
-        self.parts[index].known = false;
+        self.partitions[index].known = false;
     }
 }
 
 fn report(
     acc: &Accumulator,
-    batch: Batch,
+    batch: ProducerBatch,
     now_us: i64,
-    outcome: Result<&Answer, (Error, Persisted)>,
+    outcome: Result<&PartitionResponse, (Error, Persisted)>,
 ) -> Effect {
     let (error, persisted, base_offset, append_time) = match outcome {
         Ok(a) => (None, Persisted::Yes, a.base_offset, a.log_append_time_ms),

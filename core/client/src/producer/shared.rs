@@ -2,9 +2,9 @@
 //! it.
 
 use super::accumulator::{Accumulator, BatchLimits};
-use super::figures::Figures;
-use super::reports::Reports;
-use super::topic::{Placing, SharedMailbox, State, Topic, Topics};
+use super::metrics::ProducerMetrics;
+use super::reports::ReportQueue;
+use super::topic::{Partitioning, SharedMailbox, TopicState, Topic, Topics};
 use crate::cluster::Cluster;
 use crate::config::ProducerConfig;
 use crate::stats::{PartitionStats, Stats, TopicStats};
@@ -14,29 +14,29 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use tokio::sync::Notify;
 use wellhead_base::Error;
 
-pub(crate) struct Core {
+pub(crate) struct ProducerCore {
     pub cfg: ProducerConfig,
     pub cluster: Arc<Cluster>,
     pub limits: BatchLimits,
     pub topics: Topics,
     pub mailbox: SharedMailbox,
     pub notify: Notify,
-    pub reports: Reports,
-    pub figures: Figures,
+    pub reports: ReportQueue,
+    pub metrics: ProducerMetrics,
     /// Threads in flush: nothing lingers.
     pub flushing: AtomicUsize,
     pub closing: AtomicBool,
     pub fatal: Mutex<Option<Error>>,
 }
 
-impl Core {
+impl ProducerCore {
     /// Ends the driver: what is queued fails.
     pub fn stop(&self) {
         self.closing.store(true, Ordering::Release);
         self.notify.notify_one();
     }
-    pub fn placing(&self) -> Placing<'_> {
-        Placing {
+    pub fn partitioning(&self) -> Partitioning<'_> {
+        Partitioning {
             partitioner: self.cfg.partitioner,
             sticky_ms: self.cfg.sticky_ms,
             limits: &self.limits,
@@ -45,7 +45,7 @@ impl Core {
 
     pub fn stats(&self) -> Stats {
         let (outstanding, bytes, mut acknowledged) = self.reports.stats();
-        let mut batches = self.figures.take_batches();
+        let mut batches = self.metrics.take_batches();
         let (mut partitions, mut topics) = (Vec::new(), Vec::new());
         for topic in self.topics.all() {
             let (rows, waiting) = rows(&topic);
@@ -79,7 +79,7 @@ impl Core {
             record_bytes += p.record_bytes;
         }
         let (records_max, bytes_max) = self.reports.bounds();
-        let producer_id = self.figures.producer_id(self.cluster.clock.mono_us());
+        let producer_id = self.metrics.producer_id(self.cluster.clock.mono_us());
         self.cluster.stats(Stats {
             waiting_records: outstanding as u64,
             waiting_bytes: bytes as u64,
@@ -100,21 +100,21 @@ impl Core {
 /// A topic's partitions, and the records and bytes that wait for its metadata.
 fn rows(topic: &Topic) -> (Vec<PartitionStats>, (u64, u64)) {
     match &*topic.state.read() {
-        State::Known(parts) => {
+        TopicState::Known(parts) => {
             let row = |acc: &Arc<Accumulator>| {
                 let queue = acc.queue.lock();
-                let ((records, bytes), beyond) = (queue.waiting(), queue.beyond);
+                let ((records, bytes), progress) = (queue.waiting(), queue.sender_progress);
                 PartitionStats {
                     waiting_records: records as u64,
                     waiting_bytes: bytes as u64,
-                    under_way: beyond.records as u64,
-                    next_sequence: beyond.next_sequence,
+                    under_way: progress.records as u64,
+                    next_sequence: progress.next_sequence,
                     ..PartitionStats::new(topic.name.clone(), acc.partition, -1)
                 }
             };
             (parts.iter().map(row).collect(), (0, 0))
         }
-        State::Unknown { waiting, .. } => {
+        TopicState::Unknown { waiting, .. } => {
             (Vec::new(), (waiting.len() as u64, waiting.iter().map(|w| w.size as u64).sum()))
         }
     }

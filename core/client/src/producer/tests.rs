@@ -377,13 +377,13 @@ fn troubles_wake_who_waits_for_reports() {
     ])
     .unwrap();
     p.watch_troubles(true);
-    let (mut told, until) = (Vec::new(), Instant::now() + LONG);
-    while told.len() < 2 && Instant::now() < until {
+    let (mut reported, until) = (Vec::new(), Instant::now() + LONG);
+    while reported.len() < 2 && Instant::now() < until {
         assert!(p.poll_reports(1, LONG).is_empty());
-        told.extend(p.take_troubles());
+        reported.extend(p.take_troubles());
     }
     assert_eq!(
-        told.iter().map(|e| e.code).collect::<Vec<_>>(),
+        reported.iter().map(|e| e.code).collect::<Vec<_>>(),
         [Code::TRANSPORT, Code::ALL_BROKERS_DOWN]
     );
     p.close(Duration::ZERO);
@@ -403,13 +403,13 @@ fn an_idle_producer_hears_that_its_broker_is_gone() {
         std::thread::yield_now();
     }
     drop(broker);
-    let (mut told, until) = (Vec::new(), Instant::now() + LONG);
-    while told.len() < 2 && Instant::now() < until {
+    let (mut reported, until) = (Vec::new(), Instant::now() + LONG);
+    while reported.len() < 2 && Instant::now() < until {
         assert!(p.poll_reports(1, LONG).is_empty());
-        told.extend(p.take_troubles());
+        reported.extend(p.take_troubles());
     }
     assert_eq!(
-        told.iter().map(|e| e.code).collect::<Vec<_>>(),
+        reported.iter().map(|e| e.code).collect::<Vec<_>>(),
         [Code::TRANSPORT, Code::ALL_BROKERS_DOWN]
     );
     p.close(Duration::ZERO);
@@ -423,9 +423,9 @@ fn a_topic_made_anew_with_fewer_partitions_may_grow_to_what_it_had() {
         MetadataResponsePartition, MetadataResponseTopic,
     };
     let topic = Arc::new(Mutex::new((1, 4)));
-    let told = topic.clone();
+    let reported = topic.clone();
     let metadata = move |h: RequestHeader, _| {
-        let (id, partitions) = *told.lock();
+        let (id, partitions) = *reported.lock();
         let leaderless = |partition_index| MetadataResponsePartition {
             partition_index,
             leader_id: -1,

@@ -16,7 +16,7 @@ use wellhead_base::{Code, Error, Result};
 type OwnedHeader = (Box<str>, Option<Box<[u8]>>);
 
 /// A record that waits for its topic's metadata, owned.
-pub(crate) struct Waiting {
+pub(crate) struct PendingRecord {
     pub partition: i32,
     key: Option<Box<[u8]>>,
     value: Option<Box<[u8]>>,
@@ -27,10 +27,10 @@ pub(crate) struct Waiting {
     pub since_us: i64,
 }
 
-impl Waiting {
-    fn new(r: &ProducerRecord<'_>, size: usize, timestamp_ms: i64, since_us: i64) -> Waiting {
+impl PendingRecord {
+    fn new(r: &ProducerRecord<'_>, size: usize, timestamp_ms: i64, since_us: i64) -> PendingRecord {
         let headers = r.headers.iter().map(|(k, v)| (Box::from(*k), v.map(Box::from))).collect();
-        Waiting {
+        PendingRecord {
             partition: r.partition,
             key: r.key.map(Box::from),
             value: r.value.map(Box::from),
@@ -57,11 +57,11 @@ impl Waiting {
 }
 
 /// What of a topic's metadata is there.
-pub(crate) enum State {
+pub(crate) enum TopicState {
     /// Records wait; `since_us` is when the cluster first said that it does not know the topic.
     /// Dormant: the driver is not asking, and is to be told of the next record.
     Unknown {
-        waiting: Vec<Waiting>,
+        waiting: Vec<PendingRecord>,
         since_us: Option<i64>,
         dormant: bool,
     },
@@ -70,7 +70,7 @@ pub(crate) enum State {
 
 pub(crate) struct Topic {
     pub name: Arc<str>,
-    pub state: RwLock<State>,
+    pub state: RwLock<TopicState>,
     /// The partitions as they were first known, for as long as they are so: a send that finds them
     /// takes no lock of the topic. It is two atomic steps of the eight that a record had.
     first: OnceLock<Vec<Arc<Accumulator>>>,
@@ -92,19 +92,19 @@ thread_local! {
 }
 
 /// What `send` did.
-pub(crate) enum Sent {
+pub(crate) enum AppendOutcome {
     /// Appended; the driver need not know.
-    Quietly,
+    Appended,
     /// The first record of a batch of this accumulator.
-    Begun(usize),
+    NewBatch(usize),
     /// Waits for metadata, which the driver asks for.
-    Waits,
+    AwaitingMetadata,
     /// Waits for metadata, and the driver must be told.
-    Ask,
+    NeedsMetadata,
 }
 
 /// How a topic places records.
-pub(crate) struct Placing<'a> {
+pub(crate) struct Partitioning<'a> {
     pub partitioner: Partitioner,
     pub sticky_ms: i64,
     pub limits: &'a BatchLimits,
@@ -114,7 +114,7 @@ impl Topic {
     pub fn new(name: &str) -> Topic {
         Topic {
             name: name.into(),
-            state: RwLock::new(State::Unknown {
+            state: RwLock::new(TopicState::Unknown {
                 waiting: Vec::new(),
                 since_us: None,
                 dormant: true,
@@ -129,32 +129,32 @@ impl Topic {
 
     pub fn send(
         &self,
-        placing: &Placing<'_>,
+        partitioning: &Partitioning<'_>,
         r: &ProducerRecord<'_>,
         size: usize,
         timestamp_ms: i64,
         wall_ms: impl Fn() -> i64,
         now_us: impl Fn() -> i64,
-    ) -> Result<Sent> {
+    ) -> Result<AppendOutcome> {
         if let Some(parts) = self.first.get()
             && !self.changed.load(Ordering::Acquire)
         {
-            return self.append(parts, placing, r, size, timestamp_ms, wall_ms, now_us);
+            return self.append(parts, partitioning, r, size, timestamp_ms, wall_ms, now_us);
         }
         {
             let state = self.state.read();
-            if let State::Known(parts) = &*state {
-                return self.append(parts, placing, r, size, timestamp_ms, wall_ms, now_us);
+            if let TopicState::Known(parts) = &*state {
+                return self.append(parts, partitioning, r, size, timestamp_ms, wall_ms, now_us);
             }
         }
         let mut state = self.state.write();
         match &mut *state {
-            State::Known(parts) => {
-                self.append(parts, placing, r, size, timestamp_ms, wall_ms, now_us)
+            TopicState::Known(parts) => {
+                self.append(parts, partitioning, r, size, timestamp_ms, wall_ms, now_us)
             }
-            State::Unknown { waiting, dormant, .. } => {
-                waiting.push(Waiting::new(r, size, timestamp_ms, now_us()));
-                Ok(if std::mem::take(dormant) { Sent::Ask } else { Sent::Waits })
+            TopicState::Unknown { waiting, dormant, .. } => {
+                waiting.push(PendingRecord::new(r, size, timestamp_ms, now_us()));
+                Ok(if std::mem::take(dormant) { AppendOutcome::NeedsMetadata } else { AppendOutcome::AwaitingMetadata })
             }
         }
     }
@@ -163,25 +163,25 @@ impl Topic {
     fn append(
         &self,
         parts: &[Arc<Accumulator>],
-        placing: &Placing<'_>,
+        partitioning: &Partitioning<'_>,
         r: &ProducerRecord<'_>,
         size: usize,
         timestamp_ms: i64,
         wall_ms: impl FnOnce() -> i64,
         now_us: impl FnOnce() -> i64,
-    ) -> Result<Sent> {
+    ) -> Result<AppendOutcome> {
         let n = parts.len();
         // Other numbers below zero name no partition: they are looked for, and not found.
         let partition = if r.partition == PARTITION_ANY {
             let chosen = RNG.with_borrow_mut(|rng| {
-                let keyless = matches!(placing.partitioner, Partitioner::Random) && r.key.is_none();
-                if keyless && placing.sticky_ms > 0 {
+                let keyless = matches!(partitioning.partitioner, Partitioner::Random) && r.key.is_none();
+                if keyless && partitioning.sticky_ms > 0 {
                     None
                 } else {
-                    placing.partitioner.choose(r.key, n as u32, rng)
+                    partitioning.partitioner.choose(r.key, n as u32, rng)
                 }
             });
-            chosen.unwrap_or_else(|| self.sticky(parts, wall_ms(), placing.sticky_ms))
+            chosen.unwrap_or_else(|| self.sticky(parts, wall_ms(), partitioning.sticky_ms))
         } else {
             r.partition
         };
@@ -191,8 +191,8 @@ impl Topic {
                 format!("{} has {n} partitions and no partition {partition}", self.name),
             ));
         };
-        let begun = acc.queue.lock().append(placing.limits, r, size, timestamp_ms, now_us)?;
-        Ok(if begun { Sent::Begun(acc.index) } else { Sent::Quietly })
+        let begun = acc.queue.lock().append(partitioning.limits, r, size, timestamp_ms, now_us)?;
+        Ok(if begun { AppendOutcome::NewBatch(acc.index) } else { AppendOutcome::Appended })
     }
 
     /// The partition that records without a key stick to for now; the next in turn with a leader,
@@ -232,28 +232,28 @@ impl Topic {
     pub fn forget(&self) {
         let mut state = self.state.write();
         self.changed.store(true, Ordering::Release);
-        *state = State::Unknown { waiting: Vec::new(), since_us: None, dormant: true };
+        *state = TopicState::Unknown { waiting: Vec::new(), since_us: None, dormant: true };
     }
 
     /// Takes in the accumulators (all of them, in order) and appends what waited. Gives the indexes
     /// that began a batch, and the records that cannot be placed.
-    pub fn learn(
+    pub fn set_partitions(
         &self,
         parts: Vec<Arc<Accumulator>>,
-        placing: &Placing<'_>,
+        partitioning: &Partitioning<'_>,
         wall_ms: i64,
-    ) -> (Vec<usize>, Vec<(Waiting, Error)>) {
+    ) -> (Vec<usize>, Vec<(PendingRecord, Error)>) {
         let mut state = self.state.write();
         let waiting = match &mut *state {
-            State::Unknown { waiting, .. } => std::mem::take(waiting),
-            State::Known(_) => Vec::new(),
+            TopicState::Unknown { waiting, .. } => std::mem::take(waiting),
+            TopicState::Known(_) => Vec::new(),
         };
         let (mut begun, mut lost) = (Vec::new(), Vec::new());
         for w in waiting {
             match w.with(&self.name, |r| {
-                self.append(&parts, placing, r, w.size, w.timestamp_ms, || wall_ms, || w.since_us)
+                self.append(&parts, partitioning, r, w.size, w.timestamp_ms, || wall_ms, || w.since_us)
             }) {
-                Ok(Sent::Begun(i)) => begun.push(i),
+                Ok(AppendOutcome::NewBatch(i)) => begun.push(i),
                 Ok(_) => {}
                 Err(e) => lost.push((w, e)),
             }
@@ -262,7 +262,7 @@ impl Topic {
         if self.first.get_or_init(|| parts.clone()).len() != parts.len() {
             self.changed.store(true, Ordering::Release);
         }
-        *state = State::Known(parts);
+        *state = TopicState::Known(parts);
         (begun, lost)
     }
 }
@@ -339,19 +339,19 @@ mod tests {
             codec: wellhead_record::Codec::None,
             level: 0,
         };
-        let placing = Placing { partitioner: Partitioner::Random, sticky_ms: 10, limits: &limits };
+        let partitioning = Partitioning { partitioner: Partitioner::Random, sticky_ms: 10, limits: &limits };
         let send = |partition| {
             let r = ProducerRecord::to("t").value(b"x").partition(partition);
-            topic.send(&placing, &r, 10, 1, || 1, || 1).map_err(|e| e.code)
+            topic.send(&partitioning, &r, 10, 1, || 1, || 1).map_err(|e| e.code)
         };
-        assert!(matches!(send(2), Ok(Sent::Ask)));
-        let (begun, lost) = topic.learn(parts[..2].to_vec(), &placing, 1);
+        assert!(matches!(send(2), Ok(AppendOutcome::NeedsMetadata)));
+        let (begun, lost) = topic.set_partitions(parts[..2].to_vec(), &partitioning, 1);
         assert!(
             begun.is_empty() && lost.len() == 1,
             "the record for a partition that is not there"
         );
         for n in [2, 4, 3, 2] {
-            topic.learn(parts[..n].to_vec(), &placing, 1);
+            topic.set_partitions(parts[..n].to_vec(), &partitioning, 1);
             assert!(send(n as i32 - 1).is_ok());
             // Below zero -1 alone means any.
             assert!(
@@ -363,12 +363,12 @@ mod tests {
         }
         topic.forget();
         assert!(
-            matches!((send(0), send(0)), (Ok(Sent::Ask), Ok(Sent::Waits))),
+            matches!((send(0), send(0)), (Ok(AppendOutcome::NeedsMetadata), Ok(AppendOutcome::AwaitingMetadata))),
             "a deleted topic is asked for again"
         );
         assert!(
-            topic.learn(parts[..2].to_vec(), &placing, 1).1.is_empty()
-                && matches!(send(0), Ok(Sent::Quietly))
+            topic.set_partitions(parts[..2].to_vec(), &partitioning, 1).1.is_empty()
+                && matches!(send(0), Ok(AppendOutcome::Appended))
         );
     }
 

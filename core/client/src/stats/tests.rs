@@ -5,30 +5,30 @@ use serde_json::Value;
 
 #[test]
 fn round_trips_are_those_since_the_last_look() {
-    let c = Arc::new(Counters::default());
+    let c = Arc::new(BrokerCounters::default());
     for _ in 0..3 {
-        c.waits(c.sent(&[0, 3, 0, 1], 10)).answered(20);
+        c.track(c.sent(&[0, 3, 0, 1], 10)).answered(20);
     }
-    c.waits(c.sent(&[0, 1, 0, 1], 10)).failed();
-    drop(c.waits(c.sent(&[0, 1, 0, 1], 10)));
-    let open = c.waits(c.sent(&[0, 1, 0, 1], 10));
-    let s = c.look("a:1".into(), 0, true);
+    c.track(c.sent(&[0, 1, 0, 1], 10)).failed();
+    drop(c.track(c.sent(&[0, 1, 0, 1], 10)));
+    let open = c.track(c.sent(&[0, 1, 0, 1], 10));
+    let s = c.snapshot("a:1".into(), 0, true);
     assert_eq!((s.tx, s.tx_bytes, s.rx, s.rx_bytes), (6, 60, 3, 60));
     assert_eq!((s.tx_errors, s.timeouts, s.under_way), (1, 1, 1));
     assert_eq!(s.requests, [(1, 3), (3, 3)]);
     assert_eq!((s.round_trips.count, s.answers.count, s.tx_idle.is_some()), (3, 3, true));
     open.answered(20);
-    let s = c.look("a:1".into(), 0, true);
+    let s = c.snapshot("a:1".into(), 0, true);
     assert_eq!((s.rx, s.round_trips.count, s.under_way), (4, 1, 0));
 }
 
 #[test]
 fn a_wait_for_a_quota_is_told_and_so_is_its_end() {
-    let c = Counters::default();
+    let c = BrokerCounters::default();
     assert!(!c.throttled(0) && c.throttled(250) && c.throttled(250));
     assert!(c.throttled(0) && !c.throttled(0), "the end is told once");
     assert!(!c.throttled(-5));
-    let w = c.look("a:1".into(), 0, false).throttled;
+    let w = c.snapshot("a:1".into(), 0, false).throttled;
     assert_eq!((w.count, w.sum), (2, 500));
 }
 
@@ -49,12 +49,12 @@ fn paths(v: &Value, path: &str, out: &mut std::collections::BTreeSet<String>) {
 
 #[test]
 fn each_documented_key_is_there() {
-    let broker = Arc::new(Counters::default());
-    broker.waits(broker.sent(&[0, 0], 100)).answered(50);
+    let broker = Arc::new(BrokerCounters::default());
+    broker.track(broker.sent(&[0, 0], 100)).answered(50);
     let stats = Stats {
         client_id: "it's \"mine\"".into(),
         number: 7,
-        brokers: vec![broker.look("h:1".into(), 1, true)],
+        brokers: vec![broker.snapshot("h:1".into(), 1, true)],
         partitions: vec![PartitionStats {
             high: 10,
             committed: 4,
@@ -97,9 +97,9 @@ fn each_documented_key_is_there() {
             }
         }
         assert_eq!(v["name"], format!("it's \"mine\"#{kind}-7"));
-        let asked = &v["brokers"]["h:1/1"]["req"];
+        let requested = &v["brokers"]["h:1/1"]["req"];
         assert_eq!(
-            (&v["time"], &asked["Produce"], &asked["ApiVersion"]),
+            (&v["time"], &requested["Produce"], &requested["ApiVersion"]),
             (&Value::from(1_700_000_000), &Value::from(1), &Value::from(0))
         );
     }

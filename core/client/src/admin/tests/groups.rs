@@ -169,15 +169,15 @@ fn a_groups_offsets_are_listed_once_they_are_stable() {
             metadata: text(if p == 0 { "note" } else { "" }),
             error_code: if n == 0 && p == 0 { Code::UNSTABLE_OFFSET_COMMIT.get() } else { 0 },
         };
-        let asked = &r.groups[0];
-        let partitions = asked.topics.as_ref().map_or(vec![0], |t| t[0].partition_indexes.clone());
+        let requested = &r.groups[0];
+        let partitions = requested.topics.as_ref().map_or(vec![0], |t| t[0].partition_indexes.clone());
         let topics = vec![OffsetFetchResponseTopics {
             name: "t".into(),
             partitions: partitions.into_iter().map(row).collect(),
             ..Default::default()
         }];
         let group = OffsetFetchResponseGroup {
-            group_id: asked.group_id.clone(),
+            group_id: requested.group_id.clone(),
             topics,
             ..Default::default()
         };
@@ -222,12 +222,12 @@ fn a_groups_offsets_are_committed_and_deleted_per_partition() {
     first.leader_epoch = 3;
     let rows = s.admin.alter_group_offsets("g", &[first, tp("t", 1).at(6)], LONG).unwrap();
     assert_eq!(told_offsets(&rows), [(0, 5, Code::NO_ERROR), (1, 6, Code::UNKNOWN_TOPIC_OR_PART)]);
-    let asked = s.asked();
+    let requested = s.asked();
     assert_eq!(
-        asked.iter().map(|a| (a.0, a.1.topics[0].partitions.len())).collect::<Vec<_>>(),
+        requested.iter().map(|a| (a.0, a.1.topics[0].partitions.len())).collect::<Vec<_>>(),
         [(1, 2), (2, 1)]
     );
-    let (_, r) = &asked[1];
+    let (_, r) = &requested[1];
     let p = &r.topics[0].partitions[0];
     assert_eq!(
         (r.group_id.as_str(), r.generation_id_or_member_epoch, r.member_id.as_str()),

@@ -1,7 +1,7 @@
 //! Brokers down to Kafka 0.11: what they serve is spoken.
 
 use super::*;
-use crate::cluster::Versions;
+use crate::cluster::BrokerApiVersions;
 
 /// Key, oldest and newest version, as Kafka 0.11.0 answers ApiVersions; without what brokers ask of
 /// each other.
@@ -47,7 +47,7 @@ fn a_version_of_each_api_of_kafka_0_11_is_known() {
             max_version,
         })
         .collect();
-    let versions = Versions::of(&ApiVersionsResponse { api_keys, ..Default::default() });
+    let versions = BrokerApiVersions::of(&ApiVersionsResponse { api_keys, ..Default::default() });
     for (key, _, newest) in KAFKA_0_11 {
         assert_eq!(versions.newest_of(*key, i16::MAX).as_ref(), Ok(newest), "API {key}");
     }

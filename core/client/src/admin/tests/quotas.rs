@@ -25,9 +25,9 @@ fn a_throttled_client_waits_and_tells() {
     let at = at.lock().clone();
     assert!(at[1] - at[0] >= Duration::from_millis(150));
     let broker = s.fleet.first.clone();
-    let told = s.admin.inner.cluster.take_throttled();
+    let reported = s.admin.inner.cluster.take_throttled();
     assert_eq!(
-        told,
+        reported,
         [
             Throttled { broker: broker.clone(), node: 1, ms: 150 },
             Throttled { broker, node: 1, ms: 0 }

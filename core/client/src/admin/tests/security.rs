@@ -48,12 +48,12 @@ fn acls_are_created_by_the_controller_each_with_its_outcome() {
         .map(|r| r.err().map(|e| e.code))
         .collect();
     assert_eq!(codes, [None, Some(Code::INVALID_REQUEST), None]);
-    let asked = s.asked();
+    let requested = s.asked();
     assert_eq!(
-        asked.iter().map(|(node, r)| (*node, r.creations.len())).collect::<Vec<_>>(),
+        requested.iter().map(|(node, r)| (*node, r.creations.len())).collect::<Vec<_>>(),
         [(1, 3), (2, 1)]
     );
-    let c = &asked[0].1.creations[2];
+    let c = &requested[0].1.creations[2];
     assert_eq!(
         (c.resource_type, c.resource_name.as_str(), c.resource_pattern_type, c.principal.as_str()),
         (2, "t", 3, "User:ann")
@@ -211,7 +211,7 @@ fn leaders_are_elected_for_some_partitions_or_all() {
         [(tp("a", 1), None), (tp("b", 0), Some(Code::ELECTION_NOT_NEEDED)),]
     );
     assert!(s.admin.elect_leaders(false, None, LONG).unwrap().is_empty());
-    let asked = s.asked();
-    assert_eq!((asked[0].1.election_type, asked[1].1.election_type), (1, 0));
-    assert_eq!(asked[0].1.topic_partitions.as_ref().map(Vec::len), Some(2));
+    let requested = s.asked();
+    assert_eq!((requested[0].1.election_type, requested[1].1.election_type), (1, 0));
+    assert_eq!(requested[0].1.topic_partitions.as_ref().map(Vec::len), Some(2));
 }

@@ -3,9 +3,9 @@
 //! A record is handed out, then done (`Done` says when), then stored, and a commit takes what is
 //! stored.
 
-use super::State;
+use super::ConsumerState;
 use super::faults::Fault;
-use crate::consumer::cursor::{Cursor, Stored};
+use crate::consumer::cursor::{Cursor, StoredOffset};
 use crate::types::{TopicPartition, TopicPartitionOffset};
 use std::collections::BTreeSet;
 use wellhead_base::Result;
@@ -25,7 +25,7 @@ pub enum Done {
 
 /// Behind what the application works on.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Held {
+pub(super) struct ProcessingOffset {
     offset: i64,
     leader_epoch: i32,
     done: Done,
@@ -33,50 +33,50 @@ pub(super) struct Held {
 
 /// What is to be committed of a partition that went.
 #[derive(Clone, Debug)]
-pub(super) struct Left {
-    pub stored: Stored,
+pub(super) struct UnassignedOffset {
+    pub stored: StoredOffset,
     /// A commit of it was begun and has no outcome yet.
-    pub asked: bool,
+    pub commit_in_flight: bool,
 }
 
-impl State {
+impl ConsumerState {
     /// Notes that the position of `tp` is done with, or will be.
     pub(super) fn store_position(&mut self, tp: &TopicPartition, done: Done) {
         let held_is_done = self.has(Fault::HeldIsDone);
         let Some(c) = self.cursors.get_mut(tp) else { return };
         if done == Done::Given || held_is_done {
             c.stored = Some((c.position, c.leader_epoch, None));
-            self.held.remove(tp);
+            self.processing.remove(tp);
         } else {
-            self.held.insert(
+            self.processing.insert(
                 tp.clone(),
-                Held { offset: c.position, leader_epoch: c.leader_epoch, done },
+                ProcessingOffset { offset: c.position, leader_epoch: c.leader_epoch, done },
             );
         }
     }
 
     /// The application has come back: what it held is done.
-    pub fn came_back(&mut self) {
-        if !self.held.is_empty() {
-            self.settle(|_, _| true);
+    pub fn mark_processed(&mut self) {
+        if !self.processing.is_empty() {
+            self.store_processed(|_, _| true);
         }
     }
     /// It gives up what it reads, in order.
-    pub fn ends_in_order(&mut self) {
-        self.settle(|_, h| h.done == Done::Back);
+    pub fn on_graceful_end(&mut self) {
+        self.store_processed(|_, h| h.done == Done::Back);
     }
     /// An error ended its work in the middle: what it held is read again.
-    pub fn work_failed(&mut self) {
-        self.held.clear();
+    pub fn processing_failed(&mut self) {
+        self.processing.clear();
     }
     /// These go without its being asked.
-    pub(super) fn given_back(&mut self, partitions: &[TopicPartition]) {
+    pub(super) fn on_revoked(&mut self, partitions: &[TopicPartition]) {
         let all: BTreeSet<&TopicPartition> = partitions.iter().collect();
-        self.settle(|tp, h| h.done == Done::Back && all.contains(tp));
+        self.store_processed(|tp, h| h.done == Done::Back && all.contains(tp));
     }
-    fn settle(&mut self, is_done: impl Fn(&TopicPartition, &Held) -> bool) {
+    fn store_processed(&mut self, is_done: impl Fn(&TopicPartition, &ProcessingOffset) -> bool) {
         let cursors = &mut self.cursors;
-        self.held.retain(|tp, h| {
+        self.processing.retain(|tp, h| {
             let done = is_done(tp, h);
             if done && let Some(c) = cursors.get_mut(tp) {
                 c.stored = Some((h.offset, h.leader_epoch, None));
@@ -86,19 +86,19 @@ impl State {
     }
 
     /// The application gave this partition back, or reads it anew.
-    pub(super) fn leave(&mut self, tp: TopicPartition, cursor: Cursor) {
+    pub(super) fn retire_cursor(&mut self, tp: TopicPartition, cursor: Cursor) {
         let held = self
-            .held
+            .processing
             .remove(&tp)
             .filter(|h| h.done == Done::Back)
             .map(|h| (h.offset, h.leader_epoch, None));
-        let owes = self.commits
+        let owes = self.auto_commit
             && !self.has(Fault::UnassignForgets)
-            && (held.is_some() || cursor.owes_commit());
+            && (held.is_some() || cursor.needs_commit());
         if let Some(stored) = held.or(cursor.stored).filter(|_| owes) {
             // A second commit of the same could reach the group when the partition is another's.
-            let asked = cursor.under_way > 0 && cursor.asked == stored.0;
-            self.left.insert(tp, Left { stored, asked });
+            let in_flight = cursor.commits_in_flight > 0 && cursor.last_commit_offset == stored.0;
+            self.unassigned.insert(tp, UnassignedOffset { stored, commit_in_flight: in_flight });
         }
     }
 
@@ -107,10 +107,10 @@ impl State {
         self.commits_begun += 1;
         for o in offsets {
             if let Some(c) = self.cursors.get_mut(&o.tp()) {
-                (c.under_way, c.asked) = (c.under_way + 1, o.offset);
+                (c.commits_in_flight, c.last_commit_offset) = (c.commits_in_flight + 1, o.offset);
             }
-            if let Some(l) = self.left.get_mut(&o.tp()).filter(|l| l.stored.0 == o.offset) {
-                l.asked = true;
+            if let Some(l) = self.unassigned.get_mut(&o.tp()).filter(|l| l.stored.0 == o.offset) {
+                l.commit_in_flight = true;
             }
         }
         self.losses
@@ -130,7 +130,7 @@ impl State {
         self.commits_ended += 1;
         for o in offsets {
             if let Some(c) = self.cursors.get_mut(&o.tp()) {
-                c.under_way = c.under_way.saturating_sub(1);
+                c.commits_in_flight = c.commits_in_flight.saturating_sub(1);
             }
         }
     }
@@ -140,23 +140,23 @@ impl State {
     }
     /// Whether one of the first `begun` commits has no outcome yet. One that came later would set
     /// back what the next owner commits.
-    pub fn awaits(&self, begun: u64) -> bool {
+    pub fn has_pending_commits(&self, begun: u64) -> bool {
         self.commits_ended < begun && !self.has(Fault::CommitsNotAwaited)
     }
 
     /// Stored offsets that were not committed yet.
     pub fn uncommitted(&mut self) -> Vec<TopicPartitionOffset> {
-        self.recall();
+        self.end_leases();
         let changed = self
             .cursors
             .iter()
-            .filter(|(_, c)| c.owes_commit())
+            .filter(|(_, c)| c.needs_commit())
             .filter_map(|(tp, c)| Some((tp, c.stored.as_ref()?)));
         changed
             .chain(
-                self.left
+                self.unassigned
                     .iter()
-                    .filter(|(_, l)| !l.asked)
+                    .filter(|(_, l)| !l.commit_in_flight)
                     .map(|(tp, l)| (tp, &l.stored))
                     .filter(|(tp, _)| self.cursors.get(*tp).is_none_or(|c| c.stored.is_none())),
             )
@@ -171,16 +171,16 @@ impl State {
                 c.committed = o.offset;
             }
             // Who gave it back cannot do more about a commit that was refused.
-            if self.left.get(&tp).is_some_and(|l| l.stored.0 == o.offset) {
-                self.left.remove(&tp);
+            if self.unassigned.get(&tp).is_some_and(|l| l.stored.0 == o.offset) {
+                self.unassigned.remove(&tp);
             }
         }
     }
     /// A commit came to nothing as a whole; the next takes these again.
     pub fn not_committed(&mut self, offsets: &[TopicPartitionOffset]) {
         for o in offsets {
-            if let Some(l) = self.left.get_mut(&o.tp()) {
-                l.asked = false;
+            if let Some(l) = self.unassigned.get_mut(&o.tp()) {
+                l.commit_in_flight = false;
             }
         }
     }
@@ -188,14 +188,14 @@ impl State {
     /// The application says itself what is done.
     pub fn store(&mut self, o: &TopicPartitionOffset) -> Result<()> {
         // What was taken is stored by itself, and must not be stored later over what is stored now.
-        if self.lent.iter().any(|l| l.auto_store) {
-            self.recall();
+        if self.leases.iter().any(|l| l.auto_store) {
+            self.end_leases();
         }
         let tp = o.tp();
         let cursor = self.cursor(&tp)?;
         if o.offset >= 0 {
             cursor.stored = Some((o.offset, o.leader_epoch, o.metadata.clone()));
-            self.held.remove(&tp);
+            self.processing.remove(&tp);
         }
         Ok(())
     }
@@ -204,7 +204,7 @@ impl State {
 /// What a commit says of a partition.
 pub(super) fn offset_of(
     tp: &TopicPartition,
-    (offset, epoch, metadata): &Stored,
+    (offset, epoch, metadata): &StoredOffset,
 ) -> TopicPartitionOffset {
     TopicPartitionOffset { leader_epoch: *epoch, metadata: metadata.clone(), ..tp.at(*offset) }
 }

@@ -2,7 +2,7 @@
 //! simulation, which must find each of them; in every build but that of the tests `has` is false
 //! and the code behind it goes.
 
-use super::State;
+use super::ConsumerState;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fault {
@@ -26,7 +26,7 @@ pub(super) enum Fault {
     StoresWhatIsQueued,
 }
 
-impl State {
+impl ConsumerState {
     #[cfg(test)]
     pub(super) fn has(&self, fault: Fault) -> bool {
         self.fault == Some(fault)

@@ -4,18 +4,18 @@
 //! What waiting does not cure (damaged records, a refusal) is told once for its place. It is asked
 //! for again all the same, ever more seldom: a repaired disk or another leader has it whole.
 
-use super::State;
+use super::ConsumerState;
 use super::faults::Fault;
-use crate::config::{ConsumerConfig, Reset};
-use crate::consumer::cursor::{Cursor, Place, Start};
-use crate::consumer::queue::{Item, Load, Queue};
-use crate::consumer::records::{Damage, Extent, Fetched};
+use crate::config::{ConsumerConfig, OffsetReset};
+use crate::consumer::cursor::{Cursor, FetchPosition, OffsetLookup};
+use crate::consumer::queue::{QueueItem, CompletedFetch, FetchBuffer};
+use crate::consumer::records::{Corruption, BatchExtent, FetchedBatches};
 use crate::types::TopicPartition;
 use wellhead_base::{Code, Error};
 
 /// What a fetch brought of one partition.
 #[derive(Debug)]
-pub(crate) struct Answer {
+pub(crate) struct PartitionResponse {
     pub code: Code,
     pub high: i64,
     pub last_stable: i64,
@@ -24,13 +24,13 @@ pub(crate) struct Answer {
     pub node: i32,
     pub leader_epoch: i32,
     /// A replica that is nearer to this reader; -1: none.
-    pub nearer: i32,
-    pub fetched: Fetched,
+    pub preferred_read_replica: i32,
+    pub fetched: FetchedBatches,
 }
 
 /// What the driver is to do about an answer.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Todo {
+pub(crate) struct FetchActions {
     pub wake: bool,
     pub refresh_metadata: bool,
     /// Another broker is to be asked.
@@ -39,11 +39,11 @@ pub(crate) struct Todo {
 
 /// An error of a place, which comes behind the records before it: its offset, and where to go on
 /// behind it.
-type Told = (i64, Option<i64>, Error);
+type PartitionError = (i64, Option<i64>, Error);
 
-impl State {
+impl ConsumerState {
     /// The one that was asked has named another leader: that one is asked without a pause.
-    pub fn leader_named(&mut self, tp: &TopicPartition) {
+    pub fn on_leader_hint(&mut self, tp: &TopicPartition) {
         if let Some(c) = self.cursors.get_mut(tp).filter(|c| c.halt.is_none()) {
             c.retry_at_ms = 0;
         }
@@ -53,116 +53,116 @@ impl State {
     pub fn fetched(
         &mut self,
         tp: &TopicPartition,
-        asked: i64,
-        answer: Answer,
+        fetch_offset: i64,
+        answer: PartitionResponse,
         cfg: &ConsumerConfig,
         now_ms: i64,
-    ) -> Todo {
-        let mut todo = Todo::default();
+    ) -> FetchActions {
+        let mut actions = FetchActions::default();
         let stores = self.has(Fault::StoresWhatIsQueued);
-        let Some(c) = self.cursors.get_mut(tp).filter(|c| c.place == Place::At(asked) && c.flows())
+        let Some(c) = self.cursors.get_mut(tp).filter(|c| c.fetch_position == FetchPosition::At(fetch_offset) && c.is_fetchable())
         else {
-            return todo;
+            return actions;
         };
-        if answer.leader_epoch < c.proven {
+        if answer.leader_epoch < c.validated_epoch {
             // Of a leader that another one has followed, whose log may have other records there.
-            return todo;
+            return actions;
         }
-        if !answer.code.is_ok() && Self::leaves_near(c, answer.node, cfg, now_ms) {
-            return Todo {
+        if !answer.code.is_ok() && Self::fall_back_to_leader(c, answer.node, cfg, now_ms) {
+            return FetchActions {
                 moved: true,
                 refresh_metadata: answer.code != Code::OFFSET_NOT_AVAILABLE,
-                ..todo
+                ..actions
             };
         }
-        if answer.code.is_ok() && answer.nearer >= 0 && answer.nearer != answer.node {
-            Self::moves_near(c, answer.nearer, cfg, now_ms);
-            return Todo { moved: true, ..todo };
+        if answer.code.is_ok() && answer.preferred_read_replica >= 0 && answer.preferred_read_replica != answer.node {
+            Self::use_preferred_replica(c, answer.preferred_read_replica, cfg, now_ms);
+            return FetchActions { moved: true, ..actions };
         }
-        let mut told = None;
+        let mut error = None;
         match answer.code {
             Code::NO_ERROR => {
                 (c.high, c.low, c.last_stable) = (answer.high, answer.low, answer.last_stable);
-                c.refused = None;
+                c.rejected_epoch = None;
                 // Whether damaged records are whole again shows when they are read.
                 c.halt = c.halt.filter(|h| h.code == Code::BAD_MSG);
                 let fetched = answer.fetched;
                 match fetched.extent() {
-                    Ok(Some(extent)) if extent.offset_next > asked => {
-                        let load = Load::new(tp.clone(), c.version, extent, fetched);
-                        c.place = Place::At(extent.offset_next);
-                        c.trail.passed(extent.leader_epoch, extent.epoch_from);
+                    Ok(Some(extent)) if extent.offset_next > fetch_offset => {
+                        let fetch = CompletedFetch::new(tp.clone(), c.version, extent, fetched);
+                        c.fetch_position = FetchPosition::At(extent.offset_next);
+                        c.epochs.record(extent.leader_epoch, extent.epoch_from);
                         if stores {
                             c.stored = Some((extent.offset_next, -1, None));
                         }
-                        c.queued_records += load.records;
-                        c.queued_bytes += load.bytes;
-                        c.received += load.bytes as u64;
-                        self.received += load.bytes as u64;
-                        self.queue.push(Item::Load(load));
-                        todo.wake = true;
+                        c.queued_records += fetch.records;
+                        c.queued_bytes += fetch.bytes;
+                        c.received += fetch.bytes as u64;
+                        self.received += fetch.bytes as u64;
+                        self.queue.push(QueueItem::CompletedFetch(fetch));
+                        actions.wake = true;
                     }
-                    Ok(extent) => told = useless(tp, asked, extent, &fetched),
-                    Err(d) => told = Some((d.at, d.behind, d.error)),
+                    Ok(extent) => error = no_progress_error(tp, fetch_offset, extent, &fetched),
+                    Err(d) => error = Some((d.at, d.resume_offset, d.error)),
                 }
                 if cfg.eof
-                    && told.is_none()
+                    && error.is_none()
                     && let Some(offset) = newly_at_end(c, cfg.read_committed)
                 {
-                    self.queue.push(Item::Eof { tp: tp.clone(), version: c.version, offset });
-                    todo.wake = true;
+                    self.queue.push(QueueItem::Eof { tp: tp.clone(), version: c.version, offset });
+                    actions.wake = true;
                 }
             }
             Code::OFFSET_OUT_OF_RANGE => {
-                todo.wake = true;
-                c.place = out_of_range(tp, asked, cfg.reset, &mut self.queue);
+                actions.wake = true;
+                c.fetch_position = out_of_range(tp, fetch_offset, cfg.reset, &mut self.queue);
             }
             code => {
                 c.retry_at_ms = now_ms + cfg.fetch_error_backoff_ms;
                 let replaced =
                     matches!(code, Code::NOT_LEADER_FOR_PARTITION | Code::FENCED_LEADER_EPOCH);
-                c.refused = replaced.then_some(answer.leader_epoch);
-                todo.refresh_metadata = code.retriable()
+                c.rejected_epoch = replaced.then_some(answer.leader_epoch);
+                actions.refresh_metadata = code.retriable()
                     || code == Code::UNKNOWN_TOPIC_OR_PART
                     || code == Code::UNKNOWN_TOPIC_ID;
-                told = refusal(tp, code, asked, todo.refresh_metadata);
+                error = broker_error(tp, code, fetch_offset, actions.refresh_metadata);
             }
         }
-        if let Some((at, behind, e)) = told
-            && c.halts(at, behind, e.code, now_ms, cfg.fetch_error_backoff_ms)
+        if let Some((at, behind, e)) = error
+            && c.record_halt(at, behind, e.code, now_ms, cfg.fetch_error_backoff_ms)
         {
-            self.queue.push(Item::Error(e.at(tp.topic.clone(), tp.partition, at)));
-            todo.wake = true;
+            self.queue.push(QueueItem::Error(e.at(tp.topic.clone(), tp.partition, at)));
+            actions.wake = true;
         }
-        todo
+        actions
     }
 }
 
 /// What is wrong with an answer that has nothing from `asked` on, unless it is simply empty.
-fn useless(
+fn no_progress_error(
     tp: &TopicPartition,
-    asked: i64,
-    extent: Option<Extent>,
-    fetched: &Fetched,
-) -> Option<Told> {
+    fetch_offset: i64,
+    extent: Option<BatchExtent>,
+    fetched: &FetchedBatches,
+) -> Option<PartitionError> {
     let error = match extent {
         // Asking again at once would get the same answer.
         Some(extent) => {
-            let why = format!(
-                "{tp}: the broker gave records up to offset {} where {asked} was asked for",
+            let reason = format!(
+                "{tp}: the broker gave records up to offset {} where {fetch_offset} was asked for",
                 extent.offset_next
             );
-            Error::new(Code::BAD_MSG, why)
+            Error::new(Code::BAD_MSG, reason)
         }
         None if fetched.records.is_empty() => return None,
         None => {
-            let why = format!(
-                "{tp}: the batch at offset {asked} came cut off; raise fetch.message.max.bytes"
+            let reason = format!(
+                "{tp}: the batch at offset {fetch_offset} came cut off; raise fetch.message.max.bytes"
             );
-            Error::new(Code::MSG_SIZE_TOO_LARGE, why)
+            Error::new(Code::MSG_SIZE_TOO_LARGE, reason)
         }
     };
-    Some((asked, None, error))
+    Some((fetch_offset, None, error))
 }
 
 /// The partition's end, once for each time that it is reached. It is told with the last records: a
@@ -170,8 +170,8 @@ fn useless(
 /// mention it.
 fn newly_at_end(c: &mut Cursor, read_committed: bool) -> Option<i64> {
     let end = if read_committed && c.last_stable >= 0 { c.last_stable } else { c.high };
-    match c.place {
-        Place::At(next) if next >= end && c.eof_at != next => {
+    match c.fetch_position {
+        FetchPosition::At(next) if next >= end && c.eof_at != next => {
             c.eof_at = next;
             Some(next)
         }
@@ -180,26 +180,26 @@ fn newly_at_end(c: &mut Cursor, read_committed: bool) -> Option<i64> {
 }
 
 /// Where a partition goes on whose log does not have `asked`.
-fn out_of_range(tp: &TopicPartition, asked: i64, reset: Reset, queue: &mut Queue) -> Place {
+fn out_of_range(tp: &TopicPartition, fetch_offset: i64, reset: OffsetReset, queue: &mut FetchBuffer) -> FetchPosition {
     match reset {
-        Reset::Earliest => Place::Find(Start::Earliest),
-        Reset::Latest => Place::Find(Start::Latest),
-        Reset::Error => {
-            let why =
-                format!("{tp}: offset {asked} is out of range and auto.offset.reset is error");
-            let e = Error::new(Code::AUTO_OFFSET_RESET, why);
-            queue.push(Item::Error(e.at(tp.topic.clone(), tp.partition, asked)));
-            Place::Nowhere
+        OffsetReset::Earliest => FetchPosition::Lookup(OffsetLookup::Earliest),
+        OffsetReset::Latest => FetchPosition::Lookup(OffsetLookup::Latest),
+        OffsetReset::Error => {
+            let reason =
+                format!("{tp}: offset {fetch_offset} is out of range and auto.offset.reset is error");
+            let e = Error::new(Code::AUTO_OFFSET_RESET, reason);
+            queue.push(QueueItem::Error(e.at(tp.topic.clone(), tp.partition, fetch_offset)));
+            FetchPosition::Unset
         }
     }
 }
 
 /// What the application hears of a broker's error. `passing`: new metadata may cure it.
-fn refusal(tp: &TopicPartition, code: Code, asked: i64, passing: bool) -> Option<Told> {
+fn broker_error(tp: &TopicPartition, code: Code, fetch_offset: i64, transient: bool) -> Option<PartitionError> {
     if code == Code::INVALID_MSG {
         // The broker found the damage itself.
-        let d = Damage::new(&tp.topic, tp.partition, asked, None, "it is damaged on the broker");
-        return Some((asked, None, d.error));
+        let d = Corruption::new(&tp.topic, tp.partition, fetch_offset, None, "it is damaged on the broker");
+        return Some((fetch_offset, None, d.error));
     }
-    (!passing).then(|| (asked, None, Error::new(code, format!("{tp}: {}", code.description()))))
+    (!transient).then(|| (fetch_offset, None, Error::new(code, format!("{tp}: {}", code.description()))))
 }

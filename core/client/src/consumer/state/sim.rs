@@ -10,7 +10,7 @@
 
 mod broker;
 mod member;
-mod program;
+mod application;
 
 use super::faults::Fault;
 use crate::types::TopicPartition;

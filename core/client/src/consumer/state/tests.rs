@@ -1,10 +1,10 @@
 //! The consumer's state, driven by hand: what it gives, lends and takes back, and what it stores.
 
-use super::fetched::Todo;
+use super::fetched::FetchActions;
 use super::*;
 use crate::cluster::{PartitionInfo, TopicInfo};
 use crate::config::Config;
-use crate::consumer::records::{Aborted, Fetched, Open, RecordSet};
+use crate::consumer::records::{AbortedTransactions, FetchedBatches, TransactionState, RecordSet};
 use crate::consumer::{Event, Loan};
 use crate::types::{OFFSET_BEGINNING, OFFSET_END, OFFSET_STORED};
 use std::sync::Arc;
@@ -19,41 +19,41 @@ fn cfg(pairs: &[(&str, &str)]) -> ConsumerConfig {
 fn tp() -> TopicPartition {
     TopicPartition::new("t", 0)
 }
-fn answer(code: Code, base_offset: i64, n: usize) -> Answer {
+fn answer(code: Code, base_offset: i64, n: usize) -> PartitionResponse {
     let mut b = BatchBuilder::new(BuilderOptions { base_offset, ..BuilderOptions::default() });
     for _ in 0..n {
         b.append(0, None, Some(b"v"), wellhead_record::NO_HEADERS).expect("a small record");
     }
     let records = if n == 0 { Vec::new() } else { b.finish().expect("a batch") };
-    let fetched = Fetched {
+    let fetched = FetchedBatches {
         topic: "t".into(),
         partition: 0,
         offset: base_offset,
         records: records.into(),
-        aborted: Aborted::default(),
+        aborted: AbortedTransactions::default(),
         check_crcs: true,
-        open: Open::default(),
+        transactions: TransactionState::default(),
     };
     let end = base_offset + n as i64;
-    Answer {
+    PartitionResponse {
         code,
         high: end,
         last_stable: end,
         low: 0,
         node: 1,
         leader_epoch: 0,
-        nearer: -1,
+        preferred_read_replica: -1,
         fetched,
     }
 }
-fn poll(s: &mut State, max: usize, cfg: &ConsumerConfig) -> Vec<(i64, usize)> {
+fn poll(s: &mut ConsumerState, max: usize, cfg: &ConsumerConfig) -> Vec<(i64, usize)> {
     poll_until(s, max, Done::Given, cfg)
 }
-fn poll_until(s: &mut State, max: usize, done: Done, cfg: &ConsumerConfig) -> Vec<(i64, usize)> {
+fn poll_until(s: &mut ConsumerState, max: usize, done: Done, cfg: &ConsumerConfig) -> Vec<(i64, usize)> {
     let mut out = Vec::new();
-    let Some(Item::Load(mut l)) = s.pop() else { return Vec::new() };
+    let Some(QueueItem::CompletedFetch(mut l)) = s.pop() else { return Vec::new() };
     l.read();
-    s.give(l, max, done, cfg, || 0, &mut out);
+    s.deliver(l, max, done, cfg, || 0, &mut out);
     out.iter()
         .filter_map(|e| {
             if let Event::Records(r) = e { Some((r.first_offset(), r.len())) } else { None }
@@ -63,10 +63,10 @@ fn poll_until(s: &mut State, max: usize, done: Done, cfg: &ConsumerConfig) -> Ve
 
 #[test]
 fn positions_follow_what_was_given_and_not_what_is_queued() {
-    let (mut s, cfg) = (State::default(), cfg(&[]));
+    let (mut s, cfg) = (ConsumerState::default(), cfg(&[]));
     s.assign(&[tp().at(5)]);
     assert!(s.fetched(&tp(), 5, answer(Code::NO_ERROR, 5, 10), &cfg, 0).wake);
-    assert_eq!(s.cursors[&tp()].place, Place::At(15));
+    assert_eq!(s.cursors[&tp()].fetch_position, FetchPosition::At(15));
     assert_eq!((s.cursors[&tp()].position, s.uncommitted().len()), (OFFSET_INVALID, 0));
     assert_eq!(poll(&mut s, 4, &cfg), [(5, 4)]);
     assert_eq!(s.uncommitted()[0].offset, 9);
@@ -77,7 +77,7 @@ fn positions_follow_what_was_given_and_not_what_is_queued() {
 
 #[test]
 fn what_was_fetched_before_a_seek_or_a_new_assignment_is_dropped() {
-    let (mut s, cfg) = (State::default(), cfg(&[]));
+    let (mut s, cfg) = (ConsumerState::default(), cfg(&[]));
     s.assign(&[tp().at(0)]);
     s.fetched(&tp(), 0, answer(Code::NO_ERROR, 0, 3), &cfg, 0);
     s.seek(&tp(), 1).expect("assigned");
@@ -95,11 +95,11 @@ fn what_was_fetched_before_a_seek_or_a_new_assignment_is_dropped() {
 #[test]
 fn a_partition_that_is_taken_away_gives_nothing_more_and_keeps_what_is_stored() {
     let cfg = cfg(&[]);
-    let mut s = State::default();
+    let mut s = ConsumerState::default();
     s.assign(&[tp().at(5)]);
     s.fetched(&tp(), 5, answer(Code::NO_ERROR, 5, 10), &cfg, 0);
     assert_eq!(poll(&mut s, 3, &cfg), [(5, 3)]);
-    s.begin_leaving(vec![tp()], false, 0, &cfg);
+    s.begin_revocation(vec![tp()], false, 0, &cfg);
     assert!(poll(&mut s, 100, &cfg).is_empty());
     s.fetched(&tp(), 15, answer(Code::NO_ERROR, 15, 1), &cfg, 0);
     assert!(poll(&mut s, 100, &cfg).is_empty());
@@ -109,28 +109,28 @@ fn a_partition_that_is_taken_away_gives_nothing_more_and_keeps_what_is_stored() 
 
 #[test]
 fn a_paused_partition_gives_nothing_and_goes_on_where_it_was() {
-    let (mut s, cfg) = (State::default(), cfg(&[]));
+    let (mut s, cfg) = (ConsumerState::default(), cfg(&[]));
     s.assign(&[tp().at(0)]);
     s.fetched(&tp(), 0, answer(Code::NO_ERROR, 0, 10), &cfg, 0);
     assert_eq!(poll(&mut s, 4, &cfg), [(0, 4)]);
     s.pause(&[tp()]);
     assert!(s.pop().is_none());
     s.resume(&[tp()]);
-    assert_eq!(s.cursors[&tp()].place, Place::At(4));
+    assert_eq!(s.cursors[&tp()].fetch_position, FetchPosition::At(4));
 }
 
 #[test]
 fn out_of_range_follows_the_reset_policy() {
     for (policy, place) in [
-        ("earliest", Place::Find(Start::Earliest)),
-        ("latest", Place::Find(Start::Latest)),
-        ("error", Place::Nowhere),
+        ("earliest", FetchPosition::Lookup(OffsetLookup::Earliest)),
+        ("latest", FetchPosition::Lookup(OffsetLookup::Latest)),
+        ("error", FetchPosition::Unset),
     ] {
-        let (mut s, cfg) = (State::default(), cfg(&[("auto.offset.reset", policy)]));
+        let (mut s, cfg) = (ConsumerState::default(), cfg(&[("auto.offset.reset", policy)]));
         s.assign(&[tp().at(50)]);
         s.fetched(&tp(), 50, answer(Code::OFFSET_OUT_OF_RANGE, 50, 0), &cfg, 0);
         assert_eq!(
-            (s.cursors[&tp()].place, s.queue.items.len()),
+            (s.cursors[&tp()].fetch_position, s.queue.items.len()),
             (place, usize::from(policy == "error")),
             "{policy}"
         );
@@ -139,32 +139,32 @@ fn out_of_range_follows_the_reset_policy() {
 
 #[test]
 fn the_end_is_told_once_per_place() {
-    let (mut s, cfg) = (State::default(), cfg(&[("enable.partition.eof", "true")]));
+    let (mut s, cfg) = (ConsumerState::default(), cfg(&[("enable.partition.eof", "true")]));
     s.assign(&[tp().at(5)]);
     for wake in [true, false] {
         assert_eq!(s.fetched(&tp(), 5, answer(Code::NO_ERROR, 5, 0), &cfg, 0).wake, wake);
     }
-    assert!(matches!(s.pop(), Some(Item::Eof { offset: 5, .. })));
+    assert!(matches!(s.pop(), Some(QueueItem::Eof { offset: 5, .. })));
 }
 
 /// A consumer that reads up to the end once heard nothing of it: the session left the unchanged
 /// partition out of the next answer.
 #[test]
 fn the_end_is_told_with_the_last_records() {
-    let (mut s, cfg) = (State::default(), cfg(&[("enable.partition.eof", "true")]));
+    let (mut s, cfg) = (ConsumerState::default(), cfg(&[("enable.partition.eof", "true")]));
     s.assign(&[tp().at(0)]);
     s.fetched(&tp(), 0, answer(Code::NO_ERROR, 0, 3), &cfg, 0);
-    assert!(matches!(s.pop(), Some(Item::Load(_))));
-    assert!(matches!(s.pop(), Some(Item::Eof { offset: 3, .. })));
+    assert!(matches!(s.pop(), Some(QueueItem::CompletedFetch(_))));
+    assert!(matches!(s.pop(), Some(QueueItem::Eof { offset: 3, .. })));
 }
 
 #[test]
 fn errors_wait_and_ask_for_new_metadata() {
-    let (mut s, cfg) = (State::default(), cfg(&[("fetch.error.backoff.ms", "300")]));
+    let (mut s, cfg) = (ConsumerState::default(), cfg(&[("fetch.error.backoff.ms", "300")]));
     s.assign(&[tp().at(5)]);
     assert_eq!(
         s.fetched(&tp(), 5, answer(Code::NOT_LEADER_FOR_PARTITION, 5, 0), &cfg, 1000),
-        Todo { refresh_metadata: true, ..Todo::default() }
+        FetchActions { refresh_metadata: true, ..FetchActions::default() }
     );
     assert_eq!(s.next_retry(1000), Some(1300));
     s.seek(&tp(), 5).expect("assigned");
@@ -173,7 +173,7 @@ fn errors_wait_and_ask_for_new_metadata() {
 
 #[test]
 fn a_damaged_batch_is_an_error_and_asked_for_again() {
-    let (mut s, cfg) = (State::default(), cfg(&[]));
+    let (mut s, cfg) = (ConsumerState::default(), cfg(&[]));
     s.assign(&[tp().at(0)]);
     let mut a = answer(Code::NO_ERROR, 0, 3);
     let mut bytes = a.fetched.records.to_vec();
@@ -182,8 +182,8 @@ fn a_damaged_batch_is_an_error_and_asked_for_again() {
     s.fetched(&tp(), 0, a, &cfg, 0);
     assert_eq!(poll(&mut s, 9, &cfg), []);
     assert_eq!(
-        (s.cursors[&tp()].place, s.next_retry(0)),
-        (Place::At(0), Some(cfg.fetch_error_backoff_ms))
+        (s.cursors[&tp()].fetch_position, s.next_retry(0)),
+        (FetchPosition::At(0), Some(cfg.fetch_error_backoff_ms))
     );
 }
 
@@ -191,7 +191,7 @@ fn a_damaged_batch_is_an_error_and_asked_for_again() {
 /// good records only, the next ones went on behind the damage without a word.
 #[test]
 fn damage_behind_records_that_are_given_one_by_one_is_told_and_not_passed_over() {
-    let (mut s, cfg) = (State::default(), cfg(&[]));
+    let (mut s, cfg) = (ConsumerState::default(), cfg(&[]));
     s.assign(&[tp().at(0)]);
     let mut a = answer(Code::NO_ERROR, 0, 2);
     let mut damaged = answer(Code::NO_ERROR, 2, 3).fetched.records.to_vec();
@@ -202,23 +202,23 @@ fn damage_behind_records_that_are_given_one_by_one_is_told_and_not_passed_over()
     assert_eq!(poll(&mut s, 1, &cfg), [(1, 1)]);
     assert_eq!(s.cursors[&tp()].position, 2);
     assert_eq!(
-        (s.cursors[&tp()].place, s.next_retry(0)),
-        (Place::At(2), Some(cfg.fetch_error_backoff_ms))
+        (s.cursors[&tp()].fetch_position, s.next_retry(0)),
+        (FetchPosition::At(2), Some(cfg.fetch_error_backoff_ms))
     );
     assert_eq!(s.uncommitted()[0].offset, 2);
 }
 
 #[test]
 fn offsets_that_go_back_are_an_error_and_asked_for_after_a_pause() {
-    let (mut s, cfg) = (State::default(), cfg(&[]));
+    let (mut s, cfg) = (ConsumerState::default(), cfg(&[]));
     s.assign(&[tp().at(50)]);
     let mut a = answer(Code::NO_ERROR, 3, 4);
     a.fetched.offset = 50;
     assert!(s.fetched(&tp(), 50, a, &cfg, 0).wake);
-    assert!(matches!(s.pop(), Some(Item::Error(e)) if e.code == Code::BAD_MSG));
+    assert!(matches!(s.pop(), Some(QueueItem::Error(e)) if e.code == Code::BAD_MSG));
     assert_eq!(
-        (s.cursors[&tp()].place, s.next_retry(0)),
-        (Place::At(50), Some(cfg.fetch_error_backoff_ms))
+        (s.cursors[&tp()].fetch_position, s.next_retry(0)),
+        (FetchPosition::At(50), Some(cfg.fetch_error_backoff_ms))
     );
     assert_eq!(s.halted(), [tp().at(OFFSET_INVALID)]);
     // Within one answer too.
@@ -227,25 +227,25 @@ fn offsets_that_go_back_are_an_error_and_asked_for_after_a_pause() {
     a.fetched.records =
         [&a.fetched.records[..], &answer(Code::NO_ERROR, 0, 4).fetched.records].concat().into();
     assert!(s.fetched(&tp(), 0, a, &cfg, 0).wake);
-    assert!(matches!(s.pop(), Some(Item::Error(_))));
-    assert_eq!(s.cursors[&tp()].place, Place::At(0));
+    assert!(matches!(s.pop(), Some(QueueItem::Error(_))));
+    assert_eq!(s.cursors[&tp()].fetch_position, FetchPosition::At(0));
 }
 
 /// Once each attempt was told, twice a second, for as long as the reader lived.
 #[test]
 fn damage_on_the_brokers_disk_is_told_once_and_asked_for_ever_more_seldom() {
-    let (mut s, cfg) = (State::default(), cfg(&[("fetch.error.backoff.ms", "500")]));
+    let (mut s, cfg) = (ConsumerState::default(), cfg(&[("fetch.error.backoff.ms", "500")]));
     s.assign(&[tp().at(5)]);
     let (mut now, mut pauses) = (0, Vec::new());
     for attempt in 0..9 {
         let todo = s.fetched(&tp(), 5, answer(Code::INVALID_MSG, 5, 0), &cfg, now);
-        assert_eq!(todo, Todo { wake: attempt == 0, refresh_metadata: true, moved: false });
+        assert_eq!(todo, FetchActions { wake: attempt == 0, refresh_metadata: true, moved: false });
         let next = s.next_retry(now).expect("it is asked for again");
         pauses.push(next - now);
         now = next;
     }
     assert_eq!(pauses, [500, 1_000, 2_000, 4_000, 8_000, 16_000, 30_000, 30_000, 30_000]);
-    let Some(Item::Error(e)) = s.pop() else { panic!("no error waits") };
+    let Some(QueueItem::Error(e)) = s.pop() else { panic!("no error waits") };
     assert!(e.code == Code::BAD_MSG && e.message().contains("offset 5 of t [0]"));
     assert!(s.pop().is_none());
     assert_eq!(s.halted(), [tp().at(OFFSET_INVALID)]);
@@ -256,7 +256,7 @@ fn damage_on_the_brokers_disk_is_told_once_and_asked_for_ever_more_seldom() {
 
 #[test]
 fn damaged_records_are_told_once_and_a_seek_goes_past_them() {
-    let (mut s, cfg) = (State::default(), cfg(&[]));
+    let (mut s, cfg) = (ConsumerState::default(), cfg(&[]));
     s.assign(&[tp().at(0)]);
     let share = |offset| {
         let mut a = answer(Code::NO_ERROR, 0, 3);
@@ -265,24 +265,24 @@ fn damaged_records_are_told_once_and_a_seek_goes_past_them() {
         (a.fetched.records, a.fetched.offset) = (bytes.into(), offset);
         a
     };
-    let told = |s: &mut State| {
-        let Some(Item::Load(mut l)) = s.pop() else { panic!("nothing was queued") };
+    let reported = |s: &mut ConsumerState| {
+        let Some(QueueItem::CompletedFetch(mut l)) = s.pop() else { panic!("nothing was queued") };
         l.read();
         let mut out = Vec::new();
-        s.give(l, 9, Done::Given, &cfg, || 0, &mut out);
+        s.deliver(l, 9, Done::Given, &cfg, || 0, &mut out);
         let errors = s.queue.errors;
-        s.queue.retain(|i| !matches!(i, Item::Error(_)));
+        s.queue.retain(|i| !matches!(i, QueueItem::Error(_)));
         out.len() + errors
     };
     for news in [1, 0, 0] {
         s.fetched(&tp(), 0, share(0), &cfg, 0);
-        assert_eq!((told(&mut s), s.halted()), (news, vec![tp().at(3)]));
+        assert_eq!((reported(&mut s), s.halted()), (news, vec![tp().at(3)]));
     }
     // Into the damaged batch again, which is told, and behind it.
     s.seek(&tp(), 1).expect("assigned");
     assert!(s.halted().is_empty());
     s.fetched(&tp(), 1, share(1), &cfg, 0);
-    assert_eq!((told(&mut s), s.halted()), (1, vec![tp().at(3)]));
+    assert_eq!((reported(&mut s), s.halted()), (1, vec![tp().at(3)]));
     s.seek(&tp(), 3).expect("assigned");
     s.fetched(&tp(), 3, answer(Code::NO_ERROR, 3, 2), &cfg, 0);
     assert_eq!((poll(&mut s, 9, &cfg), s.halted().len()), (vec![(3, 2)], 0));
@@ -290,7 +290,7 @@ fn damaged_records_are_told_once_and_a_seek_goes_past_them() {
     s.seek(&tp(), 0).expect("assigned");
     for _ in 0..2 {
         s.fetched(&tp(), 0, share(0), &cfg, 0);
-        assert_eq!(told(&mut s), 1);
+        assert_eq!(reported(&mut s), 1);
         s.assign(&[tp().at(OFFSET_INVALID)]);
     }
 }
@@ -302,7 +302,7 @@ fn cache_of(id: u8) -> MetadataCache {
         id: TopicId([id; 16]),
         error: Code::NO_ERROR,
         partitions,
-        told_ms: 0,
+        updated_ms: 0,
     };
     let mut cache = MetadataCache::default();
     cache.topics.insert("t".into(), Arc::new(topic));
@@ -312,39 +312,39 @@ fn cache_of(id: u8) -> MetadataCache {
 /// A position of the deleted topic passed over what the new one had before it, without a word.
 #[test]
 fn a_topic_made_anew_is_read_from_its_beginning() {
-    let (mut s, cfg) = (State::default(), cfg(&[("auto.offset.reset", "latest")]));
+    let (mut s, cfg) = (ConsumerState::default(), cfg(&[("auto.offset.reset", "latest")]));
     s.assign(&[tp().at(5)]);
-    assert_eq!(s.wants(1, &cache_of(1), &cfg, 0)[&tp()].offset, 5);
+    assert_eq!(s.fetch_targets(1, &cache_of(1), &cfg, 0)[&tp()].offset, 5);
     s.fetched(&tp(), 5, answer(Code::NO_ERROR, 5, 4), &cfg, 0);
     assert_eq!(poll(&mut s, 2, &cfg), [(5, 2)]);
-    assert!(s.wants(1, &cache_of(2), &cfg, 0).is_empty());
-    assert_eq!((s.lookups(0).len(), s.lookups(0)[0].2), (1, Start::Earliest));
+    assert!(s.fetch_targets(1, &cache_of(2), &cfg, 0).is_empty());
+    assert_eq!((s.lookups(0).len(), s.lookups(0)[0].2), (1, OffsetLookup::Earliest));
     assert!(
         s.uncommitted().is_empty() && s.queue.is_empty(),
         "what was read of the old one is no place in the new one"
     );
     let version = s.cursors[&tp()].version;
-    s.found(&tp(), version, Place::At(0), None);
-    assert!(s.misled_by(&cache_of(1)) && !s.misled_by(&cache_of(2)));
+    s.lookup_succeeded(&tp(), version, FetchPosition::At(0), None);
+    assert!(s.has_stale_topic_id(&cache_of(1)) && !s.has_stale_topic_id(&cache_of(2)));
     // A broker that is behind still tells the old one: nothing is asked of it, and nothing begins
     // anew.
-    assert!(s.wants(1, &cache_of(1), &cfg, 0).is_empty());
-    assert_eq!(s.wants(1, &cache_of(2), &cfg, 0)[&tp()].offset, 0);
+    assert!(s.fetch_targets(1, &cache_of(1), &cfg, 0).is_empty());
+    assert_eq!(s.fetch_targets(1, &cache_of(2), &cfg, 0)[&tp()].offset, 0);
     assert_eq!(s.cursors[&tp()].version, version);
 }
 
 /// The deleted topic was told after the new one, which was then taken for the old one for ever.
 #[test]
 fn a_topic_that_was_taken_for_deleted_is_read_again_when_nobody_tells_another() {
-    use crate::consumer::cursor::FORMER_MS;
-    let (mut s, cfg) = (State::default(), cfg(&[]));
+    use crate::consumer::cursor::STALE_TOPIC_ID_MS;
+    let (mut s, cfg) = (ConsumerState::default(), cfg(&[]));
     s.assign(&[tp().at(0)]);
-    let mut reads = |told: u8, now_ms| {
-        s.wants(1, &cache_of(told), &cfg, now_ms);
+    let mut reads = |reported: u8, now_ms| {
+        s.fetch_targets(1, &cache_of(reported), &cfg, now_ms);
         s.cursors[&tp()].topic_id.0[0]
     };
     assert_eq!([reads(2, 0), reads(1, 0), reads(2, 0), reads(1, 5)], [2, 1, 1, 1]);
-    assert_eq!([reads(2, 10), reads(2, 9 + FORMER_MS), reads(2, 10 + FORMER_MS)], [1, 1, 2]);
+    assert_eq!([reads(2, 10), reads(2, 9 + STALE_TOPIC_ID_MS), reads(2, 10 + STALE_TOPIC_ID_MS)], [1, 1, 2]);
 }
 
 /// What was lent of the old topic moved the place in the new one.
@@ -352,20 +352,20 @@ fn a_topic_that_was_taken_for_deleted_is_read_again_when_nobody_tells_another() 
 fn a_loan_of_a_deleted_topic_says_nothing_of_the_new_one() {
     let (mut s, cfg) = (member(), cfg(&[]));
     s.assign(&[tp().at(5)]);
-    s.wants(1, &cache_of(1), &cfg, 0);
+    s.fetch_targets(1, &cache_of(1), &cfg, 0);
     s.fetched(&tp(), 5, answer(Code::NO_ERROR, 5, 4), &cfg, 0);
-    let loan = lend(&mut s, &cfg).expect("records");
-    assert_eq!(loan.take(2), 0..2);
-    s.wants(1, &cache_of(2), &cfg, 0);
+    let batch = lend(&mut s, &cfg).expect("records");
+    assert_eq!(batch.take(2), 0..2);
+    s.fetch_targets(1, &cache_of(2), &cfg, 0);
     assert!(offsets(&mut s).is_empty() && s.queue.is_empty());
-    assert_eq!((s.position(&tp()), s.lookups(0)[0].2), (OFFSET_INVALID, Start::Earliest));
+    assert_eq!((s.position(&tp()), s.lookups(0)[0].2), (OFFSET_INVALID, OffsetLookup::Earliest));
 }
 
 /// A megabyte of a fetch may hold batches of gigabytes: they are opened as they are read.
 #[test]
 fn compressed_batches_are_opened_some_at_a_time() {
     use wellhead_base::limits::FETCH_DECOMPRESSED_BYTES;
-    let (mut s, cfg) = (State::default(), cfg(&[]));
+    let (mut s, cfg) = (ConsumerState::default(), cfg(&[]));
     s.assign(&[tp().at(0)]);
     let value = vec![0; FETCH_DECOMPRESSED_BYTES / 2];
     let mut records = Vec::new();
@@ -383,7 +383,7 @@ fn compressed_batches_are_opened_some_at_a_time() {
     s.fetched(&tp(), 0, a, &cfg, 0);
     for offset in 0..20 {
         assert_eq!(poll(&mut s, 1, &cfg), [(offset, 1)]);
-        if let Some(Item::Load(l)) = s.queue.items.front() {
+        if let Some(QueueItem::CompletedFetch(l)) = s.queue.items.front() {
             assert!(
                 l.sets.iter().map(RecordSet::len).sum::<usize>() <= 2,
                 "more than one batch is open at offset {offset}"
@@ -401,61 +401,61 @@ fn compressed_batches_are_opened_some_at_a_time() {
 #[test]
 fn special_offsets_are_places_to_find_and_others_are_refused() {
     for (offset, start) in [
-        (OFFSET_BEGINNING, Start::Earliest),
-        (OFFSET_END, Start::Latest),
-        (crate::offset_tail(7), Start::Tail(7)),
-        (OFFSET_STORED, Start::Committed),
-        (OFFSET_INVALID, Start::Committed),
+        (OFFSET_BEGINNING, OffsetLookup::Earliest),
+        (OFFSET_END, OffsetLookup::Latest),
+        (crate::offset_tail(7), OffsetLookup::Tail(7)),
+        (OFFSET_STORED, OffsetLookup::Committed),
+        (OFFSET_INVALID, OffsetLookup::Committed),
     ] {
         assert!(check_offset(offset).is_ok());
-        assert_eq!(place_of(offset), Place::Find(start));
+        assert_eq!(position_of(offset), FetchPosition::Lookup(start));
     }
     assert!(check_offset(-3).is_err());
 }
 
 /// What `Consumer::poll_loan` does of it.
-fn lend(s: &mut State, cfg: &ConsumerConfig) -> Option<Loan> {
-    let Some(Item::Load(mut l)) = s.pop() else { return None };
+fn lend(s: &mut ConsumerState, cfg: &ConsumerConfig) -> Option<Loan> {
+    let Some(QueueItem::CompletedFetch(mut l)) = s.pop() else { return None };
     l.read();
-    s.lend(l, cfg)
+    s.lease(l, cfg)
 }
 
 #[test]
 fn a_loan_counts_what_was_taken_and_gives_back_the_rest() {
-    let (mut s, cfg) = (State::default(), cfg(&[]));
+    let (mut s, cfg) = (ConsumerState::default(), cfg(&[]));
     s.assign(&[tp().at(5)]);
     s.fetched(&tp(), 5, answer(Code::NO_ERROR, 5, 10), &cfg, 0);
-    let loan = lend(&mut s, &cfg).expect("records");
+    let batch = lend(&mut s, &cfg).expect("records");
     assert!(!s.idle(), "what is lent still waits for the application");
-    assert_eq!((loan.take(1), loan.take(3), loan.records().len()), (0..1, 1..4, 10));
+    assert_eq!((batch.take(1), batch.take(3), batch.records().len()), (0..1, 1..4, 10));
     assert_eq!((s.uncommitted()[0].offset, s.position(&tp())), (9, 9));
-    assert_eq!(loan.take(1), 0..0, "a commit ends the loan");
-    let loan = lend(&mut s, &cfg).expect("the rest");
-    assert_eq!((loan.records().first_offset(), loan.take(100)), (9, 0..6));
-    assert_eq!(loan.take(1), 6..6);
+    assert_eq!(batch.take(1), 0..0, "a commit ends the loan");
+    let batch = lend(&mut s, &cfg).expect("the rest");
+    assert_eq!((batch.records().first_offset(), batch.take(100)), (9, 0..6));
+    assert_eq!(batch.take(1), 6..6);
     assert!(s.pop().is_none());
-    assert_eq!((s.position(&tp()), s.given, s.queue.bytes), (15, 10, 0));
+    assert_eq!((s.position(&tp()), s.delivered, s.queue.bytes), (15, 10, 0));
 }
 
 #[test]
 fn a_loan_ends_with_what_it_was_of() {
-    type Change = fn(&mut State);
+    type Change = fn(&mut ConsumerState);
     let changes: [(&str, Change, i64); 5] = [
         ("seek", |s| s.seek(&tp(), 7).expect("assigned"), 7),
         ("pause", |s| s.pause(&[tp()]), 2),
-        ("freeze", |s| s.begin_leaving(vec![tp()], false, 0, &cfg(&[])), 2),
-        ("remove", |s| s.give_back(&[tp()]), OFFSET_INVALID),
+        ("freeze", |s| s.begin_revocation(vec![tp()], false, 0, &cfg(&[])), 2),
+        ("remove", |s| s.unassign(&[tp()]), OFFSET_INVALID),
         ("assign", |s| s.assign(&[]), OFFSET_INVALID),
     ];
     for (what, change, position) in changes {
-        let (mut s, cfg) = (State::default(), cfg(&[]));
+        let (mut s, cfg) = (ConsumerState::default(), cfg(&[]));
         s.assign(&[tp().at(0)]);
         s.fetched(&tp(), 0, answer(Code::NO_ERROR, 0, 10), &cfg, 0);
-        let loan = lend(&mut s, &cfg).expect("records");
-        assert_eq!(loan.take(2), 0..2);
+        let batch = lend(&mut s, &cfg).expect("records");
+        assert_eq!(batch.take(2), 0..2);
         change(&mut s);
         assert_eq!(
-            (loan.take(1), s.position(&tp()), s.queue.items.len(), s.queue.bytes),
+            (batch.take(1), s.position(&tp()), s.queue.items.len(), s.queue.bytes),
             (0..0, position, 0, 0),
             "{what}"
         );
@@ -464,13 +464,13 @@ fn a_loan_ends_with_what_it_was_of() {
 
 #[test]
 fn taking_from_a_loan_is_polling() {
-    let (mut s, cfg) = (State::default(), cfg(&[]));
+    let (mut s, cfg) = (ConsumerState::default(), cfg(&[]));
     s.assign(&[tp().at(0)]);
     s.fetched(&tp(), 0, answer(Code::NO_ERROR, 0, 10), &cfg, 0);
-    let loan = lend(&mut s, &cfg).expect("records");
-    assert_eq!(loan.take(1), 0..1);
+    let batch = lend(&mut s, &cfg).expect("records");
+    assert_eq!(batch.take(1), 0..1);
     assert!(s.overdue(101, 100), "that was the poll itself");
-    assert_eq!(loan.take(1), 1..2);
+    assert_eq!(batch.take(1), 1..2);
     assert!(!s.overdue(200, 100) && !s.overdue(300, 100) && s.overdue(301, 100));
 }
 
@@ -479,7 +479,7 @@ fn taking_from_a_loan_is_polling() {
 #[test]
 fn no_record_is_lost_between_a_reader_and_a_commit() {
     const RECORDS: i64 = 20_000;
-    let (mut s, cfg) = (State::default(), cfg(&[]));
+    let (mut s, cfg) = (ConsumerState::default(), cfg(&[]));
     s.assign(&[tp().at(0)]);
     s.fetched(&tp(), 0, answer(Code::NO_ERROR, 0, RECORDS as usize), &cfg, 0);
     let state = parking_lot::Mutex::new(s);
@@ -487,11 +487,11 @@ fn no_record_is_lost_between_a_reader_and_a_commit() {
         let reader = scope.spawn(|| {
             let mut next = 0;
             while next < RECORDS {
-                let Some(loan) = lend(&mut state.lock(), &cfg) else {
+                let Some(batch) = lend(&mut state.lock(), &cfg) else {
                     panic!("{next} of {RECORDS} came")
                 };
-                for at in std::iter::from_fn(|| Some(loan.take(1)).filter(|r| !r.is_empty())) {
-                    assert_eq!(loan.records().get(at.start).expect("taken").offset, next);
+                for at in std::iter::from_fn(|| Some(batch.take(1)).filter(|r| !r.is_empty())) {
+                    assert_eq!(batch.records().get(at.start).expect("taken").offset, next);
                     next += 1;
                 }
             }
@@ -508,43 +508,43 @@ fn no_record_is_lost_between_a_reader_and_a_commit() {
 
 #[test]
 fn the_sources_are_woken_when_half_of_what_is_enough_is_left() {
-    let (mut s, cfg) = (State::default(), cfg(&[("queued.min.messages", "10")]));
+    let (mut s, cfg) = (ConsumerState::default(), cfg(&[("queued.min.messages", "10")]));
     let cache = cache_of(0);
     s.assign(&[tp().at(0)]);
-    for asked in [0, 6] {
-        assert_eq!(s.wants(1, &cache, &cfg, 0)[&tp()].offset, asked);
-        s.fetched(&tp(), asked, answer(Code::NO_ERROR, asked, 6), &cfg, 0);
+    for requested in [0, 6] {
+        assert_eq!(s.fetch_targets(1, &cache, &cfg, 0)[&tp()].offset, requested);
+        s.fetched(&tp(), requested, answer(Code::NO_ERROR, requested, 6), &cfg, 0);
     }
-    assert!(s.wants(1, &cache, &cfg, 0).is_empty(), "12 of 10 are there");
-    s.room = false;
+    assert!(s.fetch_targets(1, &cache, &cfg, 0).is_empty(), "12 of 10 are there");
+    s.capacity_freed = false;
     for (taken, room) in [(6, false), (1, false), (1, true), (4, false)] {
         let mut left = taken;
         while left > 0 {
             left -= poll(&mut s, left, &cfg).iter().map(|(_, n)| n).sum::<usize>();
         }
-        assert_eq!(std::mem::take(&mut s.room), room, "{taken}");
+        assert_eq!(std::mem::take(&mut s.capacity_freed), room, "{taken}");
     }
 }
 
 #[test]
 fn what_the_application_stores_stands() {
     for (auto, next) in [("true", 0..0), ("false", 3..4)] {
-        let (mut s, cfg) = (State::default(), cfg(&[("enable.auto.offset.store", auto)]));
+        let (mut s, cfg) = (ConsumerState::default(), cfg(&[("enable.auto.offset.store", auto)]));
         s.assign(&[tp().at(0)]);
         s.fetched(&tp(), 0, answer(Code::NO_ERROR, 0, 10), &cfg, 0);
-        let loan = lend(&mut s, &cfg).expect("records");
-        assert_eq!(loan.take(3), 0..3);
+        let batch = lend(&mut s, &cfg).expect("records");
+        assert_eq!(batch.take(3), 0..3);
         s.store(&tp().at(2)).expect("assigned");
-        assert_eq!(loan.take(1), next, "a loan goes on unless it stores offsets itself");
+        assert_eq!(batch.take(1), next, "a loan goes on unless it stores offsets itself");
         assert_eq!(s.uncommitted()[0].offset, 2);
     }
 }
 
 /// A consumer of a group that commits by itself.
-fn member() -> State {
-    State { grouped: true, commits: true, ..State::default() }
+fn member() -> ConsumerState {
+    ConsumerState { grouped: true, auto_commit: true, ..ConsumerState::default() }
 }
-fn offsets(s: &mut State) -> Vec<i64> {
+fn offsets(s: &mut ConsumerState) -> Vec<i64> {
     s.uncommitted().iter().map(|o| o.offset).collect()
 }
 
@@ -552,29 +552,29 @@ fn offsets(s: &mut State) -> Vec<i64> {
 /// interval to be read again.
 #[test]
 fn whichever_way_a_partition_goes_what_was_read_is_committed() {
-    type Way = fn(&mut State);
+    type Way = fn(&mut ConsumerState);
     let ways: [(&str, Way); 3] = [
         ("unassign", |s| s.assign(&[])),
-        ("incremental_unassign", |s| s.give_back(&[tp()])),
+        ("incremental_unassign", |s| s.unassign(&[tp()])),
         ("assign others", |s| s.assign(&[TopicPartition::new("t", 1).at(0)])),
     ];
     for (what, way) in ways {
         let cfg = cfg(&[]);
-        for (commits, want) in [(true, vec![3]), (false, vec![])] {
-            let mut s = State { commits, ..member() };
+        for (auto_commit, want) in [(true, vec![3]), (false, vec![])] {
+            let mut s = ConsumerState { auto_commit, ..member() };
             s.assign(&[tp().at(0)]);
             s.fetched(&tp(), 0, answer(Code::NO_ERROR, 0, 10), &cfg, 0);
             assert_eq!(poll(&mut s, 3, &cfg), [(0, 3)]);
             way(&mut s);
-            assert_eq!((offsets(&mut s), !s.left.is_empty()), (want.clone(), commits), "{what}");
+            assert_eq!((offsets(&mut s), !s.unassigned.is_empty()), (want.clone(), auto_commit), "{what}");
             // Assigned again before the commit was answered, it goes on there.
-            let mut again = State { commits, ..member() };
+            let mut again = ConsumerState { auto_commit, ..member() };
             std::mem::swap(&mut again, &mut s);
             again.assign(&[tp().at(OFFSET_INVALID)]);
-            let place = if commits { Place::At(3) } else { Place::Find(Start::Committed) };
-            assert_eq!((again.cursors[&tp()].place, offsets(&mut again)), (place, want), "{what}");
+            let place = if auto_commit { FetchPosition::At(3) } else { FetchPosition::Lookup(OffsetLookup::Committed) };
+            assert_eq!((again.cursors[&tp()].fetch_position, offsets(&mut again)), (place, want), "{what}");
             again.committed(&[tp().at(3)]);
-            assert!(offsets(&mut again).is_empty() && again.left.is_empty(), "{what}");
+            assert!(offsets(&mut again).is_empty() && again.unassigned.is_empty(), "{what}");
         }
     }
     // What the group took, or gave to others, is not committed afterwards.
@@ -582,21 +582,21 @@ fn whichever_way_a_partition_goes_what_was_read_is_committed() {
     s.assign(&[tp().at(0)]);
     s.fetched(&tp(), 0, answer(Code::NO_ERROR, 0, 10), &cfg, 0);
     poll(&mut s, 3, &cfg);
-    s.begin_leaving(vec![tp()], true, 0, &cfg);
-    assert_eq!(s.next_step(0, &cfg), Step::Done);
+    s.begin_revocation(vec![tp()], true, 0, &cfg);
+    assert_eq!(s.next_step(0, &cfg), RevocationStep::Done);
     assert!(offsets(&mut s).is_empty() && s.cursors.is_empty());
 }
 
 /// A program returns to its last commit by assigning the same partitions again.
 #[test]
 fn a_new_assignment_of_a_group_begins_where_it_committed() {
-    for (grouped, place) in [(true, Place::Find(Start::Committed)), (false, Place::At(10))] {
-        let (mut s, cfg) = (State { grouped, ..State::default() }, cfg(&[]));
+    for (grouped, place) in [(true, FetchPosition::Lookup(OffsetLookup::Committed)), (false, FetchPosition::At(10))] {
+        let (mut s, cfg) = (ConsumerState { grouped, ..ConsumerState::default() }, cfg(&[]));
         s.assign(&[tp().at(0)]);
         s.fetched(&tp(), 0, answer(Code::NO_ERROR, 0, 10), &cfg, 0);
         assert_eq!(poll(&mut s, 5, &cfg), [(0, 5)]);
         s.assign(&[tp().at(OFFSET_INVALID)]);
-        assert_eq!(s.cursors[&tp()].place, place);
+        assert_eq!(s.cursors[&tp()].fetch_position, place);
     }
 }
 
@@ -613,7 +613,7 @@ fn what_is_held_is_stored_when_the_application_comes_back() {
             assert!(offsets(&mut s).is_empty());
         }
         assert_eq!(s.position(&tp()), 6);
-        s.came_back();
+        s.mark_processed();
         assert_eq!(offsets(&mut s), [6]);
         poll_until(&mut s, 3, done, &cfg);
         assert_eq!(offsets(&mut s), [6]);
@@ -633,13 +633,13 @@ fn a_pause_belongs_to_the_partition() {
             0 => s.assign(&[tp().at(0)]),
             1 => s.assign(&[tp().at(0), TopicPartition::new("t", 1).at(0)]),
             _ => {
-                s.give_back(&[tp()]);
+                s.unassign(&[tp()]);
                 s.add(&[tp().at(0)]).expect("it went");
             }
         }
         assert_eq!(s.paused(), [tp()], "{way}");
         assert!(
-            !s.wants(1, &cache_of(0), &cfg, 0).contains_key(&tp())
+            !s.fetch_targets(1, &cache_of(0), &cfg, 0).contains_key(&tp())
                 && !s.fetched(&tp(), 0, answer(Code::NO_ERROR, 0, 3), &cfg, 0).wake
         );
     }
@@ -652,16 +652,16 @@ fn a_pause_belongs_to_the_partition() {
 /// skipped.
 #[test]
 fn a_pause_goes_back_behind_what_was_given_whoever_has_the_rest() {
-    let (mut s, cfg) = (State::default(), cfg(&[]));
+    let (mut s, cfg) = (ConsumerState::default(), cfg(&[]));
     s.assign(&[tp().at(0)]);
     s.fetched(&tp(), 0, answer(Code::NO_ERROR, 0, 10), &cfg, 0);
     poll(&mut s, 4, &cfg);
-    let Some(Item::Load(load)) = s.pop() else { panic!("six are left") };
+    let Some(QueueItem::CompletedFetch(load)) = s.pop() else { panic!("six are left") };
     s.pause(&[tp()]);
     s.resume(&[tp()]);
     assert_eq!(
-        (s.give(load, 9, Done::Given, &cfg, || 0, &mut Vec::new()), s.cursors[&tp()].place),
-        (0, Place::At(4))
+        (s.deliver(load, 9, Done::Given, &cfg, || 0, &mut Vec::new()), s.cursors[&tp()].fetch_position),
+        (0, FetchPosition::At(4))
     );
 }
 
@@ -674,10 +674,10 @@ fn a_new_subscription_outdates_what_was_fetched_of_former_topics() {
     s.fetched(&tp(), 0, answer(Code::NO_ERROR, 0, 10), &cfg, 0);
     poll(&mut s, 2, &cfg);
     s.subscribe(&["^u"]).expect("a pattern");
-    assert!(s.queue.is_empty() && !s.cursors[&tp()].flows() && s.cursors[&other].flows());
+    assert!(s.queue.is_empty() && !s.cursors[&tp()].is_fetchable() && s.cursors[&other].is_fetchable());
     assert_eq!(offsets(&mut s), [2], "what was read stays read");
     s.subscribe(&[]).expect("nothing");
-    assert!(s.cursors.values().all(|c| !c.flows()));
+    assert!(s.cursors.values().all(|c| !c.is_fetchable()));
 }
 
 /// A program that unsubscribes and subscribes, to return to its last commit, went on behind what it
@@ -695,7 +695,7 @@ fn what_is_subscribed_to_anew_goes_to_the_group_first() {
     s.subscribe(&["u"]).expect("a name");
     s.subscribe(&["t", "u"]).expect("names");
     assert_eq!(s.unsubscribed(), [tp()]);
-    assert!(s.wants(1, &cache_of(0), &cfg, 0).is_empty());
+    assert!(s.fetch_targets(1, &cache_of(0), &cfg, 0).is_empty());
     // The eager one takes everything, whatever is subscribed to.
     s.eager = true;
     s.subscribe(&["t", "u"]).expect("the same");
@@ -714,26 +714,26 @@ fn what_is_assigned_after_unsubscribing_stays() {
         let leaving = s.unsubscribed();
         assert_eq!(leaving, [tp()]);
         if taken_before {
-            s.begin_leaving(leaving, false, 0, &cfg);
+            s.begin_revocation(leaving, false, 0, &cfg);
             s.assign(&[tp().at(20)]);
         } else {
             s.assign(&[tp().at(20)]);
             assert!(s.unsubscribed().is_empty());
-            s.begin_leaving(Vec::new(), false, 0, &cfg);
+            s.begin_revocation(Vec::new(), false, 0, &cfg);
         }
-        assert_eq!(s.next_step(0, &cfg), Step::Done);
+        assert_eq!(s.next_step(0, &cfg), RevocationStep::Done);
         assert!(
-            s.cursors[&tp()].flows() && s.cursors[&tp()].place == Place::At(20),
+            s.cursors[&tp()].is_fetchable() && s.cursors[&tp()].fetch_position == FetchPosition::At(20),
             "{taken_before}"
         );
     }
 }
 
-fn ready(s: &mut State, records: usize, cfg: &ConsumerConfig) -> Ready {
+fn ready(s: &mut ConsumerState, records: usize, cfg: &ConsumerConfig) -> Ready {
     loop {
-        match s.look(records, cfg) {
-            Look::Told(r) => return r,
-            Look::Open(at, mut l) => {
+        match s.readiness(records, cfg) {
+            Readiness::Known(r) => return r,
+            Readiness::NeedsDecoding(at, mut l) => {
                 l.read();
                 s.put_in(at, l);
             }
@@ -743,7 +743,7 @@ fn ready(s: &mut State, records: usize, cfg: &ConsumerConfig) -> Ready {
 
 #[test]
 fn as_many_as_were_asked_for_are_ready_or_as_many_as_come() {
-    let (mut s, cfg) = (State::default(), cfg(&[("queued.min.messages", "20")]));
+    let (mut s, cfg) = (ConsumerState::default(), cfg(&[("queued.min.messages", "20")]));
     let other = TopicPartition::new("t", 1);
     s.assign(&[tp().at(0), other.at(0)]);
     assert_eq!(ready(&mut s, 1, &cfg), Ready::No);
@@ -762,7 +762,7 @@ fn as_many_as_were_asked_for_are_ready_or_as_many_as_come() {
     s.fetched(&tp(), 10, answer(Code::NO_ERROR, 10, 10), &cfg, 0);
     assert_eq!(ready(&mut s, 1000, &cfg), Ready::Records);
     // An event comes before them, an error behind what was read before it.
-    s.queue.push(Item::Error(Error::code(Code::BAD_MSG)));
+    s.queue.push(QueueItem::Error(Error::code(Code::BAD_MSG)));
     s.queue.events.push_back(Event::Committed { error: None, offsets: Vec::new() });
     assert_eq!(ready(&mut s, 1, &cfg), Ready::Event);
     assert!(matches!(s.next_event(), Some(Event::Committed { .. })) && s.next_event().is_none());
@@ -781,26 +781,26 @@ fn what_was_not_taken_of_several_loans_comes_again_in_order() {
     for at in [0, 10, 20] {
         s.fetched(&tp(), at, answer(Code::NO_ERROR, at, 10), &cfg, 0);
     }
-    let mut loans = Vec::new();
+    let mut batches = Vec::new();
     for _ in 0..3 {
-        let mut l = s.pop_load().expect("three");
+        let mut l = s.pop_fetch().expect("three");
         l.read();
-        loans.extend(s.lend_more(l, 5, &cfg));
+        batches.extend(s.lease_more(l, 5, &cfg));
     }
-    let mut l = s.pop_load();
+    let mut l = s.pop_fetch();
     assert!(
-        l.is_none() && loans.iter().map(|l| l.records().first_offset()).eq([0, 10, 20]),
+        l.is_none() && batches.iter().map(|l| l.records().first_offset()).eq([0, 10, 20]),
         "{l:?}"
     );
-    assert_eq!((loans[0].take(9), loans[1].take(0)), (0..5, 0..0));
-    s.recall();
-    assert_eq!((offsets(&mut s), loans[1].take(1)), (vec![5], 0..0));
+    assert_eq!((batches[0].take(9), batches[1].take(0)), (0..5, 0..0));
+    s.end_leases();
+    assert_eq!((offsets(&mut s), batches[1].take(1)), (vec![5], 0..0));
     let mut given = Vec::new();
     while !s.queue.items.is_empty() {
         given.extend(poll(&mut s, 99, &cfg));
     }
     assert_eq!(given, [(5, 5), (10, 5), (15, 5), (20, 5), (25, 5)]);
-    l = s.pop_load();
+    l = s.pop_fetch();
     assert!(l.is_none() && s.queue.bytes == 0);
 }
 
@@ -808,31 +808,31 @@ fn what_was_not_taken_of_several_loans_comes_again_in_order() {
 #[test]
 fn a_partition_goes_when_everything_about_it_is_finished() {
     let cfg = cfg(&[("max.poll.interval.ms", "60000")]);
-    let mut s = State { rebalance_events: true, ..member() };
+    let mut s = ConsumerState { rebalance_events: true, ..member() };
     s.assign(&[tp().at(0)]);
     s.fetched(&tp(), 0, answer(Code::NO_ERROR, 0, 10), &cfg, 0);
     poll(&mut s, 3, &cfg);
-    s.begin_leaving(vec![tp()], false, 0, &cfg);
-    assert_eq!(s.next_step(0, &cfg), Step::Wait, "the application is told");
+    s.begin_revocation(vec![tp()], false, 0, &cfg);
+    assert_eq!(s.next_step(0, &cfg), RevocationStep::Wait, "the application is told");
     assert!(matches!(s.next_event(), Some(Event::Revoke { lost: false, .. })));
     s.commit_begins(&[tp().at(2)]); // By the callback.
-    s.give_back(&[tp()]);
+    s.unassign(&[tp()]);
     s.rebalance_pending = false;
     assert_eq!(
         (s.next_step(0, &cfg), s.cursors.len()),
-        (Step::Wait, 1),
+        (RevocationStep::Wait, 1),
         "its commit has no outcome"
     );
     s.commit_ends(&[tp().at(2)]);
-    assert!(matches!(s.next_step(0, &cfg), Step::Commit(o) if o[0].offset == 3));
+    assert!(matches!(s.next_step(0, &cfg), RevocationStep::Commit(o) if o[0].offset == 3));
     s.committed(&[tp().at(3)]);
-    assert_eq!((s.next_step(0, &cfg), s.cursors.len()), (Step::Done, 0));
+    assert_eq!((s.next_step(0, &cfg), s.cursors.len()), (RevocationStep::Done, 0));
     // Who does not answer is not waited for longer than it may go without polling, and a session
     // that ended meanwhile commits nothing.
     s.assign(&[tp().at(0)]);
-    s.begin_leaving(vec![tp()], false, 50_000, &cfg);
-    assert_eq!(s.next_step(60_000, &cfg), Step::Wait);
+    s.begin_revocation(vec![tp()], false, 50_000, &cfg);
+    assert_eq!(s.next_step(60_000, &cfg), RevocationStep::Wait);
     s.store(&tp().at(7)).expect("assigned");
     s.lost_meanwhile();
-    assert_eq!((s.next_step(60_001, &cfg), s.given_up), (Step::Done, true));
+    assert_eq!((s.next_step(60_001, &cfg), s.poll_timed_out), (RevocationStep::Done, true));
 }

@@ -1,8 +1,8 @@
 //! Batches as a Produce request in the version that a broker speaks, and its answer by accumulator.
 
-use crate::cluster::Link;
-use crate::producer::sender::{Answer, Sender};
-use crate::producer::shared::Core;
+use crate::cluster::BrokerConnection;
+use crate::producer::sender::{PartitionResponse, Sender};
+use crate::producer::shared::ProducerCore;
 use bytes::Bytes;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -17,32 +17,32 @@ const ZSTD_SINCE: i16 = 7;
 
 /// How an answer names a topic.
 #[derive(Clone, PartialEq, Eq, Hash)]
-pub(super) enum Key {
+pub(super) enum TopicKey {
     Name(Arc<str>),
     Id(TopicId),
 }
 
 /// Which accumulator each partition of a request is.
-type Places = HashMap<(Key, i32), usize>;
+type AccumulatorIndexes = HashMap<(TopicKey, i32), usize>;
 /// An accumulator, its partition, and its batch.
-type Share = (usize, i32, Bytes);
+type PartitionBatch = (usize, i32, Bytes);
 
 #[derive(Default)]
-pub(super) struct Outcome {
-    pub answers: HashMap<usize, Answer>,
+pub(super) struct ProduceOutcome {
+    pub responses: HashMap<usize, PartitionResponse>,
     /// Of accumulators whose leader the broker knows better: leader and epoch.
     pub leaders: Vec<(usize, i32, i32)>,
 }
 
 /// The request's version and frame, and what `decode` needs to read its answer.
 pub(super) fn encode(
-    core: &Core,
+    core: &ProducerCore,
     sender: &Sender,
-    link: &Link,
+    connection: &BrokerConnection,
     timeout_ms: i32,
     batches: Vec<(usize, Bytes)>,
-) -> Result<(i16, Vec<Bytes>, Places)> {
-    let mut topics: Vec<(Arc<str>, TopicId, Vec<Share>)> = Vec::new();
+) -> Result<(i16, Vec<Bytes>, AccumulatorIndexes)> {
+    let mut topics: Vec<(Arc<str>, TopicId, Vec<PartitionBatch>)> = Vec::new();
     for (i, bytes) in batches {
         let acc = sender.accumulator(i);
         match topics.iter_mut().rev().find(|t| t.0 == acc.topic) {
@@ -54,7 +54,7 @@ pub(super) fn encode(
         }
     }
     let by_id = topics.iter().all(|t| !t.1.is_zero());
-    let version = link.versions.newest::<ProduceRequest>(if by_id { i16::MAX } else { 12 })?;
+    let version = connection.versions.newest::<ProduceRequest>(if by_id { i16::MAX } else { 12 })?;
     let refused = |e: wellhead_wire::EncodeError| Error::new(Code::INVALID_ARG, e.to_string());
     let cluster = &core.cluster;
     let acks = core.cfg.acks;
@@ -68,17 +68,17 @@ pub(super) fn encode(
         topics.len(),
     )
     .map_err(refused)?;
-    let mut places = HashMap::new();
+    let mut indexes = HashMap::new();
     for (name, id, partitions) in topics {
         w.topic(&name, id, partitions.len()).map_err(refused)?;
-        let key = if version >= 13 { Key::Id(id) } else { Key::Name(name) };
+        let key = if version >= 13 { TopicKey::Id(id) } else { TopicKey::Name(name) };
         for (i, partition, bytes) in partitions {
             w.partition(partition, if version < ZSTD_SINCE { without_zstd(bytes)? } else { bytes })
                 .map_err(refused)?;
-            places.insert((key.clone(), partition), i);
+            indexes.insert((key.clone(), partition), i);
         }
     }
-    Ok((version, w.finish(), places))
+    Ok((version, w.finish(), indexes))
 }
 
 /// Brokers before Kafka 2.1 do not know zstd: what is compressed with it goes to them as lz4.
@@ -100,26 +100,26 @@ fn without_zstd(bytes: Bytes) -> Result<Bytes> {
         .map_err(unreadable)
 }
 
-pub(super) fn decode(link: &Link, bytes: &Bytes, version: i16, places: Places) -> Result<Outcome> {
+pub(super) fn decode(connection: &BrokerConnection, bytes: &Bytes, version: i16, indexes: AccumulatorIndexes) -> Result<ProduceOutcome> {
     let (_, r) = wellhead_wire::headers::decode_response::<ProduceResponse>(bytes, version)
-        .map_err(|e| link.broken("Produce", &e))?;
-    link.throttled(ProduceRequest::API_KEY, version, r.throttle_ms());
-    let mut out = Outcome::default();
+        .map_err(|e| connection.decode_failed("Produce", &e))?;
+    connection.throttled(ProduceRequest::API_KEY, version, r.throttle_ms());
+    let mut out = ProduceOutcome::default();
     for t in r.responses {
         let key =
-            if version >= 13 { Key::Id(t.topic_id) } else { Key::Name(t.name.as_str().into()) };
+            if version >= 13 { TopicKey::Id(t.topic_id) } else { TopicKey::Name(t.name.as_str().into()) };
         for p in t.partition_responses {
-            let Some(&i) = places.get(&(key.clone(), p.index)) else { continue };
+            let Some(&i) = indexes.get(&(key.clone(), p.index)) else { continue };
             if p.current_leader.leader_id >= 0 {
                 out.leaders.push((i, p.current_leader.leader_id, p.current_leader.leader_epoch));
             }
-            let answer = Answer {
+            let response = PartitionResponse {
                 code: Code(p.error_code),
                 message: p.error_message,
                 base_offset: p.base_offset,
                 log_append_time_ms: p.log_append_time_ms,
             };
-            out.answers.insert(i, answer);
+            out.responses.insert(i, response);
         }
     }
     Ok(out)

@@ -1,9 +1,9 @@
 //! The driver's care of topics: when their metadata is asked for, what the sender hears of it, and
 //! the records that wait for a topic that is not known.
 
-use super::{Done, Driver};
-use crate::producer::accumulator::{Accumulator, Queue};
-use crate::producer::topic::{State, Topic, Waiting};
+use super::{Completion, Driver};
+use crate::producer::accumulator::{Accumulator, BatchQueue};
+use crate::producer::topic::{TopicState, Topic, PendingRecord};
 use crate::producer::{DeliveryReport, Persisted};
 use crate::types::TimestampType;
 use parking_lot::Mutex;
@@ -18,7 +18,7 @@ const WITHOUT_ADDRESS_US: i64 = 3_600_000_000;
 /// Topics in one metadata request.
 const METADATA_TOPICS_MAX: usize = 1000;
 
-pub(super) struct Tracked {
+pub(super) struct TrackedTopic {
     topic: Arc<Topic>,
     /// Zero where the broker has none.
     id: TopicId,
@@ -28,7 +28,7 @@ pub(super) struct Tracked {
     /// Since when a topic that was known is not there.
     gone_since_us: Option<i64>,
     /// It was given up, and has not been there since.
-    given_up: bool,
+    known_missing: bool,
 }
 
 impl Driver {
@@ -37,15 +37,15 @@ impl Driver {
         let name = topic.name.clone();
         self.unknown.insert(name.clone());
         self.stale.insert(name.clone());
-        self.ask_not_before_us = self.ask_not_before_us.min(now);
+        self.metadata_not_before_us = self.metadata_not_before_us.min(now);
         // One that was deleted keeps its accumulators, which its next records go to.
-        let tracked = || Tracked {
+        let tracked = || TrackedTopic {
             topic,
             id: TopicId::ZERO,
             accumulators: Vec::new(),
             partitions: 0,
             gone_since_us: None,
-            given_up: false,
+            known_missing: false,
         };
         self.topics.entry(name).or_insert_with(tracked);
     }
@@ -54,23 +54,23 @@ impl Driver {
     pub(super) fn oldest_us(&self) -> Option<i64> {
         let waiting = self.unknown.iter().filter_map(|name| {
             match &*self.topics.get(name)?.topic.state.read() {
-                State::Unknown { waiting, .. } => waiting.first().map(|w| w.since_us),
-                State::Known(_) => None,
+                TopicState::Unknown { waiting, .. } => waiting.first().map(|w| w.since_us),
+                TopicState::Known(_) => None,
             }
         });
         waiting.chain(self.sender.oldest_us()).min()
     }
 
     /// Fails the records that wait for their topic's metadata.
-    pub(super) fn fail_waiting(&mut self, now: i64, why: &Error) {
+    pub(super) fn fail_waiting(&mut self, now: i64, reason: &Error) {
         for name in self.unknown.clone() {
             let lost = self.topics.get(&name).map(|t| take_waiting(&t.topic)).unwrap_or_default();
-            self.lose(&name, lost.into_iter().map(|w| (w, why.clone())).collect(), now);
+            self.report_failed(&name, lost.into_iter().map(|w| (w, reason.clone())).collect(), now);
         }
     }
 
     /// Reports records that never reached an accumulator.
-    fn lose(&mut self, topic: &Arc<str>, lost: Vec<(Waiting, Error)>, now: i64) {
+    fn report_failed(&mut self, topic: &Arc<str>, lost: Vec<(PendingRecord, Error)>, now: i64) {
         for (w, error) in lost {
             let report = DeliveryReport {
                 topic: topic.clone(),
@@ -89,7 +89,7 @@ impl Driver {
     }
 
     /// Asks about topics when it is time; gives when that is next.
-    pub(super) fn mind_topics(&mut self, now: i64) -> Option<i64> {
+    pub(super) fn poll_metadata(&mut self, now: i64) -> Option<i64> {
         let mut next: Option<i64> = None;
         let mut later = |at: i64| next = Some(next.map_or(at, |n| n.min(at)));
         // Records that wait for a topic too long.
@@ -98,14 +98,14 @@ impl Driver {
             for name in self.unknown.clone() {
                 let Some(t) = self.topics.get(&name) else { continue };
                 let mut late = Vec::new();
-                if let State::Unknown { waiting, .. } = &mut *t.topic.state.write() {
+                if let TopicState::Unknown { waiting, .. } = &mut *t.topic.state.write() {
                     let n = waiting.iter().take_while(|w| w.since_us + timeout <= now).count();
                     late.extend(waiting.drain(..n).map(|w| (w, Error::code(Code::MSG_TIMED_OUT))));
                     if let Some(w) = waiting.first() {
                         later(w.since_us + timeout);
                     }
                 }
-                self.lose(&name, late, now);
+                self.report_failed(&name, late, now);
             }
         }
         if let Some(every) = self.core.cluster.cfg.metadata_refresh
@@ -119,62 +119,62 @@ impl Driver {
             }
             later(self.refresh_at_us.unwrap_or(now + every));
         }
-        if !self.stale.is_empty() && !self.asking {
-            if now >= self.ask_not_before_us {
+        if !self.stale.is_empty() && !self.metadata_in_flight {
+            if now >= self.metadata_not_before_us {
                 let names: Vec<Arc<str>> =
                     self.stale.iter().take(METADATA_TOPICS_MAX).cloned().collect();
                 for n in &names {
                     self.stale.remove(n);
                 }
-                self.asking = true;
+                self.metadata_in_flight = true;
                 let cluster = self.core.cluster.clone();
                 self.tasks.spawn(async move {
                     let list: Vec<&str> = names.iter().map(|n| &**n).collect();
                     let r = cluster
                         .metadata_once(
                             Some(&list),
-                            cluster.cfg.questions_create,
+                            cluster.cfg.auto_create_topics,
                             cluster.cfg.request_timeout,
                         )
                         .await
                         .map(drop);
-                    Done::Metadata(names, r)
+                    Completion::Metadata(names, r)
                 });
             } else {
-                later(self.ask_not_before_us);
+                later(self.metadata_not_before_us);
             }
         }
         next
     }
 
-    pub(super) fn on_metadata(&mut self, now: i64, asked: &[Arc<str>], outcome: Result<()>) {
-        self.asking = false;
+    pub(super) fn on_metadata(&mut self, now: i64, requested: &[Arc<str>], outcome: Result<()>) {
+        self.metadata_in_flight = false;
         let fast = self.core.cluster.cfg.metadata_fast.as_micros() as i64;
-        self.ask_not_before_us = now
+        self.metadata_not_before_us = now
             + if self.core.cluster.cfg.bootstrap.is_empty() { WITHOUT_ADDRESS_US } else { fast };
         if let Err(e) = outcome {
-            self.ask_failures += 1;
-            if self.ask_failures == 1 {
+            self.metadata_failures += 1;
+            if self.metadata_failures == 1 {
                 tracing::warn!(error = %e, "cannot reach the cluster; trying on");
             }
-            self.stale.extend(asked.iter().cloned());
+            self.stale.extend(requested.iter().cloned());
             return;
         }
-        self.ask_failures = 0;
-        for name in asked {
-            self.learn(name, now);
+        self.metadata_failures = 0;
+        for name in requested {
+            self.apply_metadata(name, now);
         }
     }
 
     /// Takes what the cache knows of a topic into the sender and the topic itself.
-    pub(super) fn learn(&mut self, name: &Arc<str>, now: i64) {
+    pub(super) fn apply_metadata(&mut self, name: &Arc<str>, now: i64) {
         let Some(info) = self.core.cluster.topic(name) else { return };
         let Some(tracked) = self.topics.get_mut(name) else { return };
         if info.partitions.is_empty() {
             self.without_partitions(name, info.error, now);
             return;
         }
-        (tracked.gone_since_us, tracked.given_up) = (None, false);
+        (tracked.gone_since_us, tracked.known_missing) = (None, false);
         // Made anew: its partitions know nothing of this producer.
         if !info.id.is_zero() && std::mem::replace(&mut tracked.id, info.id) != info.id {
             tracked.accumulators.iter().for_each(|acc| self.sender.on_new_log(acc.index));
@@ -187,7 +187,7 @@ impl Driver {
                     topic: name.clone(),
                     partition: p as i32,
                     index: self.sender.len(),
-                    queue: Mutex::new(Queue::default()),
+                    queue: Mutex::new(BatchQueue::default()),
                     has_leader: AtomicBool::new(false),
                 });
                 self.sender.add(acc.clone());
@@ -199,12 +199,12 @@ impl Driver {
         if tracked.partitions != before || self.unknown.contains(name) {
             let parts = tracked.accumulators[..tracked.partitions].to_vec();
             let (begun, lost) =
-                tracked.topic.learn(parts, &self.core.placing(), self.core.cluster.clock.wall_ms());
+                tracked.topic.set_partitions(parts, &self.core.partitioning(), self.core.cluster.clock.wall_ms());
             for i in begun {
                 self.sender.on_wake(now, i);
             }
             self.unknown.remove(name);
-            self.lose(name, lost, now);
+            self.report_failed(name, lost, now);
         }
         if leaderless {
             self.stale.insert(name.clone());
@@ -214,12 +214,12 @@ impl Driver {
     /// A topic that is not there: perhaps it is being made; after a while its records fail.
     fn without_partitions(&mut self, name: &Arc<str>, code: Code, now: i64) {
         let Some(tracked) = self.topics.get_mut(name) else { return };
-        let propagation_us = patience(self.core.cfg.propagation_max_ms * 1000, tracked.given_up);
+        let propagation_us = propagation_timeout_us(self.core.cfg.propagation_max_ms * 1000, tracked.known_missing);
         let given_up_since = |since: i64| {
-            let passing = code.is_ok() || code.retriable();
-            if passing && now - since < propagation_us {
+            let transient = code.is_ok() || code.retriable();
+            if transient && now - since < propagation_us {
                 None
-            } else if code == Code::UNKNOWN_TOPIC_OR_PART || passing {
+            } else if code == Code::UNKNOWN_TOPIC_OR_PART || transient {
                 // The broker's own word: programs compare with it.
                 Some(Error::new(
                     Code::UNKNOWN_TOPIC_OR_PART,
@@ -231,19 +231,19 @@ impl Driver {
         };
         let (mut lost, mut given_up) = (Vec::new(), false);
         let known = match &mut *tracked.topic.state.write() {
-            State::Unknown { waiting, since_us, dormant } => {
+            TopicState::Unknown { waiting, since_us, dormant } => {
                 if let Some(e) = given_up_since(*since_us.get_or_insert(now)) {
                     (*since_us, *dormant) = (None, true);
-                    (given_up, tracked.given_up) = (true, true);
+                    (given_up, tracked.known_missing) = (true, true);
                     lost.extend(waiting.drain(..).map(|w| (w, e.clone())));
                 }
                 false
             }
-            State::Known(_) => true,
+            TopicState::Known(_) => true,
         };
         if known && let Some(e) = given_up_since(*tracked.gone_since_us.get_or_insert(now)) {
             tracked.gone_since_us = None;
-            (given_up, tracked.given_up) = (true, true);
+            (given_up, tracked.known_missing) = (true, true);
             tracked.topic.forget();
             let mut out = Vec::new();
             for acc in &tracked.accumulators {
@@ -251,7 +251,7 @@ impl Driver {
             }
             self.perform(now, out);
         }
-        self.lose(name, lost, now);
+        self.report_failed(name, lost, now);
         if given_up {
             // The next record for it asks again: under the lock above its sender sees that nobody
             // does.
@@ -264,15 +264,15 @@ impl Driver {
 
 /// How long a topic that is not there is taken for one that is being made. One that was given up
 /// is missing until it shows itself: who goes on sending to it hears that soon, each time.
-fn patience(propagation_us: i64, given_up: bool) -> i64 {
+fn propagation_timeout_us(propagation_us: i64, given_up: bool) -> i64 {
     const AGAIN_US: i64 = 1_000_000;
     if given_up { propagation_us.min(AGAIN_US) } else { propagation_us }
 }
 
-fn take_waiting(topic: &Topic) -> Vec<Waiting> {
+fn take_waiting(topic: &Topic) -> Vec<PendingRecord> {
     match &mut *topic.state.write() {
-        State::Unknown { waiting, .. } => std::mem::take(waiting),
-        State::Known(_) => Vec::new(),
+        TopicState::Unknown { waiting, .. } => std::mem::take(waiting),
+        TopicState::Known(_) => Vec::new(),
     }
 }
 
@@ -283,7 +283,7 @@ mod tests {
     #[test]
     fn a_topic_that_was_given_up_is_not_waited_for_as_long_again() {
         let all = [(30_000_000, false), (30_000_000, true), (5, true), (0, true)]
-            .map(|(us, given_up)| patience(us, given_up));
+            .map(|(us, given_up)| propagation_timeout_us(us, given_up));
         assert_eq!(all, [30_000_000, 1_000_000, 5, 0]);
     }
 }

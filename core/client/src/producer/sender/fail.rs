@@ -12,7 +12,7 @@ impl Sender {
         }
         let timeout = self.cfg.message_timeout_ms * 1000;
         for &i in &self.active {
-            let p = &mut self.parts[i];
+            let p = &mut self.partitions[i];
             loop {
                 // Batches are in the order of their beginning, so the front is the oldest.
                 let (oldest, sent) = match p.retry.front() {
@@ -43,14 +43,14 @@ impl Sender {
                     Err((Error::code(Code::MSG_TIMED_OUT), persisted)),
                 ));
                 p.release_reports(out);
-                p.tell();
+                p.publish_progress();
             }
         }
     }
 
     /// Fails everything that is not in flight.
     pub fn fail_queued(&mut self, now_us: i64, error: &Error, out: &mut Vec<Effect>) {
-        for index in 0..self.parts.len() {
+        for index in 0..self.partitions.len() {
             self.fail_partition(now_us, index, error, out);
         }
     }
@@ -63,18 +63,18 @@ impl Sender {
         out: &mut Vec<Effect>,
     ) {
         self.quiet = None;
-        let p = &mut self.parts[index];
+        let p = &mut self.partitions[index];
         while let Some(batch) = p.retry.pop_front().or_else(|| p.acc.queue.lock().take()) {
             let persisted = batch.persisted();
             out.push(report(&p.acc, batch, now_us, Err((error.clone(), persisted))));
             p.release_reports(out);
         }
-        p.tell();
+        p.publish_progress();
     }
     /// Reports what is in flight as failed; the answers will find nobody.
     pub fn fail_in_flight(&mut self, now_us: i64, error: &Error, out: &mut Vec<Effect>) {
         self.quiet = None;
-        for p in &mut self.parts {
+        for p in &mut self.partitions {
             for at in 0..p.in_flight.len() {
                 if let Some(batch) = p.in_flight[at].batch.take() {
                     // Its number may or may not be taken: those after it begin anew.
@@ -90,7 +90,7 @@ impl Sender {
             }
             // Those whose answer already came will get no other.
             p.in_flight.retain(|f| !f.retry);
-            p.tell();
+            p.publish_progress();
         }
     }
 }

@@ -4,7 +4,7 @@
 use super::*;
 use crate::config::Config;
 use crate::producer::ProducerRecord;
-use crate::producer::accumulator::{BatchLimits, Queue};
+use crate::producer::accumulator::{BatchLimits, BatchQueue};
 use parking_lot::Mutex;
 use std::sync::atomic::AtomicBool;
 use wellhead_base::env::Rng;
@@ -52,7 +52,7 @@ impl Rig {
                 topic: "t".into(),
                 partition: i as i32,
                 index: i,
-                queue: Mutex::new(Queue::default()),
+                queue: Mutex::new(BatchQueue::default()),
                 has_leader: AtomicBool::new(false),
             };
             sender.add(Arc::new(acc));
@@ -61,10 +61,10 @@ impl Rig {
         sender.on_up(1);
         sender.on_up(2);
         if sender.idempotent {
-            sender.on_ids(100, 0);
+            sender.on_producer_id(100, 0);
             // The brokers have had records of this producer; `a_first_batch_goes_alone` is about
             // the time before.
-            for p in &mut sender.parts {
+            for p in &mut sender.partitions {
                 (p.ids, p.known) = (sender.ids, true);
             }
         }
@@ -131,15 +131,15 @@ impl Rig {
     fn answer(&mut self, code: Code) -> Vec<Sent> {
         let (request, node, sent) = self.out.pop_front().expect("a request is under way");
         let a = |s: &Sent| {
-            (s.partition, Answer { code, message: None, base_offset: 7, log_append_time_ms: -1 })
+            (s.partition, PartitionResponse { code, message: None, base_offset: 7, log_append_time_ms: -1 })
         };
-        let effects = self.sender.on_answers(self.now, node, request, sent.iter().map(a).collect());
+        let effects = self.sender.on_responses(self.now, node, request, sent.iter().map(a).collect());
         self.take(effects);
         sent
     }
     fn break_oldest(&mut self) -> Vec<Sent> {
         let (request, node, sent) = self.out.pop_front().expect("a request is under way");
-        let effects = self.sender.on_broken(self.now, node, request, &Error::code(Code::TRANSPORT));
+        let effects = self.sender.on_request_failed(self.now, node, request, &Error::code(Code::TRANSPORT));
         self.take(effects);
         sent
     }
@@ -186,7 +186,7 @@ fn what_an_earlier_leader_refuses_goes_to_the_new_one_at_once() {
     r.append(0, 5);
     r.poll();
     r.answer(Code::NOT_LEADER_FOR_PARTITION);
-    let (leader, epoch) = (r.sender.parts[0].leader, r.sender.parts[0].leader_epoch);
+    let (leader, epoch) = (r.sender.partitions[0].leader, r.sender.partitions[0].leader_epoch);
     r.sender.on_leader(0, leader, epoch + 1);
     for _ in 0..4 {
         r.answer(Code::NOT_LEADER_FOR_PARTITION);
@@ -201,7 +201,7 @@ fn what_an_earlier_leader_refuses_goes_to_the_new_one_at_once() {
     for _ in 0..5 {
         r.answer(Code::NOT_LEADER_FOR_PARTITION);
     }
-    assert_eq!(r.sender.parts[0].failures, 1);
+    assert_eq!(r.sender.partitions[0].failures, 1);
     r.poll();
     assert_eq!(r.sequences(), [0; 0]);
 }
@@ -212,7 +212,7 @@ fn what_an_earlier_leader_refuses_goes_to_the_new_one_at_once() {
 #[test]
 fn a_first_batch_goes_alone() {
     let mut r = Rig::new(&[], 1);
-    r.sender.parts[0].ids = None;
+    r.sender.partitions[0].ids = None;
     r.append(0, 4);
     r.poll();
     assert_eq!(r.sequences(), [0]);
@@ -227,7 +227,7 @@ fn a_first_batch_goes_alone() {
     for _ in 0..3 {
         r.answer(Code::OUT_OF_ORDER_SEQUENCE_NUMBER);
     }
-    r.sender.on_ids(200, 0);
+    r.sender.on_producer_id(200, 0);
     r.poll();
     assert_eq!(r.sequences(), [0]);
     r.answer(Code::NO_ERROR);
@@ -274,7 +274,7 @@ fn a_lost_place_at_the_head_begins_anew_under_a_new_id_for_this_partition_alone(
     r.answer(Code::OUT_OF_ORDER_SEQUENCE_NUMBER);
     r.poll();
     assert!(r.out.is_empty() && r.others.contains(&"WantIds".to_owned()), "{:?}", r.others);
-    r.sender.on_ids(200, 0);
+    r.sender.on_producer_id(200, 0);
     r.append(1, 1);
     r.poll();
     let sent: Vec<(usize, i64, i32)> = r
@@ -334,7 +334,7 @@ fn a_refused_batch_fails_alone_and_its_successors_are_delivered() {
     r.answer(Code::MSG_SIZE_TOO_LARGE);
     r.answer(Code::OUT_OF_ORDER_SEQUENCE_NUMBER);
     r.answer(Code::OUT_OF_ORDER_SEQUENCE_NUMBER);
-    r.sender.on_ids(300, 0);
+    r.sender.on_producer_id(300, 0);
     r.now += 10_000;
     r.poll();
     assert_eq!(r.sequences(), [0]);
@@ -393,7 +393,7 @@ fn purged_in_flight_is_reported_once_and_its_answer_finds_nobody() {
     }
     assert_eq!(r.reports.len(), 6);
     r.append(0, 1);
-    r.sender.on_ids(200, 0);
+    r.sender.on_producer_id(200, 0);
     r.poll();
     assert_eq!(r.sequences(), [0]);
 }
@@ -423,7 +423,7 @@ fn random_faults_never_reorder_or_duplicate() {
             if r.others.iter().any(|o| o == "WantIds") {
                 r.others.clear();
                 ids += 1;
-                r.sender.on_ids(ids, 0);
+                r.sender.on_producer_id(ids, 0);
             }
             r.now += 3_000;
             r.poll();
@@ -619,9 +619,9 @@ fn parts_of_a_batch_without_an_answer_may_be_in_the_log_when_they_time_out() {
     r.answer(Code::MSG_SIZE_TOO_LARGE);
     r.now += 1_000_000;
     r.poll();
-    let told: Vec<_> =
+    let reported: Vec<_> =
         r.reports.iter().map(|x| (x.error.as_ref().unwrap().code, x.persisted)).collect();
-    assert_eq!(told, [(Code::MSG_TIMED_OUT, Persisted::Possibly); 2]);
+    assert_eq!(reported, [(Code::MSG_TIMED_OUT, Persisted::Possibly); 2]);
 }
 
 /// The queue's bound gets back what its records were counted with.
@@ -634,7 +634,7 @@ fn parts_give_back_what_the_whole_was_counted_with() {
         codec: wellhead_record::Codec::None,
         level: 0,
     };
-    let mut q = Queue::default();
+    let mut q = BatchQueue::default();
     for n in 0..7 {
         let value = vec![b'x'; 10 * n];
         q.append(&limits, &ProducerRecord::to("t").value(&value), 100 + n, 1, || 0).unwrap();
@@ -647,7 +647,7 @@ fn parts_give_back_what_the_whole_was_counted_with() {
         parts.iter().map(|p| p.queued_bytes).sum::<usize>(),
         (0..7).map(|n| 100 + n).sum::<usize>()
     );
-    assert_eq!(parts.iter().map(Batch::records).collect::<Vec<_>>(), [3, 1, 1, 1, 1]);
+    assert_eq!(parts.iter().map(ProducerBatch::records).collect::<Vec<_>>(), [3, 1, 1, 1, 1]);
     let numbers: Vec<i32> = parts.iter().map(|p| p.sequence.unwrap().base).collect();
     assert_eq!(numbers, [i32::MAX - 1, 1, 2, 3, 4], "numbers begin again behind the largest");
 }
@@ -701,35 +701,35 @@ fn what_no_request_can_carry_is_told_once_the_broker_said_how_much_it_reads() {
     large(&mut r, 60_000);
     large(&mut r, 60_000);
     large(&mut r, 200_000);
-    let (mut asked, mut delivered) = (0, Vec::new());
+    let (mut requested, mut delivered) = (0, Vec::new());
     for _ in 0..20 {
         r.now += 10_000;
         let (mut effects, _) = r.sender.poll(r.now, false);
         let sent = sizes(&effects);
         for (request, bytes) in sent {
             let ends = if bytes > 100_000 {
-                r.sender.on_broken(r.now, 1, request, &Error::code(Code::TRANSPORT))
+                r.sender.on_request_failed(r.now, 1, request, &Error::code(Code::TRANSPORT))
             } else {
-                let ok = Answer {
+                let ok = PartitionResponse {
                     code: Code::NO_ERROR,
                     message: None,
                     base_offset: 0,
                     log_append_time_ms: -1,
                 };
                 delivered.push(bytes);
-                r.sender.on_answers(r.now, 1, request, HashMap::from([(0, ok)]))
+                r.sender.on_responses(r.now, 1, request, HashMap::from([(0, ok)]))
             };
             effects.extend(ends);
         }
-        if effects.iter().any(|e| matches!(e, Effect::WantRequestMax(1))) {
-            asked += 1;
+        if effects.iter().any(|e| matches!(e, Effect::DescribeRequestMax(1))) {
+            requested += 1;
             r.sender.on_request_max(1, Some(100_000));
         }
         effects.retain(|e| !matches!(e, Effect::Send { .. }));
         r.take(effects);
     }
     assert_eq!(
-        (asked, delivered.len()),
+        (requested, delivered.len()),
         (1, 2),
         "the two that are too large together go one by one"
     );
@@ -765,7 +765,7 @@ fn the_accumulator_is_told_what_is_under_way() {
     let mut r = Rig::new(&[], 1);
     let beyond = |r: &Rig| {
         let queue = r.sender.accumulator(0).queue.lock();
-        (queue.waiting().0, queue.beyond.records, queue.beyond.next_sequence)
+        (queue.waiting().0, queue.sender_progress.records, queue.sender_progress.next_sequence)
     };
     r.append(0, 7);
     assert_eq!(beyond(&r), (7, 0, 0));
@@ -807,17 +807,17 @@ fn a_silent_leader_is_left_when_another_one_is_named_and_order_is_kept() {
     assert_eq!(again, [0, 1, 2, 3, 4, 5, 6]);
     // It was only stopped, and says what it would have said.
     for (request, node, sent) in lost {
-        let answer = Answer {
+        let response = PartitionResponse {
             code: Code::NOT_LEADER_FOR_PARTITION,
             message: None,
             base_offset: -1,
             log_append_time_ms: -1,
         };
-        let effects = r.sender.on_answers(
+        let effects = r.sender.on_responses(
             r.now,
             node,
             request,
-            sent.iter().map(|s| (s.partition, answer.clone())).collect(),
+            sent.iter().map(|s| (s.partition, response.clone())).collect(),
         );
         r.take(effects);
     }

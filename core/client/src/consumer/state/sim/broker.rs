@@ -44,7 +44,7 @@ impl Broker {
                 id: TopicId([n; 16]),
                 error: Code::NO_ERROR,
                 partitions,
-                told_ms: 0,
+                updated_ms: 0,
             };
             cache.topics.insert(name.into(), Arc::new(topic));
         }

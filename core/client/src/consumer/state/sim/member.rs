@@ -3,9 +3,9 @@
 
 use super::{Broker, Dice, Fault};
 use crate::config::{Config, ConsumerConfig};
-use crate::consumer::cursor::{Place, Start};
-use crate::consumer::records::{Aborted, Fetched, Open};
-use crate::consumer::state::{Answer, State, Step};
+use crate::consumer::cursor::{FetchPosition, OffsetLookup};
+use crate::consumer::records::{AbortedTransactions, FetchedBatches, TransactionState};
+use crate::consumer::state::{PartitionResponse, ConsumerState, RevocationStep};
 use crate::consumer::{Event, Loan};
 use crate::types::{TopicPartition, TopicPartitionOffset};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -78,7 +78,7 @@ struct Commit {
 
 pub struct Member {
     pub(super) id: usize,
-    pub(super) s: State,
+    pub(super) s: ConsumerState,
     pub(super) cfg: ConsumerConfig,
     phase: Phase,
     pub(super) generation: i32,
@@ -123,10 +123,10 @@ impl fmt::Debug for Member {
             write!(
                 f,
                 "\n    {tp} {:?} next {} stored {:?} flows {}",
-                c.place,
+                c.fetch_position,
                 c.next,
                 c.stored,
-                c.flows()
+                c.is_fetchable()
             )
         })
     }
@@ -144,7 +144,7 @@ impl Member {
         ]);
         let on_revoke = dice.pick(&[OnRevoke::Silent, OnRevoke::Default, OnRevoke::GivesBack]);
         let cfg = config(commits);
-        let mut s = State::new(&cfg, broker.now_ms);
+        let mut s = ConsumerState::new(&cfg, broker.now_ms);
         s.fault = fault;
         s.eager = !broker.cooperative;
         s.rebalance_events = on_revoke != OnRevoke::Silent;
@@ -183,7 +183,7 @@ impl Member {
         if !self.outbox.is_empty() && dice.one_in(3) {
             self.deliver(broker)?;
         }
-        if self.s.commits && self.outbox.is_empty() && dice.one_in(8) {
+        if self.s.auto_commit && self.outbox.is_empty() && dice.one_in(8) {
             let stored = self.s.uncommitted();
             self.send(stored, false);
         }
@@ -226,16 +226,16 @@ impl Member {
         for (tp, version, start) in self.s.lookups(broker.now_ms) {
             let committed = broker.committed.get(&tp).copied();
             match (start, committed) {
-                (Start::Committed, Some(o)) => {
-                    self.s.found(&tp, version, Place::At(o), Some((o, -1)));
+                (OffsetLookup::Committed, Some(o)) => {
+                    self.s.lookup_succeeded(&tp, version, FetchPosition::At(o), Some((o, -1)));
                 }
-                (Start::Committed, None) => {
-                    self.s.found(&tp, version, Place::Find(Start::Earliest), None);
+                (OffsetLookup::Committed, None) => {
+                    self.s.lookup_succeeded(&tp, version, FetchPosition::Lookup(OffsetLookup::Earliest), None);
                 }
-                _ => self.s.found(&tp, version, Place::At(0), None),
+                _ => self.s.lookup_succeeded(&tp, version, FetchPosition::At(0), None),
             }
         }
-        for (tp, want) in self.s.wants(1, &broker.cache, &self.cfg, broker.now_ms) {
+        for (tp, want) in self.s.fetch_targets(1, &broker.cache, &self.cfg, broker.now_ms) {
             let end = broker.end(&tp);
             // A batch may begin before what was asked for.
             let first = (want.offset - dice.below(2) as i64).max(0);
@@ -250,26 +250,26 @@ impl Member {
             for _ in 0..n {
                 b.append(0, None, None, wellhead_record::NO_HEADERS).expect("a small record");
             }
-            let fetched = Fetched {
+            let fetched = FetchedBatches {
                 topic: tp.topic.clone(),
                 partition: tp.partition,
                 offset: want.offset,
                 records: b.finish().expect("a batch").into(),
-                aborted: Aborted::default(),
+                aborted: AbortedTransactions::default(),
                 check_crcs: false,
-                open: Open::default(),
+                transactions: TransactionState::default(),
             };
-            let answer = Answer {
+            let response = PartitionResponse {
                 code: Code::NO_ERROR,
                 high: end,
                 last_stable: end,
                 low: 0,
                 node: 1,
                 leader_epoch: want.leader_epoch,
-                nearer: -1,
+                preferred_read_replica: -1,
                 fetched,
             };
-            self.s.fetched(&tp, want.offset, answer, &self.cfg, broker.now_ms);
+            self.s.fetched(&tp, want.offset, response, &self.cfg, broker.now_ms);
         }
     }
 
@@ -305,9 +305,9 @@ impl Member {
                     return Ok(());
                 }
                 match self.s.next_step(now, &self.cfg) {
-                    Step::Wait => {}
-                    Step::Commit(offsets) => self.send(offsets, true),
-                    Step::Done => self.went(broker)?,
+                    RevocationStep::Wait => {}
+                    RevocationStep::Commit(offsets) => self.send(offsets, true),
+                    RevocationStep::Done => self.went(broker)?,
                 }
             }
             Phase::Join if overdue => {
@@ -341,7 +341,7 @@ impl Member {
                 }
             }
             Phase::Given { until_ms, again } => {
-                self.phase = match self.s.unanswered(until_ms, now, &self.cfg) {
+                self.phase = match self.s.awaits_application(until_ms, now, &self.cfg) {
                     true => Phase::Given { until_ms, again },
                     false if again => Phase::Out,
                     false => Phase::Stable,
@@ -402,7 +402,7 @@ impl Member {
         broker.note(|| {
             format!("{} is to give back {partitions:?}, lost {lost}, then {after:?}", self.id)
         });
-        self.s.begin_leaving(partitions, lost, broker.now_ms, &self.cfg);
+        self.s.begin_revocation(partitions, lost, broker.now_ms, &self.cfg);
         self.phase = Phase::Leaving(after);
     }
 

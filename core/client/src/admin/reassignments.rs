@@ -1,7 +1,7 @@
 //! Replicas that move between brokers, and brokers that go for good.
 
-use super::call::{Call, match_up, outcome};
-use super::{Admin, once};
+use super::call::{AdminCall, match_results, outcome};
+use super::{Admin, reject_duplicates};
 use crate::cluster::Target;
 use crate::types::TopicPartition;
 use std::sync::Arc;
@@ -38,7 +38,7 @@ impl Admin {
         moves: &[(TopicPartition, Option<Vec<i32>>)],
         timeout: Duration,
     ) -> Result<Vec<(TopicPartition, Result<()>)>> {
-        self.start_moves(moves, true, timeout)
+        self.start_reassignments(moves, true, timeout)
     }
 
     /// As [`Self::reassign`], but no partition's replication factor changes (KIP-860). Brokers
@@ -48,17 +48,17 @@ impl Admin {
         moves: &[(TopicPartition, Option<Vec<i32>>)],
         timeout: Duration,
     ) -> Result<Vec<(TopicPartition, Result<()>)>> {
-        self.start_moves(moves, false, timeout)
+        self.start_reassignments(moves, false, timeout)
     }
 
-    fn start_moves(
+    fn start_reassignments(
         &self,
         moves: &[(TopicPartition, Option<Vec<i32>>)],
         factor_may_change: bool,
         timeout: Duration,
     ) -> Result<Vec<(TopicPartition, Result<()>)>> {
         let partitions: Vec<TopicPartition> = moves.iter().map(|m| m.0.clone()).collect();
-        once("partition", &partitions)?;
+        reject_duplicates("partition", &partitions)?;
         let moves: Arc<[_]> = moves.into();
         self.run("moving replicas", timeout, |call| reassign(call, moves, factor_may_change))
     }
@@ -66,21 +66,21 @@ impl Admin {
     /// The partitions whose replicas move at the moment.
     pub fn moves(&self, timeout: Duration) -> Result<Vec<Moving>> {
         self.run("listing moves", timeout, |mut call| async move {
-            call.one(|call| async move {
-                call.know_brokers().await?;
-                let ask = |_| ListPartitionReassignmentsRequest {
-                    timeout_ms: call.left_ms(),
+            call.retry(|call| async move {
+                call.ensure_brokers().await?;
+                let request = |_| ListPartitionReassignmentsRequest {
+                    timeout_ms: call.remaining_ms(),
                     topics: None,
                 };
-                let answer = call.request(Target::Controller, ask).await?;
-                outcome(answer.error_code, answer.error_message)?;
+                let response = call.request(Target::Controller, request).await?;
+                outcome(response.error_code, response.error_message)?;
                 let partition = |topic: &str, p: OngoingPartitionReassignment| Moving {
                     partition: TopicPartition::new(topic, p.partition_index),
                     replicas: p.replicas,
                     adding: p.adding_replicas,
                     removing: p.removing_replicas,
                 };
-                Ok(answer
+                Ok(response
                     .topics
                     .into_iter()
                     .flat_map(|t| {
@@ -103,7 +103,7 @@ impl Admin {
     /// The same, and the nodes that keep the metadata without a vote.
     pub fn keepers(&self, timeout: Duration) -> Result<(Vec<i32>, Vec<i32>)> {
         self.run("asking who votes", timeout, |mut call| async move {
-            call.one(|call| async move {
+            call.retry(|call| async move {
                 let partition = describe_quorum(&call).await?;
                 let ids = |all: &[ReplicaState]| all.iter().map(|r| r.replica_id).collect();
                 Ok((ids(&partition.current_voters), ids(&partition.observers)))
@@ -115,28 +115,28 @@ impl Admin {
     /// Takes out a broker that was stopped for good and holds nothing any more.
     pub fn unregister_broker(&self, id: i32, timeout: Duration) -> Result<()> {
         self.run("taking out a broker", timeout, move |mut call| async move {
-            call.one(|call| async move {
-                call.know_brokers().await?;
-                let answer = call
+            call.retry(|call| async move {
+                call.ensure_brokers().await?;
+                let response = call
                     .request(Target::Controller, |_| UnregisterBrokerRequest { broker_id: id })
                     .await?;
-                outcome(answer.error_code, answer.error_message)
+                outcome(response.error_code, response.error_message)
             })
             .await
         })
     }
 }
 
-pub(super) async fn describe_quorum(call: &Call) -> Result<QuorumState> {
-    call.know_brokers().await?;
+pub(super) async fn describe_quorum(call: &AdminCall) -> Result<QuorumState> {
+    call.ensure_brokers().await?;
     let log = TopicData {
         topic_name: "__cluster_metadata".into(),
         partitions: vec![PartitionData { partition_index: 0 }],
     };
-    let answer =
+    let response =
         call.request(Target::Controller, |_| DescribeQuorumRequest { topics: vec![log] }).await?;
-    outcome(answer.error_code, answer.error_message)?;
-    let partition = answer.topics.into_iter().flat_map(|t| t.partitions).next();
+    outcome(response.error_code, response.error_message)?;
+    let partition = response.topics.into_iter().flat_map(|t| t.partitions).next();
     let partition = partition
         .ok_or_else(|| Error::new(Code::BAD_MSG, "the answer says nothing of the metadata log"))?;
     outcome(partition.error_code, partition.error_message.clone())?;
@@ -144,18 +144,18 @@ pub(super) async fn describe_quorum(call: &Call) -> Result<QuorumState> {
 }
 
 async fn reassign(
-    mut call: Call,
+    mut call: AdminCall,
     moves: Arc<[(TopicPartition, Option<Vec<i32>>)]>,
     factor_may_change: bool,
 ) -> Result<Vec<(TopicPartition, Result<()>)>> {
-    let asked = moves.clone();
+    let requested = moves.clone();
     let done = call
-        .each(moves.len(), |call, open| {
-            let moves = asked.clone();
+        .retry_items(moves.len(), |call, pending| {
+            let moves = requested.clone();
             async move {
-                call.know_brokers().await?;
+                call.ensure_brokers().await?;
                 let mut topics: Vec<ReassignableTopic> = Vec::new();
-                for (partition, replicas) in open.iter().map(|&i| &moves[i]) {
+                for (partition, replicas) in pending.iter().map(|&i| &moves[i]) {
                     let wanted = ReassignablePartition {
                         partition_index: partition.partition,
                         replicas: replicas.clone(),
@@ -168,14 +168,14 @@ async fn reassign(
                         }),
                     }
                 }
-                let ask = |version| AlterPartitionReassignmentsRequest {
-                    timeout_ms: call.left_ms(),
+                let request = |version| AlterPartitionReassignmentsRequest {
+                    timeout_ms: call.remaining_ms(),
                     topics,
                     allow_replication_factor_change: factor_may_change || version < 1,
                 };
-                let answer = call.request(Target::Controller, ask).await?;
-                outcome(answer.error_code, answer.error_message)?;
-                let rows = answer.responses.into_iter().flat_map(|t| {
+                let response = call.request(Target::Controller, request).await?;
+                outcome(response.error_code, response.error_message)?;
+                let rows = response.responses.into_iter().flat_map(|t| {
                     let name = t.name;
                     t.partitions.into_iter().map(move |p| {
                         (
@@ -184,7 +184,7 @@ async fn reassign(
                         )
                     })
                 });
-                Ok(match_up(&open, |i| moves[i].0.clone(), rows))
+                Ok(match_results(&pending, |i| moves[i].0.clone(), rows))
             }
         })
         .await?;

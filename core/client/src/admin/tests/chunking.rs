@@ -73,8 +73,8 @@ fn offsets_of_a_group_are_committed_and_fetched_in_several_requests() {
         };
         Some(OffsetFetchResponse { groups: vec![group], ..Default::default() })
     });
-    let asked: Vec<_> = offsets.iter().map(TopicPartitionOffset::tp).collect();
-    let rows = s.admin.list_group_offsets("g", Some(&asked), false, LONG).unwrap();
+    let requested: Vec<_> = offsets.iter().map(TopicPartitionOffset::tp).collect();
+    let rows = s.admin.list_group_offsets("g", Some(&requested), false, LONG).unwrap();
     assert!(s.asked().len() == 3 && rows.len() == MANY && rows.iter().all(|r| r.offset == 7));
 }
 
@@ -116,7 +116,7 @@ fn a_topic_of_many_partitions_is_made_in_steps() {
             _ => None,
         }
     });
-    let admin = Admin::over(cluster(&fleet.first), "tests");
+    let admin = Admin::with_cluster(cluster(&fleet.first), "tests");
     let large =
         NewTopic { name: "large".into(), partitions: 25_000, replication: 1, ..Default::default() };
     assert_eq!(

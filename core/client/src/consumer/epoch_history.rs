@@ -9,16 +9,16 @@ const EPOCHS_MAX: usize = 16;
 
 /// Leader epochs, each with the first offset that is known to be of it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Trail(Vec<(i32, i64)>);
+pub(crate) struct EpochHistory(Vec<(i32, i64)>);
 
-impl Trail {
+impl EpochHistory {
     /// Of a position that somebody noted with the epoch of the record before it; -1: not known.
-    pub fn noted(offset: i64, epoch: i32) -> Self {
+    pub fn from_position(offset: i64, epoch: i32) -> Self {
         if offset > 0 && epoch >= 0 { Self(vec![(epoch, offset - 1)]) } else { Self::default() }
     }
 
     /// Records from `from` on are of this epoch; -1 from brokers that do not say it.
-    pub fn passed(&mut self, epoch: i32, from: i64) {
+    pub fn record(&mut self, epoch: i32, from: i64) {
         if epoch < 0 || self.0.last().is_some_and(|(newest, _)| *newest >= epoch) {
             return;
         }
@@ -35,12 +35,12 @@ impl Trail {
 
     /// The first offset at which what was read is another record than the leader has, whose log
     /// leaves `epoch` at `end`.
-    pub fn parts(&self, epoch: i32, end: i64) -> i64 {
+    pub fn divergence_offset(&self, epoch: i32, end: i64) -> i64 {
         self.0.iter().find(|(read, _)| *read > epoch).map_or(end, |(_, from)| end.min(*from))
     }
 
     /// What follows is read anew from `offset` on.
-    pub fn back_to(&mut self, offset: i64) {
+    pub fn truncate(&mut self, offset: i64) {
         self.0.retain(|(_, from)| *from < offset);
     }
 }
@@ -51,9 +51,9 @@ mod tests {
 
     #[test]
     fn logs_part_where_the_first_epoch_begins_that_the_leader_has_not() {
-        let mut t = Trail::default();
+        let mut t = EpochHistory::default();
         for (epoch, from) in [(-1, 0), (1, 3), (1, 5), (2, 10), (4, 30)] {
-            t.passed(epoch, from);
+            t.record(epoch, from);
         }
         assert_eq!(
             [0, 3, 4, 10, 11, 30, 31, 99].map(|at| t.epoch_before(at)),
@@ -62,23 +62,23 @@ mod tests {
         // The leader's word: the last epoch that it has of those up to the one asked for, and its
         // end.
         assert_eq!(
-            [(4, 35), (3, 40), (2, 20), (1, 15), (1, 8), (0, 2)].map(|(e, end)| t.parts(e, end)),
+            [(4, 35), (3, 40), (2, 20), (1, 15), (1, 8), (0, 2)].map(|(e, end)| t.divergence_offset(e, end)),
             [35, 30, 20, 10, 8, 2]
         );
-        t.back_to(10);
-        assert_eq!((t.epoch_before(50), t.parts(0, 7)), (1, 3));
-        t.passed(3, 10);
+        t.truncate(10);
+        assert_eq!((t.epoch_before(50), t.divergence_offset(0, 7)), (1, 3));
+        t.record(3, 10);
         assert_eq!(t.epoch_before(11), 3);
     }
 
     #[test]
     fn a_noted_position_knows_the_record_before_it_and_old_epochs_are_forgotten() {
         assert_eq!(
-            [(5, 2), (5, -1), (0, 2)].map(|(at, e)| Trail::noted(at, e).epoch_before(5)),
+            [(5, 2), (5, -1), (0, 2)].map(|(at, e)| EpochHistory::from_position(at, e).epoch_before(5)),
             [2, -1, -1]
         );
-        let mut t = Trail::default();
-        (0..100).for_each(|epoch| t.passed(epoch, i64::from(epoch) * 10));
+        let mut t = EpochHistory::default();
+        (0..100).for_each(|epoch| t.record(epoch, i64::from(epoch) * 10));
         assert_eq!((t.0.len(), t.epoch_before(1_000), t.epoch_before(1)), (EPOCHS_MAX, 99, -1));
     }
 }

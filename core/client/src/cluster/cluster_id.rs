@@ -4,7 +4,7 @@
 //! The client follows the new id only if no known address answers with the old one, so a program
 //! may still recreate its broker.
 
-use super::{Cluster, Link};
+use super::{Cluster, BrokerConnection};
 use std::sync::Arc;
 use std::time::Duration;
 use wellhead_base::limits::CLUSTER_BROKERS_MAX;
@@ -17,10 +17,10 @@ impl Cluster {
     /// If `response` is from another cluster: the response of a broker of this client's cluster.
     pub(super) async fn replace_foreign_metadata(
         &self,
-        from: &Link,
+        from: &BrokerConnection,
         response: &MetadataResponse,
         request: impl Fn(i16) -> MetadataRequest + Sync,
-    ) -> Option<(Arc<Link>, MetadataResponse)> {
+    ) -> Option<(Arc<BrokerConnection>, MetadataResponse)> {
         let known =
             self.with_cache(|cache| cache.cluster_id.clone()).filter(|id| !id.is_empty())?;
         let foreign = response.cluster_id.as_ref().filter(|id| **id != known)?;
@@ -29,12 +29,12 @@ impl Cluster {
         others.extend(self.cfg.bootstrap.iter().cloned());
         others.retain(|address| *address != from.address);
         let (request, known) = (&request, &known);
-        let ask = |link: Arc<Link>| async move {
-            let version = link.versions.newest::<MetadataRequest>(i16::MAX).ok()?;
+        let ask = |connection: Arc<BrokerConnection>| async move {
+            let version = connection.versions.newest::<MetadataRequest>(i16::MAX).ok()?;
             let timeout = self.cfg.request_timeout;
-            let (_, r) = self.call_on(&link, version, timeout, &request(version)).await.ok()?;
+            let (_, r) = self.call_on(&connection, version, timeout, &request(version)).await.ok()?;
             let ours = r.cluster_id.as_ref() == Some(known);
-            (ours && r.brokers.len() <= CLUSTER_BROKERS_MAX).then_some((link, r))
+            (ours && r.brokers.len() <= CLUSTER_BROKERS_MAX).then_some((connection, r))
         };
         let search = tokio::time::timeout(CONFIRM_TIMEOUT, self.first_among(others, ask));
         let confirmed = search.await.ok().flatten();

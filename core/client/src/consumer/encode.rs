@@ -94,7 +94,7 @@ mod tests {
         let read = |bytes: Vec<u8>| {
             RecordSet::from_batches("t", 3, Bytes::from(bytes)).expect("whole batches")
         };
-        let told = |sets: &[RecordSet]| -> Vec<String> {
+        let response = |sets: &[RecordSet]| -> Vec<String> {
             let one = |s: &RecordSet| {
                 let (topic, partition, epoch) = (s.topic.clone(), s.partition, s.leader_epoch);
                 s.iter()
@@ -111,9 +111,9 @@ mod tests {
         let sets = read(log);
         let again: Vec<_> =
             sets.iter().flat_map(|s| read(s.to_batches().expect("packed"))).collect();
-        assert_eq!(told(&sets).len(), 9);
-        assert_eq!(told(&again), told(&sets));
+        assert_eq!(response(&sets).len(), 9);
+        assert_eq!(response(&again), response(&sets));
         let middle = sets[0].slice(1..2);
-        assert_eq!(told(&read(middle.to_batches().expect("packed"))), told(&[middle]));
+        assert_eq!(response(&read(middle.to_batches().expect("packed"))), response(&[middle]));
     }
 }

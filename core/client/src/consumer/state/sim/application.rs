@@ -4,8 +4,8 @@
 use super::member::{Commits, Member, OnRevoke, Outcome, Reads};
 use super::{Broker, Dice, partitions};
 use crate::consumer::Event;
-use crate::consumer::queue::Item;
-use crate::consumer::state::{Done, Look, Ready, event_of};
+use crate::consumer::queue::QueueItem;
+use crate::consumer::state::{Done, Readiness, Ready, event_of};
 use crate::types::{OFFSET_INVALID, TopicPartition, TopicPartitionOffset};
 
 impl Member {
@@ -27,7 +27,7 @@ impl Member {
                 }
                 2 => {
                     self.works(broker, dice)?;
-                    self.s.came_back();
+                    self.s.mark_processed();
                     return self.close(broker);
                 }
                 3 => self.stalls = dice.below(80),
@@ -38,7 +38,7 @@ impl Member {
             return self.answers(broker, e);
         }
         self.works(broker, dice)?;
-        self.s.came_back();
+        self.s.mark_processed();
         self.changes_its_mind(broker, dice, calm)?;
         self.reads(broker, dice)
     }
@@ -63,7 +63,7 @@ impl Member {
                 }
             }
             Commits::Sync if dice.one_in(2) => {
-                self.s.came_back();
+                self.s.mark_processed();
                 let stored = self.s.uncommitted();
                 for o in &stored {
                     self.owes(&o.tp(), o.offset);
@@ -127,7 +127,7 @@ impl Member {
                 self.topics = dice.pick(&[&["t", "u"][..], &["t"], &["u"], &[]]).to_vec();
                 self.s.subscribe(&self.topics).expect("names");
             }
-            7 if !self.owns.is_empty() && !self.s.rebalance_pending && !self.s.commits => {
+            7 if !self.owns.is_empty() && !self.s.rebalance_pending && !self.s.auto_commit => {
                 // It returns to its last commit.
                 if self.sends() || !self.owns.iter().all(|tp| self.topics.contains(&&*tp.topic)) {
                     return Ok(());
@@ -135,18 +135,18 @@ impl Member {
                 let all: Vec<_> =
                     self.s.assignment().iter().map(|tp| tp.at(OFFSET_INVALID)).collect();
                 self.s.assign(&all);
-                let left = self.s.answered();
+                let left = self.s.acknowledge_rebalance();
                 self.send(left, false);
                 for tp in &self.owns {
                     self.next.insert(tp.clone(), broker.committed.get(tp).copied().unwrap_or(0));
                 }
                 self.due.clear();
             }
-            8 if self.s.commits && !self.s.rebalance_pending => {
+            8 if self.s.auto_commit && !self.s.rebalance_pending => {
                 // It begins anew.
                 let all = self.s.assignment();
-                self.s.give_back(&all);
-                let left = self.s.answered();
+                self.s.unassign(&all);
+                let left = self.s.acknowledge_rebalance();
                 self.send(left, false);
                 self.owns.clear();
                 self.next.clear();
@@ -158,8 +158,8 @@ impl Member {
     }
 
     fn reads(&mut self, broker: &mut Broker, dice: &mut Dice) -> Outcome {
-        if let Some(loan) = &self.loan {
-            let (records, at) = (loan.records().clone(), loan.take(1));
+        if let Some(batch) = &self.loan {
+            let (records, at) = (batch.records().clone(), batch.take(1));
             if let Some(r) = records.get(at.start).filter(|_| !at.is_empty()) {
                 return self.gets(
                     broker,
@@ -170,8 +170,8 @@ impl Member {
             }
             self.loan = None;
         }
-        self.s.came_back();
-        self.s.given_up = false;
+        self.s.mark_processed();
+        self.s.poll_timed_out = false;
         self.s.last_poll_ms = broker.now_ms;
         let n = 1 + dice.below(5);
         if matches!(self.reads, Reads::Consume | Reads::Batches) {
@@ -194,9 +194,9 @@ impl Member {
         }
         match self.reads {
             Reads::Loan => {
-                if let Some(Item::Load(mut l)) = self.s.pop() {
+                if let Some(QueueItem::CompletedFetch(mut l)) = self.s.pop() {
                     l.read();
-                    self.loan = self.s.lend(l, &self.cfg);
+                    self.loan = self.s.lease(l, &self.cfg);
                 }
                 Ok(())
             }
@@ -205,9 +205,9 @@ impl Member {
     }
     fn ready(&mut self, n: usize) -> Ready {
         loop {
-            match self.s.look(n, &self.cfg) {
-                Look::Told(r) => return r,
-                Look::Open(at, mut load) => {
+            match self.s.readiness(n, &self.cfg) {
+                Readiness::Known(r) => return r,
+                Readiness::NeedsDecoding(at, mut load) => {
                     load.read();
                     self.s.put_in(at, load);
                 }
@@ -219,10 +219,10 @@ impl Member {
         while given < max {
             match self.s.pop() {
                 None => break,
-                Some(Item::Load(mut load)) => {
+                Some(QueueItem::CompletedFetch(mut load)) => {
                     load.read();
                     given +=
-                        self.s.give(load, max - given, done, &self.cfg, || broker.now_ms, &mut out);
+                        self.s.deliver(load, max - given, done, &self.cfg, || broker.now_ms, &mut out);
                 }
                 Some(other) => return Err(format!("{:?} is news", event_of(other))),
             }
@@ -291,13 +291,13 @@ impl Member {
                     let partitions: Vec<_> =
                         partitions.iter().map(TopicPartitionOffset::tp).collect();
                     self.s.check_assigned(&partitions).map_err(|e| e.to_string())?;
-                    self.s.give_back(&partitions);
+                    self.s.unassign(&partitions);
                 }
             }
             Event::Committed { .. } => return Ok(()),
             other => return Err(format!("{other:?} is news")),
         }
-        let left = self.s.answered();
+        let left = self.s.acknowledge_rebalance();
         self.send(left, false);
         Ok(())
     }
@@ -306,7 +306,7 @@ impl Member {
     fn close(&mut self, broker: &mut Broker) -> Outcome {
         broker.note(|| format!("{} closes", self.id));
         (self.s.closed, self.gone) = (true, true);
-        self.s.ends_in_order();
+        self.s.on_graceful_end();
         if self.reads == Reads::Consume {
             for (tp, first, end) in self.hand.iter().chain(&self.void) {
                 broker.is_done(tp, *first, *end);
@@ -315,10 +315,10 @@ impl Member {
         if broker.hears(self.id).is_none() {
             return Ok(());
         }
-        while self.s.awaits(self.s.begun()) {
+        while self.s.has_pending_commits(self.s.begun()) {
             self.deliver(broker)?;
         }
-        if self.s.commits {
+        if self.s.auto_commit {
             let last = self.s.uncommitted();
             if !last.is_empty() && !broker.commit(self.id, self.generation, &last)? {
                 self.due.clear(); // The group is rebalancing.

@@ -10,40 +10,40 @@ use crate::types::{TopicPartition, TopicPartitionOffset};
 use std::collections::{HashMap, VecDeque};
 use wellhead_base::{Error, Result};
 
-pub(super) type Outcome = Result<Vec<TopicPartitionOffset>>;
+pub(super) type CommitResult = Result<Vec<TopicPartitionOffset>>;
 
-pub(super) struct Asked {
+pub(super) struct PendingCommit {
     pub offsets: Vec<TopicPartitionOffset>,
     pub deadline: tokio::time::Instant,
     /// None: the outcome is an event.
-    pub reply: Option<tokio::sync::oneshot::Sender<Outcome>>,
+    pub reply: Option<tokio::sync::oneshot::Sender<CommitResult>>,
     /// What the state said when it was begun.
     pub ticket: u64,
 }
 
 #[derive(Default)]
-pub(super) struct Queue(VecDeque<Asked>);
+pub(super) struct CommitQueue(VecDeque<PendingCommit>);
 
-impl Queue {
-    pub fn push(&mut self, asked: Asked) {
-        self.0.push_back(asked);
+impl CommitQueue {
+    pub fn push(&mut self, pending: PendingCommit) {
+        self.0.push_back(pending);
     }
     /// Those whose turn it is.
-    pub fn next(&mut self) -> Vec<Asked> {
+    pub fn next(&mut self) -> Vec<PendingCommit> {
         let Some(first) = self.0.pop_front() else { return Vec::new() };
         let ticket = first.ticket;
-        let joins = |a: &&Asked| a.reply.is_none() && a.ticket == ticket;
+        let joins = |a: &&PendingCommit| a.reply.is_none() && a.ticket == ticket;
         let more = if first.reply.is_none() { self.0.iter().take_while(joins).count() } else { 0 };
         std::iter::once(first).chain(self.0.drain(..more)).collect()
     }
 }
 
 /// What one request says for all of them.
-pub(super) fn together(asked: &[Asked]) -> Vec<TopicPartitionOffset> {
-    let mut places: HashMap<TopicPartition, usize> = HashMap::new();
+pub(super) fn coalesce(pending: &[PendingCommit]) -> Vec<TopicPartitionOffset> {
+    let mut indexes: HashMap<TopicPartition, usize> = HashMap::new();
     let mut out: Vec<TopicPartitionOffset> = Vec::new();
-    for o in asked.iter().flat_map(|a| &a.offsets) {
-        match places.entry(o.tp()) {
+    for o in pending.iter().flat_map(|a| &a.offsets) {
+        match indexes.entry(o.tp()) {
             std::collections::hash_map::Entry::Occupied(at) => out[*at.get()] = o.clone(),
             std::collections::hash_map::Entry::Vacant(at) => {
                 at.insert(out.len());
@@ -55,17 +55,17 @@ pub(super) fn together(asked: &[Asked]) -> Vec<TopicPartitionOffset> {
 }
 
 /// The refusals in the outcome of what went out together.
-pub(super) fn refusals(outcome: &Outcome) -> HashMap<TopicPartition, Error> {
+pub(super) fn partition_errors(outcome: &CommitResult) -> HashMap<TopicPartition, Error> {
     let rows = outcome.iter().flatten();
     rows.filter_map(|r| Some((r.tp(), r.error.clone()?))).collect()
 }
 
 /// The share that one of them has in the outcome.
-pub(super) fn share(
-    outcome: &Outcome,
+pub(super) fn result_for(
+    outcome: &CommitResult,
     refused: &HashMap<TopicPartition, Error>,
     offsets: &[TopicPartitionOffset],
-) -> Outcome {
+) -> CommitResult {
     match outcome {
         Ok(_) => Ok(offsets
             .iter()
@@ -80,15 +80,15 @@ mod tests {
     use super::*;
     use wellhead_base::Code;
 
-    fn asked(offsets: &[(i32, i64)], waits: bool, ticket: u64) -> Asked {
+    fn asked(offsets: &[(i32, i64)], waits: bool, ticket: u64) -> PendingCommit {
         let offsets = offsets.iter().map(|(p, o)| TopicPartitionOffset::new("t", *p, *o)).collect();
         let reply = waits.then(|| tokio::sync::oneshot::channel().0);
-        Asked { offsets, deadline: tokio::time::Instant::now(), reply, ticket }
+        PendingCommit { offsets, deadline: tokio::time::Instant::now(), reply, ticket }
     }
 
     #[test]
     fn those_that_nobody_waits_for_go_together_and_in_order() {
-        let mut q = Queue::default();
+        let mut q = CommitQueue::default();
         for a in [
             asked(&[(0, 5)], false, 0),
             asked(&[(0, 6), (1, 9)], false, 0),
@@ -107,7 +107,7 @@ mod tests {
             }
             turns.push((
                 run.len(),
-                together(&run).iter().map(|o| (o.partition, o.offset)).collect::<Vec<_>>(),
+                coalesce(&run).iter().map(|o| (o.partition, o.offset)).collect::<Vec<_>>(),
             ));
         }
         let alone = |offset| (1, vec![(0, offset)]);
@@ -117,19 +117,19 @@ mod tests {
     #[test]
     fn each_has_its_own_outcome() {
         let run = [asked(&[(0, 5)], false, 0), asked(&[(0, 6), (1, 9)], false, 0)];
-        let mut rows = together(&run);
+        let mut rows = coalesce(&run);
         rows[1].error = Some(Error::code(Code::ILLEGAL_GENERATION));
         let outcome = Ok(rows);
-        let refused = refusals(&outcome);
-        let told = |a: &Asked| {
-            let rows = share(&outcome, &refused, &a.offsets).expect("a share");
+        let refused = partition_errors(&outcome);
+        let response = |a: &PendingCommit| {
+            let rows = result_for(&outcome, &refused, &a.offsets).expect("a share");
             rows.iter().map(|r| (r.partition, r.offset, r.error.is_some())).collect::<Vec<_>>()
         };
-        assert_eq!(told(&run[0]), [(0, 5, false)]);
-        assert_eq!(told(&run[1]), [(0, 6, false), (1, 9, true)]);
+        assert_eq!(response(&run[0]), [(0, 5, false)]);
+        assert_eq!(response(&run[1]), [(0, 6, false), (1, 9, true)]);
         let failed = Err(Error::code(Code::TIMED_OUT));
         assert_eq!(
-            share(&failed, &refusals(&failed), &run[0].offsets).expect_err("all failed").code,
+            result_for(&failed, &partition_errors(&failed), &run[0].offsets).expect_err("all failed").code,
             Code::TIMED_OUT
         );
     }

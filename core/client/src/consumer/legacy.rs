@@ -4,7 +4,7 @@
 //! as one batch is; a wrapper within a wrapper, as the oldest brokers took them, is opened, but not
 //! without end.
 
-use super::records::{Decoder, HeaderSpan, Rows, Span, whose};
+use super::records::{Decoder, HeaderSpan, Rows, Span, convert_timestamp_type};
 use crate::types::TimestampType;
 use bytes::Bytes;
 use wellhead_base::limits::{DECOMPRESSED_BATCH_BYTES_MAX, RECORDS_PER_BATCH_MAX};
@@ -15,7 +15,7 @@ const WRAPPERS_MAX: usize = 4;
 
 /// What one message of the log has opened to so far.
 #[derive(Default)]
-struct Opened {
+struct DecompressedTotals {
     bytes: usize,
     records: i32,
     wrappers: usize,
@@ -32,14 +32,14 @@ impl Decoder<'_> {
         }
         if m.codec == Codec::None {
             let base = &self.fetched.records;
-            add(m, base, self.rows(whose(m.timestamp_type), -1));
+            add(m, base, self.rows(convert_timestamp_type(m.timestamp_type), -1));
             return Ok(());
         }
         self.end_run();
-        self.open(m, &mut Opened::default())
+        self.decompress_wrapper(m, &mut DecompressedTotals::default())
     }
 
-    fn open(&mut self, wrapper: &OldMessage<'_>, opened: &mut Opened) -> Result<(), BatchError> {
+    fn decompress_wrapper(&mut self, wrapper: &OldMessage<'_>, opened: &mut DecompressedTotals) -> Result<(), BatchError> {
         if opened.wrappers == WRAPPERS_MAX {
             return Err(BatchError::BadRecord("it is compressed again and again"));
         }
@@ -57,12 +57,12 @@ impl Decoder<'_> {
             if m.offset < self.fetched.offset {
                 continue;
             }
-            if m.codec != Codec::None || whose(m.timestamp_type) != clock {
-                self.opened(&plain, std::mem::take(&mut rows), clock);
-                clock = whose(m.timestamp_type);
+            if m.codec != Codec::None || convert_timestamp_type(m.timestamp_type) != clock {
+                self.push_decompressed(&plain, std::mem::take(&mut rows), clock);
+                clock = convert_timestamp_type(m.timestamp_type);
             }
             if m.codec != Codec::None {
-                self.open(&m, opened)?;
+                self.decompress_wrapper(&m, opened)?;
                 continue;
             }
             opened.records += 1;
@@ -74,12 +74,12 @@ impl Decoder<'_> {
             add(&m, &plain, &mut rows);
         }
         self.decompressed += plain.len();
-        self.opened(&plain, rows, clock);
+        self.push_decompressed(&plain, rows, clock);
         opened.wrappers -= 1;
         Ok(())
     }
 
-    fn opened(&mut self, plain: &Bytes, rows: Rows, clock: TimestampType) {
+    fn push_decompressed(&mut self, plain: &Bytes, rows: Rows, clock: TimestampType) {
         self.decompressed += rows.bytes();
         self.push(plain.clone(), rows, clock, -1);
     }

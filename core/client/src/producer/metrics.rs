@@ -7,30 +7,30 @@ use std::sync::Arc;
 use std::time::Duration;
 
 #[derive(Default)]
-pub(crate) struct Figures {
-    batches: Mutex<HashMap<Arc<str>, Batches>>,
-    id: Mutex<Option<Named>>,
+pub(crate) struct ProducerMetrics {
+    batches: Mutex<HashMap<Arc<str>, BatchWindows>>,
+    id: Mutex<Option<AssignedProducerId>>,
 }
 /// A topic's batches since the last look.
 #[derive(Default)]
-pub(super) struct Batches {
+pub(super) struct BatchWindows {
     pub bytes: Window,
     pub records: Window,
 }
 #[derive(Clone, Copy)]
-struct Named {
+struct AssignedProducerId {
     id: i64,
     epoch: i16,
     since_us: i64,
     count: u32,
 }
 
-impl Figures {
+impl ProducerMetrics {
     /// A batch goes out.
     pub fn sent(&self, topic: &Arc<str>, bytes: usize, records: usize) {
         let mut all = self.batches.lock();
         if !all.contains_key(topic) {
-            all.insert(topic.clone(), Batches::default());
+            all.insert(topic.clone(), BatchWindows::default());
         }
         if let Some(b) = all.get_mut(topic) {
             b.bytes.add(bytes as u64);
@@ -38,14 +38,14 @@ impl Figures {
         }
     }
     /// The cluster gave a producer id.
-    pub fn named(&self, id: i64, epoch: i16, now_us: i64) {
+    pub fn set_producer_id(&self, id: i64, epoch: i16, now_us: i64) {
         let mut named = self.id.lock();
         let count = named.map_or(0, |n| n.count) + 1;
-        *named = Some(Named { id, epoch, since_us: now_us, count });
+        *named = Some(AssignedProducerId { id, epoch, since_us: now_us, count });
     }
 
     /// By topic; begins new windows.
-    pub(super) fn take_batches(&self) -> HashMap<Arc<str>, Batches> {
+    pub(super) fn take_batches(&self) -> HashMap<Arc<str>, BatchWindows> {
         std::mem::take(&mut *self.batches.lock())
     }
     pub fn producer_id(&self, now_us: i64) -> ProducerIdStats {

@@ -2,12 +2,12 @@
 //! of new partitions, commits in intervals.
 
 use super::Event;
-use super::cursor::{Place, Start};
+use super::cursor::{FetchPosition, OffsetLookup};
 use super::inner::{Inner, lock};
-use super::missing::{Missing, Shown};
+use super::missing::{MissingTopics, TopicStatus};
 use crate::cluster::Cluster;
-use crate::config::{ConsumerConfig, Reset};
-use crate::offsets;
+use crate::config::{ConsumerConfig, OffsetReset};
+use crate::offset_requests;
 use crate::types::{OFFSET_INVALID, TopicPartition};
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -15,20 +15,20 @@ use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
 
 /// A topic or partition that is read and not there is asked for this often, at least.
-const MISSING: Duration = Duration::from_secs(1);
+const MISSING_TOPIC_REFRESH: Duration = Duration::from_secs(1);
 /// The member that shares a group's partitions looks this often, at least, whether there are more
 /// of them.
-const SHARED: Duration = Duration::from_secs(5);
+const GROUP_LEADER_REFRESH: Duration = Duration::from_secs(5);
 /// Metadata is not asked for more often than this, however many ask.
 /// While something that is read has no leader: nobody tells when it has one.
-const ELECTION: Duration = Duration::from_millis(250);
+const LEADERLESS_REFRESH: Duration = Duration::from_millis(250);
 const METADATA_PAUSE: Duration = Duration::from_millis(20);
 /// How long one automatic commit may take before the next is due anyway.
 const AUTO_COMMIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Tries until it succeeds, fails for good, or `timeout` is over; then the last error is given. The
 /// pauses grow.
-pub(super) async fn patiently<T, F: Future<Output = Result<T, (Error, bool)>>>(
+pub(super) async fn with_retries<T, F: Future<Output = Result<T, (Error, bool)>>>(
     cluster: &Cluster,
     timeout: Duration,
     mut once: impl FnMut(Duration) -> F,
@@ -55,13 +55,13 @@ pub(super) async fn patiently<T, F: Future<Output = Result<T, (Error, bool)>>>(
 
 /// Runs while the consumer lives.
 pub(super) async fn run(inner: Arc<Inner>) {
-    if let Some(method) = &inner.cfg.stores_elsewhere {
+    if let Some(method) = &inner.cfg.offset_store_method {
         tracing::warn!(
             "offset.store.method={method} changes nothing: offsets are committed to the group, and \
              no file is read or written"
         );
     }
-    tokio::join!(metadata(&inner), places(&inner), commits(&inner));
+    tokio::join!(metadata(&inner), resolve_positions(&inner), commits(&inner));
 }
 
 /// What this consumer reads, or would if it were there.
@@ -93,11 +93,11 @@ fn interests(inner: &Inner) -> Interests {
             .with_cache(|c| c.leader(&tp.topic, tp.partition))
             .is_none_or(|p| p.leader >= 0)
     };
-    let misled = {
+    let stale = {
         let state = lock(inner);
-        inner.cluster.with_cache(|c| state.misled_by(c))
+        inner.cluster.with_cache(|c| state.has_stale_topic_id(c))
     };
-    let leaderless = misled || !assigned.iter().all(led);
+    let leaderless = stale || !assigned.iter().all(led);
     let topics: BTreeSet<String> =
         assigned.iter().map(|tp| tp.topic.to_string()).chain(subscribed.iter().cloned()).collect();
     Interests {
@@ -114,32 +114,32 @@ fn interests(inner: &Inner) -> Interests {
 fn refresh_every(inner: &Inner, i: &Interests) -> Duration {
     let usual = inner.cluster.cfg.metadata_refresh;
     match usual {
-        _ if i.leaderless => ELECTION,
-        _ if i.missing || i.patterns => MISSING,
-        Some(usual) if inner.membership().leader => usual.min(SHARED),
+        _ if i.leaderless => LEADERLESS_REFRESH,
+        _ if i.missing || i.patterns => MISSING_TOPIC_REFRESH,
+        Some(usual) if inner.membership().leader => usual.min(GROUP_LEADER_REFRESH),
         _ => usual.unwrap_or(Duration::from_secs(86_400)),
     }
 }
 
 async fn metadata(inner: &Arc<Inner>) {
-    let mut missing = Missing::default();
+    let mut missing = MissingTopics::default();
     let mut failures = 0;
-    let mut asked = tokio::time::Instant::now();
+    let mut requested = tokio::time::Instant::now();
     loop {
         // What it reads, and whether it shares partitions out, may change at any time.
-        let due = asked + refresh_every(inner, &interests(inner));
+        let due = requested + refresh_every(inner, &interests(inner));
         let wanted = tokio::select! {
             () = inner.metadata_wanted.notified() => true,
-            () = tokio::time::sleep_until(due.min(tokio::time::Instant::now() + SHARED)) => false,
+            () = tokio::time::sleep_until(due.min(tokio::time::Instant::now() + GROUP_LEADER_REFRESH)) => false,
         };
         if lock(inner).closed {
             return;
         }
         let now = interests(inner);
-        if !wanted && asked + refresh_every(inner, &now) > tokio::time::Instant::now() {
+        if !wanted && requested + refresh_every(inner, &now) > tokio::time::Instant::now() {
             continue;
         }
-        asked = tokio::time::Instant::now();
+        requested = tokio::time::Instant::now();
         if now.topics.is_empty() && !now.patterns {
             continue;
         }
@@ -152,13 +152,13 @@ async fn metadata(inner: &Arc<Inner>) {
         {
             Ok(m) => {
                 failures = 0;
-                let shown: HashMap<&str, Shown> = m
+                let shown: HashMap<&str, TopicStatus> = m
                     .topics
                     .iter()
                     .map(|t| {
                         (
                             &*t.name,
-                            Shown {
+                            TopicStatus {
                                 code: t.error.as_ref().map_or(Code::NO_ERROR, |e| e.code),
                                 partitions: t.partitions.len(),
                             },
@@ -167,7 +167,7 @@ async fn metadata(inner: &Arc<Inner>) {
                     .collect();
                 // What a pattern matches comes and goes.
                 let assigned = if now.patterns { &[][..] } else { &now.assigned };
-                for e in missing.look(&now.subscribed, assigned, |topic| shown.get(topic).copied())
+                for e in missing.update(&now.subscribed, assigned, |topic| shown.get(topic).copied())
                 {
                     inner.push(Event::Error(e));
                 }
@@ -180,14 +180,14 @@ async fn metadata(inner: &Arc<Inner>) {
                     inner.cluster.retry_backoff().after(failures),
                 ))
                 .await;
-                inner.want_metadata();
+                inner.request_metadata();
             }
         }
     }
 }
 
 /// Finds where partitions begin that do not say so by a number.
-async fn places(inner: &Arc<Inner>) {
+async fn resolve_positions(inner: &Arc<Inner>) {
     let mut tick = inner.tick.subscribe();
     loop {
         tick.borrow_and_update();
@@ -209,13 +209,13 @@ async fn places(inner: &Arc<Inner>) {
             continue;
         }
         find(inner, lookups).await;
-        inner.touch();
+        inner.notify_tasks();
     }
 }
 
-async fn find(inner: &Arc<Inner>, lookups: Vec<(TopicPartition, u64, Start)>) {
+async fn find(inner: &Arc<Inner>, lookups: Vec<(TopicPartition, u64, OffsetLookup)>) {
     let (committed, listed): (Vec<_>, Vec<_>) =
-        lookups.into_iter().partition(|(_, _, s)| *s == Start::Committed);
+        lookups.into_iter().partition(|(_, _, s)| *s == OffsetLookup::Committed);
     if !committed.is_empty() {
         find_committed(inner, &committed).await;
     }
@@ -225,17 +225,17 @@ async fn find(inner: &Arc<Inner>, lookups: Vec<(TopicPartition, u64, Start)>) {
 }
 
 /// Looks for a place again after a while. What waiting does not cure is told, once.
-fn again(inner: &Inner, tp: &TopicPartition, version: u64, e: Error) {
+fn retry_lookup(inner: &Inner, tp: &TopicPartition, version: u64, e: Error) {
     let pause = inner.cluster.retry_backoff().after(1) as i64;
-    if lock(inner).not_found(tp, version, e, inner.cluster.now_ms(), pause) {
+    if lock(inner).lookup_failed(tp, version, e, inner.cluster.now_ms(), pause) {
         inner.wake_application();
     }
 }
 
-async fn find_committed(inner: &Arc<Inner>, lookups: &[(TopicPartition, u64, Start)]) {
+async fn find_committed(inner: &Arc<Inner>, lookups: &[(TopicPartition, u64, OffsetLookup)]) {
     let tps: Vec<_> = lookups.iter().map(|(tp, _, _)| tp.clone()).collect();
     let rows = match &inner.cfg.group_id {
-        Some(group) => offsets::fetch_committed(
+        Some(group) => offset_requests::fetch_committed(
             &inner.cluster,
             group,
             Some(&tps),
@@ -244,7 +244,7 @@ async fn find_committed(inner: &Arc<Inner>, lookups: &[(TopicPartition, u64, Sta
         )
         .await
         .inspect_err(|e| {
-            if offsets::coordinator_moved(e.code) {
+            if offset_requests::coordinator_moved(e.code) {
                 inner.cluster.forget_coordinator(group);
             }
         }),
@@ -253,14 +253,14 @@ async fn find_committed(inner: &Arc<Inner>, lookups: &[(TopicPartition, u64, Sta
     let mut rows = match rows {
         Ok(rows) => rows.into_iter().map(|r| (r.tp(), r)).collect::<HashMap<_, _>>(),
         Err(e) => {
-            let moved = offsets::coordinator_moved(e.code);
+            let moved = offset_requests::coordinator_moved(e.code);
             for (tp, version, _) in lookups {
                 let e = if moved {
                     Error::code(Code::COORDINATOR_NOT_AVAILABLE)
                 } else {
                     Error::new(e.code, format!("committed offsets: {e}"))
                 };
-                again(inner, tp, *version, e);
+                retry_lookup(inner, tp, *version, e);
             }
             return;
         }
@@ -268,55 +268,55 @@ async fn find_committed(inner: &Arc<Inner>, lookups: &[(TopicPartition, u64, Sta
     for (tp, version, _) in lookups {
         match rows.remove(tp) {
             Some(r) if r.error.is_some() => {
-                again(inner, tp, *version, r.error.unwrap_or(Error::code(Code::UNKNOWN)));
+                retry_lookup(inner, tp, *version, r.error.unwrap_or(Error::code(Code::UNKNOWN)));
             }
-            Some(r) if r.offset >= 0 => lock(inner).found(
+            Some(r) if r.offset >= 0 => lock(inner).lookup_succeeded(
                 tp,
                 *version,
-                Place::At(r.offset),
+                FetchPosition::At(r.offset),
                 Some((r.offset, r.leader_epoch)),
             ),
             _ => {
-                let place = reset(&inner.cfg);
-                if place == Place::Nowhere {
+                let position = reset(&inner.cfg);
+                if position == FetchPosition::Unset {
                     let e = Error::new(
                         Code::AUTO_OFFSET_RESET,
                         format!("{tp}: no offset is committed and auto.offset.reset is error"),
                     );
                     inner.push(Event::Error(e.at(tp.topic.clone(), tp.partition, OFFSET_INVALID)));
                 }
-                lock(inner).found(tp, *version, place, None);
+                lock(inner).lookup_succeeded(tp, *version, position, None);
             }
         }
     }
 }
 
 /// The reset policy as a place.
-fn reset(cfg: &ConsumerConfig) -> Place {
+fn reset(cfg: &ConsumerConfig) -> FetchPosition {
     match cfg.reset {
-        Reset::Earliest => Place::Find(Start::Earliest),
-        Reset::Latest => Place::Find(Start::Latest),
-        Reset::Error => Place::Nowhere,
+        OffsetReset::Earliest => FetchPosition::Lookup(OffsetLookup::Earliest),
+        OffsetReset::Latest => FetchPosition::Lookup(OffsetLookup::Latest),
+        OffsetReset::Error => FetchPosition::Unset,
     }
 }
 
-async fn find_listed(inner: &Arc<Inner>, lookups: &[(TopicPartition, u64, Start)]) {
+async fn find_listed(inner: &Arc<Inner>, lookups: &[(TopicPartition, u64, OffsetLookup)]) {
     let timeout = inner.cluster.cfg.request_timeout;
     let timestamp =
-        |s: Start| if s == Start::Earliest { offsets::EARLIEST } else { offsets::LATEST };
-    let asked: Vec<_> = lookups.iter().map(|(tp, _, s)| (tp.clone(), timestamp(*s))).collect();
+        |s: OffsetLookup| if s == OffsetLookup::Earliest { offset_requests::EARLIEST } else { offset_requests::LATEST };
+    let requested: Vec<_> = lookups.iter().map(|(tp, _, s)| (tp.clone(), timestamp(*s))).collect();
     // A tail is counted from the end, and never begins before the first record.
     let tails: Vec<_> = lookups
         .iter()
-        .filter(|(_, _, s)| matches!(s, Start::Tail(_)))
-        .map(|(tp, _, _)| (tp.clone(), offsets::EARLIEST))
+        .filter(|(_, _, s)| matches!(s, OffsetLookup::Tail(_)))
+        .map(|(tp, _, _)| (tp.clone(), offset_requests::EARLIEST))
         .collect();
     let firsts = if tails.is_empty() {
         Ok(Vec::new())
     } else {
-        offsets::list(&inner.cluster, &tails, inner.cfg.read_committed, timeout).await
+        offset_requests::list(&inner.cluster, &tails, inner.cfg.read_committed, timeout).await
     };
-    let rows = offsets::list(&inner.cluster, &asked, inner.cfg.read_committed, timeout).await;
+    let rows = offset_requests::list(&inner.cluster, &requested, inner.cfg.read_committed, timeout).await;
     let firsts: HashMap<_, _> = firsts
         .unwrap_or_default()
         .into_iter()
@@ -326,22 +326,22 @@ async fn find_listed(inner: &Arc<Inner>, lookups: &[(TopicPartition, u64, Start)
         Ok(rows) => rows.into_iter().collect(),
         Err(e) => {
             tracing::debug!(error = %e, "offsets could not be listed");
-            inner.want_metadata();
+            inner.request_metadata();
             HashMap::new()
         }
     };
     let not_now = || Error::code(Code::LEADER_NOT_AVAILABLE);
     for (tp, version, start) in lookups {
         let found = match (rows.remove(tp).unwrap_or_else(|| Err(not_now())), start) {
-            (Ok(l), Start::Tail(n)) => {
+            (Ok(l), OffsetLookup::Tail(n)) => {
                 firsts.get(tp).map(|first| (l.offset - n).max(*first)).ok_or_else(not_now)
             }
             (Ok(l), _) => Ok(l.offset.max(0)),
             (Err(e), _) => Err(e),
         };
         match found {
-            Ok(offset) => lock(inner).found(tp, *version, Place::At(offset), None),
-            Err(e) => again(inner, tp, *version, e),
+            Ok(offset) => lock(inner).lookup_succeeded(tp, *version, FetchPosition::At(offset), None),
+            Err(e) => retry_lookup(inner, tp, *version, e),
         }
     }
 }
@@ -357,7 +357,7 @@ async fn commits(inner: &Arc<Inner>) {
         }
         let stored = lock(inner).uncommitted();
         if !stored.is_empty() {
-            inner.commit_and_tell(stored, AUTO_COMMIT_TIMEOUT).await;
+            inner.commit_and_report(stored, AUTO_COMMIT_TIMEOUT).await;
         }
     }
 }

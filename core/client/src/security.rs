@@ -3,14 +3,14 @@
 //! `encryption`, those of an identity provider in `oidc`), and the conversation on a new
 //! connection. Does not own: the words of the mechanisms (`auth`), TLS itself (`net`).
 
-mod encryption;
+mod tls_config;
 #[cfg(feature = "tls")]
 mod oidc;
-mod texts;
+mod property_source;
 mod token;
 
-pub(crate) use encryption::encryption;
-pub(crate) use texts::Texts;
+pub(crate) use tls_config::tls_client;
+pub(crate) use property_source::PropertySource;
 pub use token::Token;
 
 #[cfg(feature = "tls")]
@@ -30,12 +30,12 @@ use wellhead_wire::messages::{
 use wellhead_wire::{Message, Request};
 
 /// How long a new connection waits for the program's first token.
-const TOKEN_PATIENCE: Duration = Duration::from_secs(5);
+const FIRST_TOKEN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A client's way of logging in. Clones of a client share it, so that new credentials count for
 /// all.
 #[derive(Debug)]
-pub(crate) struct Login {
+pub(crate) struct SaslAuthenticator {
     mechanism: Mechanism,
     user: RwLock<(String, Secret)>,
     /// The user is a delegation token's id.
@@ -58,7 +58,7 @@ enum Mechanism {
 enum Source {}
 #[cfg(not(feature = "tls"))]
 impl Source {
-    fn read(props: &impl Texts, _: Option<&jaas::LoginModule>) -> Result<Option<Source>> {
+    fn read(props: &impl PropertySource, _: Option<&jaas::LoginModule>) -> Result<Option<Source>> {
         match props.given("sasl.oauthbearer.token.endpoint.url") {
             None => Ok(None),
             Some(_) => Err(Error::new(
@@ -83,28 +83,28 @@ impl Mechanism {
     }
 }
 
-impl Login {
+impl SaslAuthenticator {
     /// Where security.protocol asks for it.
-    pub fn read(props: &impl Texts) -> Result<Option<Arc<Login>>> {
+    pub fn read(props: &impl PropertySource) -> Result<Option<Arc<SaslAuthenticator>>> {
         if !props.text("security.protocol").starts_with("sasl") {
             return Ok(None);
         }
-        let line = props.given("sasl.jaas.config").map(|l| jaas::parse(&l)).transpose();
+        let line = props.non_empty("sasl.jaas.config").map(|l| jaas::parse(&l)).transpose();
         let line = line.map_err(|e| Error::invalid_arg(format!("sasl.jaas.config: {e}")))?;
         let of = |name: &str, option: &str| {
-            props.given(name).or_else(|| line.as_ref()?.get(option).map(str::to_owned))
+            props.non_empty(name).or_else(|| line.as_ref()?.get(option).map(str::to_owned))
         };
-        let asked = props.text("sasl.mechanisms").to_ascii_uppercase();
-        let mechanism = match asked.as_str() {
+        let requested = props.text("sasl.mechanisms").to_ascii_uppercase();
+        let mechanism = match requested.as_str() {
             "PLAIN" => Mechanism::Plain,
             "OAUTHBEARER" => Mechanism::Bearer,
             other => match scram::Mechanism::from_name(other) {
                 Some(m) => Mechanism::Scram(m),
                 None => {
                     let known = wellhead_auth::MECHANISMS.join(", ");
-                    let why =
-                        format!("sasl.mechanism={asked} is not spoken here: set one of {known}");
-                    return Err(Error::new(Code::UNSUPPORTED_FEATURE, why));
+                    let reason =
+                        format!("sasl.mechanism={requested} is not spoken here: set one of {known}");
+                    return Err(Error::new(Code::UNSUPPORTED_FEATURE, reason));
                 }
             },
         };
@@ -114,7 +114,7 @@ impl Login {
         );
         if mechanism != Mechanism::Bearer && (user.0.is_empty() || user.1.is_empty()) {
             return Err(Error::invalid_arg(format!(
-                "sasl.mechanism={asked} needs sasl.username and sasl.password"
+                "sasl.mechanism={requested} needs sasl.username and sasl.password"
             )));
         }
         let token = (mechanism == Mechanism::Bearer
@@ -130,7 +130,7 @@ impl Login {
             .and_then(|l| l.get("tokenauth"))
             .is_some_and(|t| t.eq_ignore_ascii_case("true"));
         let user = RwLock::new((user.0, Secret(user.1)));
-        Ok(Some(Arc::new(Login {
+        Ok(Some(Arc::new(SaslAuthenticator {
             mechanism,
             user,
             by_token,
@@ -179,7 +179,7 @@ impl Login {
             return provider.token().await.map_err(NetError::Login);
         }
         let mut given = self.token.subscribe();
-        let found = tokio::time::timeout(TOKEN_PATIENCE, given.wait_for(Option::is_some)).await;
+        let found = tokio::time::timeout(FIRST_TOKEN_TIMEOUT, given.wait_for(Option::is_some)).await;
         let found = found.ok().and_then(|f| f.ok()?.clone());
         found.ok_or_else(|| {
             NetError::Login("sasl.mechanism=OAUTHBEARER, and the program has set no token".into())
@@ -188,7 +188,7 @@ impl Login {
 
     /// Makes itself known on a connection; nothing else may be under way on it. Gives how long it
     /// is good for, where the broker says it.
-    pub async fn run(
+    pub async fn authenticate(
         &self,
         connection: &Connection,
         client_id: &str,
@@ -198,13 +198,13 @@ impl Login {
         let token =
             if self.mechanism == Mechanism::Bearer { Some(self.token().await?) } else { None };
         let handshake =
-            ask(connection, client_id, id(), &SaslHandshakeRequest { mechanism: name.into() }, 1)
+            round_trip(connection, client_id, id(), &SaslHandshakeRequest { mechanism: name.into() }, 1)
                 .await?;
-        taken(name, &handshake)?;
+        check_handshake(name, &handshake)?;
         let (user, password) = self.user.read().clone();
         let last = match self.mechanism {
             Mechanism::Plain => {
-                say(connection, client_id, id(), plain::write(&user, &password.0)).await?
+                sasl_authenticate(connection, client_id, id(), plain::write(&user, &password.0)).await?
             }
             Mechanism::Scram(m) => {
                 let mut random = [0; 24];
@@ -217,34 +217,34 @@ impl Login {
                     scram::Client::begin
                 };
                 let (mut exchange, first) = begin(m, &user, &password.0, &random);
-                let told = say(connection, client_id, id(), first).await?;
+                let response = sasl_authenticate(connection, client_id, id(), first).await?;
                 // Milliseconds of work, which others on this runtime would wait for.
                 let proven = tokio::task::spawn_blocking(move || {
-                    exchange.prove(&told.auth_bytes).map(|proof| (exchange, proof))
+                    exchange.prove(&response.auth_bytes).map(|proof| (exchange, proof))
                 })
                 .await;
                 let (exchange, proof) =
                     proven.map_err(|e| NetError::Login(e.to_string()))?.map_err(NetError::Login)?;
-                let told = say(connection, client_id, id(), proof).await?;
-                exchange.finish(&told.auth_bytes).map_err(NetError::Login)?;
-                told
+                let response = sasl_authenticate(connection, client_id, id(), proof).await?;
+                exchange.finish(&response.auth_bytes).map_err(NetError::Login)?;
+                response
             }
             Mechanism::Bearer => {
                 let token =
                     token.ok_or_else(|| NetError::Login("there is no OAuth token".into()))?;
-                let told = say(
+                let response = sasl_authenticate(
                     connection,
                     client_id,
                     id(),
                     bearer::write(&token.value, &token.extensions),
                 )
                 .await?;
-                if !told.auth_bytes.is_empty() {
+                if !response.auth_bytes.is_empty() {
                     // The reason stands in the broker's log; the exchange has to be ended.
-                    let _ = say(connection, client_id, id(), bearer::ERROR_ACKNOWLEDGEMENT.to_vec()).await?;
+                    let _ = sasl_authenticate(connection, client_id, id(), bearer::ERROR_ACKNOWLEDGEMENT.to_vec()).await?;
                     return Err(NetError::Login("the broker does not take the OAuth token".into()));
                 }
-                told
+                response
             }
         };
         Ok(u64::try_from(last.session_lifetime_ms)
@@ -255,12 +255,12 @@ impl Login {
 }
 
 /// Whether the broker takes the mechanism of this name.
-fn taken(name: &str, handshake: &SaslHandshakeResponse) -> std::result::Result<(), NetError> {
-    let why = match Code(handshake.error_code) {
+fn check_handshake(name: &str, handshake: &SaslHandshakeResponse) -> std::result::Result<(), NetError> {
+    let reason = match Code(handshake.error_code) {
         Code::NO_ERROR => return Ok(()),
         Code::UNSUPPORTED_SASL_MECHANISM => {
             let known: Vec<String> =
-                handshake.mechanisms.iter().take(10).map(|m| shown(m)).collect();
+                handshake.mechanisms.iter().take(10).map(|m| sanitize(m)).collect();
             format!("the broker does not take sasl.mechanism={name}, but {}", known.join(", "))
         }
         Code::ILLEGAL_SASL_STATE => {
@@ -268,28 +268,28 @@ fn taken(name: &str, handshake: &SaslHandshakeResponse) -> std::result::Result<(
         }
         code => format!("the broker refuses the login: {}", code.description()),
     };
-    Err(NetError::Login(why))
+    Err(NetError::Login(reason))
 }
 
-async fn say(
+async fn sasl_authenticate(
     connection: &Connection,
     client_id: &str,
     id: i32,
-    words: Vec<u8>,
+    auth_bytes: Vec<u8>,
 ) -> std::result::Result<SaslAuthenticateResponse, NetError> {
     let answer =
-        ask(connection, client_id, id, &SaslAuthenticateRequest { auth_bytes: words.into() }, 2)
+        round_trip(connection, client_id, id, &SaslAuthenticateRequest { auth_bytes: auth_bytes.into() }, 2)
             .await?;
     if answer.error_code != 0 {
-        let why = answer.error_message.filter(|m| !m.is_empty());
-        return Err(NetError::Login(shown(
-            &why.unwrap_or_else(|| Code(answer.error_code).description().to_owned()),
+        let reason = answer.error_message.filter(|m| !m.is_empty());
+        return Err(NetError::Login(sanitize(
+            &reason.unwrap_or_else(|| Code(answer.error_code).description().to_owned()),
         )));
     }
     Ok(answer)
 }
 
-async fn ask<R: Request>(
+async fn round_trip<R: Request>(
     connection: &Connection,
     client_id: &str,
     id: i32,
@@ -304,6 +304,6 @@ async fn ask<R: Request>(
 }
 
 /// Text of a broker that has proven nothing, for one line.
-fn shown(text: &str) -> String {
+fn sanitize(text: &str) -> String {
     text.chars().filter(|c| !c.is_control()).take(300).collect()
 }

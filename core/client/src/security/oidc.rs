@@ -2,8 +2,8 @@
 //! credentials), or for a statement that somebody else has signed: librdkafka's
 //! `sasl.oauthbearer.method=oidc`, and Java's `OAuthBearerLoginCallbackHandler`.
 
-use super::encryption::read_trusted;
-use super::texts::Texts;
+use super::tls_config::read_trusted;
+use super::property_source::PropertySource;
 use super::token::{Token, now_ms};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -15,21 +15,21 @@ use wellhead_net::tls::{self, ClientSettings};
 
 const URL: &str = "sasl.oauthbearer.token.endpoint.url";
 /// How long a token counts that does not say it.
-const LIFE_MS: i64 = 300_000;
+const DEFAULT_LIFETIME_MS: i64 = 300_000;
 
 /// Where the tokens of one client come from.
 #[derive(Debug)]
 pub(super) struct Source {
-    asked: Arc<Asked>,
+    request: Arc<TokenRequest>,
     /// The last one, and when it is time for another.
-    kept: Mutex<Option<(Token, i64)>>,
+    cached: Mutex<Option<(Token, i64)>>,
 }
 
 #[derive(Debug)]
-struct Asked {
+struct TokenRequest {
     endpoint: Endpoint,
-    shown: String,
-    login: Option<Secret>,
+    redacted_url: String,
+    authorization: Option<Secret>,
     scope: String,
     /// The file of a signed statement, which is read each time.
     assertion: Option<PathBuf>,
@@ -46,8 +46,8 @@ enum Endpoint {
 
 impl Source {
     /// None: the program sets its tokens itself.
-    pub fn read(props: &impl Texts, line: Option<&jaas::LoginModule>) -> Result<Option<Source>> {
-        let Some(url) = props.given(URL) else {
+    pub fn read(props: &impl PropertySource, line: Option<&jaas::LoginModule>) -> Result<Option<Source>> {
+        let Some(url) = props.non_empty(URL) else {
             if props.text("sasl.oauthbearer.method") != "oidc" {
                 return Ok(None);
             }
@@ -64,16 +64,16 @@ impl Source {
         let endpoint = match http::file_path(&url) {
             Some(path) => Endpoint::File(path),
             None => Endpoint::Http(
-                Place::parse(&url).map_err(|why| Error::invalid_arg(format!("{URL}: {why}")))?,
+                Place::parse(&url).map_err(|reason| Error::invalid_arg(format!("{URL}: {reason}")))?,
             ),
         };
         let of = |name: &str, option: &str| {
-            props.given(name).or_else(|| line?.get(option).map(str::to_owned))
+            props.non_empty(name).or_else(|| line?.get(option).map(str::to_owned))
         };
         let assertion = if props.text("sasl.oauthbearer.grant.type") == "client_credentials" {
             None
         } else {
-            let file = props.given("sasl.oauthbearer.assertion.file").map(PathBuf::from);
+            let file = props.non_empty("sasl.oauthbearer.assertion.file").map(PathBuf::from);
             Some(file.ok_or_else(|| {
                 unsupported(
                     "signing a statement".into(),
@@ -103,34 +103,34 @@ impl Source {
         extensions.extend(
             line.iter().flat_map(|l| l.extensions()).map(|(k, v)| (k.to_owned(), v.to_owned())),
         );
-        let asked = Asked {
+        let request = TokenRequest {
             endpoint,
-            shown: http::shown(&url),
-            login: id.map(|id| Secret(basic::write(format!("{id}:{secret}").as_bytes()))),
+            redacted_url: http::shown(&url),
+            authorization: id.map(|id| Secret(basic::write(format!("{id}:{secret}").as_bytes()))),
             scope: of("sasl.oauthbearer.scope", "scope").unwrap_or_default(),
             assertion,
             extensions,
             trusted: trusted(props, line)?,
         };
-        Ok(Some(Source { asked: Arc::new(asked), kept: Mutex::new(None) }))
+        Ok(Some(Source { request: Arc::new(request), cached: Mutex::new(None) }))
     }
 
     /// One that is still good for a while: the last one, or a new one.
     pub async fn token(&self) -> std::result::Result<Token, String> {
         // Connections that are made at once share one question.
-        let mut kept = self.kept.lock().await;
+        let mut cached = self.cached.lock().await;
         let now_ms = now_ms();
-        if let Some((token, _)) = kept.as_ref().filter(|(_, renew_ms)| now_ms < *renew_ms) {
+        if let Some((token, _)) = cached.as_ref().filter(|(_, renew_ms)| now_ms < *renew_ms) {
             return Ok(token.clone());
         }
-        let asked = self.asked.clone();
-        let answer = tokio::task::spawn_blocking(move || {
-            asked.ask(now_ms).map_err(|e| format!("no token from {}: {e}", asked.shown))
+        let request = self.request.clone();
+        let result = tokio::task::spawn_blocking(move || {
+            request.send(now_ms).map_err(|e| format!("no token from {}: {e}", request.redacted_url))
         })
         .await;
-        let token = answer.map_err(|e| e.to_string())??;
+        let token = result.map_err(|e| e.to_string())??;
         // As librdkafka does: a fifth of its life is left for the next one to come.
-        *kept = Some((token.clone(), now_ms + (token.expires_ms - now_ms) / 5 * 4));
+        *cached = Some((token.clone(), now_ms + (token.expires_ms - now_ms) / 5 * 4));
         Ok(token)
     }
 }
@@ -140,11 +140,11 @@ fn unsupported(what: String, instead: &str) -> Error {
 }
 
 /// Whose certificates are believed there, when it is not whom this machine trusts.
-fn trusted(props: &impl Texts, line: Option<&jaas::LoginModule>) -> Result<Option<tls::Client>> {
-    let bad = |name: &str, why: String| Error::new(Code::SSL, format!("{name}: {why}"));
-    let authorities = if let Some(pem) = props.given("https.ca.pem") {
+fn trusted(props: &impl PropertySource, line: Option<&jaas::LoginModule>) -> Result<Option<tls::Client>> {
+    let bad = |name: &str, reason: String| Error::new(Code::SSL, format!("{name}: {reason}"));
+    let authorities = if let Some(pem) = props.non_empty("https.ca.pem") {
         tls::authorities(pem.as_bytes(), None).map_err(|e| bad("https.ca.pem", e))?
-    } else if let Some(path) = props.given("https.ca.location").filter(|l| l != "probe") {
+    } else if let Some(path) = props.non_empty("https.ca.location").filter(|l| l != "probe") {
         read_trusted(&path).map_err(|e| bad("https.ca.location", e))?
     } else if let Some(path) = line.and_then(|l| l.get("ssl.truststore.location")) {
         let password = line.and_then(|l| l.get("ssl.truststore.password"));
@@ -157,10 +157,10 @@ fn trusted(props: &impl Texts, line: Option<&jaas::LoginModule>) -> Result<Optio
     tls::Client::new(&settings).map(Some).map_err(|e| bad("https.ca.location", e))
 }
 
-impl Asked {
-    fn ask(&self, now_ms: i64) -> std::result::Result<Token, String> {
-        let place = match &self.endpoint {
-            Endpoint::Http(place) => place,
+impl TokenRequest {
+    fn send(&self, now_ms: i64) -> std::result::Result<Token, String> {
+        let url = match &self.endpoint {
+            Endpoint::Http(url) => url,
             Endpoint::File(path) => {
                 let token = std::fs::read_to_string(path).map_err(|e| e.to_string())?;
                 let body = serde_json::json!({ "access_token": token.trim() }).to_string().into();
@@ -183,31 +183,31 @@ impl Asked {
             ("Accept", "application/json"),
             ("Content-Type", "application/x-www-form-urlencoded"),
         ];
-        headers.extend(self.login.as_ref().map(|l| ("Authorization", l.0.as_str())));
-        let said = place.ask(
+        headers.extend(self.authorization.as_ref().map(|l| ("Authorization", l.0.as_str())));
+        let response = url.ask(
             &Question { method: "POST", path: "", headers: &headers, body: &form },
             self.trusted.as_ref(),
         )?;
-        read(&said, now_ms, &self.extensions)
+        read(&response, now_ms, &self.extensions)
     }
 }
 
 /// The token in an answer. The error has the provider's words, and no token.
 fn read(
-    said: &http::Said,
+    response: &http::Said,
     now_ms: i64,
     extensions: &[(String, String)],
 ) -> std::result::Result<Token, String> {
-    let answer: serde_json::Value = serde_json::from_slice(&said.body).unwrap_or_default();
-    let text = |name: &str| answer.get(name).and_then(serde_json::Value::as_str);
-    if said.status / 100 != 2 {
-        let why = [text("error"), text("error_description")]
+    let result: serde_json::Value = serde_json::from_slice(&response.body).unwrap_or_default();
+    let text = |name: &str| result.get(name).and_then(serde_json::Value::as_str);
+    if response.status / 100 != 2 {
+        let reason = [text("error"), text("error_description")]
             .into_iter()
             .flatten()
             .collect::<Vec<_>>()
             .join(": ");
-        let why: String = why.chars().filter(|c| !c.is_control()).take(300).collect();
-        return Err(format!("HTTP {} {why}", said.status).trim_end().to_owned());
+        let reason: String = reason.chars().filter(|c| !c.is_control()).take(300).collect();
+        return Err(format!("HTTP {} {reason}", response.status).trim_end().to_owned());
     }
     let value = text("access_token")
         .or_else(|| text("id_token"))
@@ -218,9 +218,9 @@ fn read(
     let ms = |v: Option<&serde_json::Value>| {
         v?.as_f64().filter(|s| s.is_finite()).map(|s| (s * 1000.0) as i64)
     };
-    let life_ms = ms(answer.get("expires_in"))
+    let life_ms = ms(result.get("expires_in"))
         .or_else(|| ms(claims.get("exp")).map(|at| at - now_ms))
-        .unwrap_or(LIFE_MS);
+        .unwrap_or(DEFAULT_LIFETIME_MS);
     if life_ms <= 0 {
         return Err("the token that it gave has expired: compare the clocks".into());
     }
@@ -237,20 +237,20 @@ mod tests {
 
     #[test]
     fn answers_of_providers() {
-        let said = |status, body: &str| {
+        let response = |status, body: &str| {
             read(&http::Said { status, body: body.into() }, 1_000_000, &[])
                 .map(|t| (t.value, t.expires_ms))
         };
         assert_eq!(
-            said(200, r#"{"access_token":"a","expires_in":60}"#),
+            response(200, r#"{"access_token":"a","expires_in":60}"#),
             Ok(("a".into(), 1_060_000))
         );
         // The token says it itself: {"exp":2000}.
         assert_eq!(
-            said(200, r#"{"access_token":"e30.eyJleHAiOjIwMDB9.x"}"#).map(|t| t.1),
+            response(200, r#"{"access_token":"e30.eyJleHAiOjIwMDB9.x"}"#).map(|t| t.1),
             Ok(2_000_000)
         );
-        assert_eq!(said(200, r#"{"access_token":"opaque"}"#).map(|t| t.1), Ok(1_300_000));
+        assert_eq!(response(200, r#"{"access_token":"opaque"}"#).map(|t| t.1), Ok(1_300_000));
         for (status, body, says) in [
             (
                 401,
@@ -265,7 +265,7 @@ mod tests {
                 "the token that it gave has expired: compare the clocks",
             ),
         ] {
-            assert_eq!(said(status, body), Err(says.into()), "{body}");
+            assert_eq!(response(status, body), Err(says.into()), "{body}");
         }
     }
 }

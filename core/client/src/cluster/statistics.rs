@@ -27,11 +27,11 @@ impl Cluster {
                 }
             }
             for t in topics.values_mut() {
-                let told = c.topics.get(&t.topic).map_or(now_ms, |i| i.told_ms);
-                t.metadata_age = Duration::from_millis((now_ms - told).max(0) as u64);
+                let updated_ms = c.topics.get(&t.topic).map_or(now_ms, |i| i.updated_ms);
+                t.metadata_age = Duration::from_millis((now_ms - updated_ms).max(0) as u64);
             }
         });
-        self.cfg.identity.sign(&mut own, topics);
+        self.cfg.identity.annotate(&mut own, topics);
         Stats {
             brokers: self.broker_stats(),
             client_id: self.cfg.client_id.clone(),
@@ -56,13 +56,13 @@ impl Cluster {
 
     /// What went over the wire to each broker that was ever reached, by address.
     fn broker_stats(&self) -> Vec<BrokerStats> {
-        let open = self.reach.standing();
+        let open = self.pool.connected_addresses();
         let counters: Vec<_> =
             self.counters.lock().iter().map(|(a, c)| (a.clone(), c.clone())).collect();
         let node = |a: &Address| self.cache.lock().node_at(a);
         let mut out: Vec<_> = counters
             .into_iter()
-            .map(|(a, c)| c.look(a.to_string(), node(&a), open.contains(&a)))
+            .map(|(a, c)| c.snapshot(a.to_string(), node(&a), open.contains(&a)))
             .collect();
         out.sort_by(|a, b| a.address.cmp(&b.address));
         out

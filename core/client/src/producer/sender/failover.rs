@@ -6,50 +6,50 @@
 //! not waited for any more; its batches count as those of a lost connection then, and go to the new
 //! one. Who is merely slow keeps its partitions, and is waited for as long as before.
 
-use super::{Answer, Effect, Sender, Sink};
-use crate::cluster::SILENCE;
+use super::{PartitionResponse, Effect, Sender, Sink};
+use crate::cluster::UNRESPONSIVE_AFTER;
 use std::sync::Arc;
 use wellhead_base::Code;
 
-const SILENCE_US: i64 = SILENCE.as_micros() as i64;
+const UNRESPONSIVE_AFTER_US: i64 = UNRESPONSIVE_AFTER.as_micros() as i64;
 
 impl Sink {
     /// When its silence is due to be minded; None while it owes no answer.
-    fn silent_at(&self) -> Option<i64> {
+    fn unresponsive_at(&self) -> Option<i64> {
         let connecting = self.connecting.then_some(self.connecting_since_us);
         let oldest = self.requests.values().map(|r| r.sent_us).chain(connecting).min()?;
-        Some(oldest.max(self.looked_us) + SILENCE_US)
+        Some(oldest.max(self.checked_us) + UNRESPONSIVE_AFTER_US)
     }
 }
 
 impl Sender {
     /// When to look for silence again: there are requests without an answer, or a connection is
     /// being made.
-    pub(super) fn next_look(&self) -> Option<i64> {
-        self.sinks.values().filter_map(Sink::silent_at).min()
+    pub(super) fn next_failover_check(&self) -> Option<i64> {
+        self.sinks.values().filter_map(Sink::unresponsive_at).min()
     }
 
     /// Asks for news of the leaders that keep silent, and leaves those that others have followed.
-    pub(super) fn mind_silence(&mut self, now_us: i64, out: &mut Vec<Effect>) {
-        let late = |sent_us: i64| sent_us + SILENCE_US <= now_us;
+    pub(super) fn check_failover(&mut self, now_us: i64, out: &mut Vec<Effect>) {
+        let late = |sent_us: i64| sent_us + UNRESPONSIVE_AFTER_US <= now_us;
         for (node, sink) in &mut self.sinks {
-            if sink.silent_at().is_none_or(|at| now_us < at) {
+            if sink.unresponsive_at().is_none_or(|at| now_us < at) {
                 continue;
             }
             let connecting = sink.connecting;
-            sink.looked_us = now_us;
-            out.push(Effect::Silent(*node));
-            let open = sink.requests.values().filter(|r| late(r.sent_us)).flat_map(|r| &r.parts);
+            sink.checked_us = now_us;
+            out.push(Effect::Unresponsive(*node));
+            let open = sink.requests.values().filter(|r| late(r.sent_us)).flat_map(|r| &r.partitions);
             let waiting =
-                self.active.iter().filter(|i| connecting && self.parts[**i].leader == *node);
+                self.active.iter().filter(|i| connecting && self.partitions[**i].leader == *node);
             let mut topics: Vec<&Arc<str>> =
-                open.chain(waiting).map(|i| &self.parts[*i].acc.topic).collect();
+                open.chain(waiting).map(|i| &self.partitions[*i].acc.topic).collect();
             topics.sort_unstable();
             topics.dedup();
             out.extend(topics.into_iter().cloned().map(Effect::Refresh));
         }
         let replaced = |i: &usize| {
-            let p = &self.parts[*i];
+            let p = &self.partitions[*i];
             let elsewhere = p.leader >= 0 && p.leader != p.in_flight_node;
             elsewhere
                 && p.in_flight
@@ -58,13 +58,13 @@ impl Sender {
         };
         let given_up: Vec<usize> = self.active.iter().copied().filter(replaced).collect();
         for i in given_up {
-            self.give_up(now_us, i, out);
+            self.fail_over(now_us, i, out);
         }
     }
 
     /// What is under way of this partition has no answer, and is sent to the new leader.
-    fn give_up(&mut self, now_us: i64, i: usize, out: &mut Vec<Effect>) {
-        let p = &self.parts[i];
+    fn fail_over(&mut self, now_us: i64, i: usize, out: &mut Vec<Effect>) {
+        let p = &self.partitions[i];
         tracing::info!(
             topic = %p.acc.topic, partition = p.acc.partition, silent = p.in_flight_node,
             leader = p.leader, batches = p.in_flight.len(),
@@ -75,15 +75,15 @@ impl Sender {
         for request in open {
             let message =
                 Some("the broker did not answer, and another one leads the partition".into());
-            let answer = Answer {
+            let response = PartitionResponse {
                 code: Code::NETWORK_EXCEPTION,
                 message,
                 base_offset: -1,
                 log_append_time_ms: -1,
             };
-            self.on_answer(now_us, i, request, answer, out);
+            self.on_response(now_us, i, request, response, out);
         }
         // It is known where to.
-        self.parts[i].not_before_us = 0;
+        self.partitions[i].not_before_us = 0;
     }
 }

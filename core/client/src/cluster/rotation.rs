@@ -8,24 +8,24 @@ use std::collections::HashMap;
 use wellhead_net::Address;
 
 /// So long a broker that kept silent stands behind the others, unless it does so again.
-const BEHIND_MS: i64 = 5_000;
+const DEPRIORITIZE_MS: i64 = 5_000;
 
 #[derive(Default)]
-pub(super) struct Turns {
+pub(super) struct BrokerRotation {
     turn: usize,
     /// Who left a question open, and until when that counts.
-    silent: HashMap<Address, i64>,
+    unresponsive: HashMap<Address, i64>,
 }
 
-impl Turns {
+impl BrokerRotation {
     /// Gives whether that is news.
-    pub fn keeps_silent(&mut self, address: &Address, now_ms: i64) -> bool {
-        let before = self.silent.insert(address.clone(), now_ms.saturating_add(BEHIND_MS));
+    pub fn mark_unresponsive(&mut self, address: &Address, now_ms: i64) -> bool {
+        let before = self.unresponsive.insert(address.clone(), now_ms.saturating_add(DEPRIORITIZE_MS));
         before.is_none_or(|until_ms| until_ms <= now_ms)
     }
 
-    pub fn answers(&mut self, address: &Address) {
-        self.silent.remove(address);
+    pub fn mark_responsive(&mut self, address: &Address) {
+        self.unresponsive.remove(address);
     }
 
     /// Whom to try, from the first to the last: the `known` brokers, each time from the next one
@@ -36,7 +36,7 @@ impl Turns {
         bootstrap: &[Address],
         now_ms: i64,
     ) -> Vec<Address> {
-        self.silent.retain(|_, until_ms| now_ms < *until_ms);
+        self.unresponsive.retain(|_, until_ms| now_ms < *until_ms);
         self.turn = self.turn.wrapping_add(1);
         if let Some(first) = self.turn.checked_rem(known.len()) {
             known.rotate_left(first);
@@ -46,7 +46,7 @@ impl Turns {
                 known.push(address.clone());
             }
         }
-        known.sort_by_key(|address| self.silent.contains_key(address));
+        known.sort_by_key(|address| self.unresponsive.contains_key(address));
         known
     }
 }
@@ -59,25 +59,25 @@ mod tests {
         Address::Embedded(name.to_string())
     }
     /// The next order of the brokers a, b and c, and of z, which only the bootstrap has.
-    fn next(turns: &mut Turns, now_ms: i64) -> String {
+    fn next(turns: &mut BrokerRotation, now_ms: i64) -> String {
         let order = turns.next("abc".chars().map(at).collect(), &[at('z'), at('a')], now_ms);
         order.iter().filter_map(|address| address.to_string().pop()).collect()
     }
 
     #[test]
     fn brokers_take_turns_before_the_bootstrap() {
-        let mut turns = Turns::default();
+        let mut turns = BrokerRotation::default();
         assert_eq!([0; 4].map(|now| next(&mut turns, now)), ["bcaz", "cabz", "abcz", "bcaz"]);
         assert_eq!(turns.next(Vec::new(), &[at('z'), at('a')], 0), [at('z'), at('a')]);
     }
 
     #[test]
     fn who_kept_silent_stands_behind_until_it_answers_or_for_a_while() {
-        let mut turns = Turns::default();
-        assert!("abc".chars().all(|name| turns.keeps_silent(&at(name), 0)));
-        assert!(!turns.keeps_silent(&at('a'), 0), "no news");
-        turns.answers(&at('c'));
-        assert_eq!([BEHIND_MS - 1; 3].map(|now| next(&mut turns, now)), ["czba", "czab", "czab"]);
-        assert_eq!([BEHIND_MS; 3].map(|now| next(&mut turns, now)), ["bcaz", "cabz", "abcz"]);
+        let mut turns = BrokerRotation::default();
+        assert!("abc".chars().all(|name| turns.mark_unresponsive(&at(name), 0)));
+        assert!(!turns.mark_unresponsive(&at('a'), 0), "no news");
+        turns.mark_responsive(&at('c'));
+        assert_eq!([DEPRIORITIZE_MS - 1; 3].map(|now| next(&mut turns, now)), ["czba", "czab", "czab"]);
+        assert_eq!([DEPRIORITIZE_MS; 3].map(|now| next(&mut turns, now)), ["bcaz", "cabz", "abcz"]);
     }
 }

@@ -1,6 +1,6 @@
 //! The properties of TLS, with the files that they name.
 
-use super::texts::Texts;
+use super::property_source::PropertySource;
 use std::path::{Path, PathBuf};
 use wellhead_base::{Code, Error, Result};
 use wellhead_net::tls::{self, Choice, ClientSettings};
@@ -12,25 +12,25 @@ fn file(name: &str, path: &str) -> Result<Vec<u8>> {
 }
 
 /// TLS, where security.protocol asks for it. Reads files.
-pub(crate) fn encryption(props: &impl Texts) -> Result<Option<tls::Client>> {
+pub(crate) fn tls_client(props: &impl PropertySource) -> Result<Option<tls::Client>> {
     if !props.text("security.protocol").ends_with("ssl") {
         return Ok(None);
     }
     for name in ["ssl.engine.location", "ssl.providers", "ssl.curves.list", "ssl.sigalgs.list"] {
-        if props.given(name).is_some() {
+        if props.non_empty(name).is_some() {
             return Err(Error::new(
                 Code::UNSUPPORTED_FEATURE,
                 format!("{name} is OpenSSL's, and TLS is not OpenSSL's here: leave it out"),
             ));
         }
     }
-    let bad = |name: &str, why: String| Error::new(Code::SSL, format!("{name}: {why}"));
-    if let Some(key) = props.given(CLUSTER_KEY) {
+    let bad = |name: &str, reason: String| Error::new(Code::SSL, format!("{name}: {reason}"));
+    if let Some(key) = props.non_empty(CLUSTER_KEY) {
         let key = data_encoding::HEXLOWER_PERMISSIVE.decode(key.as_bytes());
         let key = key.map_err(|_| bad(CLUSTER_KEY, "expected hexadecimal digits".into()))?;
         return tls::Nodes::of(&key).map(|n| Some(n.client)).map_err(|e| bad(CLUSTER_KEY, e));
     }
-    let key_password = props.given("ssl.key.password");
+    let key_password = props.non_empty("ssl.key.password");
     let mut settings = ClientSettings {
         believes_anybody: props.text("enable.ssl.certificate.verification") == "false",
         any_name: props.text("ssl.endpoint.identification.algorithm") == "none",
@@ -47,14 +47,14 @@ pub(crate) fn encryption(props: &impl Texts) -> Result<Option<tls::Client>> {
         ..ClientSettings::default()
     };
     // "probe" is librdkafka's word for whom the machine trusts.
-    let location = props.given("ssl.ca.location").filter(|l| l != "probe");
-    settings.authorities = if let Some(pem) = props.given("ssl.ca.pem") {
+    let location = props.non_empty("ssl.ca.location").filter(|l| l != "probe");
+    settings.authorities = if let Some(pem) = props.non_empty("ssl.ca.pem") {
         Some(tls::authorities(pem.as_bytes(), None).map_err(|e| bad("ssl.ca.pem", e))?)
     } else if let Some(path) = location {
         Some(read_trusted(&path).map_err(|e| bad("ssl.ca.location", e))?)
-    } else if let Some(path) = props.given("ssl.truststore.location") {
+    } else if let Some(path) = props.non_empty("ssl.truststore.location") {
         let name = "ssl.truststore.location";
-        let password = props.given("ssl.truststore.password");
+        let password = props.non_empty("ssl.truststore.password");
         Some(
             tls::authorities(&file(name, &path)?, password.as_deref())
                 .map_err(|e| bad(name, format!("{path}: {e}")))?,
@@ -62,11 +62,11 @@ pub(crate) fn encryption(props: &impl Texts) -> Result<Option<tls::Client>> {
     } else {
         None
     };
-    if let Some(path) = props.given("ssl.crl.location") {
+    if let Some(path) = props.non_empty("ssl.crl.location") {
         settings.revoked = tls::revoked(&file("ssl.crl.location", &path)?)
             .map_err(|e| bad("ssl.crl.location", e))?;
     }
-    let chain = match (props.given("ssl.certificate.pem"), props.given("ssl.certificate.location"))
+    let chain = match (props.non_empty("ssl.certificate.pem"), props.non_empty("ssl.certificate.location"))
     {
         (Some(pem), _) => Some(("ssl.certificate.pem", pem.into_bytes())),
         (None, Some(path)) => {
@@ -74,7 +74,7 @@ pub(crate) fn encryption(props: &impl Texts) -> Result<Option<tls::Client>> {
         }
         (None, None) => None,
     };
-    let key = match (props.given("ssl.key.pem"), props.given("ssl.key.location")) {
+    let key = match (props.non_empty("ssl.key.pem"), props.non_empty("ssl.key.location")) {
         (Some(pem), _) => Some(pem.into_bytes()),
         (None, Some(path)) => Some(file("ssl.key.location", &path)?),
         (None, None) => None,
@@ -88,9 +88,9 @@ pub(crate) fn encryption(props: &impl Texts) -> Result<Option<tls::Client>> {
         return Err(Error::invalid_arg(
             "ssl.key.location needs the certificate that goes with it: ssl.certificate.location",
         ));
-    } else if let Some(path) = props.given("ssl.keystore.location") {
+    } else if let Some(path) = props.non_empty("ssl.keystore.location") {
         let name = "ssl.keystore.location";
-        let password = props.given("ssl.keystore.password").or(key_password);
+        let password = props.non_empty("ssl.keystore.password").or(key_password);
         let identity = tls::identity(&file(name, &path)?, None, password.as_deref());
         settings.identity = Some(identity.map_err(|e| bad(name, format!("{path}: {e}")))?);
     }

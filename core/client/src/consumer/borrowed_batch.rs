@@ -17,9 +17,9 @@ const ENDED: u32 = 1 << 31;
 
 /// How many records of a loan were taken.
 #[derive(Debug, Default)]
-pub(super) struct Taken(AtomicU32);
+pub(super) struct TakenCounter(AtomicU32);
 
-impl Taken {
+impl TakenCounter {
     /// Ends the loan: the count stands from here on.
     pub fn end(&self) {
         self.0.fetch_or(ENDED, Ordering::AcqRel);
@@ -34,11 +34,11 @@ impl Taken {
 #[derive(Debug)]
 pub struct Loan {
     records: Arc<RecordSet>,
-    taken: Arc<Taken>,
+    taken: Arc<TakenCounter>,
 }
 
 impl Loan {
-    pub(super) fn new(records: RecordSet, taken: Arc<Taken>) -> Self {
+    pub(super) fn new(records: RecordSet, taken: Arc<TakenCounter>) -> Self {
         Self { records: Arc::new(records), taken }
     }
     /// In `counter`: the loan is over, and nothing more may be taken.

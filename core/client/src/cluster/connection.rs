@@ -1,7 +1,7 @@
 //! One connection with what its broker can do.
 
 use super::Cluster;
-use crate::stats::{Counters, Identity};
+use crate::stats::{BrokerCounters, ClientInstance};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::future::Future;
@@ -21,14 +21,14 @@ const API_VERSIONS: i16 = 4;
 
 /// What the broker serves: key, lowest and highest version, by key.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Versions(Vec<(i16, i16, i16)>);
+pub(crate) struct BrokerApiVersions(Vec<(i16, i16, i16)>);
 
-impl Versions {
-    pub fn of(r: &ApiVersionsResponse) -> Versions {
+impl BrokerApiVersions {
+    pub fn of(r: &ApiVersionsResponse) -> BrokerApiVersions {
         let mut v: Vec<_> =
             r.api_keys.iter().map(|k| (k.api_key, k.min_version, k.max_version)).collect();
         v.sort_unstable();
-        Versions(v)
+        BrokerApiVersions(v)
     }
     /// The newest version that both sides serve, at most `max`.
     pub fn newest<R: Request>(&self, max: i16) -> Result<i16> {
@@ -53,28 +53,28 @@ impl Versions {
 }
 
 #[derive(Debug)]
-pub(crate) struct Link {
+pub(crate) struct BrokerConnection {
     pub conn: Connection,
-    pub versions: Versions,
+    pub versions: BrokerApiVersions,
     pub address: Address,
-    pub counters: Arc<Counters>,
-    identity: Identity,
+    pub counters: Arc<BrokerCounters>,
+    identity: ClientInstance,
     /// It has not said who it is, and was answered nothing yet but what the broker serves.
-    unheard: AtomicBool,
+    may_need_sasl: AtomicBool,
     /// The broker reads no further request of this connection before (KIP-219).
     muted_until: Mutex<Option<Instant>>,
     /// When to log in again, where logins end.
-    login_due: Mutex<Option<Instant>>,
+    reauth_due: Mutex<Option<Instant>>,
 }
 
 /// When the next login is due after one that is good for `lifetime` (KIP-368).
-fn login_due(lifetime: Duration) -> Instant {
+fn reauth_due(lifetime: Duration) -> Instant {
     Instant::now() + lifetime.mul_f64(0.85)
 }
 
 /// Whether a broker answers at once and makes the client wait afterwards: the first version of each
 /// API in which it does. Before, it has waited itself.
-fn waits_afterwards(api: ApiKey, version: i16) -> bool {
+fn client_should_throttle(api: ApiKey, version: i16) -> bool {
     let first = match api {
         ApiKey::Fetch => 8,
         ApiKey::Produce | ApiKey::Metadata => 6,
@@ -107,15 +107,15 @@ fn waits_afterwards(api: ApiKey, version: i16) -> bool {
     version >= first
 }
 
-impl Drop for Link {
+impl Drop for BrokerConnection {
     fn drop(&mut self) {
         self.counters.disconnected();
     }
 }
 
-impl Link {
+impl BrokerConnection {
     /// Connects and asks what the broker serves.
-    pub async fn connect(address: &Address, cluster: &Cluster) -> Result<Link, NetError> {
+    pub async fn connect(address: &Address, cluster: &Cluster) -> Result<BrokerConnection, NetError> {
         let conn = Connection::connect(address, &cluster.cfg.connect).await?;
         let ask = async {
             let mut version = API_VERSIONS;
@@ -146,9 +146,9 @@ impl Link {
                 if refused && version > 0 {
                     // Kafka says in version 0 what it knows; others answer in a form of their own,
                     // then the next lower ones are tried.
-                    let told = decode_response::<ApiVersionsResponse>(&bytes, 0).ok();
-                    let known = told.and_then(|(_, r)| {
-                        Versions::of(&r).newest::<ApiVersionsRequest>(version - 1).ok()
+                    let response = decode_response::<ApiVersionsResponse>(&bytes, 0).ok();
+                    let known = response.and_then(|(_, r)| {
+                        BrokerApiVersions::of(&r).newest::<ApiVersionsRequest>(version - 1).ok()
                     });
                     version = known.unwrap_or(if version > 3 { 3 } else { 0 });
                     continue;
@@ -167,71 +167,71 @@ impl Link {
                         k.min_version, k.max_version, k.api_key
                     )));
                 }
-                return Ok(Versions::of(&r));
+                return Ok(BrokerApiVersions::of(&r));
             }
         };
-        let introduced = async {
+        let handshake = async {
             let versions = ask.await?;
-            if let Some(login) =
-                cluster.cfg.login.as_ref().filter(|_| !matches!(address, Address::Embedded(_)))
+            if let Some(sasl) =
+                cluster.cfg.sasl.as_ref().filter(|_| !matches!(address, Address::Embedded(_)))
             {
                 let lifetime =
-                    login.run(&conn, &cluster.cfg.client_id, || cluster.correlation_id()).await?;
-                return Ok((versions, lifetime.map(login_due)));
+                    sasl.authenticate(&conn, &cluster.cfg.client_id, || cluster.correlation_id()).await?;
+                return Ok((versions, lifetime.map(reauth_due)));
             }
             Ok::<_, NetError>((versions, None))
         };
-        let (versions, due) = tokio::time::timeout(cluster.cfg.connect.setup_timeout, introduced)
+        let (versions, due) = tokio::time::timeout(cluster.cfg.connect.setup_timeout, handshake)
             .await
             .map_err(|_| NetError::Timeout)??;
         let counters = cluster.counters(address);
         counters.connected();
         let (address, identity) = (address.clone(), cluster.cfg.identity.clone());
-        let unheard = AtomicBool::new(
-            cluster.cfg.login.is_none() && !matches!(address, Address::Embedded(_)),
+        let may_need_sasl = AtomicBool::new(
+            cluster.cfg.sasl.is_none() && !matches!(address, Address::Embedded(_)),
         );
-        Ok(Link {
+        Ok(BrokerConnection {
             conn,
             versions,
             address,
             counters,
             identity,
-            unheard,
+            may_need_sasl,
             muted_until: Mutex::default(),
-            login_due: Mutex::new(due),
+            reauth_due: Mutex::new(due),
         })
     }
 
     /// In how long the next login is due; None: this one does not end.
-    pub fn login_due(&self) -> Option<Duration> {
-        self.login_due.lock().map(|due| due.saturating_duration_since(Instant::now()))
+    pub fn reauth_due(&self) -> Option<Duration> {
+        self.reauth_due.lock().map(|due| due.saturating_duration_since(Instant::now()))
     }
     /// Logs in again on the same connection when that is due, once all that is under way is
     /// answered. An error: the broker may know this client no more.
-    pub async fn stay_known(&self, cluster: &Cluster) -> Result<(), NetError> {
-        const LOOK: Duration = Duration::from_millis(2);
-        let Some(login) =
-            cluster.cfg.login.as_ref().filter(|_| self.login_due() == Some(Duration::ZERO))
+    pub async fn reauthenticate_if_due(&self, cluster: &Cluster) -> Result<(), NetError> {
+        const POLL_INTERVAL: Duration = Duration::from_millis(2);
+        let Some(sasl) =
+            cluster.cfg.sasl.as_ref().filter(|_| self.reauth_due() == Some(Duration::ZERO))
         else {
             return Ok(());
         };
         let again = async {
             while self.conn.under_way() > 0 {
-                tokio::time::sleep(LOOK).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
-            login.run(&self.conn, &cluster.cfg.client_id, || cluster.correlation_id()).await
+            sasl.authenticate(&self.conn, &cluster.cfg.client_id, || cluster.correlation_id()).await
         };
         let lifetime = tokio::time::timeout(cluster.cfg.connect.setup_timeout, again)
             .await
             .map_err(|_| NetError::Timeout)??;
-        *self.login_due.lock() = lifetime.map(login_due);
+        *self.reauth_due.lock() = lifetime.map(reauth_due);
         tracing::debug!(broker = %self.address, "logged in again");
         Ok(())
     }
 
     /// Takes in what an answer says of quotas.
     pub fn throttled(&self, api: i16, version: i16, ms: i32) {
-        if ms > 0 && ApiKey::from_i16(api).is_some_and(|api| waits_afterwards(api, version)) {
+        if ms > 0 && ApiKey::from_i16(api).is_some_and(|api| client_should_throttle(api, version)) {
             let until = Instant::now() + Duration::from_millis(ms as u64).min(THROTTLE_MAX);
             *self.muted_until.lock() = Some(until);
         }
@@ -249,7 +249,7 @@ impl Link {
         left
     }
     /// Ends when the broker reads the next request.
-    pub async fn calm(&self) {
+    pub async fn wait_unthrottled(&self) {
         let left = self.muted();
         if !left.is_zero() {
             tokio::time::sleep(left).await;
@@ -262,7 +262,7 @@ impl Link {
         &self,
         parts: Vec<Bytes>,
     ) -> impl Future<Output = Result<Bytes, NetError>> + Send + 'static {
-        let waits = self.counters.waits(self.sent(&parts));
+        let waits = self.counters.track(self.sent(&parts));
         let answer = self.conn.call(parts);
         async move {
             let answer = answer.await;
@@ -274,7 +274,7 @@ impl Link {
         }
     }
     /// As `call`, for a request that has no answer.
-    pub fn cast(&self, parts: Vec<Bytes>) -> Result<(), NetError> {
+    pub fn send_one_way(&self, parts: Vec<Bytes>) -> Result<(), NetError> {
         self.sent(&parts);
         self.conn.cast(parts)
     }
@@ -285,17 +285,17 @@ impl Link {
 
     /// Waits for an answer. No answer in time ends the connection: what comes later would hold up
     /// what is asked next.
-    pub async fn answer(
+    pub async fn await_response(
         &self,
         timeout: Duration,
         answer: impl Future<Output = Result<Bytes, NetError>>,
     ) -> Result<Bytes> {
         match tokio::time::timeout(timeout, answer).await {
             Ok(Ok(bytes)) => {
-                self.unheard.store(false, Ordering::Relaxed);
+                self.may_need_sasl.store(false, Ordering::Relaxed);
                 Ok(bytes)
             }
-            Ok(Err(NetError::Closed)) if self.unheard.load(Ordering::Relaxed) => Err(Error::new(
+            Ok(Err(NetError::Closed)) if self.may_need_sasl.load(Ordering::Relaxed) => Err(Error::new(
                 Code::TRANSPORT,
                 format!(
                     "{}: the connection was closed at its first question: the broker may want a \
@@ -317,9 +317,9 @@ impl Link {
     }
 
     /// An answer that cannot be read: the connection ends.
-    pub fn broken(&self, what: &str, e: &wellhead_wire::DecodeError) -> Error {
+    pub fn decode_failed(&self, what: &str, e: &wellhead_wire::DecodeError) -> Error {
         self.conn.close();
-        self.counters.unreadable();
+        self.counters.decode_failed();
         Error::new(Code::BAD_MSG, format!("{}: unreadable answer to {what}: {e}", self.address))
     }
 }

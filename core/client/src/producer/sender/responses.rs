@@ -1,9 +1,9 @@
 //! What an answer means for a batch: it is written, cut, sent again, numbered anew, or refused.
 //! Pure.
 
-use super::{Answer, Effect, InFlight, Partition, Request, RequestMax, Sender};
+use super::{PartitionResponse, Effect, InFlight, Partition, Request, RequestMax, Sender};
 use crate::producer::Persisted;
-use crate::producer::accumulator::Batch;
+use crate::producer::accumulator::ProducerBatch;
 use std::collections::HashMap;
 use wellhead_base::{Code, Error};
 
@@ -14,27 +14,27 @@ const RENEWALS_MAX: u32 = 3;
 
 impl Sender {
     /// The answers to a request; a partition that is missing is taken for one without an answer.
-    pub fn on_answers(
+    pub fn on_responses(
         &mut self,
         now_us: i64,
         node: i32,
         request: u64,
-        mut answers: HashMap<usize, Answer>,
+        mut answers: HashMap<usize, PartitionResponse>,
     ) -> Vec<Effect> {
         let mut out = Vec::new();
-        for i in self.end_request(node, request).parts {
-            let answer = answers.remove(&i).unwrap_or(Answer {
+        for i in self.end_request(node, request).partitions {
+            let response = answers.remove(&i).unwrap_or(PartitionResponse {
                 code: Code::NETWORK_EXCEPTION,
                 message: Some("the answer lacks this partition".into()),
                 base_offset: -1,
                 log_append_time_ms: -1,
             });
-            self.on_answer(now_us, i, request, answer, &mut out);
+            self.on_response(now_us, i, request, response, &mut out);
         }
         out
     }
     /// The request ended without an answer; whether it was served is not known.
-    pub fn on_broken(
+    pub fn on_request_failed(
         &mut self,
         now_us: i64,
         node: i32,
@@ -43,40 +43,40 @@ impl Sender {
     ) -> Vec<Effect> {
         let mut out = Vec::new();
         // Only the codes that leave doubt do: whatever ended it, the request was on its way.
-        let code = if leaves_doubt(error.code) { error.code } else { Code::TRANSPORT };
+        let code = if is_ambiguous(error.code) { error.code } else { Code::TRANSPORT };
         let ended = self.end_request(node, request);
         let request_max = &mut self.sinks.entry(node).or_default().request_max;
         if *request_max == RequestMax::Unknown
             && ended.bytes >= SUSPECT_BYTES
             && code != Code::TIMED_OUT
         {
-            *request_max = RequestMax::Asked;
-            out.push(Effect::WantRequestMax(node));
+            *request_max = RequestMax::Requested;
+            out.push(Effect::DescribeRequestMax(node));
         }
         let too_large = match *request_max {
             RequestMax::Known(max) if ended.bytes > max => Some(max),
             _ => None,
         };
-        for i in ended.parts {
-            let answer = |code, message| Answer {
+        for i in ended.partitions {
+            let response = |code, message| PartitionResponse {
                 code,
                 message: Some(message),
                 base_offset: -1,
                 log_append_time_ms: -1,
             };
-            let f = self.parts[i].in_flight.iter_mut().find(|f| f.request == request);
-            let answer = match (too_large, f.and_then(|f| f.batch.as_mut())) {
+            let f = self.partitions[i].in_flight.iter_mut().find(|f| f.request == request);
+            let response = match (too_large, f.and_then(|f| f.batch.as_mut())) {
                 (Some(max), Some(batch)) if batch.size() > max => {
                     // The broker has read no attempt of it.
                     batch.ambiguous = false;
-                    let why = format!(
+                    let reason = format!(
                         "the broker reads no request larger than its socket.request.max.bytes={max}"
                     );
-                    answer(Code::MSG_SIZE_TOO_LARGE, why)
+                    response(Code::MSG_SIZE_TOO_LARGE, reason)
                 }
-                _ => answer(code, error.message().to_owned()),
+                _ => response(code, error.message().to_owned()),
             };
-            self.on_answer(now_us, i, request, answer, &mut out);
+            self.on_response(now_us, i, request, response, &mut out);
         }
         out
     }
@@ -85,19 +85,19 @@ impl Sender {
         self.sinks.get_mut(&node).and_then(|s| s.requests.remove(&request)).unwrap_or_default()
     }
 
-    pub(super) fn on_answer(
+    pub(super) fn on_response(
         &mut self,
         now_us: i64,
         i: usize,
         request: u64,
-        answer: Answer,
+        response: PartitionResponse,
         out: &mut Vec<Effect>,
     ) {
         let idempotent = self.idempotent;
-        let p = &mut self.parts[i];
+        let p = &mut self.partitions[i];
         let Some(at) = p.in_flight.iter().position(|f| f.request == request) else { return };
         let earlier_open = at > 0;
-        let code = answer.code;
+        let code = response.code;
         let Some(batch) = &mut p.in_flight[at].batch else {
             p.in_flight.remove(at);
             self.settle(i);
@@ -123,7 +123,7 @@ impl Sender {
             let batch = p.take_in_flight(at);
             p.failures = 0;
             p.known = true;
-            p.report_in_order(batch, now_us, Ok(&answer), out);
+            p.report_in_order(batch, now_us, Ok(&response), out);
         } else if let Some((parts, bytes_max)) = parts {
             p.acc.queue.lock().bound(bytes_max);
             p.replace_in_flight(at, parts);
@@ -145,32 +145,32 @@ impl Sender {
             batch.ambiguous = false;
             p.in_flight[at].retry = true;
             p.renew = true;
-        } else if (code.retriable() || leaves_doubt(code))
+        } else if (code.retriable() || is_ambiguous(code))
             && !sequence_lost
             && batch.attempts <= self.cfg.retries
         {
-            batch.ambiguous |= leaves_doubt(code);
+            batch.ambiguous |= is_ambiguous(code);
             // What else was under way fails for the same reason, and who refuses it is perhaps
             // known to have been replaced.
-            let told = p.in_flight.iter().any(|f| f.retry)
+            let already_handled = p.in_flight.iter().any(|f| f.retry)
                 || p.in_flight[at].leader_epoch < p.leader_epoch;
             p.in_flight[at].retry = true;
-            if !told {
+            if !already_handled {
                 p.failures += 1;
                 p.not_before_us = now_us + self.backoff.after(p.failures) as i64 * 1000;
                 out.push(Effect::Refresh(p.acc.topic.clone()));
             }
         } else {
             let batch = p.take_in_flight(at);
-            let error = refusal(&answer, &p.acc.topic, bytes);
+            let error = delivery_error(&response, &p.acc.topic, bytes);
             let persisted =
-                if leaves_doubt(code) { Persisted::Possibly } else { batch.persisted() };
+                if is_ambiguous(code) { Persisted::Possibly } else { batch.persisted() };
             if self.cfg.gapless && idempotent {
-                let why = format!(
+                let reason = format!(
                     "{}: a record failed and its successors would leave a gap",
                     error.message()
                 );
-                self.fatal = Some(Error::fatal(Code::GAPLESS_GUARANTEE, why));
+                self.fatal = Some(Error::fatal(Code::GAPLESS_GUARANTEE, reason));
             }
             p.report_in_order(batch, now_us, Err((error, persisted)), out);
         }
@@ -180,24 +180,24 @@ impl Sender {
     /// Once all answers of a stalled partition are in, what is to be sent again goes to the front,
     /// in its old order.
     fn settle(&mut self, i: usize) {
-        let p = &mut self.parts[i];
+        let p = &mut self.partitions[i];
         if p.stalled() && p.in_flight.iter().all(|f| f.retry || f.batch.is_none()) {
-            let again: Vec<Batch> = p.in_flight.drain(..).filter_map(|f| f.batch).collect();
+            let again: Vec<ProducerBatch> = p.in_flight.drain(..).filter_map(|f| f.batch).collect();
             for b in again.into_iter().rev() {
                 p.retry.push_front(b);
             }
         }
-        p.tell();
+        p.publish_progress();
         self.active.insert(i);
     }
 }
 
 impl Partition {
-    fn take_in_flight(&mut self, at: usize) -> Batch {
+    fn take_in_flight(&mut self, at: usize) -> ProducerBatch {
         self.in_flight.remove(at).and_then(|f| f.batch).expect("it was there a moment ago")
     }
     /// The parts of a batch take its place, to be sent again.
-    fn replace_in_flight(&mut self, at: usize, parts: Vec<Batch>) {
+    fn replace_in_flight(&mut self, at: usize, parts: Vec<ProducerBatch>) {
         let InFlight { request, sent_us, leader_epoch, .. } = self.in_flight[at];
         self.in_flight.remove(at);
         for (k, part) in parts.into_iter().enumerate() {
@@ -210,17 +210,17 @@ impl Partition {
 }
 
 /// What the program is told of a batch of so many bytes that was refused for good.
-fn refusal(answer: &Answer, topic: &str, bytes: usize) -> Error {
-    let code = answer.code;
-    match (limit_of_size(code), answer.message.as_deref().filter(|m| !m.is_empty())) {
-        (Some(_), Some(said)) => {
-            Error::new(code, format!("a record of {bytes} bytes is too large for {topic}: {said}"))
+fn delivery_error(response: &PartitionResponse, topic: &str, bytes: usize) -> Error {
+    let code = response.code;
+    match (limit_of_size(code), response.message.as_deref().filter(|m| !m.is_empty())) {
+        (Some(_), Some(message)) => {
+            Error::new(code, format!("a record of {bytes} bytes is too large for {topic}: {message}"))
         }
         (Some(limit), None) => Error::new(
             code,
             format!("a record of {bytes} bytes is larger than {limit} of {topic} allows"),
         ),
-        (None, Some(said)) => Error::new(code, said),
+        (None, Some(message)) => Error::new(code, message),
         (None, None) => Error::code(code),
     }
 }
@@ -235,7 +235,7 @@ fn limit_of_size(code: Code) -> Option<&'static str> {
 }
 
 /// Nothing certain is known of what such a request did.
-fn leaves_doubt(code: Code) -> bool {
+fn is_ambiguous(code: Code) -> bool {
     matches!(
         code,
         Code::TRANSPORT

@@ -2,7 +2,7 @@
 //! is wrong with others.
 
 use crate::consumer::RecordSet;
-use crate::consumer::records::Aborted;
+use crate::consumer::records::AbortedTransactions;
 use crate::types::TimestampType;
 use bytes::Bytes;
 use serde_json::Value;
@@ -88,14 +88,14 @@ fn damaged_messages_end_in_an_error_or_in_records() {
             }
             harmed.truncate(harmed.len() - rng.below(20) as usize);
             // Without the sums, which would find most of it at once.
-            let share = super::super::records::Fetched {
+            let share = super::super::records::FetchedBatches {
                 topic: "t".into(),
                 partition: 0,
                 offset: 0,
                 records: harmed.into(),
-                aborted: Aborted::default(),
+                aborted: AbortedTransactions::default(),
                 check_crcs: false,
-                open: super::super::records::Open::default(),
+                transactions: super::super::records::TransactionState::default(),
             };
             let _ = share.extent();
             let given = share.decode().sets;

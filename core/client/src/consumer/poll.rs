@@ -2,8 +2,8 @@
 //! without a wait, so that nobody holds records while a partition is revoked, sought or paused.
 
 use super::inner::{Inner, lock};
-use super::queue::{Item, Load};
-use super::state::{Done, Look, Ready, State, event_of};
+use super::queue::{QueueItem, CompletedFetch};
+use super::state::{Done, Readiness, Ready, ConsumerState, event_of};
 use super::{Consumer, Event, Loan};
 use std::time::{Duration, Instant};
 use wellhead_base::Result;
@@ -11,9 +11,9 @@ use wellhead_base::limits::FETCH_DECOMPRESSED_BYTES;
 use wellhead_base::lock::MutexGuard;
 
 /// Finds a load's next records. That may decompress megabytes: not under the lock.
-fn open(s: &mut MutexGuard<'_, State>, load: &mut Load) {
-    if load.is_shut() {
-        MutexGuard::unlocked(s, || load.read());
+fn decode_unlocked(s: &mut MutexGuard<'_, ConsumerState>, fetch: &mut CompletedFetch) {
+    if fetch.needs_decoding() {
+        MutexGuard::unlocked(s, || fetch.read());
     }
 }
 
@@ -40,20 +40,20 @@ impl Consumer {
                     return Some((s.next_event().into_iter().collect(), None));
                 }
                 match s.pop()? {
-                    Item::Load(mut load) => {
-                        open(s, &mut load);
-                        if load.sets.is_empty() {
+                    QueueItem::CompletedFetch(mut fetch) => {
+                        decode_unlocked(s, &mut fetch);
+                        if fetch.sets.is_empty() {
                             // Nothing for the application, or an error.
-                            s.give(
-                                load,
+                            s.deliver(
+                                fetch,
                                 0,
                                 Done::Given,
                                 &inner.cfg,
                                 || inner.cluster.now_ms(),
                                 &mut Vec::new(),
                             );
-                        } else if let Some(loan) = s.lend(load, &inner.cfg) {
-                            return Some((Vec::new(), Some(loan)));
+                        } else if let Some(batch) = s.lease(fetch, &inner.cfg) {
+                            return Some((Vec::new(), Some(batch)));
                         }
                     }
                     other => return Some((event_of(other).into_iter().collect(), None)),
@@ -64,18 +64,18 @@ impl Consumer {
     }
 
     /// As `poll_loan`, for who awaits it, for as long as it takes. It may be dropped at any time.
-    pub(crate) async fn next_loan(&self) -> Result<(Vec<Event>, Option<Loan>)> {
+    pub(crate) async fn next_borrowed(&self) -> Result<(Vec<Event>, Option<Loan>)> {
         let inner = self.inner();
         loop {
-            let mut news = std::pin::pin!(inner.news.notified());
+            let mut arrived = std::pin::pin!(inner.arrived_async.notified());
             // From here on nothing is missed.
-            news.as_mut().enable();
-            let (events, loan) = self.poll_loan(Duration::ZERO)?;
-            if !events.is_empty() || loan.is_some() {
-                return Ok((events, loan));
+            arrived.as_mut().enable();
+            let (events, batch) = self.poll_loan(Duration::ZERO)?;
+            if !events.is_empty() || batch.is_some() {
+                return Ok((events, batch));
             }
-            let _polls = Polls::begin(inner);
-            news.await;
+            let _polls = PollGuard::begin(inner);
+            arrived.await;
         }
     }
 
@@ -86,15 +86,15 @@ impl Consumer {
         let inner = self.inner();
         let found = self.wait_for(timeout, |s| {
             loop {
-                match s.look(records.max(1), &inner.cfg) {
-                    Look::Told(Ready::No) => {
+                match s.readiness(records.max(1), &inner.cfg) {
+                    Readiness::Known(Ready::No) => {
                         inner.fd.clear();
                         return None;
                     }
-                    Look::Told(ready) => return Some(ready),
-                    Look::Open(at, mut load) => {
-                        open(s, &mut load);
-                        s.put_in(at, load);
+                    Readiness::Known(ready) => return Some(ready),
+                    Readiness::NeedsDecoding(at, mut fetch) => {
+                        decode_unlocked(s, &mut fetch);
+                        s.put_in(at, fetch);
                     }
                 }
             }
@@ -112,7 +112,7 @@ impl Consumer {
     /// The next event of those that come before all records. What is lent stays lent. Does not
     /// block.
     pub fn next_urgent(&self) -> Result<Option<Event>> {
-        self.wait_for(Duration::ZERO, |s| s.next_urgent())
+        self.wait_for(Duration::ZERO, |s| s.next_priority_event())
     }
 
     /// What is there: at most `max` records and ends of partitions, in order, and no other event.
@@ -132,20 +132,20 @@ impl Consumer {
     pub fn lend(&self, max: usize) -> Result<Vec<Loan>> {
         let inner = self.inner();
         let found = self.wait_for(Duration::ZERO, |s| {
-            s.recall();
-            let (mut loans, mut records, mut opened) = (Vec::new(), 0, 0);
-            while records < max && opened < FETCH_DECOMPRESSED_BYTES && s.queue.events.is_empty() {
-                let Some(mut load) = s.pop_load() else { break };
-                open(s, &mut load);
-                opened += load.opened;
-                if load.sets.is_empty() {
-                    if !loans.is_empty() {
+            s.end_leases();
+            let (mut batches, mut records, mut decompressed) = (Vec::new(), 0, 0);
+            while records < max && decompressed < FETCH_DECOMPRESSED_BYTES && s.queue.events.is_empty() {
+                let Some(mut fetch) = s.pop_fetch() else { break };
+                decode_unlocked(s, &mut fetch);
+                decompressed += fetch.decompressed_bytes;
+                if fetch.sets.is_empty() {
+                    if !batches.is_empty() {
                         // What it ends with must not overtake what is lent.
-                        s.put_in(0, load);
+                        s.put_in(0, fetch);
                         break;
                     }
-                    s.give(
-                        load,
+                    s.deliver(
+                        fetch,
                         0,
                         Done::Given,
                         &inner.cfg,
@@ -154,18 +154,18 @@ impl Consumer {
                     );
                     continue;
                 }
-                let more = s.lend_more(load, max - records, &inner.cfg);
+                let more = s.lease_more(fetch, max - records, &inner.cfg);
                 records += more.iter().map(|l| l.records().len()).sum::<usize>();
-                loans.extend(more);
+                batches.extend(more);
             }
-            Some(loans)
+            Some(batches)
         });
         Ok(found?.unwrap_or_default())
     }
 
     /// The records that `take` gave so far are done with.
     pub fn done(&self) -> Result<()> {
-        self.open()?.came_back();
+        self.lock_open()?.mark_processed();
         Ok(())
     }
 
@@ -185,25 +185,25 @@ impl Consumer {
     /// `errors`: those at a place, too.
     fn gather(
         &self,
-        s: &mut MutexGuard<'_, State>,
+        s: &mut MutexGuard<'_, ConsumerState>,
         max: usize,
         done: Done,
         errors: bool,
         out: &mut Vec<Event>,
     ) {
         let inner = self.inner();
-        let (mut given, mut opened) = (0, 0);
-        while given < max && opened < FETCH_DECOMPRESSED_BYTES {
-            if !errors && matches!(s.queue.items.front(), Some(Item::Error(_))) {
+        let (mut given, mut decompressed) = (0, 0);
+        while given < max && decompressed < FETCH_DECOMPRESSED_BYTES {
+            if !errors && matches!(s.queue.items.front(), Some(QueueItem::Error(_))) {
                 return;
             }
             match s.pop() {
                 None => return,
-                Some(Item::Load(mut load)) => {
-                    open(s, &mut load);
-                    opened += load.opened;
+                Some(QueueItem::CompletedFetch(mut fetch)) => {
+                    decode_unlocked(s, &mut fetch);
+                    decompressed += fetch.decompressed_bytes;
                     given +=
-                        s.give(load, max - given, done, &inner.cfg, || inner.cluster.now_ms(), out);
+                        s.deliver(fetch, max - given, done, &inner.cfg, || inner.cluster.now_ms(), out);
                 }
                 Some(other) => {
                     given += usize::from(!errors);
@@ -218,14 +218,14 @@ impl Consumer {
     fn wait_for<T>(
         &self,
         timeout: Duration,
-        mut attempt: impl FnMut(&mut MutexGuard<'_, State>) -> Option<T>,
+        mut attempt: impl FnMut(&mut MutexGuard<'_, ConsumerState>) -> Option<T>,
     ) -> Result<Option<T>> {
         let inner = self.inner();
-        let mut s = self.open()?;
-        s.came_back();
+        let mut s = self.lock_open()?;
+        s.mark_processed();
         s.polling += 1;
-        if std::mem::take(&mut s.given_up) {
-            inner.touch(); // The group is joined again.
+        if std::mem::take(&mut s.poll_timed_out) {
+            inner.notify_tasks(); // The group is joined again.
         }
         // Asked for only where something has to be waited for.
         let (mut deadline, mut over) = (None, timeout.is_zero());
@@ -234,8 +234,8 @@ impl Consumer {
             if found.is_some() || over || s.closed {
                 break found;
             }
-            if std::mem::take(&mut s.room) {
-                inner.touch();
+            if std::mem::take(&mut s.capacity_freed) {
+                inner.notify_tasks();
             }
             // A time too far off for the clock is for ever.
             match *deadline.get_or_insert_with(|| Instant::now().checked_add(timeout)) {
@@ -249,25 +249,25 @@ impl Consumer {
             inner.fd.clear();
         }
         // Waking the tasks costs more than giving out a hundred records.
-        let touch = std::mem::take(&mut s.room);
+        let notify = std::mem::take(&mut s.capacity_freed);
         drop(s);
-        if touch {
-            inner.touch();
+        if notify {
+            inner.notify_tasks();
         }
         Ok(found)
     }
 }
 
 /// Somebody waits without a thread, which is polling as well.
-struct Polls<'a>(&'a Inner);
+struct PollGuard<'a>(&'a Inner);
 
-impl<'a> Polls<'a> {
+impl<'a> PollGuard<'a> {
     fn begin(inner: &'a Inner) -> Self {
         lock(inner).polling += 1;
         Self(inner)
     }
 }
-impl Drop for Polls<'_> {
+impl Drop for PollGuard<'_> {
     fn drop(&mut self) {
         let mut s = lock(self.0);
         s.polling -= 1;

@@ -4,7 +4,7 @@
 //! Each function makes the requests that are needed, one per broker, and gives every partition its
 //! own outcome. Retries are the caller's, except that a commit follows its coordinator.
 
-use crate::cluster::{Class, Cluster, Target};
+use crate::cluster::{RequestClass, Cluster, Target};
 use crate::types::{OFFSET_INVALID, TopicPartition, TopicPartitionOffset};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -56,7 +56,7 @@ fn by_topic<T>(
 }
 
 /// Makes sure that the leaders of `topics` are known, asking once for those that are not.
-pub(crate) async fn know_topics(
+pub(crate) async fn ensure_topics(
     cluster: &Cluster,
     topics: impl Iterator<Item = &Arc<str>>,
     timeout: Duration,
@@ -74,7 +74,7 @@ pub(crate) async fn know_topics(
 }
 
 /// A partition, a timestamp, and the leader epoch that is known.
-type Ask = (TopicPartition, i64, i32);
+type OffsetQuery = (TopicPartition, i64, i32);
 
 /// Asks the leaders for the offsets of timestamps. One attempt; a leader that moved is asked for
 /// anew by the next. A partition may be there several times, with a timestamp each: its answers
@@ -85,12 +85,12 @@ pub(crate) async fn list(
     read_committed: bool,
     timeout: Duration,
 ) -> Result<Vec<(TopicPartition, Result<Listed>)>> {
-    know_topics(cluster, asked.iter().map(|(tp, _)| &tp.topic), timeout).await?;
+    ensure_topics(cluster, asked.iter().map(|(tp, _)| &tp.topic), timeout).await?;
     let mut out = Vec::with_capacity(asked.len());
     // A broker takes a partition once in a request: the second timestamp of one goes with the
     // second round.
     let mut rounds: HashMap<&TopicPartition, usize> = HashMap::with_capacity(asked.len());
-    let mut by_leader: BTreeMap<(usize, i32), Vec<Ask>> = BTreeMap::new();
+    let mut by_leader: BTreeMap<(usize, i32), Vec<OffsetQuery>> = BTreeMap::new();
     for (tp, timestamp) in asked {
         match cluster.with_cache(|c| c.leader(&tp.topic, tp.partition)) {
             Some(p) if p.leader >= 0 => {
@@ -114,16 +114,16 @@ pub(crate) async fn list(
             }
         }
     }
-    let portions = by_leader.into_iter().flat_map(|((_, node), mut rows)| {
-        let mut portions = Vec::new();
+    let chunks = by_leader.into_iter().flat_map(|((_, node), mut rows)| {
+        let mut chunks = Vec::new();
         while !rows.is_empty() {
             let rest = rows.split_off(rows.len().min(CLIENT_REQUEST_ELEMENTS_MAX));
-            portions.push((node, std::mem::replace(&mut rows, rest)));
+            chunks.push((node, std::mem::replace(&mut rows, rest)));
         }
-        portions
+        chunks
     });
-    for (node, rows) in portions {
-        list_portion(cluster, node, rows, read_committed, timeout, &mut out).await;
+    for (node, rows) in chunks {
+        list_chunk(cluster, node, rows, read_committed, timeout, &mut out).await;
     }
     if out.iter().any(|(_, r)| r.as_ref().is_err_and(Error::retriable)) {
         let mut topics: Vec<&str> = asked.iter().map(|(tp, _)| &*tp.topic).collect();
@@ -136,10 +136,10 @@ pub(crate) async fn list(
 }
 
 /// One request to one leader; each of `rows` gets its outcome in `out`.
-async fn list_portion(
+async fn list_chunk(
     cluster: &Arc<Cluster>,
     node: i32,
-    rows: Vec<Ask>,
+    rows: Vec<OffsetQuery>,
     read_committed: bool,
     timeout: Duration,
     out: &mut Vec<(TopicPartition, Result<Listed>)>,
@@ -163,14 +163,14 @@ async fn list_portion(
         topics: topics.collect(),
         timeout_ms: timeout.as_millis().min(60_000) as i32,
     };
-    let answer = tokio::select! {
+    let response = tokio::select! {
         biased;
-        answer = cluster.call(Target::Node(node), Class::Control, timeout, &request) => answer,
-        why = cluster.given_up(node) => Err(why),
+        response = cluster.call(Target::Node(node), RequestClass::Control, timeout, &request) => response,
+        reason = cluster.broker_departed(node) => Err(reason),
     };
-    match answer {
+    match response {
         Ok(r) => {
-            let mut answers: HashMap<(String, i32), Result<Listed>> = HashMap::new();
+            let mut responses: HashMap<(String, i32), Result<Listed>> = HashMap::new();
             for t in r.topics {
                 for p in t.partitions {
                     let listed = Listed {
@@ -183,11 +183,11 @@ async fn list_portion(
                     } else {
                         Err(Error::code(Code(p.error_code)))
                     };
-                    answers.insert((t.name.clone(), p.partition_index), outcome);
+                    responses.insert((t.name.clone(), p.partition_index), outcome);
                 }
             }
             for (tp, _, _) in rows {
-                let a = answers.remove(&(tp.topic.to_string(), tp.partition));
+                let a = responses.remove(&(tp.topic.to_string(), tp.partition));
                 out.push((
                     tp,
                     a.unwrap_or_else(|| {
@@ -214,8 +214,8 @@ pub(crate) async fn epoch_ends(
 ) -> Result<HashMap<TopicPartition, Result<(i32, i64)>>> {
     /// Before it, only other brokers may ask.
     const CLIENTS_FROM: i16 = 3;
-    let link = cluster.link(Target::Node(node), Class::Control).await?;
-    let version = link.versions.newest::<OffsetForLeaderEpochRequest>(i16::MAX)?;
+    let connection = cluster.connection(Target::Node(node), RequestClass::Control).await?;
+    let version = connection.versions.newest::<OffsetForLeaderEpochRequest>(i16::MAX)?;
     if version < CLIENTS_FROM {
         return Err(Error::new(
             Code::UNSUPPORTED_FEATURE,
@@ -223,9 +223,9 @@ pub(crate) async fn epoch_ends(
         ));
     }
     let mut out = HashMap::with_capacity(asked.len());
-    for portion in asked.chunks(CLIENT_REQUEST_ELEMENTS_MAX) {
+    for chunk in asked.chunks(CLIENT_REQUEST_ELEMENTS_MAX) {
         let topics = by_topic(
-            portion.iter().map(|(tp, epoch, leader_epoch)| (tp.clone(), (*epoch, *leader_epoch))),
+            chunk.iter().map(|(tp, epoch, leader_epoch)| (tp.clone(), (*epoch, *leader_epoch))),
         );
         let topics =
             topics.into_iter().map(|(topic, ps)| OffsetForLeaderTopic {
@@ -238,7 +238,7 @@ pub(crate) async fn epoch_ends(
                     .collect(),
             });
         let request = OffsetForLeaderEpochRequest { replica_id: -1, topics: topics.collect() };
-        let (_, r) = cluster.call_on(&link, version, timeout, &request).await?;
+        let (_, r) = cluster.call_on(&connection, version, timeout, &request).await?;
         for (t, p) in r.topics.iter().flat_map(|t| t.partitions.iter().map(move |p| (t, p))) {
             let outcome = if p.error_code == 0 {
                 Ok((p.leader_epoch, p.end_offset))
@@ -275,15 +275,15 @@ pub(crate) async fn fetch_committed(
     timeout: Duration,
 ) -> Result<Vec<TopicPartitionOffset>> {
     let Some(all) = partitions.filter(|p| p.len() > CLIENT_REQUEST_ELEMENTS_MAX) else {
-        return fetch_portion(cluster, group, partitions, require_stable, timeout).await;
+        return fetch_chunk(cluster, group, partitions, require_stable, timeout).await;
     };
     let mut out = Vec::with_capacity(all.len());
-    for portion in all.chunks(CLIENT_REQUEST_ELEMENTS_MAX) {
-        out.extend(fetch_portion(cluster, group, Some(portion), require_stable, timeout).await?);
+    for chunk in all.chunks(CLIENT_REQUEST_ELEMENTS_MAX) {
+        out.extend(fetch_chunk(cluster, group, Some(chunk), require_stable, timeout).await?);
     }
     Ok(out)
 }
-async fn fetch_portion(
+async fn fetch_chunk(
     cluster: &Arc<Cluster>,
     group: &str,
     partitions: Option<&[TopicPartition]>,
@@ -328,10 +328,10 @@ async fn fetch_portion(
         }
     };
     let (_, r) = cluster
-        .while_coordinates(
+        .while_coordinator(
             group,
             node,
-            cluster.call_with(Target::Node(node), Class::Group, timeout, NAMED_VERSION_MAX, make),
+            cluster.call_with(Target::Node(node), RequestClass::Group, timeout, NAMED_VERSION_MAX, make),
         )
         .await?;
     committed(r)
@@ -406,19 +406,19 @@ pub(crate) struct Committer {
 /// Commits offsets. One attempt; each partition's outcome is in its `error`.
 pub(crate) async fn commit(
     cluster: &Arc<Cluster>,
-    who: &Committer,
+    committer: &Committer,
     offsets: &[TopicPartitionOffset],
     timeout: Duration,
 ) -> Result<Vec<TopicPartitionOffset>> {
     let mut out = Vec::with_capacity(offsets.len());
     // At least one request, which tells whether the group would take any.
-    for portion in offsets.chunks(CLIENT_REQUEST_ELEMENTS_MAX).chain(offsets.is_empty().then_some(offsets)) {
-        match commit_portion(cluster, who, portion, timeout).await {
+    for chunk in offsets.chunks(CLIENT_REQUEST_ELEMENTS_MAX).chain(offsets.is_empty().then_some(offsets)) {
+        match commit_chunk(cluster, committer, chunk, timeout).await {
             Ok(rows) => out.extend(rows),
             Err(e) if out.is_empty() => return Err(e),
             // What went before it is committed.
             Err(e) => out.extend(
-                portion
+                chunk
                     .iter()
                     .map(|o| TopicPartitionOffset { error: Some(e.clone()), ..o.clone() }),
             ),
@@ -426,13 +426,13 @@ pub(crate) async fn commit(
     }
     Ok(out)
 }
-async fn commit_portion(
+async fn commit_chunk(
     cluster: &Arc<Cluster>,
-    who: &Committer,
+    committer: &Committer,
     offsets: &[TopicPartitionOffset],
     timeout: Duration,
 ) -> Result<Vec<TopicPartitionOffset>> {
-    let node = cluster.coordinator(&who.group, timeout).await?;
+    let node = cluster.coordinator(&committer.group, timeout).await?;
     let topics = by_topic(offsets.iter().map(|o| (o.tp(), o))).into_iter().map(|(name, ps)| {
         OffsetCommitRequestTopic {
             name: name.to_string(),
@@ -449,18 +449,18 @@ async fn commit_portion(
         }
     });
     let request = OffsetCommitRequest {
-        group_id: who.group.clone(),
-        generation_id_or_member_epoch: who.generation,
-        member_id: who.member_id.clone(),
-        group_instance_id: who.instance_id.clone(),
+        group_id: committer.group.clone(),
+        generation_id_or_member_epoch: committer.generation,
+        member_id: committer.member_id.clone(),
+        group_instance_id: committer.instance_id.clone(),
         retention_time_ms: -1,
         topics: topics.collect(),
     };
     let (_, r) = cluster
-        .while_coordinates(
-            &who.group,
+        .while_coordinator(
+            &committer.group,
             node,
-            cluster.call_with(Target::Node(node), Class::Group, timeout, NAMED_VERSION_MAX, |_| {
+            cluster.call_with(Target::Node(node), RequestClass::Group, timeout, NAMED_VERSION_MAX, |_| {
                 request
             }),
         )

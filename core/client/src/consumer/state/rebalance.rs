@@ -7,8 +7,8 @@
 //! application may have given something back by itself. An assignment that is lost belongs to
 //! others already: nothing is committed of it.
 
-use super::State;
-use super::commits::{Left, offset_of};
+use super::ConsumerState;
+use super::commits::{UnassignedOffset, offset_of};
 use super::faults::Fault;
 use crate::config::ConsumerConfig;
 use crate::consumer::Event;
@@ -20,14 +20,14 @@ pub(crate) const COMMITS_MS: i64 = 5_000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
     /// The application has been told.
-    Told,
+    Notified,
     /// Waits until so many commits have their outcome.
     Commits(u64),
     Last(u64),
 }
 
 #[derive(Debug)]
-pub(super) struct Leaving {
+pub(super) struct Revocation {
     partitions: Vec<TopicPartition>,
     lost: bool,
     stage: Stage,
@@ -37,7 +37,7 @@ pub(super) struct Leaving {
 
 /// What comes next until partitions are gone.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Step {
+pub(crate) enum RevocationStep {
     /// Look again when the state changed, or in a while.
     Wait,
     /// This is committed before anything else.
@@ -45,9 +45,9 @@ pub(crate) enum Step {
     Done,
 }
 
-impl State {
+impl ConsumerState {
     /// The group wants these back, or (`lost`) has given them to others.
-    pub fn begin_leaving(
+    pub fn begin_revocation(
         &mut self,
         partitions: Vec<TopicPartition>,
         lost: bool,
@@ -57,19 +57,19 @@ impl State {
         self.withdraw();
         // What the application did not get yet is the next owner's.
         if !self.has(Fault::GivesWhatWent) {
-            self.stop_or_go(&partitions, |_, c| c.leaving = true);
+            self.update_fetchable(&partitions, |_, c| c.revoking = true);
         }
-        let asks = self.rebalance_events && !self.closed && !partitions.is_empty();
-        if asks {
+        let notify = self.rebalance_events && !self.closed && !partitions.is_empty();
+        if notify {
             let offers: Vec<_> = partitions.iter().map(|p| p.at(self.position(p))).collect();
             self.queue.events.push_back(Event::Revoke { partitions: offers, lost });
         } else if !lost {
-            self.given_back(&partitions);
+            self.on_revoked(&partitions);
         }
-        self.rebalance_pending = asks;
+        self.rebalance_pending = notify;
         self.losses += u64::from(lost);
         let until_ms = now_ms + cfg.max_poll_interval_ms;
-        self.leaving = Some(Leaving { partitions, lost, stage: Stage::Told, until_ms });
+        self.revocation = Some(Revocation { partitions, lost, stage: Stage::Notified, until_ms });
     }
 
     /// What the application was given and has not answered by now is others' from here on.
@@ -85,37 +85,37 @@ impl State {
 
     /// The session ended before the partitions were given back.
     pub fn lost_meanwhile(&mut self) {
-        if let Some(l) = self.leaving.as_mut().filter(|l| !l.lost) {
+        if let Some(l) = self.revocation.as_mut().filter(|l| !l.lost) {
             l.lost = true;
             self.losses += 1;
         }
     }
 
     /// What the driver does next.
-    pub fn next_step(&mut self, now_ms: i64, cfg: &ConsumerConfig) -> Step {
-        let Some(mut l) = self.leaving.take() else { return Step::Done };
-        if l.stage == Stage::Told {
+    pub fn next_step(&mut self, now_ms: i64, cfg: &ConsumerConfig) -> RevocationStep {
+        let Some(mut l) = self.revocation.take() else { return RevocationStep::Done };
+        if l.stage == Stage::Notified {
             let waits = self.rebalance_pending;
-            if self.unanswered(l.until_ms, now_ms, cfg) {
-                self.leaving = Some(l);
-                return Step::Wait;
+            if self.awaits_application(l.until_ms, now_ms, cfg) {
+                self.revocation = Some(l);
+                return RevocationStep::Wait;
             }
             if waits {
-                self.gone.extend(l.partitions.iter().cloned());
+                self.revoked.extend(l.partitions.iter().cloned());
             }
             (l.stage, l.until_ms) = (Stage::Commits(self.begun()), now_ms + COMMITS_MS);
         }
         if let Stage::Commits(begun) | Stage::Last(begun) = l.stage
             && !l.lost
             && now_ms < l.until_ms
-            && (self.awaits(begun) || self.left.values().any(|l| l.asked))
+            && (self.has_pending_commits(begun) || self.unassigned.values().any(|l| l.commit_in_flight))
         {
-            self.leaving = Some(l);
-            return Step::Wait;
+            self.revocation = Some(l);
+            return RevocationStep::Wait;
         }
         if let Stage::Commits(_) = l.stage {
             let nothing =
-                l.lost || !self.commits || l.partitions.is_empty() && self.left.is_empty();
+                l.lost || !self.auto_commit || l.partitions.is_empty() && self.unassigned.is_empty();
             let last = if nothing { Vec::new() } else { self.uncommitted() };
             if !last.is_empty() {
                 for p in l
@@ -126,17 +126,17 @@ impl State {
                     .collect::<Vec<_>>()
                 {
                     if let Some(c) = self.cursors.get_mut(&p) {
-                        c.settled = true;
+                        c.final_commit_sent = true;
                     }
                 }
                 // With those that the application began meanwhile.
                 l.stage = Stage::Last(self.begun());
-                self.leaving = Some(l);
-                return Step::Commit(last);
+                self.revocation = Some(l);
+                return RevocationStep::Commit(last);
             }
         }
         self.forget(&l.partitions, l.lost);
-        Step::Done
+        RevocationStep::Done
     }
 
     /// The group gives these. Whether the application is asked; else they are assigned.
@@ -146,10 +146,10 @@ impl State {
             return false;
         }
         // The application may have subscribed to others meanwhile; then the group shares anew.
-        let meant = self.meant(partitions.iter());
+        let subscribed = self.subscribed_among(partitions.iter());
         let mut offers: Vec<_> = partitions
             .iter()
-            .filter(|p| meant.contains(&p.topic))
+            .filter(|p| subscribed.contains(&p.topic))
             .map(|p| p.at(OFFSET_INVALID))
             .collect();
         self.rebalance_pending = self.rebalance_events;
@@ -171,31 +171,31 @@ impl State {
 
     /// The application has changed its assignment, which answers a rebalance. What is to be
     /// committed of partitions that went.
-    pub fn answered(&mut self) -> Vec<TopicPartitionOffset> {
+    pub fn acknowledge_rebalance(&mut self) -> Vec<TopicPartitionOffset> {
         // What it has not heard of yet it cannot have answered: this was about a former one.
         if !self.queue.events.iter().any(|e| matches!(e, Event::Assign(_) | Event::Revoke { .. })) {
             self.rebalance_pending = false;
             self.offered.clear();
         }
-        let new = |(tp, l): (&TopicPartition, &mut Left)| {
-            (!std::mem::replace(&mut l.asked, true)).then(|| offset_of(tp, &l.stored))
+        let new = |(tp, l): (&TopicPartition, &mut UnassignedOffset)| {
+            (!std::mem::replace(&mut l.commit_in_flight, true)).then(|| offset_of(tp, &l.stored))
         };
-        self.left.iter_mut().filter_map(new).collect()
+        self.unassigned.iter_mut().filter_map(new).collect()
     }
 
     /// Whether the application has still to answer a rebalance: at most as long as it may go
     /// without polling.
-    pub fn unanswered(&mut self, until_ms: i64, now_ms: i64, cfg: &ConsumerConfig) -> bool {
+    pub fn awaits_application(&mut self, until_ms: i64, now_ms: i64, cfg: &ConsumerConfig) -> bool {
         self.rebalance_pending &=
             !self.closed && now_ms < until_ms && !self.overdue(now_ms, cfg.max_poll_interval_ms);
         self.rebalance_pending
     }
 
     /// Events for the application, which has answered what it was told before.
-    pub fn told(&mut self, event: Event) -> Event {
+    pub fn on_event_delivered(&mut self, event: Event) -> Event {
         if let Event::Assign(offers) = &event {
             for o in offers {
-                self.gone.remove(&o.tp());
+                self.revoked.remove(&o.tp());
             }
         }
         if matches!(event, Event::Assign(_) | Event::Revoke { .. }) {
@@ -206,22 +206,22 @@ impl State {
 
     /// A program that has unsubscribed assigned it by itself, while the group was taking it.
     fn assigned_since(&self, p: &TopicPartition) -> bool {
-        self.subscription.topics.is_empty() && self.cursors.get(p).is_some_and(|c| !c.leaving)
+        self.subscription.topics.is_empty() && self.cursors.get(p).is_some_and(|c| !c.revoking)
     }
 
     /// These are others' now. `lost`: and nothing is committed any more of what this member had.
     fn forget(&mut self, partitions: &[TopicPartition], lost: bool) {
-        self.recall();
+        self.end_leases();
         for p in partitions {
             if !self.assigned_since(p) {
                 self.cursors.remove(p);
-                self.held.remove(p);
-                self.left.remove(p);
+                self.processing.remove(p);
+                self.unassigned.remove(p);
             }
         }
         if lost {
-            self.left.clear();
-            self.held.clear();
+            self.unassigned.clear();
+            self.processing.clear();
         }
         self.purge_orphans();
     }
