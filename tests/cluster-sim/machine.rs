@@ -17,7 +17,7 @@ use wellhead_broker::config::Config;
 use wellhead_broker::node::NodeService;
 use wellhead_broker::{Blocking, Env, Node};
 use wellhead_log::sim::SimDisk;
-use wellhead_log::{CommitMode, glance};
+use wellhead_log::{CommitMode, preflight};
 use wellhead_net::in_process::{self, ClientEnd};
 use wellhead_net::{Address, Server, ServerOptions};
 
@@ -138,7 +138,7 @@ impl Machine {
         if let Some(cluster) = cluster {
             let others = (0..plan.nodes).filter(|o| *o != self.slot);
             config.seeds = others.map(|o| Address::Tcp { host: host(o), port: PORT }).collect();
-            let known = glance::meta_properties(&*self.disk.disk(), Path::new(DATA))
+            let known = preflight::meta_properties(&*self.disk.disk(), Path::new(DATA))
                 .map_err(|e| text(&e))?;
             if !known.contains_key("cluster.id") {
                 config.joining_cluster_id = Some(cluster.to_owned());

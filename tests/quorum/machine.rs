@@ -13,7 +13,7 @@ use wellhead_base::TopicId;
 use wellhead_base::env::{Clock, ManualClock, Rng};
 use wellhead_log::sim::SimDisk;
 use wellhead_log::{
-    AppendInfo, Cleanup, CommitMode, LogConfig, LogDir, LogDirOptions, Origin, PartitionLog,
+    AppendInfo, CleanupPolicy, CommitMode, LogConfig, LogDir, LogDirOptions, AppendOrigin, PartitionLog,
 };
 use wellhead_quorum::{Address, Blocking, Member, Options, Quorum};
 use wellhead_record::{BatchBuilder, BatchRef, BuilderOptions, NO_HEADERS};
@@ -134,7 +134,7 @@ impl Machine {
             segment_bytes: 4_000,
             segment_ms: i64::MAX,
             retention_ms: -1,
-            cleanup: Cleanup { delete: false, compact: false },
+            cleanup: CleanupPolicy { delete: false, compact: false },
             ..LogConfig::default()
         };
         let open = || {
@@ -265,7 +265,7 @@ fn release(
     use wellhead_quorum::Image;
     for n in 0..records {
         let mut bytes = batch((1 << 40) + n, None, 1, now_ms);
-        let info = AppendInfo { leader_epoch: 3, origin: Origin::Coordinator, now_ms };
+        let info = AppendInfo { leader_epoch: 3, origin: AppendOrigin::Coordinator, now_ms };
         metadata.append(&mut bytes, info).map_err(|e| e.to_string())?;
         image.replay(&BatchRef::parse(&bytes).map_err(|e| e.to_string())?)?;
     }

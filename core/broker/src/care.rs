@@ -18,7 +18,7 @@ use std::sync::Arc;
 use wellhead_base::env::SystemClock;
 use wellhead_base::{Error, Result};
 pub use wellhead_log::{Finding, Passed, Severity};
-use wellhead_log::{cost_of_going_past, go_past, inspect, real_disk};
+use wellhead_log::{skip_corrupt_dry_run, skip_corrupt, inspect, real_disk};
 use wellhead_quorum::QUORUM_TOPIC;
 use wellhead_state::image::METADATA_TOPIC;
 
@@ -83,6 +83,6 @@ pub fn give_up(
         )));
     };
     let clock = Arc::new(SystemClock::default());
-    let past = if execute { go_past } else { cost_of_going_past };
+    let past = if execute { skip_corrupt } else { skip_corrupt_dry_run };
     Ok(past(dir, real_disk(), clock, topic, partition)?)
 }

@@ -20,7 +20,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use wellhead_base::env::{Clock, Disk, Rng};
 use wellhead_base::meter::HistogramSnapshot;
 use wellhead_base::{Code, Error, Result, TopicId};
-use wellhead_log::{LogConfig, LogDir, LogDirOptions, LogError, PartitionLog, glance};
+use wellhead_log::{LogConfig, LogDir, LogDirOptions, LogError, PartitionLog, preflight};
 use wellhead_state::image::{Image, METADATA_TOPIC, Partition, Topic};
 
 /// The directories that a node is to open.
@@ -247,7 +247,7 @@ impl LogDirs {
             let Some(id) = image.topic(&topic).map(|t| t.id) else { continue };
             let mut ours: Vec<&Path> = Vec::new();
             for (path, log) in at {
-                match glance::topic_id(disk, &path.join(format!("{topic}-{partition}")))? {
+                match preflight::topic_id(disk, &path.join(format!("{topic}-{partition}")))? {
                     Some(other) if other != id => {
                         leftovers.push((log.clone(), topic.clone(), partition));
                     }
@@ -291,7 +291,7 @@ impl LogDirs {
     /// For the marker of the orderly end, which says that all that was written here is whole.
     pub fn record_broker_epoch(&self, epoch: i64) {
         if self.offline().is_none() {
-            self.online().for_each(|(_, log)| log.note_epoch(epoch));
+            self.online().for_each(|(_, log)| log.set_broker_epoch(epoch));
         }
     }
     /// Notes in each directory that the node is a member from now on, durably. Blocks on the disk.
@@ -455,7 +455,7 @@ impl LogDirs {
         let mut out = Vec::new();
         for (path, log) in self.online() {
             for (topic, partition) in log.partitions_on_disk() {
-                let id = glance::topic_id(disk, &path.join(format!("{topic}-{partition}")))
+                let id = preflight::topic_id(disk, &path.join(format!("{topic}-{partition}")))
                     .ok()
                     .flatten();
                 if id.is_some_and(|id| !id.is_zero() && !wanted(&topic, partition, id)) {
@@ -474,7 +474,7 @@ impl LogDirs {
         self.online().try_for_each(|(path, log)| {
             let mut others = Vec::new();
             for (topic, partition, id) in partitions.iter().filter(|(t, p, _)| log.has(t, *p)) {
-                let ours = glance::topic_id(disk, &path.join(format!("{topic}-{partition}")))?
+                let ours = preflight::topic_id(disk, &path.join(format!("{topic}-{partition}")))?
                     .is_some_and(|found| found == *id);
                 if !ours {
                     others.push((topic.clone(), *partition));
@@ -486,7 +486,7 @@ impl LogDirs {
     /// Whether a folder with this partition's name belongs to a topic with another id.
     pub fn has_topic_id_mismatch(&self, disk: &dyn Disk, topic: &Topic, partition: i32) -> bool {
         self.online().filter(|(_, log)| log.has(&topic.name, partition)).any(|(path, _)| {
-            let id = glance::topic_id(disk, &path.join(format!("{}-{partition}", topic.name)));
+            let id = preflight::topic_id(disk, &path.join(format!("{}-{partition}", topic.name)));
             matches!(id, Ok(Some(id)) if id != topic.id)
         })
     }

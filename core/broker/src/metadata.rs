@@ -24,7 +24,7 @@ use wellhead_base::bugs::{self, Bug};
 use wellhead_base::env::{Clock, Disk, OpenMode, Rng};
 use wellhead_base::limits::METADATA_SNAPSHOT_BYTES_MAX;
 use wellhead_base::{Code, Error, Result, TopicId};
-use wellhead_log::{Cleanup, LogConfig, LogDir, Origin, PartitionLog, ReadUpTo};
+use wellhead_log::{CleanupPolicy, LogConfig, LogDir, AppendOrigin, PartitionLog, ReadUpTo};
 use wellhead_record::{BatchBuilder, BatchRef, Batches, BuilderOptions, NO_HEADERS};
 use wellhead_state::image::{
     Decision, Image, METADATA_TOPIC, Record, Replay, Settings, encode_records,
@@ -121,7 +121,7 @@ pub(crate) fn open_log(log_dir: &LogDir, limits: MetadataLogLimits) -> Result<Ar
         segment_ms: i64::MAX,
         retention_ms: -1,
         max_message_bytes: BATCH_BYTES_MAX as u64,
-        cleanup: Cleanup { delete: false, compact: false },
+        cleanup: CleanupPolicy { delete: false, compact: false },
         ..LogConfig::default()
     };
     Ok(log_dir.partition(METADATA_TOPIC, 0, TopicId::METADATA, config)?)
@@ -368,7 +368,7 @@ impl MetadataStore {
             records.insert(0, first);
         }
         let mut batch = encode_batch(&records, 0, self.clock.wall_ms())?;
-        let appended = self.partition.append(&mut batch, Origin::Coordinator, &*self.clock)?;
+        let appended = self.partition.append(&mut batch, AppendOrigin::Coordinator, &*self.clock)?;
         if !bugs::on(Bug::MetadataBeforeDurable) {
             self.wait_durable(appended.last_offset).await?;
         }

@@ -20,7 +20,7 @@ use wellhead_base::env::Clock;
 use wellhead_base::limits::DURABILITY_WAIT_MS_MAX;
 use wellhead_base::meter::Counter;
 use wellhead_base::{Code, TopicId};
-use wellhead_log::{AppendError, AppendInfo, Appended, LogError, Origin, PartitionLog};
+use wellhead_log::{AppendError, AppendInfo, AppendResult, LogError, AppendOrigin, PartitionLog};
 use wellhead_state::replica::Replica;
 
 /// One partition.
@@ -97,9 +97,9 @@ impl Partition {
     pub fn append(
         &self,
         batches: &mut [u8],
-        origin: Origin,
+        origin: AppendOrigin,
         clock: &dyn Clock,
-    ) -> Result<Appended, AppendError> {
+    ) -> Result<AppendResult, AppendError> {
         self.append_as(self.leader_state(), batches, origin, clock)
     }
     /// The same of what was decided in this leader epoch, and holds in no other.
@@ -107,18 +107,18 @@ impl Partition {
         &self,
         epoch: i32,
         batches: &mut [u8],
-        origin: Origin,
+        origin: AppendOrigin,
         clock: &dyn Clock,
-    ) -> Result<Appended, AppendError> {
+    ) -> Result<AppendResult, AppendError> {
         self.append_as(LeaderState::new(epoch, self.is_leader_in(epoch), true), batches, origin, clock)
     }
     fn append_as(
         &self,
         leader_state: LeaderState,
         batches: &mut [u8],
-        origin: Origin,
+        origin: AppendOrigin,
         clock: &dyn Clock,
-    ) -> Result<Appended, AppendError> {
+    ) -> Result<AppendResult, AppendError> {
         if !leader_state.is_leader() {
             let message = "this node does not lead the partition".to_owned();
             return Err(AppendError {

@@ -13,8 +13,8 @@ use std::sync::Arc;
 use tracing::dispatcher::{Dispatch, with_default};
 use wellhead_base::env::{Clock, Disk, Rng};
 use wellhead_base::{Code, Error, Result};
-use wellhead_log::glance::{self, Transactions};
-use wellhead_log::{CommitMode, LogDir, LogDirOptions, LogError, Overlay};
+use wellhead_log::preflight::{self, TransactionScan};
+use wellhead_log::{CommitMode, LogDir, LogDirOptions, LogError, OverlayDisk};
 use wellhead_quorum::{Damage, QUORUM_TOPIC, Quorum, begun, under_repair};
 use wellhead_state::image::{Image, METADATA_TOPIC, Settings};
 
@@ -52,7 +52,7 @@ pub fn check(
     if let Some((dir, _)) = paths.all().find(|(dir, _)| disk.exists(&dir.join(salvage::STAGING))) {
         return Err(cannot_serve(dir, "`wellhead cluster recover` was interrupted; run it again"));
     }
-    let shadow: Arc<dyn Disk> = Overlay::of(disk.clone());
+    let shadow: Arc<dyn Disk> = OverlayDisk::of(disk.clone());
     let options =
         LogDirOptions { commit: CommitMode::Manual, recover_at_close_ms: 0, ..options.clone() };
     // The open in earnest says the same again.
@@ -188,7 +188,7 @@ fn check_is_empty(dirs: &LogDirs, log_dir: &LogDir, disk: &dyn Disk) -> Result<(
 }
 
 fn without_metadata(dir: &Path, what: &str, disk: &dyn Disk) -> Error {
-    let zookeepers = glance::meta_properties(disk, dir)
+    let zookeepers = preflight::meta_properties(disk, dir)
         .is_ok_and(|m| m.contains_key("broker.id") && !m.contains_key("node.id"));
     let advice = if zookeepers {
         "An Apache Kafka that kept them in ZooKeeper has to be migrated to KRaft first, or its \
@@ -212,12 +212,12 @@ fn check_no_transactions(dirs: &LogDirs, disk: &dyn Disk) -> Result<()> {
         let Ok(log) = &dir.log else { continue };
         for (topic, partition) in log.partitions_on_disk() {
             let name = format!("{topic}-{partition}");
-            let reason = match glance::transactions(disk, &dir.path.join(&name))? {
-                Transactions::None => continue,
-                Transactions::Aborted => {
+            let reason = match preflight::transactions(disk, &dir.path.join(&name))? {
+                TransactionScan::None => continue,
+                TransactionScan::Aborted => {
                     format!("{name} holds aborted transactions, which are not supported yet")
                 }
-                Transactions::Open { producer_id, first_offset } => format!(
+                TransactionScan::Open { producer_id, first_offset } => format!(
                     "{name} holds a transaction without an end, of producer {producer_id} from \
                      offset {first_offset} on, and transactions are not supported yet. Start \
                      Apache Kafka on it once more, let the transaction be committed, and stop it"
@@ -233,7 +233,7 @@ fn check_no_transactions(dirs: &LogDirs, disk: &dyn Disk) -> Result<()> {
 /// new id.
 fn lost_identity_warning(paths: &LogDirPaths, dirs: &LogDirs, disk: &dyn Disk) -> Option<String> {
     let known =
-        |dir: &Path| glance::meta_properties(disk, dir).is_ok_and(|m| m.contains_key("cluster.id"));
+        |dir: &Path| preflight::meta_properties(disk, dir).is_ok_and(|m| m.contains_key("cluster.id"));
     if dirs.partitions_on_disk().is_empty()
         || paths.dirs.iter().chain([&paths.metadata]).any(|d| known(d))
     {

@@ -133,7 +133,7 @@ pub(crate) fn log_ends(log: &PartitionLog) -> Ends {
 
 /// Shows readers what the machine allows. True when the high watermark moved.
 pub(crate) fn set_high_watermark(log: &PartitionLog, watermark: i64) -> bool {
-    log.cap(watermark).unwrap_or_else(|e| {
+    log.set_high_watermark(watermark).unwrap_or_else(|e| {
         log.report(&e);
         false
     })

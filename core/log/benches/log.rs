@@ -6,7 +6,7 @@ use std::sync::Arc;
 use wellhead_base::TopicId;
 use wellhead_base::env::SystemClock;
 use wellhead_log::{
-    AppendInfo, Durability, LogConfig, LogDir, LogDirOptions, Origin, ReadUpTo, real_disk,
+    AppendInfo, Durability, LogConfig, LogDir, LogDirOptions, AppendOrigin, ReadUpTo, real_disk,
 };
 use wellhead_record::{BatchBuilder, BuilderOptions, Codec, NO_HEADERS};
 
@@ -30,7 +30,7 @@ fn benches(c: &mut Criterion) {
         LogDirOptions::default(),
     )
     .expect("a new data directory");
-    let info = AppendInfo { leader_epoch: 0, origin: Origin::Client, now_ms: NOW };
+    let info = AppendInfo { leader_epoch: 0, origin: AppendOrigin::Client, now_ms: NOW };
     let open = |topic: &str, durability| {
         let config = LogConfig { durability, segment_bytes: 256 << 20, ..LogConfig::default() };
         dir.partition(topic, 0, TopicId([1; 16]), config).expect("a new partition")
@@ -49,7 +49,7 @@ fn benches(c: &mut Criterion) {
         let bytes = batch(records, value, codec);
         group.throughput(Throughput::Elements(records as u64));
         // A coordinator's batch is not opened: the difference is what looking at the records costs.
-        for (who, origin) in [("", Origin::Client), (", unopened", Origin::Coordinator)] {
+        for (who, origin) in [("", AppendOrigin::Client), (", unopened", AppendOrigin::Coordinator)] {
             let info = AppendInfo { origin, ..info };
             group.bench_function(format!("{name}{who}"), |b| {
                 b.iter_batched_ref(

@@ -6,7 +6,7 @@
 //! where only that was wrong, and anew where the topic has another codec or a reader would stumble
 //! over it.
 
-use crate::batch::Header;
+use crate::batch::BatchHeader;
 use crate::config::{Compression, LogConfig};
 use crate::error::{AppendError, RecordError};
 use wellhead_base::Code;
@@ -22,7 +22,7 @@ const RECORD_ERRORS_MAX: usize = 100;
 
 /// Who wrote what is appended; it decides what is checked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Origin {
+pub enum AppendOrigin {
     /// A producer: everything is checked, offsets are assigned.
     Client,
     /// This broker (offsets, group state): offsets are assigned; sizes, timestamps and sequences
@@ -36,14 +36,14 @@ pub enum Origin {
 #[derive(Debug, Clone, Copy)]
 pub struct AppendInfo {
     pub leader_epoch: i32,
-    pub origin: Origin,
+    pub origin: AppendOrigin,
     /// Wall clock, milliseconds.
     pub now_ms: i64,
 }
 
 /// Where an append went.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Appended {
+pub struct AppendResult {
     pub base_offset: i64,
     pub last_offset: i64,
     /// The time that replaced the records' own under LogAppendTime, else -1.
@@ -62,11 +62,11 @@ pub struct Appended {
 pub(crate) struct PreparedBatch {
     /// Where the batch begins in the bytes to write.
     pub at: usize,
-    pub header: Header,
+    pub header: BatchHeader,
 }
 
 #[derive(Debug)]
-pub(crate) struct Prepared {
+pub(crate) struct PreparedAppend {
     /// The bytes to write when they are not the caller's: something was written anew.
     pub replaced: Option<Vec<u8>>,
     /// At least one.
@@ -77,11 +77,11 @@ pub(crate) struct Prepared {
 
 /// What has to be done to a batch before it is written.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Change {
+enum BatchFixup {
     Nothing,
     /// The header gets this greatest time.
     MaxTimestamp(i64),
-    Anew,
+    Rewrite,
 }
 
 /// Checks the batches and makes every change that does not depend on where they go. The caller's
@@ -90,17 +90,17 @@ pub(crate) fn prepare(
     bytes: &mut [u8],
     info: &AppendInfo,
     config: &LogConfig,
-) -> Result<Prepared, AppendError> {
-    let client = info.origin == Origin::Client;
-    let mut spans: Vec<(usize, usize, Change)> = Vec::with_capacity(1);
+) -> Result<PreparedAppend, AppendError> {
+    let client = info.origin == AppendOrigin::Client;
+    let mut spans: Vec<(usize, usize, BatchFixup)> = Vec::with_capacity(1);
     let mut at = 0;
     while at < bytes.len() {
-        let batch = BatchRef::parse(&bytes[at..]).map_err(refused)?;
+        let batch = BatchRef::parse(&bytes[at..]).map_err(batch_error)?;
         let change = if client {
             check_produced(&batch, info, config)?
         } else {
-            batch.verify_crc().map_err(refused)?;
-            Change::Nothing
+            batch.verify_crc().map_err(batch_error)?;
+            BatchFixup::Nothing
         };
         spans.push((at, batch.len(), change));
         at += batch.len();
@@ -109,12 +109,12 @@ pub(crate) fn prepare(
         return Err(AppendError::new(Code::INVALID_RECORD, "there is no record batch to append"));
     }
     for &(at, len, change) in &spans {
-        if let Change::MaxTimestamp(t) = change {
+        if let BatchFixup::MaxTimestamp(t) = change {
             set_max_timestamp(&mut bytes[at..at + len], TimestampType::CreateTime, t);
         }
     }
-    let anew = spans.iter().any(|s| s.2 == Change::Anew);
-    let mut replaced = if anew { Some(write_anew(bytes, &mut spans, config)?) } else { None };
+    let rewrite = spans.iter().any(|s| s.2 == BatchFixup::Rewrite);
+    let mut replaced = if rewrite { Some(rewrite_batches(bytes, &mut spans, config)?) } else { None };
     let bytes: &mut [u8] = replaced.as_deref_mut().unwrap_or(bytes);
     if client && bytes.len() as u64 > config.segment_bytes {
         let message = format!(
@@ -131,12 +131,12 @@ pub(crate) fn prepare(
         if log_append_time >= 0 {
             set_max_timestamp(b, TimestampType::LogAppendTime, log_append_time);
         }
-        let header = Header::parse(b).filter(|h| h.len == len as u64).ok_or_else(|| {
+        let header = BatchHeader::parse(b).filter(|h| h.len == len as u64).ok_or_else(|| {
             AppendError::new(Code::INVALID_RECORD, "the record batch's header is wrong")
         })?;
         batches.push(PreparedBatch { at, header });
     }
-    Ok(Prepared { replaced, batches, log_append_time })
+    Ok(PreparedAppend { replaced, batches, log_append_time })
 }
 
 /// Gives the batches their offsets and leader epoch and returns the offset after them.
@@ -148,7 +148,7 @@ pub(crate) fn assign_offsets(
 ) -> Result<i64, AppendError> {
     let mut next = end;
     for b in batches {
-        if info.origin == Origin::Replication {
+        if info.origin == AppendOrigin::Replication {
             if b.header.base_offset < next {
                 let message = format!(
                     "the leader's batch at offset {} does not continue the log at {next}",
@@ -174,7 +174,7 @@ pub(crate) fn assign_offsets(
     Ok(next)
 }
 
-fn refused(e: BatchError) -> AppendError {
+fn batch_error(e: BatchError) -> AppendError {
     match e {
         // The code of a damaged batch would have the producer send it again and again: it is as its
         // sender made it.
@@ -207,11 +207,11 @@ fn check_produced(
     batch: &BatchRef<'_>,
     info: &AppendInfo,
     config: &LogConfig,
-) -> Result<Change, AppendError> {
+) -> Result<BatchFixup, AppendError> {
     check_size("has", batch.len(), config)?;
     if let Err(e) = batch.check_produced_header() {
         // A damaged header is called damaged.
-        return Err(refused(batch.verify_crc().err().unwrap_or(e)));
+        return Err(batch_error(batch.verify_crc().err().unwrap_or(e)));
     }
     if batch.is_transactional() {
         return Err(AppendError::new(
@@ -234,20 +234,20 @@ fn check_produced(
         },
         bytes_max: DECOMPRESSED_BATCH_BYTES_MAX,
     };
-    let opened = batch.open_produced(&rules).map_err(|(e, record)| {
-        let mut refusal = refused(e);
+    let validated = batch.open_produced(&rules).map_err(|(e, record)| {
+        let mut error = batch_error(e);
         if let Some(i) = record {
             let what =
                 if let BatchError::BadRecord(what) = e { what.to_owned() } else { e.to_string() };
-            refusal.message = format!("record {i} of the batch cannot be read: {what}");
+            error.message = format!("record {i} of the batch cannot be read: {what}");
         }
-        refusal
+        error
     })?;
-    if !opened.blamed.is_empty() {
-        return Err(blame(&opened, &rules));
+    if !validated.blamed.is_empty() {
+        return Err(record_errors(&validated, &rules));
     }
-    let said_append_time = batch.timestamp_type() == TimestampType::LogAppendTime;
-    if said_append_time && config.log_append_time {
+    let has_append_time = batch.timestamp_type() == TimestampType::LogAppendTime;
+    if has_append_time && config.log_append_time {
         let message = "A producer must not set the timestamp type LogAppendTime";
         let record_errors = (0..batch.record_count()).take(RECORD_ERRORS_MAX);
         let record_errors = record_errors
@@ -263,16 +263,16 @@ fn check_produced(
     if codec == Codec::None && codec != batch.codec() {
         check_size(
             "has uncompressed, as the topic's compression.type wants it,",
-            HEADER_LEN + opened.plain_bytes as usize,
+            HEADER_LEN + validated.plain_bytes as usize,
             config,
         )?;
     }
-    Ok(if opened.odd || codec != batch.codec() {
-        Change::Anew
-    } else if said_append_time || opened.max_timestamp != batch.max_timestamp() {
-        Change::MaxTimestamp(opened.max_timestamp)
+    Ok(if validated.odd || codec != batch.codec() {
+        BatchFixup::Rewrite
+    } else if has_append_time || validated.max_timestamp != batch.max_timestamp() {
+        BatchFixup::MaxTimestamp(validated.max_timestamp)
     } else {
-        Change::Nothing
+        BatchFixup::Nothing
     })
 }
 
@@ -290,10 +290,10 @@ fn check_size(has: &str, len: usize, config: &LogConfig) -> Result<(), AppendErr
 /// Names the records that a topic does not take. One that is untimely decides the code, as in
 /// Kafka.
 #[cold]
-fn blame(opened: &Produced, rules: &ProducedRules) -> AppendError {
-    let untimely = opened.blamed.iter().any(|b| matches!(b.1, Blame::Timestamp(_)));
+fn record_errors(validated: &Produced, rules: &ProducedRules) -> AppendError {
+    let bad_timestamp = validated.blamed.iter().any(|b| matches!(b.1, Blame::Timestamp(_)));
     let record_errors =
-        opened.blamed.iter().take(RECORD_ERRORS_MAX).map(|(index, what)| RecordError {
+        validated.blamed.iter().take(RECORD_ERRORS_MAX).map(|(index, what)| RecordError {
             batch_index: *index as i32,
             message: match what {
                 Blame::NoKey => "Compacted topic cannot accept message without key".into(),
@@ -305,7 +305,7 @@ fn blame(opened: &Produced, rules: &ProducedRules) -> AppendError {
                 }
             },
         });
-    let (code, message) = if untimely {
+    let (code, message) = if bad_timestamp {
         (Code::INVALID_TIMESTAMP, "One or more records have been rejected due to invalid timestamp")
     } else {
         (Code::INVALID_RECORD, "One or more records have no key, and a compacted topic needs one")
@@ -315,21 +315,21 @@ fn blame(opened: &Produced, rules: &ProducedRules) -> AppendError {
 
 /// All batches in a new buffer, those that need it with the topic's codec and as a producer should
 /// have sent them; `spans` then says where they are in it.
-fn write_anew(
+fn rewrite_batches(
     bytes: &[u8],
-    spans: &mut [(usize, usize, Change)],
+    spans: &mut [(usize, usize, BatchFixup)],
     config: &LogConfig,
 ) -> Result<Vec<u8>, AppendError> {
     let mut out = Vec::with_capacity(bytes.len());
     for span in spans {
-        let batch = BatchRef::parse(&bytes[span.0..span.0 + span.1]).map_err(refused)?;
+        let batch = BatchRef::parse(&bytes[span.0..span.0 + span.1]).map_err(batch_error)?;
         let at = out.len();
-        if span.2 == Change::Anew {
+        if span.2 == BatchFixup::Rewrite {
             let (codec, level) =
                 target_codec(config.compression).unwrap_or((batch.codec(), LEVEL_DEFAULT));
             let new = batch
                 .rewritten(codec, level, produced_batch_bytes_max(batch.len()))
-                .map_err(refused)?;
+                .map_err(batch_error)?;
             check_size("has, written anew,", new.len(), config)?;
             out.extend_from_slice(&new);
         } else {

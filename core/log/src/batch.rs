@@ -12,7 +12,7 @@ use wellhead_record::{BatchRef, crc32c};
 
 /// One batch's header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Header {
+pub(crate) struct BatchHeader {
     pub base_offset: i64,
     /// Bytes of the whole batch.
     pub len: u64,
@@ -29,7 +29,7 @@ pub(crate) struct Header {
     pub record_count: i32,
 }
 
-impl Header {
+impl BatchHeader {
     /// The header that `buf` begins with, if it can be one.
     pub(crate) fn parse(buf: &[u8]) -> Option<Self> {
         let h = buf.first_chunk::<HEADER_LEN>()?;
@@ -57,13 +57,13 @@ impl Header {
             base_sequence: i32_at(AT_BASE_SEQUENCE),
             record_count: i32_at(AT_RECORD_COUNT),
         };
-        let sound = h[AT_MAGIC] as i8 == MAGIC
+        let valid = h[AT_MAGIC] as i8 == MAGIC
             && header.len >= HEADER_LEN as u64
             && header.base_offset >= 0
             && header.last_offset_delta >= 0
             && header.record_count >= 0
             && header.base_offset.checked_add(i64::from(header.last_offset_delta) + 1).is_some();
-        sound.then_some(header)
+        valid.then_some(header)
     }
     pub(crate) fn last_offset(&self) -> i64 {
         self.base_offset + i64::from(self.last_offset_delta)
@@ -97,7 +97,7 @@ impl Header {
 
 /// Whether a batch may begin where `bytes` do, which are a header's length at least. For searches:
 /// it looks at one byte.
-pub(crate) fn may_begin(bytes: &[u8]) -> bool {
+pub(crate) fn has_magic(bytes: &[u8]) -> bool {
     bytes[AT_MAGIC] as i8 == MAGIC
 }
 
@@ -110,10 +110,10 @@ pub(crate) fn crcs(head: &[u8]) -> (u32, u32) {
 
 /// Why a scan cannot go on.
 #[derive(Debug)]
-pub(crate) enum ScanStop {
+pub(crate) enum ScanError {
     Io(io::Error),
     /// No batch can begin at this position.
-    Bad(u64),
+    Corrupt(u64),
 }
 
 const CHUNK_MIN: usize = 1 << 10;
@@ -145,7 +145,7 @@ impl<'a> HeaderScan<'a> {
     }
 
     /// The next batch's position and header; None at the end.
-    pub(crate) fn next(&mut self) -> Result<Option<(u64, Header)>, ScanStop> {
+    pub(crate) fn next(&mut self) -> Result<Option<(u64, BatchHeader)>, ScanError> {
         if self.pos >= self.end {
             return Ok(None);
         }
@@ -157,28 +157,28 @@ impl<'a> HeaderScan<'a> {
                 if hop > self.chunk as u64 { CHUNK_MIN } else { (self.chunk * 2).min(CHUNK_MAX) };
             let want = (self.end - self.pos).min(self.chunk as u64) as usize;
             if want < HEADER_LEN {
-                return Err(ScanStop::Bad(self.pos));
+                return Err(ScanError::Corrupt(self.pos));
             }
             self.buf.resize(want, 0);
             self.buf_pos = self.pos;
             if let Err(e) = self.file.read_exact_at(&mut self.buf, self.pos) {
                 self.buf.clear();
                 return if e.kind() == io::ErrorKind::UnexpectedEof {
-                    Err(ScanStop::Bad(self.pos))
+                    Err(ScanError::Corrupt(self.pos))
                 } else {
-                    Err(ScanStop::Io(e))
+                    Err(ScanError::Io(e))
                 };
             }
         }
         let pos = self.pos;
         let at = (pos - self.buf_pos) as usize;
-        match Header::parse(&self.buf[at..]) {
+        match BatchHeader::parse(&self.buf[at..]) {
             Some(h) if h.base_offset >= self.offset_min && h.len <= self.end - pos => {
                 self.pos += h.len;
                 self.offset_min = h.next_offset();
                 Ok(Some((pos, h)))
             }
-            _ => Err(ScanStop::Bad(pos)),
+            _ => Err(ScanError::Corrupt(pos)),
         }
     }
 }
@@ -205,22 +205,22 @@ impl<'a> CrcScan<'a> {
         self.pos
     }
     /// The bytes of the batch that `next` gave.
-    pub(crate) fn batch(&self, pos: u64, h: &Header) -> &[u8] {
+    pub(crate) fn batch(&self, pos: u64, h: &BatchHeader) -> &[u8] {
         let at = (pos - self.buf_pos) as usize;
         &self.buf[at..at + h.len as usize]
     }
     /// The next batch, which must not begin below `offset_min`.
-    pub(crate) fn next(&mut self, offset_min: i64) -> Result<Option<(u64, Header)>, ScanStop> {
+    pub(crate) fn next(&mut self, offset_min: i64) -> Result<Option<(u64, BatchHeader)>, ScanError> {
         if self.pos >= self.end {
             return Ok(None);
         }
-        let bad = ScanStop::Bad(self.pos);
+        let bad = ScanError::Corrupt(self.pos);
         let left = self.end - self.pos;
         if left < HEADER_LEN as u64 {
             return Err(bad);
         }
         self.fill(HEADER_LEN as u64)?;
-        let Some(h) = Header::parse(self.at()) else { return Err(bad) };
+        let Some(h) = BatchHeader::parse(self.at()) else { return Err(bad) };
         // The length is within the file before anything is allocated for it.
         if h.base_offset < offset_min || h.len > left {
             return Err(bad);
@@ -240,7 +240,7 @@ impl<'a> CrcScan<'a> {
         &self.buf[(self.pos - self.buf_pos) as usize..]
     }
     /// Has `need` bytes in the buffer at the position.
-    fn fill(&mut self, need: u64) -> Result<(), ScanStop> {
+    fn fill(&mut self, need: u64) -> Result<(), ScanError> {
         if self.pos >= self.buf_pos && self.pos + need <= self.buf_pos + self.buf.len() as u64 {
             return Ok(());
         }
@@ -249,8 +249,8 @@ impl<'a> CrcScan<'a> {
         self.buf_pos = self.pos;
         match self.file.read_exact_at(&mut self.buf, self.pos) {
             Ok(()) => Ok(()),
-            Err(e) if e.kind() == io::ErrorKind::UnexpectedEof => Err(ScanStop::Bad(self.pos)),
-            Err(e) => Err(ScanStop::Io(e)),
+            Err(e) if e.kind() == io::ErrorKind::UnexpectedEof => Err(ScanError::Corrupt(self.pos)),
+            Err(e) => Err(ScanError::Io(e)),
         }
     }
 }
@@ -284,8 +284,8 @@ mod tests {
             }
             let bytes = builder.finish().unwrap();
             let b = BatchRef::parse(&bytes).unwrap();
-            let h = Header::parse(&bytes[..HEADER_LEN]).unwrap();
-            let whole = Header {
+            let h = BatchHeader::parse(&bytes[..HEADER_LEN]).unwrap();
+            let whole = BatchHeader {
                 base_offset: b.base_offset(),
                 len: b.len() as u64,
                 leader_epoch: b.leader_epoch(),
@@ -305,7 +305,7 @@ mod tests {
             );
             assert_eq!((h.last_sequence(), h.first_timestamp()), (b.last_sequence(), first));
             assert_eq!(crcs(&bytes), (b.crc(), b.crc()));
-            assert!(may_begin(&bytes) && !may_begin(&bytes[1..]));
+            assert!(has_magic(&bytes) && !has_magic(&bytes[1..]));
         }
     }
 }

@@ -11,7 +11,7 @@ use wellhead_base::env::Disk;
 
 pub(crate) const RECOVERY_POINTS: &str = "recovery-point-offset-checkpoint";
 pub(crate) const LOG_STARTS: &str = "log-start-offset-checkpoint";
-pub(crate) const CLEANER_POINTS: &str = "cleaner-offset-checkpoint";
+pub(crate) const CLEANER_OFFSETS: &str = "cleaner-offset-checkpoint";
 /// What was visible; only where a partition has several replicas.
 pub(crate) const WATERMARKS: &str = "replication-offset-checkpoint";
 pub(crate) const CLEAN_SHUTDOWN: &str = ".kafka_cleanshutdown";
@@ -20,17 +20,17 @@ pub(crate) const PARTITION_METADATA: &str = "partition.metadata";
 pub(crate) const LEADER_EPOCHS: &str = "leader-epoch-checkpoint";
 pub(crate) const LOCK: &str = ".lock";
 /// Those that are replaced as a whole, by way of a file with `.tmp` behind the name.
-pub(crate) const OF_DIRECTORY: [&str; 7] = [
+pub(crate) const DIRECTORY_FILES: [&str; 7] = [
     RECOVERY_POINTS,
     LOG_STARTS,
-    CLEANER_POINTS,
+    CLEANER_OFFSETS,
     WATERMARKS,
     CLEAN_SHUTDOWN,
     META_PROPERTIES,
-    ROOM,
+    SPACE_PROBE,
 ];
 /// With `.tmp`: there for a moment, to see whether there is room.
-pub(crate) const ROOM: &str = "wellhead-room";
+pub(crate) const SPACE_PROBE: &str = "wellhead-room";
 /// Empty; there after a sync failed, until a clean end. See `recover::write_again`.
 pub(crate) const SYNC_FAILED: &str = ".wellhead-sync-failed";
 
@@ -38,14 +38,14 @@ pub(crate) const SYNC_FAILED: &str = ".wellhead-sync-failed";
 const TEXT_BYTES_MAX: u64 = 64 << 20;
 
 /// Topic and partition to offset.
-pub(crate) type Offsets = BTreeMap<(String, i32), i64>;
+pub(crate) type OffsetMap = BTreeMap<(String, i32), i64>;
 
 /// Kafka's offset checkpoint: a version line "0", the count, and a line "topic partition offset"
 /// each.
 pub(crate) fn write_offsets(
     disk: &dyn Disk,
     path: &Path,
-    offsets: &Offsets,
+    offsets: &OffsetMap,
 ) -> Result<(), LogError> {
     let mut text = format!("0\n{}\n", offsets.len());
     for ((topic, partition), offset) in offsets {
@@ -55,7 +55,7 @@ pub(crate) fn write_offsets(
 }
 
 /// None when there is no such file, or what is there is no checkpoint (which is logged).
-pub(crate) fn read_offsets(disk: &dyn Disk, path: &Path) -> Result<Option<Offsets>, LogError> {
+pub(crate) fn read_offsets(disk: &dyn Disk, path: &Path) -> Result<Option<OffsetMap>, LogError> {
     let bytes = match read_small(disk, path, TEXT_BYTES_MAX) {
         Ok(Some(b)) => b,
         Ok(None) => return Ok(None),
@@ -76,13 +76,13 @@ pub(crate) fn read_offsets(disk: &dyn Disk, path: &Path) -> Result<Option<Offset
     Ok(parsed)
 }
 
-fn parse_offsets(bytes: &[u8]) -> Option<Offsets> {
+fn parse_offsets(bytes: &[u8]) -> Option<OffsetMap> {
     let mut lines = std::str::from_utf8(bytes).ok()?.lines();
     if lines.next()?.trim() != "0" {
         return None;
     }
     let count: usize = lines.next()?.trim().parse().ok()?;
-    let mut offsets = Offsets::new();
+    let mut offsets = OffsetMap::new();
     for line in lines.filter(|l| !l.is_empty()) {
         let mut words = line.split(' ');
         let (topic, partition, offset) =

@@ -11,8 +11,8 @@
 //! ([`crate::journal`]), where many files have little to sync, or by the segments' own syncs.
 
 use crate::error::LogError;
-use crate::job::{Owed, SyncJob};
-use crate::queue::Woken;
+use crate::job::{SyncCost, SyncJob};
+use crate::queue::WakeReason;
 use crate::shared::DirShared;
 use crate::store::Store;
 use crate::sync::Syncer;
@@ -28,34 +28,34 @@ pub(crate) fn run(shared: &Arc<DirShared>) {
         // to be done.
         let idle_at = shared.journal.lock().idle_at().filter(|_| store.offline().is_none());
         let woken = shared.queue.wait(&*store.clock, || {
-            if checkpoint_due.is_none() && shared.queue.is_unnoted() {
+            if checkpoint_due.is_none() && shared.queue.is_checkpoint_needed() {
                 checkpoint_due = Some(store.clock.mono_ms().saturating_add(interval));
             }
             idle_at.into_iter().chain(checkpoint_due).min()
         });
         match woken {
-            Woken::Work => {}
-            Woken::Time => {
+            WakeReason::Work => {}
+            WakeReason::Time => {
                 let mut journal = shared.journal.lock();
                 if let Err(e) = journal.idle(store) {
                     store.go_offline(&e);
                 }
             }
-            Woken::Stop => return,
+            WakeReason::Stop => return,
         }
         // An error has taken the directory offline, which the next round announces.
         if run_once(shared).is_ok_and(|n| n > 0) {
-            shared.queue.set_unnoted(true);
+            shared.queue.set_checkpoint_needed(true);
         }
         let now = store.clock.mono_ms();
         if checkpoint_due.is_some_and(|due| now >= due) {
             // Before it, so that what is appended meanwhile has the next one.
-            shared.queue.set_unnoted(false);
+            shared.queue.set_checkpoint_needed(false);
             if let Err(e) = shared.checkpoint() {
                 tracing::warn!("the checkpoints were not written: {e}");
             }
             checkpoint_due = None;
-        } else if checkpoint_due.is_none() && shared.queue.is_unnoted() {
+        } else if checkpoint_due.is_none() && shared.queue.is_checkpoint_needed() {
             checkpoint_due = Some(now.saturating_add(interval));
         }
     }
@@ -69,9 +69,9 @@ pub(crate) fn run_once(shared: &DirShared) -> Result<usize, LogError> {
         Some(e) => Err(e),
         None if group.is_empty() => Ok(()),
         None => {
-            let begun = store.clock.mono_us();
+            let start_us = store.clock.mono_us();
             let done = sync_group(shared, &group);
-            shared.commits.observe(store.clock.mono_us() - begun);
+            shared.commits.observe(store.clock.mono_us() - start_us);
             done
         }
     };
@@ -97,10 +97,10 @@ fn sync_group(shared: &DirShared, group: &[Arc<Syncer>]) -> Result<(), LogError>
     let failed = |e: LogError| store.go_offline(&e);
     let mut journal = shared.journal.lock();
     // Under the lock: a partition that is deleted later finds its entries and voids them.
-    let owed: Vec<Owed> = group.iter().map(|p| p.owed()).collect();
-    let (chosen, bytes) = journal.choose(&owed);
+    let costs: Vec<SyncCost> = group.iter().map(|p| p.sync_cost()).collect();
+    let (chosen, bytes) = journal.choose(&costs);
     if chosen.contains(&true) {
-        journal.make_room(store, bytes).map_err(failed)?;
+        journal.reserve(store, bytes).map_err(failed)?;
         let jobs: Vec<_> = group
             .iter()
             .zip(&chosen)
@@ -108,17 +108,17 @@ fn sync_group(shared: &DirShared, group: &[Arc<Syncer>]) -> Result<(), LogError>
             .map(|(p, _)| (p.clone(), p.take_job()))
             .collect();
         let written = journal.write(store, &jobs).map_err(failed)?;
-        let mut told = Vec::with_capacity(jobs.len());
+        let mut to_notify = Vec::with_capacity(jobs.len());
         for (p, job) in jobs {
             if written {
-                p.keep_job(job);
+                p.finish_journaled_job(job);
             } else {
                 finish_directly(store, &p, job).map_err(failed)?;
             }
-            told.push(p);
+            to_notify.push(p);
         }
         drop(journal);
-        for p in told {
+        for p in to_notify {
             p.call_hook();
         }
     } else {
@@ -133,7 +133,7 @@ fn sync_group(shared: &DirShared, group: &[Arc<Syncer>]) -> Result<(), LogError>
         p.call_hook();
     }
     let mut journal = shared.journal.lock();
-    journal.upkeep(store).map_err(failed)
+    journal.maintain(store).map_err(failed)
 }
 
 /// Syncs a partition's files. The caller holds the journal's lock.

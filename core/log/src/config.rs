@@ -14,7 +14,7 @@ pub enum Durability {
 
 /// `cleanup.policy`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Cleanup {
+pub struct CleanupPolicy {
     pub delete: bool,
     pub compact: bool,
 }
@@ -55,7 +55,7 @@ pub struct LogConfig {
     /// `retention.ms`: segments whose newest record is older go; negative: no limit.
     pub retention_ms: i64,
     /// `cleanup.policy`.
-    pub cleanup: Cleanup,
+    pub cleanup: CleanupPolicy,
     /// `min.cleanable.dirty.ratio`.
     pub min_cleanable_dirty_ratio: f64,
     /// `min.compaction.lag.ms`: records younger than this are not compacted.
@@ -95,7 +95,7 @@ impl Default for LogConfig {
             max_message_bytes: 1_048_588,
             retention_bytes: -1,
             retention_ms: 7 * 86_400_000,
-            cleanup: Cleanup { delete: true, compact: false },
+            cleanup: CleanupPolicy { delete: true, compact: false },
             min_cleanable_dirty_ratio: 0.5,
             min_compaction_lag_ms: 0,
             max_compaction_lag_ms: i64::MAX,
@@ -129,7 +129,7 @@ pub struct LogDirOptions {
     pub commit: CommitMode,
     /// Whether sealed indexes may be mapped into memory. A node leaves it off: an I/O error on a
     /// map is a signal.
-    pub maps: bool,
+    pub mmap_indexes: bool,
     /// Others have replicas of these partitions: after an unclean stop the leader epochs are read
     /// from the batches themselves.
     pub replicated: bool,
@@ -157,7 +157,7 @@ impl Default for LogDirOptions {
     fn default() -> Self {
         Self {
             commit: CommitMode::Thread,
-            maps: false,
+            mmap_indexes: false,
             replicated: false,
             open_files_max: 512,
             checkpoint_interval_ms: 60_000,

@@ -3,7 +3,7 @@
 //! Every batch's CRC is checked, and its records. Reads only; who goes past such a place is
 //! [`crate::past`].
 
-use crate::batch::{CrcScan, Header, ScanStop, may_begin};
+use crate::batch::{CrcScan, BatchHeader, ScanError, has_magic};
 use crate::error::LogError;
 use crate::segment::Segment;
 use wellhead_base::env::DiskFile;
@@ -11,7 +11,7 @@ use wellhead_record::{BatchRef, HEADER_LEN};
 
 /// Bytes without a whole batch in them, or none at all where only offsets are missing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Damage {
+pub(crate) struct CorruptRange {
     /// Positions in the segment.
     pub from: u64,
     pub to: u64,
@@ -27,11 +27,11 @@ const WINDOW: usize = 4 << 20;
 /// All such places of a segment, in order, and the offset behind its last whole batch. What comes
 /// after the segment begins at `follows`, if something does. Offsets between them are lost, unless
 /// the log is `compacted` or looks like it.
-pub(crate) fn damages(
+pub(crate) fn corrupt_ranges(
     s: &Segment,
-    follows: Option<i64>,
+    next_base: Option<i64>,
     mut compacted: bool,
-) -> Result<(Vec<Damage>, i64), LogError> {
+) -> Result<(Vec<CorruptRange>, i64), LogError> {
     let file = s.log.open()?;
     let (mut found, mut pos, mut next) = (Vec::new(), 0, s.base);
     while pos < s.size() {
@@ -49,32 +49,32 @@ pub(crate) fn damages(
                     next = h.next_offset();
                 }
                 Ok(None) => break None,
-                Err(ScanStop::Bad(at)) => break Some(at),
-                Err(ScanStop::Io(e)) => return Err(LogError::io("reading", s.log.path(), e)),
+                Err(ScanError::Corrupt(at)) => break Some(at),
+                Err(ScanError::Io(e)) => return Err(LogError::io("reading", s.log.path(), e)),
             }
         };
         let Some(at) = bad else { break };
-        let later = find_batch(&*file, at + 1, s.size(), next, follows)
+        let later = find_batch(&*file, at + 1, s.size(), next, next_base)
             .map_err(|e| LogError::io("reading", s.log.path(), e))?;
         // Its own header may still say how many there were.
         let claimed = header_at(&*file, at, s.size())
             .filter(|h| h.base_offset == next)
             .map_or(next, |h| h.next_offset());
-        let (to, goes_on) =
-            later.map_or((s.size(), follows.unwrap_or(claimed)), |(at, h)| (at, h.base_offset));
-        found.push(Damage { from: at, to, first: next, next: goes_on.max(next) });
-        (pos, next) = (to, goes_on.max(next));
+        let (to, resume_offset) =
+            later.map_or((s.size(), next_base.unwrap_or(claimed)), |(at, h)| (at, h.base_offset));
+        found.push(CorruptRange { from: at, to, first: next, next: resume_offset.max(next) });
+        (pos, next) = (to, resume_offset.max(next));
     }
-    if !compacted && let Some(follows) = follows.filter(|f| *f > next) {
-        found.push(Damage { from: s.size(), to: s.size(), first: next, next: follows });
-        next = follows;
+    if !compacted && let Some(next_base) = next_base.filter(|f| *f > next) {
+        found.push(CorruptRange { from: s.size(), to: s.size(), first: next, next: next_base });
+        next = next_base;
     }
     Ok((found, next))
 }
 
 /// Where the undamaged beginning of a log ends.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Prefix {
+pub(crate) struct IntactPrefix {
     /// The index of its last segment, and how many bytes of that belong to it.
     pub segment: usize,
     pub bytes: u64,
@@ -87,11 +87,11 @@ pub(crate) fn intact_prefix(
     segments: &[Segment],
     compacted_below: i64,
     limit: i64,
-) -> Result<Option<Prefix>, LogError> {
+) -> Result<Option<IntactPrefix>, LogError> {
     let (mut prefix, mut previous) = (None, None);
     for (i, s) in segments.iter().enumerate() {
         let file = s.log.open()?;
-        let (mut scan, mut order) = (CrcScan::new(&*file, 0, s.size()), Order::new(s.base));
+        let (mut scan, mut order) = (CrcScan::new(&*file, 0, s.size()), OrderCheck::new(s.base));
         loop {
             match scan.next(0) {
                 Ok(None) => break,
@@ -99,7 +99,7 @@ pub(crate) fn intact_prefix(
                 Ok(Some((_, h))) if !order.admits(&h) => return Ok(previous),
                 Ok(Some((pos, h))) if h.next_offset() <= limit => {
                     previous =
-                        prefix.replace(Prefix { segment: i, bytes: pos + h.len, end: order.next });
+                        prefix.replace(IntactPrefix { segment: i, bytes: pos + h.len, end: order.next });
                 }
                 Ok(Some(_)) | Err(_) => return Ok(prefix),
             }
@@ -115,16 +115,16 @@ pub(crate) fn intact_prefix(
 
 /// Checks that offsets rise and leader epochs do not fall within a segment.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Order {
+pub(crate) struct OrderCheck {
     pub next: i64,
     epoch: i32,
 }
 
-impl Order {
+impl OrderCheck {
     pub(crate) fn new(base: i64) -> Self {
         Self { next: base, epoch: i32::MIN }
     }
-    pub(crate) fn admits(&mut self, h: &Header) -> bool {
+    pub(crate) fn admits(&mut self, h: &BatchHeader) -> bool {
         let ordered = h.base_offset >= self.next && h.leader_epoch >= self.epoch;
         if ordered {
             *self = Self { next: h.next_offset(), epoch: h.leader_epoch };
@@ -133,13 +133,13 @@ impl Order {
     }
 }
 
-fn header_at(file: &dyn DiskFile, pos: u64, end: u64) -> Option<Header> {
+fn header_at(file: &dyn DiskFile, pos: u64, end: u64) -> Option<BatchHeader> {
     let mut head = [0; HEADER_LEN];
     if end - pos < HEADER_LEN as u64 {
         return None;
     }
     file.read_exact_at(&mut head, pos).ok()?;
-    Header::parse(&head)
+    BatchHeader::parse(&head)
 }
 
 /// The first whole batch that begins at or behind `from`, with offsets from `offset` on and below
@@ -150,7 +150,7 @@ fn find_batch(
     end: u64,
     offset: i64,
     below: Option<i64>,
-) -> std::io::Result<Option<(u64, Header)>> {
+) -> std::io::Result<Option<(u64, BatchHeader)>> {
     let mut pos = from;
     let mut window = Vec::new();
     while pos + HEADER_LEN as u64 <= end {
@@ -158,10 +158,10 @@ fn find_batch(
         file.read_exact_at(&mut window, pos)?;
         let last = window.len() - HEADER_LEN;
         for at in 0..=last {
-            if !may_begin(&window[at..]) {
+            if !has_magic(&window[at..]) {
                 continue;
             }
-            let Some(h) = Header::parse(&window[at..]) else { continue };
+            let Some(h) = BatchHeader::parse(&window[at..]) else { continue };
             let here = pos + at as u64;
             let fits = h.base_offset >= offset
                 && h.base_offset - offset <= i64::from(i32::MAX)

@@ -9,17 +9,17 @@ use crate::checkpoint as files;
 use crate::commit;
 use crate::config::{CommitMode, LogConfig, LogDirOptions};
 use crate::error::LogError;
-use crate::files::{read_derived, remove_if_there};
+use crate::files::{read_derived, remove_if_exists};
 use crate::findings::Finding;
-use crate::folder::Folder;
+use crate::partition_dir::PartitionDir;
 use crate::journal::Journal;
-use crate::leave::{Leaving, leave};
+use crate::remove::{RemovalMode, remove_partitions};
 use crate::naming::{is_deleted_name, parse_dir_name};
 use crate::partition::{Directory, PartitionLog};
-use crate::queue::Queue;
-use crate::replay::{self, Replayed};
+use crate::queue::CommitQueue;
+use crate::replay::{self, ReplayedJournal};
 use crate::shared::DirShared;
-use crate::store::{Opened, Store};
+use crate::store::{OpenedDir, Store};
 use crate::sync::Syncer;
 use std::collections::{BTreeMap, HashSet};
 use std::io;
@@ -53,7 +53,7 @@ struct Handle {
 }
 
 /// What stands where a partition's folder belongs.
-fn no_folder(disk: &dyn Disk, path: &Path) -> LogError {
+fn not_a_directory(disk: &dyn Disk, path: &Path) -> LogError {
     let what = if disk.is_link(path) {
         "it is a link to a folder that is not there. Mount or restore that, and start again"
     } else {
@@ -67,9 +67,9 @@ fn no_folder(disk: &dyn Disk, path: &Path) -> LogError {
 fn make_root(disk: &dyn Disk, path: &Path) -> Result<(), LogError> {
     // The lock file is made after this. Where it is not there yet an earlier start may have died
     // between making a directory and syncing its name, so that all names down to here are synced.
-    let begun = disk.exists(&path.join(files::LOCK));
+    let initialized = disk.exists(&path.join(files::LOCK));
     let missing: Vec<&Path> =
-        path.ancestors().take_while(|p| !begun && !p.as_os_str().is_empty()).collect();
+        path.ancestors().take_while(|p| !initialized && !p.as_os_str().is_empty()).collect();
     if !disk.exists(path) {
         // Where it exists it may be a link; only what lies below it may not.
         disk.create_dir_all(path).map_err(|e| LogError::io("making", path, e))?;
@@ -128,31 +128,31 @@ impl LogDir {
                 } else {
                     // Whose it is, and whether its records are still somewhere, is not for us to
                     // guess.
-                    replayed.damaged.insert(name.to_owned(), no_folder(&*disk, &path.join(name)));
+                    replayed.damaged.insert(name.to_owned(), not_a_directory(&*disk, &path.join(name)));
                 }
             } else if is_dir && is_deleted_name(name) {
                 unfinished.push(path.join(name));
-            } else if name.strip_suffix(".tmp").is_some_and(|n| files::OF_DIRECTORY.contains(&n)) {
-                remove_if_there(&*disk, &path.join(name))?;
+            } else if name.strip_suffix(".tmp").is_some_and(|n| files::DIRECTORY_FILES.contains(&n)) {
+                remove_if_exists(&*disk, &path.join(name))?;
             }
         }
         if was_clean && !bugs::on(Bug::MarkerKept) {
-            remove_if_there(&*disk, &marker)?;
+            remove_if_exists(&*disk, &marker)?;
         }
         // Durably: the marker's removal, and after an unclean stop the names of directories whose
         // records will be visible.
         if was_clean || !on_disk.is_empty() {
             disk.sync_dir(path).map_err(|e| LogError::io("syncing", path, e))?;
         }
-        let Replayed { files: ring, seq, key, damaged } = replayed;
+        let ReplayedJournal { files: ring, seq, key, damaged } = replayed;
         let journal =
             Journal::new(options.journal_bytes / 2, options.journal_partitions_max, ring, seq, key);
-        let queue = Arc::new(Queue::new());
+        let queue = Arc::new(CommitQueue::new());
         let announce = {
             let queue = queue.clone();
-            move || queue.announce()
+            move || queue.notify_offline()
         };
-        let opened = Opened { lock, was_clean, on_disk, damaged };
+        let opened = OpenedDir { lock, was_clean, on_disk, damaged };
         let store = Store::new(path, disk, clock, options, opened, announce)?;
         let shared = Arc::new(DirShared::new(Arc::new(store), queue, journal));
         for folder in &unfinished {
@@ -205,25 +205,25 @@ impl LogDir {
         let name = format!("{topic}-{partition}");
         let make = || {
             let folder =
-                Folder::new(shared.store.clone(), topic, partition, topic_id, config.clone());
+                PartitionDir::new(shared.store.clone(), topic, partition, topic_id, config.clone());
             PartitionLog::new(folder, shared.queue.clone(), shared.clone())
         };
         loop {
-            let (p, made) = shared.get_or_make(&name, make);
+            let (p, made) = shared.get_or_create(&name, make);
             if made {
                 return Ok(p);
             }
             let unknown = p.topic_id().is_zero();
             if topic_id.is_zero() || p.folder().adopt_topic_id(topic_id) {
                 if unknown && !topic_id.is_zero() && p.is_loaded() {
-                    p.folder().keep_topic_id()?;
+                    p.folder().write_topic_id()?;
                 }
                 p.set_config(config);
                 return Ok(p);
             }
             // Who asks knows which topic bears this name now. The other one was deleted while
             // nobody was there to remove its files, and `load_all` took them for somebody's.
-            leave(shared, &[p], Leaving::Aside)?;
+            remove_partitions(shared, &[p], RemovalMode::Stray)?;
         }
     }
 
@@ -233,14 +233,14 @@ impl LogDir {
         let shared = self.shared();
         // First of all, and also of those whose folders were lost: without its folder a partition
         // that they know passes for lost.
-        shared.store.points.forget(partitions)?;
-        let mut there = Vec::new();
+        shared.store.checkpoints.forget(partitions)?;
+        let mut present = Vec::new();
         for (topic, partition) in partitions {
             let name = format!("{topic}-{partition}");
             if shared.store.has(&name) || shared.get(&name).is_some() {
-                there.push(self.existing(topic, *partition)?);
+                present.push(self.existing(topic, *partition)?);
             } else if shared.store.damage(&name).is_some() {
-                shared.store.put_aside(
+                shared.store.rename_stray(
                     topic,
                     *partition,
                     TopicId::ZERO,
@@ -254,7 +254,7 @@ impl LogDir {
                 shared.remove(&name);
             }
         }
-        leave(shared, &there, Leaving::Aside)
+        remove_partitions(shared, &present, RemovalMode::Stray)
     }
 
     /// Deletes topics (name, id and number of partitions), all together: the names are free on
@@ -268,21 +268,21 @@ impl LogDir {
             .collect();
         // A repair that closed a partition first leaves its folder, which the second pass deletes.
         for _ in 0..2 {
-            let mut there = Vec::new();
+            let mut present = Vec::new();
             for ((topic, partition), id) in
                 names.iter().zip(topics.iter().flat_map(|(_, id, n)| std::iter::repeat_n(*id, *n)))
             {
                 let name = format!("{topic}-{partition}");
                 if let Some(p) = shared.get(&name) {
-                    there.push(p);
+                    present.push(p);
                 } else if shared.store.has(&name) {
-                    there.push(self.partition(topic, *partition, id, LogConfig::default())?);
+                    present.push(self.partition(topic, *partition, id, LogConfig::default())?);
                 }
             }
-            leave(shared, &there, Leaving::DeletedLater)?;
+            remove_partitions(shared, &present, RemovalMode::DeletedLater)?;
         }
         // Also of those whose folders were lost.
-        shared.store.points.forget(&names)
+        shared.store.checkpoints.forget(&names)
     }
 
     /// Its node has become a member of a cluster.
@@ -330,7 +330,7 @@ impl LogDir {
     }
     /// The broker epoch of this life, which a clean end will note: what is here is then known to be
     /// whole.
-    pub fn note_epoch(&self, epoch: i64) {
+    pub fn set_broker_epoch(&self, epoch: i64) {
         self.handle.epoch.store(epoch, Ordering::Release);
     }
 
@@ -344,7 +344,7 @@ impl LogDir {
         let work = || {
             loop {
                 let Some((topic, partition)) =
-                    todo.lock().next().filter(|_| !self.store().gives_up())
+                    todo.lock().next().filter(|_| !self.store().recovery_cancelled())
                 else {
                     return;
                 };
@@ -379,7 +379,7 @@ impl LogDir {
     /// Why records are refused for want of room, if they are. Looks at the disk, now and then,
     /// while it is full.
     pub fn full(&self) -> Option<String> {
-        self.store().room.is_full().then(|| {
+        self.store().space.is_full().then(|| {
             format!(
                 "the disk of {} is full; records are refused until there is room",
                 self.path().display()
@@ -443,7 +443,7 @@ impl LogDir {
             // Partitions that nobody used are still as the crash left them; the marker would say
             // otherwise.
             let threads = if store.options.commit == CommitMode::Manual { 1 } else { 2 };
-            store.give_up_at(
+            store.cancel_recovery_at(
                 store.clock.mono_ms().saturating_add(store.options.recover_at_close_ms),
             );
             failed = self.load_all(threads).into_iter().next().map(|f| f.2);
@@ -460,7 +460,7 @@ impl LogDir {
         {
             let mut journal = shared.journal.lock();
             journal
-                .empty(store)
+                .drain_all(store)
                 .and_then(|()| journal.remove_files(store))
                 .map_err(|e| store.go_offline(&e))?;
         }
@@ -476,8 +476,8 @@ impl LogDir {
             );
             return Ok(());
         }
-        if store.is_suspect() {
-            remove_if_there(&*store.disk, &store.path.join(files::SYNC_FAILED))?;
+        if store.had_sync_failure() {
+            remove_if_exists(&*store.disk, &store.path.join(files::SYNC_FAILED))?;
         }
         let marker = store.path.join(files::CLEAN_SHUTDOWN);
         let text = files::clean_shutdown(self.handle.epoch.load(Ordering::Acquire));
@@ -498,7 +498,7 @@ impl Handle {
         {
             let _ = t.join();
         }
-        self.shared.let_go();
+        self.shared.release_partitions();
         self.shared.store.unlock();
     }
 }
@@ -512,11 +512,11 @@ impl Directory for DirShared {
     fn reopen(&self, name: &str, repaired: bool) {
         DirShared::reopen(self, name, repaired);
     }
-    fn set_aside(&self, partition: Arc<PartitionLog>) -> Result<(), LogError> {
-        leave(self, &[partition], Leaving::Damaged)
+    fn quarantine(&self, partition: Arc<PartitionLog>) -> Result<(), LogError> {
+        remove_partitions(self, &[partition], RemovalMode::Damaged)
     }
-    fn settle(&self, partition: &Arc<Syncer>, sync: bool) -> Result<(), LogError> {
-        DirShared::settle(self, [partition], sync)
+    fn invalidate_journal(&self, partition: &Arc<Syncer>, sync: bool) -> Result<(), LogError> {
+        DirShared::invalidate_journal(self, [partition], sync)
     }
     fn commit_now(&self) -> Result<usize, LogError> {
         commit::run_once(self)
@@ -525,6 +525,6 @@ impl Directory for DirShared {
         DirShared::checkpoint(self)
     }
     fn delete(&self, partition: Arc<PartitionLog>) -> Result<(), LogError> {
-        leave(self, &[partition], Leaving::Deleted)
+        remove_partitions(self, &[partition], RemovalMode::Deleted)
     }
 }

@@ -1,6 +1,6 @@
 //! The operating system's file system behind base's Disk seam.
 
-use crate::files::is_shortage;
+use crate::files::is_resource_exhausted;
 use parking_lot::Mutex;
 use rustix::fs::{FlockOperation, OFlags, flock, syncfs};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -35,7 +35,7 @@ pub fn raise_open_files_limit() {
 }
 
 /// Since Linux 5.8 `syncfs` reports that something could not be written back (man 2 sync).
-fn syncfs_tells() -> bool {
+fn syncfs_reports_errors() -> bool {
     uname().release().to_str().is_ok_and(|release| at_least(release, (5, 8)))
 }
 fn at_least(release: &str, version: (u32, u32)) -> bool {
@@ -47,7 +47,7 @@ fn is_link(path: &Path) -> bool {
     std::fs::symlink_metadata(path).is_ok_and(|m| m.is_symlink())
 }
 
-fn not_followed() -> io::Error {
+fn symlink_error() -> io::Error {
     io::Error::new(
         io::ErrorKind::InvalidInput,
         "it is a symbolic link: folders of partitions may be links, single files may not",
@@ -65,12 +65,12 @@ struct RealDisk {
     /// Kept open to be closed then. Another thread may be quicker to take its place.
     spare: Mutex<Option<File>>,
     /// The directories that are locked.
-    roots: Mutex<Vec<Weak<Root>>>,
+    roots: Mutex<Vec<Weak<LockedRoot>>>,
 }
 
 /// A locked directory, open so that its whole file system can be synced without a new descriptor.
 #[derive(Debug)]
-struct Root {
+struct LockedRoot {
     path: PathBuf,
     /// Open for this alone, and held over the sync: the system tells an error once to each open
     /// file. None after an error, which may be of any file there, so that nobody takes the next
@@ -78,9 +78,9 @@ struct Root {
     folder: Mutex<Option<CloseOnFork<File>>>,
 }
 
-impl Root {
+impl LockedRoot {
     fn open(path: &Path) -> Self {
-        let folder = File::open(path).ok().filter(|_| syncfs_tells()).map(CloseOnFork::new);
+        let folder = File::open(path).ok().filter(|_| syncfs_reports_errors()).map(CloseOnFork::new);
         Self { path: path.to_owned(), folder: Mutex::new(folder) }
     }
 
@@ -113,7 +113,7 @@ impl RealDisk {
     }
 
     fn sync_dir_by_root(&self, path: &Path) -> bool {
-        let above = |root: &Arc<Root>| path.starts_with(&root.path);
+        let above = |root: &Arc<LockedRoot>| path.starts_with(&root.path);
         let root = self.roots.lock().iter().filter_map(Weak::upgrade).find(above);
         root.is_some_and(|root| root.syncs(path))
     }
@@ -137,7 +137,7 @@ struct RealFile {
     /// process has closed what it inherited.
     locks: bool,
     /// Of a lock: its directory, one of [`RealDisk::roots`] for as long as it is held.
-    _root: Option<Arc<Root>>,
+    _root: Option<Arc<LockedRoot>>,
 }
 
 impl Drop for RealFile {
@@ -167,7 +167,7 @@ impl Disk for RealDisk {
             }
             opened => opened,
         };
-        let f = f.map_err(|e| if is_link(path) { not_followed() } else { e })?;
+        let f = f.map_err(|e| if is_link(path) { symlink_error() } else { e })?;
         if !f.metadata()?.is_file() {
             return Err(io::Error::new(io::ErrorKind::InvalidInput, "it is not a regular file"));
         }
@@ -218,11 +218,11 @@ impl Disk for RealDisk {
             *spare = spare.take().or_else(spare_file);
         }
         for _ in 0..SHORTAGE_TRIES {
-            if !done.as_ref().is_err_and(is_shortage) {
+            if !done.as_ref().is_err_and(is_resource_exhausted) {
                 break;
             }
             done = self.sync_dir_by_spare(path);
-            if done.as_ref().is_err_and(is_shortage) {
+            if done.as_ref().is_err_and(is_resource_exhausted) {
                 if self.sync_dir_by_root(path) {
                     return Ok(());
                 }
@@ -240,9 +240,9 @@ impl Disk for RealDisk {
             .truncate(false)
             .mode(0o600)
             .custom_flags(FLAGS.bits() as i32);
-        let f = o.open(path).map_err(|e| if is_link(path) { not_followed() } else { e })?;
+        let f = o.open(path).map_err(|e| if is_link(path) { symlink_error() } else { e })?;
         flock(&f, FlockOperation::NonBlockingLockExclusive)?;
-        let root = path.parent().map(|folder| Arc::new(Root::open(folder)));
+        let root = path.parent().map(|folder| Arc::new(LockedRoot::open(folder)));
         let mut roots = self.roots.lock();
         roots.retain(|root| root.strong_count() > 0);
         roots.extend(root.as_ref().map(Arc::downgrade));
@@ -266,7 +266,7 @@ impl DiskFile for RealFile {
     fn sync_file_system(&self) -> bool {
         // Its errors are those since this file was opened, of any file of the file system: then
         // each of ours is asked by its own sync.
-        syncfs_tells() && syncfs(&self.file.io).is_ok()
+        syncfs_reports_errors() && syncfs(&self.file.io).is_ok()
     }
     fn sync_data(&self) -> io::Result<()> {
         self.file.io.sync_data()
@@ -318,7 +318,7 @@ mod tests {
         let mut taken: Vec<File> = std::iter::from_fn(spare_file).collect();
         disk.sync_dir(&folder).unwrap();
         taken.push(disk.spare.lock().take().expect("it is given back"));
-        assert_eq!(disk.sync_dir(&folder).is_ok(), syncfs_tells());
+        assert_eq!(disk.sync_dir(&folder).is_ok(), syncfs_reports_errors());
         assert!(!disk.sync_dir_by_root(Path::new("/")), "no locked directory has it");
         taken.clear();
         disk.sync_dir(&folder).unwrap();

@@ -18,12 +18,12 @@ pub struct EpochEnd {
 }
 
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
-pub(crate) struct Epochs {
+pub(crate) struct LeaderEpochCache {
     /// (epoch, start offset)
     entries: Vec<(i32, i64)>,
 }
 
-impl Epochs {
+impl LeaderEpochCache {
     /// Notes that a batch at `offset` has `epoch`, or that it begins there. True when that changed
     /// anything.
     pub(crate) fn assign(&mut self, epoch: i32, offset: i64) -> bool {
@@ -59,7 +59,7 @@ impl Epochs {
         self.entries.first().map(|e| e.1)
     }
     /// The epoch of the record at `offset`; -1 where not known.
-    pub(crate) fn of(&self, offset: i64) -> i32 {
+    pub(crate) fn epoch_at(&self, offset: i64) -> i32 {
         let n = self.entries.partition_point(|e| e.1 <= offset);
         n.checked_sub(1).map_or(-1, |i| self.entries[i].0)
     }
@@ -135,7 +135,7 @@ mod tests {
 
     #[test]
     fn answers_are_kafkas() {
-        let mut c = Epochs::default();
+        let mut c = LeaderEpochCache::default();
         assert_eq!(c.end_of(0, 0), EpochEnd { epoch: -1, end_offset: -1 });
         assert!(c.assign(2, 0) && c.assign(4, 10) && c.assign(7, 25));
         assert!(!c.assign(7, 30) && !c.assign(3, 40) && !c.assign(-1, 50));
@@ -154,9 +154,9 @@ mod tests {
             assert_eq!(c.end_of(asked, 40), EpochEnd { epoch, end_offset: end }, "epoch {asked}");
         }
         for (offset, epoch) in [(0, 2), (9, 2), (10, 4), (24, 4), (25, 7), (99, 7)] {
-            assert_eq!(c.of(offset), epoch, "offset {offset}");
+            assert_eq!(c.epoch_at(offset), epoch, "offset {offset}");
         }
-        assert_eq!(Epochs::parse(c.to_text().as_bytes()), Some(c.clone()));
+        assert_eq!(LeaderEpochCache::parse(c.to_text().as_bytes()), Some(c.clone()));
         assert!(c.truncate_start(12));
         assert_eq!(c.to_text(), "0\n2\n4 12\n7 25\n");
         assert!(c.truncate_end(25) && !c.truncate_end(25));
@@ -178,8 +178,8 @@ mod tests {
             "0\n1\n1 -3\n",
             "\0\0",
         ] {
-            assert_eq!(Epochs::parse(bad.as_bytes()), None, "{bad:?}");
+            assert_eq!(LeaderEpochCache::parse(bad.as_bytes()), None, "{bad:?}");
         }
-        assert_eq!(Epochs::parse(b"\xff\xfe"), None);
+        assert_eq!(LeaderEpochCache::parse(b"\xff\xfe"), None);
     }
 }

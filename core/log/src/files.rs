@@ -18,7 +18,7 @@ use wellhead_base::env::{Disk, DiskFile, OpenMode};
 /// How many files an open looks at to find idle ones. Each adds one and may close several, so that
 /// the bound is kept; where thousands are pinned, looking at all of them at each open would take
 /// longer than the open.
-const LOOKS_MAX: usize = 16;
+const EVICTION_SCAN_MAX: usize = 16;
 
 /// Bounds the open files of a data directory.
 #[derive(Debug)]
@@ -28,12 +28,12 @@ pub(crate) struct FilePool {
     open: Mutex<VecDeque<Weak<LogFile>>>,
     /// The process has run out of descriptors, and the pool is still above its bound. Files are
     /// then closed as they come to rest and not at the next open, since connections need some, too.
-    short: AtomicBool,
+    out_of_descriptors: AtomicBool,
 }
 
 impl FilePool {
     pub(crate) fn new(disk: Arc<dyn Disk>, max: usize) -> Arc<Self> {
-        Arc::new(Self { disk, max: max.max(1), open: Mutex::default(), short: false.into() })
+        Arc::new(Self { disk, max: max.max(1), open: Mutex::default(), out_of_descriptors: false.into() })
     }
 
     /// Notes that `file` was opened.
@@ -47,9 +47,9 @@ impl FilePool {
         let mut closed = Vec::new();
         {
             let mut open = self.open.lock();
-            let mut looks = open.len().min(LOOKS_MAX);
-            while open.len() > self.max && looks > 0 {
-                looks -= 1;
+            let mut budget = open.len().min(EVICTION_SCAN_MAX);
+            while open.len() > self.max && budget > 0 {
+                budget -= 1;
                 let Some(oldest) = open.pop_front() else { break };
                 let Some(f) = oldest.upgrade() else { continue };
                 if f.pins.load(Ordering::Acquire) > 0 || f.used.swap(false, Ordering::AcqRel) {
@@ -59,7 +59,7 @@ impl FilePool {
                 }
             }
             if open.len() <= self.max {
-                self.short.store(false, Ordering::Release);
+                self.out_of_descriptors.store(false, Ordering::Release);
             }
         }
         for f in &closed {
@@ -73,7 +73,7 @@ impl FilePool {
         let (pinned, idle): (Vec<_>, Vec<_>) =
             all.iter().filter_map(Weak::upgrade).partition(|f| f.pins.load(Ordering::Acquire) > 0);
         self.open.lock().extend(pinned.iter().map(Arc::downgrade));
-        self.short.store(true, Ordering::Release);
+        self.out_of_descriptors.store(true, Ordering::Release);
         for f in &idle {
             f.close();
         }
@@ -112,7 +112,7 @@ impl LogFile {
     pub(crate) fn create(pool: &Arc<FilePool>, path: PathBuf) -> io::Result<Arc<Self>> {
         let open = || pool.disk.open(&path, OpenMode::Create);
         let handle = open().or_else(|e| {
-            if !is_shortage(&e) {
+            if !is_resource_exhausted(&e) {
                 return Err(e);
             }
             pool.close_idle();
@@ -164,7 +164,7 @@ impl LogFile {
     fn open_now(&self) -> io::Result<Arc<dyn DiskFile>> {
         let open = |mode| self.pool.disk.open(&self.path, mode);
         let opened = open(OpenMode::ReadWrite).or_else(|e| {
-            if !is_shortage(&e) {
+            if !is_resource_exhausted(&e) {
                 return Err(e);
             }
             // Files at rest are opened again when they are needed.
@@ -202,13 +202,13 @@ impl LogFile {
     }
     pub(crate) fn unpin(&self) {
         let last = self.pins.fetch_sub(1, Ordering::AcqRel) == 1;
-        if last && self.pool.short.load(Ordering::Acquire) {
+        if last && self.pool.out_of_descriptors.load(Ordering::Acquire) {
             self.pool.trim();
         }
     }
 
     /// Drops the handle: the path holds a new file now.
-    pub(crate) fn forget(&self) {
+    pub(crate) fn drop_handle(&self) {
         *self.handle.lock() = None;
         self.read_only.store(false, Ordering::Release);
     }
@@ -255,7 +255,7 @@ pub(crate) fn read_derived(
 ) -> Result<Option<Vec<u8>>, LogError> {
     match read_small(disk, path, max) {
         Err(e @ LogError::Corrupt { .. }) => tracing::warn!("{e}; it is made again"),
-        Err(LogError::Io { source, .. }) if never_opens(&source) => {
+        Err(LogError::Io { source, .. }) if is_permanent_open_error(&source) => {
             tracing::warn!("{} cannot be opened ({source}); it is made again", path.display());
         }
         other => return other,
@@ -264,7 +264,7 @@ pub(crate) fn read_derived(
 }
 
 /// Whether an open failed for a reason that stays: what is there is somebody else's, or no file.
-pub(crate) fn never_opens(e: &io::Error) -> bool {
+pub(crate) fn is_permanent_open_error(e: &io::Error) -> bool {
     use io::ErrorKind::{
         InvalidInput, IsADirectory, NotADirectory, PermissionDenied, ReadOnlyFilesystem,
     };
@@ -284,7 +284,7 @@ pub(crate) fn is_full(e: &io::Error) -> bool {
 
 /// Whether something was refused for want of files, memory or threads: others may have given some
 /// back by the next try.
-pub(crate) fn is_shortage(e: &io::Error) -> bool {
+pub(crate) fn is_resource_exhausted(e: &io::Error) -> bool {
     let of_system = [Errno::MFILE, Errno::NFILE, Errno::NOMEM]
         .iter()
         .any(|known| e.raw_os_error() == Some(known.raw_os_error()));
@@ -319,7 +319,7 @@ pub(crate) fn replace(
 }
 
 /// Removes a file that may be gone already.
-pub(crate) fn remove_if_there(disk: &dyn Disk, path: &Path) -> Result<(), LogError> {
+pub(crate) fn remove_if_exists(disk: &dyn Disk, path: &Path) -> Result<(), LogError> {
     match disk.remove_file(path) {
         Err(e) if e.kind() != io::ErrorKind::NotFound => Err(LogError::io("removing", path, e)),
         _ => Ok(()),
@@ -327,7 +327,7 @@ pub(crate) fn remove_if_there(disk: &dyn Disk, path: &Path) -> Result<(), LogErr
 }
 
 /// Renames a file to `NAME.damaged-N` with a free number, not durably yet.
-pub(crate) fn keep_damaged(disk: &dyn Disk, path: &Path) -> Result<(), LogError> {
+pub(crate) fn quarantine_file(disk: &dyn Disk, path: &Path) -> Result<(), LogError> {
     let name = |n| {
         let mut name = path.as_os_str().to_owned();
         name.push(format!(".damaged-{n}"));

@@ -50,7 +50,7 @@ impl Finding {
 /// The topic that says which others there are.
 pub(crate) const METADATA: &str = "__cluster_metadata";
 /// Findings that are kept; the log has all.
-const KEPT_MAX: usize = 10_000;
+const FINDINGS_MAX: usize = 10_000;
 
 /// What was found wrong since the directory was opened.
 #[derive(Default)]
@@ -64,7 +64,7 @@ impl Findings {
 
     /// Logs a finding, and keeps it for whoever asks. One that was told already is not told again.
     /// True for a new one.
-    pub(crate) fn tell(&self, finding: Finding) -> bool {
+    pub(crate) fn report(&self, finding: Finding) -> bool {
         let mut kept = self.0.lock();
         if kept.contains(&finding) {
             return false;
@@ -72,13 +72,13 @@ impl Findings {
         let way_out = finding.way_out.as_ref().map(|w| format!("; {w}")).unwrap_or_default();
         let how =
             if finding.passable { " (`wellhead doctor` says how, and what it costs)" } else { "" };
-        let said = format!("{}{way_out}{how}", finding.what);
+        let message = format!("{}{way_out}{how}", finding.what);
         match finding.severity {
-            Severity::Mended => tracing::info!("{said}"),
-            Severity::Missing => tracing::warn!("{said}"),
-            Severity::OutOfService => tracing::error!("{said}"),
+            Severity::Mended => tracing::info!("{message}"),
+            Severity::Missing => tracing::warn!("{message}"),
+            Severity::OutOfService => tracing::error!("{message}"),
         }
-        if kept.len() < KEPT_MAX {
+        if kept.len() < FINDINGS_MAX {
             kept.push(finding);
         }
         true

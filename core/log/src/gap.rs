@@ -8,7 +8,7 @@
 use crate::error::LogError;
 use crate::files::LogFile;
 use crate::findings::{Finding, Severity};
-use crate::folder::Folder;
+use crate::partition_dir::PartitionDir;
 use crate::segment::{Segment, file_name};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use wellhead_base::env::{Disk, OpenMode};
 use wellhead_record::{BatchBuilder, BuilderOptions};
 
 /// What an operator must do about missing files; a replica repairs itself.
-pub(crate) fn advice(p: &Folder) -> &'static str {
+pub(crate) fn advice(p: &PartitionDir) -> &'static str {
     if p.has_peers() { "" } else { ". Mount or restore what is missing, and start again" }
 }
 
@@ -34,8 +34,8 @@ pub(crate) fn empty_batch(first: i64, next: i64, leader_epoch: i32) -> Option<Ve
 
 /// The log ends at `end`, though records below `next` were durable: these files are older than the
 /// recovery point. Goes on at `next`, durably; gives the offset at which it does.
-pub(crate) fn leave_out(
-    p: &Folder,
+pub(crate) fn fill_gap(
+    p: &PartitionDir,
     segments: &mut Vec<Arc<Segment>>,
     end: i64,
     next: i64,
@@ -72,10 +72,10 @@ pub(crate) fn leave_out(
     }
     file.sync_data().map_err(|e| p.store.go_offline(&LogError::io("syncing", s.log.path(), e)))?;
     disk.sync_dir(path).map_err(|e| p.store.go_offline(&LogError::io("syncing", path, e)))?;
-    let header = crate::batch::Header::parse(&batch).expect("a batch that was just built");
-    s.note(disk, p.config().index_interval_bytes, at, &header);
+    let header = crate::batch::BatchHeader::parse(&batch).expect("a batch that was just built");
+    s.add_batch(disk, p.config().index_interval_bytes, at, &header);
     s.set_size(at + batch.len() as u64);
-    p.store.findings.tell(Finding {
+    p.store.findings.report(Finding {
         severity: Severity::Missing,
         partition: Some((p.topic().to_owned(), p.partition())),
         path: path.to_owned(),
@@ -93,8 +93,8 @@ pub(crate) fn leave_out(
 }
 
 /// Tells that the log begins later than it should.
-pub(crate) fn say_first_missing(p: &Folder, start: i64, first: i64) {
-    p.store.findings.tell(Finding {
+pub(crate) fn report_missing_head(p: &PartitionDir, start: i64, first: i64) {
+    p.store.findings.report(Finding {
         severity: Severity::Missing,
         partition: Some((p.topic().to_owned(), p.partition())),
         path: p.path().to_owned(),

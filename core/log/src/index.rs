@@ -8,8 +8,8 @@
 //! some hundreds are due and are then written with one pwrite; nothing here is synced.
 
 use crate::error::LogError;
-use crate::files::{FilePool, LogFile, never_opens, replace};
-use crate::map::Map;
+use crate::files::{FilePool, LogFile, is_permanent_open_error, replace};
+use crate::map::IndexMmap;
 use parking_lot::Mutex;
 use std::io;
 use std::path::PathBuf;
@@ -26,7 +26,7 @@ const PREFIX_ENTRIES: u32 = 16 * 1024;
 
 /// Which of the two.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum IndexKind {
     /// Offset to position.
     Offset,
     /// Timestamp to offset.
@@ -34,16 +34,16 @@ pub(crate) enum Kind {
 }
 
 /// (offset, position) or (timestamp, offset); offsets are absolute here.
-pub(crate) type Entry = (i64, i64);
+pub(crate) type IndexEntry = (i64, i64);
 
-impl Kind {
+impl IndexKind {
     pub(crate) fn width(self) -> usize {
         match self {
             Self::Offset => 8,
             Self::Time => 12,
         }
     }
-    fn decode(self, base: i64, b: &[u8]) -> Entry {
+    fn decode(self, base: i64, b: &[u8]) -> IndexEntry {
         let u32_at =
             |at: usize| i64::from(u32::from_be_bytes(b[at..at + 4].try_into().expect("4 bytes")));
         match self {
@@ -54,7 +54,7 @@ impl Kind {
             ),
         }
     }
-    fn encode(self, base: i64, e: Entry, out: &mut Vec<u8>) {
+    fn encode(self, base: i64, e: IndexEntry, out: &mut Vec<u8>) {
         match self {
             Self::Offset => {
                 out.extend_from_slice(&((e.0 - base) as u32).to_be_bytes());
@@ -72,19 +72,19 @@ impl Kind {
 struct Inner {
     /// Entries in the file.
     written: u32,
-    pending: Vec<Entry>,
-    last: Option<Entry>,
+    pending: Vec<IndexEntry>,
+    last: Option<IndexEntry>,
     /// The file's length and last entry have been looked at.
     opened: bool,
     /// No such file, or one that is no index: to be rebuilt before use.
     damaged: bool,
-    map: Option<Map>,
+    map: Option<IndexMmap>,
 }
 
 /// One index of one segment.
 #[derive(Debug)]
 pub(crate) struct Index {
-    kind: Kind,
+    kind: IndexKind,
     base: i64,
     file: Arc<LogFile>,
     inner: Mutex<Inner>,
@@ -92,7 +92,7 @@ pub(crate) struct Index {
 
 impl Index {
     /// The index of a new segment: empty, its file made when the first entries are written.
-    pub(crate) fn fresh(kind: Kind, base: i64, pool: &Arc<FilePool>, path: PathBuf) -> Self {
+    pub(crate) fn fresh(kind: IndexKind, base: i64, pool: &Arc<FilePool>, path: PathBuf) -> Self {
         Self {
             kind,
             base,
@@ -101,7 +101,7 @@ impl Index {
         }
     }
     /// The index of a segment found on disk; looked at on first use.
-    pub(crate) fn existing(kind: Kind, base: i64, pool: &Arc<FilePool>, path: PathBuf) -> Self {
+    pub(crate) fn existing(kind: IndexKind, base: i64, pool: &Arc<FilePool>, path: PathBuf) -> Self {
         Self { kind, base, file: LogFile::existing(pool, path), inner: Mutex::default() }
     }
     pub(crate) fn file(&self) -> &Arc<LogFile> {
@@ -111,11 +111,11 @@ impl Index {
     /// Looks at the file once; true when it has to be rebuilt.
     pub(crate) fn needs_rebuild(&self) -> Result<bool, LogError> {
         let mut inner = self.inner.lock();
-        self.look(&mut inner)?;
+        self.ensure_open(&mut inner)?;
         Ok(inner.damaged)
     }
 
-    fn look(&self, inner: &mut Inner) -> Result<(), LogError> {
+    fn ensure_open(&self, inner: &mut Inner) -> Result<(), LogError> {
         if inner.opened {
             return Ok(());
         }
@@ -136,7 +136,7 @@ impl Index {
             }
             Err(e) if e.kind() == io::ErrorKind::NotFound => None,
             // Somebody else's, or something else in its place: a link, a pipe, a directory.
-            Err(e) if never_opens(&e) => {
+            Err(e) if is_permanent_open_error(&e) => {
                 tracing::warn!(
                     "{} cannot be opened ({e}); it is made again",
                     self.file.path().display()
@@ -159,7 +159,7 @@ impl Index {
     }
 
     /// Replaces the whole index by `entries`, as a new file.
-    pub(crate) fn rebuild(&self, disk: &dyn Disk, entries: &[Entry]) -> Result<(), LogError> {
+    pub(crate) fn rebuild(&self, disk: &dyn Disk, entries: &[IndexEntry]) -> Result<(), LogError> {
         let mut bytes = Vec::with_capacity(entries.len() * self.kind.width());
         for &e in entries {
             self.kind.encode(self.base, e, &mut bytes);
@@ -167,7 +167,7 @@ impl Index {
         let mut inner = self.inner.lock();
         replace(disk, self.file.path(), &bytes, false)?;
         // A handle of the file that was replaced must not be used again.
-        self.file.forget();
+        self.file.drop_handle();
         *inner = Inner {
             written: entries.len() as u32,
             last: entries.last().copied(),
@@ -181,7 +181,7 @@ impl Index {
 
     /// As [`Self::rebuild`] in memory only, when the disk refused: lookups work, the file is made
     /// at the next restart.
-    pub(crate) fn rebuild_in_memory(&self, entries: Vec<Entry>) {
+    pub(crate) fn rebuild_in_memory(&self, entries: Vec<IndexEntry>) {
         let mut inner = self.inner.lock();
         *inner = Inner {
             written: 0,
@@ -196,17 +196,17 @@ impl Index {
     /// Entries, in the file and not yet written.
     pub(crate) fn len(&self) -> Result<usize, LogError> {
         let mut inner = self.inner.lock();
-        self.look(&mut inner)?;
+        self.ensure_open(&mut inner)?;
         Ok(inner.written as usize + inner.pending.len())
     }
-    pub(crate) fn last(&self) -> Result<Option<Entry>, LogError> {
+    pub(crate) fn last(&self) -> Result<Option<IndexEntry>, LogError> {
         let mut inner = self.inner.lock();
-        self.look(&mut inner)?;
+        self.ensure_open(&mut inner)?;
         Ok(inner.last)
     }
 
     /// Adds an entry if both columns rise (the time index skips what brings nothing new).
-    pub(crate) fn append(&self, disk: &dyn Disk, e: Entry) {
+    pub(crate) fn append(&self, disk: &dyn Disk, e: IndexEntry) {
         let mut inner = self.inner.lock();
         if inner.last.is_some_and(|l| e.0 <= l.0 || e.1 <= l.1) {
             return;
@@ -241,7 +241,7 @@ impl Index {
             file.read_exact_at(&mut all, 0).map_err(|e| self.io("reading", e))?;
             all.extend_from_slice(&bytes);
             replace(disk, self.file.path(), &all, false)?;
-            self.file.forget();
+            self.file.drop_handle();
             inner.written += inner.pending.len() as u32;
             (inner.pending, inner.map) = (Vec::new(), None);
             return Ok(());
@@ -261,7 +261,7 @@ impl Index {
     /// Writes what is held back, so that the file holds every entry and nothing else.
     pub(crate) fn write_out(&self, disk: &dyn Disk) -> Result<(), LogError> {
         let mut inner = self.inner.lock();
-        self.look(&mut inner)?;
+        self.ensure_open(&mut inner)?;
         if inner.damaged || (inner.pending.is_empty() && inner.written > 0) {
             return Ok(());
         }
@@ -276,7 +276,7 @@ impl Index {
         }
         let Ok(handle) = self.file.get() else { return };
         if let Some(f) = handle.as_file()
-            && let Ok(map) = Map::of_sealed(f)
+            && let Ok(map) = IndexMmap::of_sealed(f)
             && map.bytes().len() == inner.written as usize * self.kind.width()
         {
             inner.map = Some(map);
@@ -284,22 +284,22 @@ impl Index {
     }
 
     /// The last entry whose first column is not above `key`.
-    pub(crate) fn floor_key(&self, key: i64) -> Result<Option<Entry>, LogError> {
+    pub(crate) fn floor_key(&self, key: i64) -> Result<Option<IndexEntry>, LogError> {
         self.floor(|e| e.0 <= key)
     }
     /// The last entry whose second column is not above `value`.
-    pub(crate) fn floor_value(&self, value: i64) -> Result<Option<Entry>, LogError> {
+    pub(crate) fn floor_value(&self, value: i64) -> Result<Option<IndexEntry>, LogError> {
         self.floor(|e| e.1 <= value)
     }
 
     /// All entries from the first on that rise and for which `keep` holds. Reads the file as far as
     /// they go: its length says nothing about how many there are, as Kafka preallocates indexes and
     /// a damaged one may be of any size.
-    pub(crate) fn prefix(&self, keep: impl Fn(&Entry) -> bool) -> Result<Vec<Entry>, LogError> {
+    pub(crate) fn prefix(&self, keep: impl Fn(&IndexEntry) -> bool) -> Result<Vec<IndexEntry>, LogError> {
         let mut inner = self.inner.lock();
-        self.look(&mut inner)?;
-        let mut all: Vec<Entry> = Vec::new();
-        let mut take = |e: Entry| {
+        self.ensure_open(&mut inner)?;
+        let mut all: Vec<IndexEntry> = Vec::new();
+        let mut take = |e: IndexEntry| {
             let good = keep(&e) && all.last().is_none_or(|l| l.0 < e.0 && l.1 < e.1);
             if good {
                 all.push(e);
@@ -324,9 +324,9 @@ impl Index {
     }
 
     /// The last entry for which `below` holds; it must hold for a prefix of the entries.
-    fn floor(&self, below: impl Fn(&Entry) -> bool) -> Result<Option<Entry>, LogError> {
+    fn floor(&self, below: impl Fn(&IndexEntry) -> bool) -> Result<Option<IndexEntry>, LogError> {
         let mut inner = self.inner.lock();
-        self.look(&mut inner)?;
+        self.ensure_open(&mut inner)?;
         if inner.last.is_some_and(|l| below(&l)) {
             return Ok(inner.last);
         }

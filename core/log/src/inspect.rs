@@ -4,11 +4,11 @@
 //! then, if asked for, every batch is read.
 
 use crate::config::{CommitMode, LogConfig, LogDirOptions};
-use crate::damage::damages;
+use crate::damage::corrupt_ranges;
 use crate::dir::LogDir;
 use crate::error::LogError;
 use crate::findings::{Finding, METADATA, Severity};
-use crate::overlay::Overlay;
+use crate::overlay::OverlayDisk;
 use crate::partition::PartitionLog;
 use std::path::Path;
 use std::sync::Arc;
@@ -31,7 +31,7 @@ pub fn inspect(path: &Path, disk: Arc<dyn Disk>, every_record: bool) -> Vec<Find
     }
     let options =
         LogDirOptions { commit: CommitMode::Manual, journal_key: 1, ..LogDirOptions::default() };
-    let dir = match LogDir::open(path, Overlay::of(disk), Arc::new(ManualClock::default()), options)
+    let dir = match LogDir::open(path, OverlayDisk::of(disk), Arc::new(ManualClock::default()), options)
     {
         Ok(dir) => dir,
         Err(e) => return vec![Finding::of_directory(path, &e)],
@@ -57,7 +57,7 @@ pub fn inspect(path: &Path, disk: Arc<dyn Disk>, every_record: bool) -> Vec<Find
 /// Reads every batch of a partition that can be opened.
 fn check(p: &PartitionLog, found: &mut Vec<Finding>) {
     let segments = p.syncer().view().segments.clone();
-    let cleaner_point = p.folder().store.points.cleaner_point(p.topic(), p.partition());
+    let cleaner_point = p.folder().store.checkpoints.cleaner_offset(p.topic(), p.partition());
     for (i, s) in segments.iter().enumerate() {
         let of = |severity, what: String, way_out: &str, passable| Finding {
             severity,
@@ -68,7 +68,7 @@ fn check(p: &PartitionLog, found: &mut Vec<Finding>) {
             passable,
         };
         let path = s.log.path().display();
-        match damages(s, segments.get(i + 1).map(|n| n.base), s.base < cleaner_point) {
+        match corrupt_ranges(s, segments.get(i + 1).map(|n| n.base), s.base < cleaner_point) {
             Ok((places, _)) => {
                 for d in places {
                     let offsets = if d.next > d.first + 1 {

@@ -14,8 +14,8 @@ use wellhead_base::env::{Disk, DiskFile};
 /// One partition's share of a group commit.
 pub(crate) struct SyncJob {
     pub sync: bool,
-    pub dirty: Vec<Dirty>,
-    pub recent: Recent,
+    pub dirty: Vec<DirtySegment>,
+    pub recent: RecentWrites,
     pub files: Vec<Arc<dyn DiskFile>>,
     pub dir_entries: bool,
     pub root_entry: bool,
@@ -75,25 +75,25 @@ impl SyncJob {
 
 /// What syncing a partition would take.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Owed {
+pub(crate) struct SyncCost {
     /// The class is `fsync`, and there are bytes that the journal does not hold.
-    pub journals: bool,
+    pub can_journal: bool,
     pub bytes: u64,
     /// Files and directories to sync.
     pub files: u64,
 }
 
 /// A segment with unsynced bytes, pinned open once.
-pub(crate) struct Dirty {
+pub(crate) struct DirtySegment {
     pub segment: Arc<Segment>,
     /// Unsynced bytes below this position are in the journal.
-    pub covered: u64,
+    pub journaled_to: u64,
 }
 
 /// The last bytes that were written to a segment: the journal takes them from here and not from the
 /// file. Empty when there were more than it is good for.
 #[derive(Default)]
-pub(crate) struct Recent {
+pub(crate) struct RecentWrites {
     /// The segment's own id.
     segment: u64,
     /// Where they begin in it.
@@ -102,15 +102,15 @@ pub(crate) struct Recent {
     too_many: bool,
 }
 
-impl Recent {
+impl RecentWrites {
     /// Partitions with more than this since the last group commit are rarely the journal's.
     const BYTES_MAX: usize = 16 << 10;
 
     /// `bytes` were written at `at`.
-    pub(crate) fn wrote(&mut self, segment: &Segment, at: u64, bytes: &[u8]) {
-        let goes_on = self.bytes.is_empty()
+    pub(crate) fn record(&mut self, segment: &Segment, at: u64, bytes: &[u8]) {
+        let contiguous = self.bytes.is_empty()
             || (self.segment, self.from + self.bytes.len() as u64) == (segment.id, at);
-        if self.too_many || !goes_on || self.bytes.len() + bytes.len() > Self::BYTES_MAX {
+        if self.too_many || !contiguous || self.bytes.len() + bytes.len() > Self::BYTES_MAX {
             (self.too_many, self.bytes) = (true, Vec::new());
             return;
         }

@@ -20,8 +20,8 @@
 //! Lock order: a partition's state, the journal, then what `sync` locks.
 
 use crate::error::LogError;
-use crate::files::{is_full, is_shortage};
-use crate::job::{Owed, SyncJob};
+use crate::files::{is_full, is_resource_exhausted};
+use crate::job::{SyncCost, SyncJob};
 use crate::store::Store;
 use crate::sync::Syncer;
 use std::collections::{HashMap, VecDeque};
@@ -86,7 +86,7 @@ pub(crate) fn cheaper(files: u64, bytes: u64) -> bool {
 }
 
 /// A partition with entries in the ring.
-struct Live {
+struct JournaledPartition {
     partition: Arc<Syncer>,
     /// Everything that entries say is synced in its own place. The entries are there all the same.
     synced: bool,
@@ -108,7 +108,7 @@ pub(crate) struct Journal {
     /// Marks groups as this journal's, against bytes of a producer that look like one.
     key: u64,
     /// By directory name.
-    live: HashMap<String, Live>,
+    live: HashMap<String, JournaledPartition>,
     /// Names of the live partitions that are not synced, in the order in which they became so, and
     /// when that was (monotonic milliseconds). Those with entries in the older file come first.
     unsynced: VecDeque<(String, i64)>,
@@ -149,19 +149,19 @@ impl Journal {
 
     /// Which of a group commit's partitions go into the journal: the ones with the fewest bytes, as
     /// far as that is cheaper. Also about how many bytes that will be.
-    pub(crate) fn choose(&self, owed: &[Owed]) -> (Vec<bool>, u64) {
-        let mut chosen = vec![false; owed.len()];
+    pub(crate) fn choose(&self, costs: &[SyncCost]) -> (Vec<bool>, u64) {
+        let mut chosen = vec![false; costs.len()];
         if self.capacity == 0 {
             return (chosen, 0);
         }
-        let mut order: Vec<usize> = (0..owed.len()).filter(|&i| owed[i].journals).collect();
-        order.sort_by_key(|&i| owed[i].bytes);
+        let mut order: Vec<usize> = (0..costs.len()).filter(|&i| costs[i].can_journal).collect();
+        order.sort_by_key(|&i| costs[i].bytes);
         let bytes_max = GROUP_BYTES_MAX.min(self.capacity / 4);
         let (mut files, mut bytes, mut best) = (0, 0, (0, 0));
         for (n, &i) in order.iter().enumerate() {
             // An entry and its name beside the bytes.
-            bytes += owed[i].bytes + 300;
-            files += owed[i].files;
+            bytes += costs[i].bytes + 300;
+            files += costs[i].files;
             if bytes > bytes_max {
                 break;
             }
@@ -186,7 +186,7 @@ impl Journal {
         self.begin();
         for (p, job) in jobs {
             for d in &job.dirty {
-                let (from, to) = (d.covered, job.end(&d.segment));
+                let (from, to) = (d.journaled_to, job.end(&d.segment));
                 if from >= to {
                     continue;
                 }
@@ -216,7 +216,7 @@ impl Journal {
         }
         let now_ms = store.clock.mono_ms();
         for (p, _) in jobs {
-            self.note(p, now_ms);
+            self.track(p, now_ms);
         }
         Ok(true)
     }
@@ -227,9 +227,9 @@ impl Journal {
     }
 
     /// Takes note of entries of a partition in the current file.
-    fn note(&mut self, p: &Arc<Syncer>, now_ms: i64) {
+    fn track(&mut self, p: &Arc<Syncer>, now_ms: i64) {
         let name = p.folder().dir_name();
-        let live = self.live.entry(name.to_owned()).or_insert_with(|| Live {
+        let live = self.live.entry(name.to_owned()).or_insert_with(|| JournaledPartition {
             partition: p.clone(),
             synced: true,
             files: [false; 2],
@@ -257,7 +257,7 @@ impl Journal {
         let path = path(store, self.current);
         let file = match self.file(store) {
             Ok(f) => f,
-            Err(e) if is_full(&e) || is_shortage(&e) => return Ok(false),
+            Err(e) if is_full(&e) || is_resource_exhausted(&e) => return Ok(false),
             Err(e) => return Err(LogError::io("making", &path, e)),
         };
         match file.write_all_at(&self.buf, self.at) {
@@ -302,7 +302,7 @@ impl Journal {
     /// Makes room for a group of about so many bytes, in the other file when this one is full. To
     /// be called before jobs are taken: what is in a job is nobody's to sync, and the other file
     /// may have to be freed.
-    pub(crate) fn make_room(&mut self, store: &Store, bytes: u64) -> Result<(), LogError> {
+    pub(crate) fn reserve(&mut self, store: &Store, bytes: u64) -> Result<(), LogError> {
         if let Some(e) = store.offline() {
             return Err(e);
         }
@@ -337,7 +337,7 @@ impl Journal {
             batch.push(live.partition.clone());
         }
         if !bugs::on(Bug::JournalReusedEarly) {
-            sync_own_files(store, &batch)?;
+            sync_segments(store, &batch)?;
         }
         let old_waits = self.unsynced.front().is_some_and(|(name, _)| self.live[name].files[old]);
         if self.occupied && !old_waits {
@@ -357,7 +357,7 @@ impl Journal {
                 // none.
                 Err(e) if is_full(&e) => {
                     self.files[file] = None;
-                    crate::files::remove_if_there(&*store.disk, &path)?;
+                    crate::files::remove_if_exists(&*store.disk, &path)?;
                     store
                         .disk
                         .sync_dir(&store.path)
@@ -379,7 +379,7 @@ impl Journal {
 
     /// The journal's share of upkeep after a group commit: a little of what must be done before the
     /// ring comes round.
-    pub(crate) fn upkeep(&mut self, store: &Store) -> Result<(), LogError> {
+    pub(crate) fn maintain(&mut self, store: &Store) -> Result<(), LogError> {
         if let Some(e) = store.offline() {
             return Err(e);
         }
@@ -411,7 +411,7 @@ impl Journal {
     }
 
     /// Everything in the ring is synced in its own place, and the ring is empty.
-    pub(crate) fn empty(&mut self, store: &Store) -> Result<(), LogError> {
+    pub(crate) fn drain_all(&mut self, store: &Store) -> Result<(), LogError> {
         if let Some(e) = store.offline() {
             return Err(e);
         }
@@ -426,7 +426,7 @@ impl Journal {
 
     /// Before the partitions' segments change under what the journal says: syncs their files
     /// (unless they go anyway), and voids the entries durably.
-    pub(crate) fn settle(
+    pub(crate) fn invalidate(
         &mut self,
         store: &Store,
         partitions: &[Arc<Syncer>],
@@ -438,9 +438,9 @@ impl Journal {
             .cloned()
             .collect();
         for some in live.chunks(VOIDS_PER_GROUP) {
-            self.make_room(store, 2 * PAGE as u64 + some.len() as u64 * VOID_BYTES_MAX)?;
+            self.reserve(store, 2 * PAGE as u64 + some.len() as u64 * VOID_BYTES_MAX)?;
             if sync {
-                sync_own_files(store, some)?;
+                sync_segments(store, some)?;
                 for p in some {
                     if let Some(l) = self.live.get_mut(p.folder().dir_name()) {
                         l.synced = true;
@@ -455,7 +455,7 @@ impl Journal {
             }
             if !self.commit(store)? {
                 // No room for a page: then nothing may be left in the ring that needs one.
-                return self.empty(store);
+                return self.drain_all(store);
             }
             for p in some {
                 self.live.remove(p.folder().dir_name());
@@ -470,26 +470,26 @@ impl Journal {
         assert!(self.live.is_empty(), "the ring is emptied before its files go");
         for file in 0..FILES.len() {
             if self.files[file].take().is_some() {
-                crate::files::remove_if_there(&*store.disk, &path(store, file))?;
+                crate::files::remove_if_exists(&*store.disk, &path(store, file))?;
             }
         }
         store.disk.sync_dir(&store.path).map_err(|e| LogError::io("syncing", &store.path, e))
     }
 
     /// The partitions hold the directory, and the directory holds this.
-    pub(crate) fn forget(&mut self) {
+    pub(crate) fn release_partitions(&mut self) {
         self.live.clear();
         self.unsynced.clear();
     }
 }
 
 /// Syncs everything of these partitions, and once the root if one of them is new in it.
-fn sync_own_files(store: &Store, partitions: &[Arc<Syncer>]) -> Result<(), LogError> {
+fn sync_segments(store: &Store, partitions: &[Arc<Syncer>]) -> Result<(), LogError> {
     let jobs: Vec<SyncJob> = partitions.iter().map(|p| p.take_all()).collect();
     let all = partitions.len() >= SYNC_ALL_FROM && store.sync_file_system();
     let mut root = false;
     for (p, job) in partitions.iter().zip(&jobs) {
-        if all && !p.folder().is_elsewhere() {
+        if all && !p.folder().is_on_other_file_system() {
             job.unpin();
             continue;
         }

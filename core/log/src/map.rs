@@ -11,9 +11,9 @@ use std::io;
 
 /// The bytes of one sealed file.
 #[derive(Debug)]
-pub(crate) struct Map(Mmap);
+pub(crate) struct IndexMmap(Mmap);
 
-impl Map {
+impl IndexMmap {
     pub(crate) fn of_sealed(file: &File) -> io::Result<Self> {
         // SAFETY: the data directory is locked against other processes of ours, and this process
         // never truncates or writes a sealed index: it is replaced by rename, which leaves the

@@ -3,7 +3,7 @@
 //! unknown.
 
 use crate::error::LogError;
-use crate::files::{read_derived, remove_if_there, replace};
+use crate::files::{read_derived, remove_if_exists, replace};
 use std::path::Path;
 use wellhead_base::env::Disk;
 
@@ -27,5 +27,5 @@ pub(crate) fn read(disk: &dyn Disk, folder: &Path) -> Result<Option<i64>, LogErr
 }
 
 pub(crate) fn remove(disk: &dyn Disk, folder: &Path) -> Result<(), LogError> {
-    remove_if_there(disk, &folder.join(NAME))
+    remove_if_exists(disk, &folder.join(NAME))
 }

@@ -17,7 +17,7 @@ pub(crate) fn parse_dir_name(name: &str) -> Option<(&str, i32)> {
 
 /// `topic-0.<id>-delete`, shortened to what a file system takes, as Kafka names folders that it is
 /// about to remove. `n` tells several of one name apart, from 1.
-pub(crate) fn aside_name(topic: &str, partition: i32, id: TopicId, n: u32, suffix: &str) -> String {
+pub(crate) fn suffixed_dir_name(topic: &str, partition: i32, id: TopicId, n: u32, suffix: &str) -> String {
     let mut tail = format!("-{partition}.{:032x}", u128::from_be_bytes(id.0));
     if n > 1 {
         let _ = write!(tail, "_{n}");
@@ -36,7 +36,7 @@ pub(crate) fn is_deleted_name(name: &str) -> bool {
 }
 
 /// Whether a file of this name in a partition's folder is the partition's.
-pub(crate) fn is_partitions(name: &str) -> bool {
+pub(crate) fn is_partition_file(name: &str) -> bool {
     let bare = name.strip_suffix(".tmp").unwrap_or(name);
     let of_segment = bare
         .split_once('.')
@@ -73,11 +73,11 @@ mod tests {
             (".DS_Store", false),
             ("00000000000000000000 (copy).log", false),
         ] {
-            assert_eq!(is_partitions(name), ours, "{name}");
+            assert_eq!(is_partition_file(name), ours, "{name}");
         }
         let long = "x".repeat(249);
         for n in [1, 2, 1000] {
-            let name = aside_name(&long, 12, TopicId([0xab; 16]), n, "delete");
+            let name = suffixed_dir_name(&long, 12, TopicId([0xab; 16]), n, "delete");
             assert!(name.len() <= 255 && is_deleted_name(&name), "{name}");
         }
     }

@@ -13,7 +13,7 @@ use wellhead_base::env::{Disk, DiskFile, OpenMode};
 
 /// See the module.
 #[derive(Debug)]
-pub struct Overlay {
+pub struct OverlayDisk {
     below: Arc<dyn Disk>,
     changes: Mutex<Changes>,
 }
@@ -21,7 +21,7 @@ pub struct Overlay {
 #[derive(Debug, Default)]
 struct Changes {
     /// What was made or written since, by path.
-    here: BTreeMap<PathBuf, Node>,
+    upper: BTreeMap<PathBuf, Node>,
     /// What is not there any more of the disk below, with everything in it.
     hidden: BTreeSet<PathBuf>,
 }
@@ -29,27 +29,27 @@ struct Changes {
 #[derive(Debug, Clone)]
 enum Node {
     Dir,
-    File(Arc<OverFile>),
+    File(Arc<OverlayFile>),
 }
 
 /// What was written over a file of the disk below. It holds no descriptor: a journal replay writes
 /// to more files than a process may have open.
 #[derive(Debug)]
-struct OverFile {
+struct OverlayFile {
     /// Where the file is on the disk below; a rename here does not change that.
     below: Option<PathBuf>,
-    over: Mutex<Over>,
+    over: Mutex<OverlayWrites>,
 }
 
 /// An open file, with a descriptor of the file below for as long as the caller keeps it.
 #[derive(Debug)]
 struct Handle {
     below: Option<Arc<dyn DiskFile>>,
-    file: Arc<OverFile>,
+    file: Arc<OverlayFile>,
 }
 
 #[derive(Debug)]
-struct Over {
+struct OverlayWrites {
     len: u64,
     /// Bytes of the file below that still count.
     below_len: u64,
@@ -57,7 +57,7 @@ struct Over {
     writes: Vec<(u64, Vec<u8>)>,
 }
 
-impl Overlay {
+impl OverlayDisk {
     pub fn of(below: Arc<dyn Disk>) -> Arc<Self> {
         Arc::new(Self { below, changes: Mutex::default() })
     }
@@ -69,15 +69,15 @@ impl Changes {
     }
     /// Hides what is below, and forgets what is here.
     fn remove(&mut self, path: &Path) {
-        self.here.retain(|p, _| !p.starts_with(path));
+        self.upper.retain(|p, _| !p.starts_with(path));
         self.hidden.insert(path.to_owned());
     }
 }
 
-impl Disk for Overlay {
+impl Disk for OverlayDisk {
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn DiskFile>> {
         let mut changes = self.changes.lock();
-        match changes.here.get(path) {
+        match changes.upper.get(path) {
             Some(_) if mode == OpenMode::CreateNew => {
                 return Err(io::ErrorKind::AlreadyExists.into());
             }
@@ -109,19 +109,19 @@ impl Disk for Overlay {
             }
             (Err(e), _) => return Err(e),
         };
-        let file = Arc::new(OverFile {
+        let file = Arc::new(OverlayFile {
             below: below.is_some().then(|| path.to_owned()),
-            over: Mutex::new(Over { len, below_len: len, writes: Vec::new() }),
+            over: Mutex::new(OverlayWrites { len, below_len: len, writes: Vec::new() }),
         });
         if mode != OpenMode::Read {
-            changes.here.insert(path.to_owned(), Node::File(file.clone()));
+            changes.upper.insert(path.to_owned(), Node::File(file.clone()));
         }
         Ok(Arc::new(Handle { below, file }))
     }
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
         let mut changes = self.changes.lock();
         if !changes.shows(path) || !self.below.exists(path) {
-            changes.here.insert(path.to_owned(), Node::Dir);
+            changes.upper.insert(path.to_owned(), Node::Dir);
         }
         Ok(())
     }
@@ -134,20 +134,20 @@ impl Disk for Overlay {
                     names.extend(there.into_iter().filter(|n| changes.shows(&path.join(&n.0))));
                 }
                 Err(e)
-                    if e.kind() == io::ErrorKind::NotFound && changes.here.contains_key(path) => {}
+                    if e.kind() == io::ErrorKind::NotFound && changes.upper.contains_key(path) => {}
                 Err(e) => return Err(e),
             }
-        } else if !changes.here.contains_key(path) {
+        } else if !changes.upper.contains_key(path) {
             return Err(io::ErrorKind::NotFound.into());
         }
-        for (p, node) in changes.here.iter().filter(|(p, _)| p.parent() == Some(path)) {
+        for (p, node) in changes.upper.iter().filter(|(p, _)| p.parent() == Some(path)) {
             names.extend(p.file_name().map(|n| (PathBuf::from(n), matches!(node, Node::Dir))));
         }
         Ok(names.into_iter().collect())
     }
     fn exists(&self, path: &Path) -> bool {
         let changes = self.changes.lock();
-        changes.here.contains_key(path) || (changes.shows(path) && self.below.exists(path))
+        changes.upper.contains_key(path) || (changes.shows(path) && self.below.exists(path))
     }
     fn is_link(&self, path: &Path) -> bool {
         self.changes.lock().shows(path) && self.below.is_link(path)
@@ -164,7 +164,7 @@ impl Disk for Overlay {
     }
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         let moved = match self.open(from, OpenMode::ReadWrite) {
-            Ok(_) => self.changes.lock().here.remove(from).expect("just opened"),
+            Ok(_) => self.changes.lock().upper.remove(from).expect("just opened"),
             // What is in a folder that is put aside interests nobody any more.
             Err(e) if e.kind() == io::ErrorKind::IsADirectory => Node::Dir,
             Err(e) => return Err(e),
@@ -172,7 +172,7 @@ impl Disk for Overlay {
         let mut changes = self.changes.lock();
         changes.remove(from);
         changes.remove(to);
-        changes.here.insert(to.to_owned(), moved);
+        changes.upper.insert(to.to_owned(), moved);
         Ok(())
     }
     fn sync_dir(&self, _path: &Path) -> io::Result<()> {

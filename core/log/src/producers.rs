@@ -9,7 +9,7 @@
 //! at any sequence (its records may have been deleted); a known one must continue at the next
 //! sequence, or begin a higher epoch at 0.
 
-use crate::batch::Header;
+use crate::batch::BatchHeader;
 use std::collections::{HashMap, VecDeque};
 use wellhead_base::Code;
 use wellhead_base::limits::PRODUCER_BATCHES_RETAINED;
@@ -30,48 +30,48 @@ pub struct ActiveProducer {
 
 /// One remembered batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Remembered {
+struct BatchMetadata {
     last_sequence: i32,
     last_offset: i64,
     offset_delta: i32,
     timestamp: i64,
 }
-impl Remembered {
+impl BatchMetadata {
     fn first_sequence(&self) -> i32 {
         ((i64::from(self.last_sequence) - i64::from(self.offset_delta)) & 0x7fff_ffff) as i32
     }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Entry {
+struct ProducerEntry {
     epoch: i16,
     /// At most `PRODUCER_BATCHES_RETAINED`, oldest first.
-    batches: VecDeque<Remembered>,
+    batches: VecDeque<BatchMetadata>,
     last_timestamp: i64,
     /// By the node's wall clock; None: since the last look at it.
-    heard_ms: Option<i64>,
+    last_seen_ms: Option<i64>,
     coordinator_epoch: i32,
     txn_first_offset: i64,
 }
 
-impl Entry {
+impl ProducerEntry {
     fn new(epoch: i16) -> Self {
         Self {
             epoch,
             batches: VecDeque::new(),
             last_timestamp: -1,
-            heard_ms: None,
+            last_seen_ms: None,
             coordinator_epoch: -1,
             txn_first_offset: -1,
         }
     }
-    fn note(&mut self, h: &Header) {
+    fn update(&mut self, h: &BatchHeader) {
         if h.producer_epoch != self.epoch {
             self.epoch = h.producer_epoch;
             self.batches.clear();
         }
         self.last_timestamp = h.max_timestamp;
-        self.heard_ms = None;
+        self.last_seen_ms = None;
         if h.base_sequence < 0 {
             // A transaction marker: it bumps the epoch and has no sequence.
             return;
@@ -79,7 +79,7 @@ impl Entry {
         if self.batches.len() == PRODUCER_BATCHES_RETAINED {
             self.batches.pop_front();
         }
-        self.batches.push_back(Remembered {
+        self.batches.push_back(BatchMetadata {
             last_sequence: h.last_sequence(),
             last_offset: h.last_offset(),
             offset_delta: h.last_offset_delta,
@@ -97,28 +97,28 @@ pub(crate) struct SequenceError {
 
 /// What to do with a batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Verdict {
+pub(crate) enum SequenceCheck {
     Append,
     Duplicate { base_offset: i64, last_offset: i64, timestamp: i64 },
 }
 
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
-pub(crate) struct Producers {
-    map: HashMap<i64, Entry>,
+pub(crate) struct ProducerStateManager {
+    map: HashMap<i64, ProducerEntry>,
 }
 
-impl Producers {
+impl ProducerStateManager {
     /// Judges one append's batches in their order; a later one may continue an earlier one. A
     /// duplicate anywhere makes the whole append a duplicate, as Kafka has it (a produce request
     /// holds one batch per partition).
-    pub(crate) fn judge<'h>(
+    pub(crate) fn check_sequences<'h>(
         &self,
-        batches: impl Iterator<Item = &'h Header>,
-    ) -> Result<Verdict, SequenceError> {
-        let mut staged: Vec<(i64, Entry)> = Vec::new();
+        batches: impl Iterator<Item = &'h BatchHeader>,
+    ) -> Result<SequenceCheck, SequenceError> {
+        let mut staged: Vec<(i64, ProducerEntry)> = Vec::new();
         for h in batches.filter(|h| h.producer_id >= 0) {
             if !staged.iter().any(|s| s.0 == h.producer_id) {
-                let entry = self.map.get(&h.producer_id).cloned().unwrap_or_else(|| Entry::new(-1));
+                let entry = self.map.get(&h.producer_id).cloned().unwrap_or_else(|| ProducerEntry::new(-1));
                 staged.push((h.producer_id, entry));
             }
             let entry =
@@ -127,23 +127,23 @@ impl Producers {
                 return Ok(d);
             }
             check(entry, h)?;
-            entry.note(h);
+            entry.update(h);
         }
-        Ok(Verdict::Append)
+        Ok(SequenceCheck::Append)
     }
 
     /// Takes note of a batch that is in the log.
-    pub(crate) fn note(&mut self, h: &Header) {
+    pub(crate) fn update(&mut self, h: &BatchHeader) {
         if h.producer_id >= 0 {
-            self.map.entry(h.producer_id).or_insert_with(|| Entry::new(h.producer_epoch)).note(h);
+            self.map.entry(h.producer_id).or_insert_with(|| ProducerEntry::new(h.producer_epoch)).update(h);
         }
     }
 
     /// Looks at the time, and forgets producers that have not appended for `expiration_ms`.
     pub(crate) fn expire(&mut self, now_ms: i64, expiration_ms: i64) {
         self.map.retain(|_, e| {
-            let heard_ms = *e.heard_ms.get_or_insert(now_ms);
-            e.txn_first_offset >= 0 || now_ms.saturating_sub(heard_ms) < expiration_ms
+            let last_seen_ms = *e.last_seen_ms.get_or_insert(now_ms);
+            e.txn_first_offset >= 0 || now_ms.saturating_sub(last_seen_ms) < expiration_ms
         });
     }
 
@@ -203,7 +203,7 @@ impl Producers {
         ids.sort_unstable();
         for id in ids {
             let e = &self.map[&id];
-            let none = Remembered {
+            let none = BatchMetadata {
                 last_sequence: -1,
                 last_offset: -1,
                 offset_delta: 0,
@@ -211,7 +211,7 @@ impl Producers {
             };
             let old = now_ms.saturating_sub(e.last_timestamp) >= expiration_ms / 2;
             let last_ms = if old {
-                e.last_timestamp.max(e.heard_ms.unwrap_or(now_ms))
+                e.last_timestamp.max(e.last_seen_ms.unwrap_or(now_ms))
             } else {
                 e.last_timestamp
             };
@@ -248,22 +248,22 @@ impl Producers {
         if usize::try_from(count).ok()?.checked_mul(ENTRY_BYTES)? != entries.len() {
             return None;
         }
-        let mut map: HashMap<i64, Entry> = HashMap::with_capacity(count as usize);
+        let mut map: HashMap<i64, ProducerEntry> = HashMap::with_capacity(count as usize);
         for b in entries.chunks_exact(ENTRY_BYTES) {
             let i64_at = |at: usize| i64::from_be_bytes(b[at..at + 8].try_into().expect("8 bytes"));
             let i32_at = |at: usize| i32::from_be_bytes(b[at..at + 4].try_into().expect("4 bytes"));
-            let last = Remembered {
+            let last = BatchMetadata {
                 last_sequence: i32_at(10),
                 last_offset: i64_at(14),
                 offset_delta: i32_at(22),
                 timestamp: i64_at(26),
             };
             let epoch = i16::from_be_bytes(b[8..10].try_into().expect("2 bytes"));
-            let entry = map.entry(i64_at(0)).or_insert_with(|| Entry::new(epoch));
+            let entry = map.entry(i64_at(0)).or_insert_with(|| ProducerEntry::new(epoch));
             if entry.epoch != epoch {
-                *entry = Entry::new(epoch);
+                *entry = ProducerEntry::new(epoch);
             }
-            (entry.last_timestamp, entry.heard_ms) = (last.timestamp, Some(last.timestamp));
+            (entry.last_timestamp, entry.last_seen_ms) = (last.timestamp, Some(last.timestamp));
             entry.coordinator_epoch = i32_at(34);
             entry.txn_first_offset = i64_at(38);
             if last.last_sequence >= 0 && last.last_offset >= 0 && last.offset_delta >= 0 {
@@ -279,7 +279,7 @@ impl Producers {
 
 const ENTRY_BYTES: usize = 46;
 
-fn duplicate(entry: &Entry, h: &Header) -> Option<Verdict> {
+fn duplicate(entry: &ProducerEntry, h: &BatchHeader) -> Option<SequenceCheck> {
     if h.producer_epoch != entry.epoch || h.base_sequence < 0 {
         return None;
     }
@@ -287,14 +287,14 @@ fn duplicate(entry: &Entry, h: &Header) -> Option<Verdict> {
         .batches
         .iter()
         .find(|b| b.first_sequence() == h.base_sequence && b.last_sequence == h.last_sequence())?;
-    Some(Verdict::Duplicate {
+    Some(SequenceCheck::Duplicate {
         base_offset: d.last_offset - i64::from(d.offset_delta),
         last_offset: d.last_offset,
         timestamp: d.timestamp,
     })
 }
 
-fn check(entry: &Entry, h: &Header) -> Result<(), SequenceError> {
+fn check(entry: &ProducerEntry, h: &BatchHeader) -> Result<(), SequenceError> {
     if h.producer_epoch < entry.epoch {
         return Err(SequenceError {
             code: Code::INVALID_PRODUCER_EPOCH,
@@ -337,8 +337,8 @@ fn check(entry: &Entry, h: &Header) -> Result<(), SequenceError> {
 mod tests {
     use super::*;
 
-    fn batch(id: i64, epoch: i16, sequence: i32, count: i32, base_offset: i64) -> Header {
-        Header {
+    fn batch(id: i64, epoch: i16, sequence: i32, count: i32, base_offset: i64) -> BatchHeader {
+        BatchHeader {
             base_offset,
             len: 100,
             leader_epoch: 0,
@@ -355,85 +355,85 @@ mod tests {
 
     #[test]
     fn sequences_follow_kafkas_rules() {
-        let mut p = Producers::default();
-        let judge = |p: &Producers, h: Header| p.judge(std::iter::once(&h));
-        let code = |r: Result<Verdict, SequenceError>| r.unwrap_err().code;
+        let mut p = ProducerStateManager::default();
+        let judge = |p: &ProducerStateManager, h: BatchHeader| p.check_sequences(std::iter::once(&h));
+        let code = |r: Result<SequenceCheck, SequenceError>| r.unwrap_err().code;
         // Not known: any sequence may begin.
-        assert_eq!(judge(&p, batch(1, 0, 40, 2, 0)), Ok(Verdict::Append));
-        p.note(&batch(1, 0, 0, 10, 0));
-        p.note(&batch(1, 0, 10, 5, 10));
-        assert_eq!(judge(&p, batch(1, 0, 15, 1, 15)), Ok(Verdict::Append));
+        assert_eq!(judge(&p, batch(1, 0, 40, 2, 0)), Ok(SequenceCheck::Append));
+        p.update(&batch(1, 0, 0, 10, 0));
+        p.update(&batch(1, 0, 10, 5, 10));
+        assert_eq!(judge(&p, batch(1, 0, 15, 1, 15)), Ok(SequenceCheck::Append));
         assert_eq!(
             judge(&p, batch(1, 0, 0, 10, 0)),
-            Ok(Verdict::Duplicate { base_offset: 0, last_offset: 9, timestamp: 7 })
+            Ok(SequenceCheck::Duplicate { base_offset: 0, last_offset: 9, timestamp: 7 })
         );
         assert_eq!(code(judge(&p, batch(1, 0, 16, 1, 15))), Code::OUT_OF_ORDER_SEQUENCE_NUMBER);
         assert_eq!(code(judge(&p, batch(1, 0, 10, 4, 15))), Code::OUT_OF_ORDER_SEQUENCE_NUMBER);
-        assert_eq!(judge(&p, batch(1, 1, 0, 1, 15)), Ok(Verdict::Append));
+        assert_eq!(judge(&p, batch(1, 1, 0, 1, 15)), Ok(SequenceCheck::Append));
         assert_eq!(code(judge(&p, batch(1, 1, 3, 1, 15))), Code::OUT_OF_ORDER_SEQUENCE_NUMBER);
-        p.note(&batch(1, 1, 0, 1, 15));
+        p.update(&batch(1, 1, 0, 1, 15));
         assert_eq!(code(judge(&p, batch(1, 0, 15, 1, 16))), Code::INVALID_PRODUCER_EPOCH);
         // After i32::MAX comes 0; also within one append.
-        p.note(&batch(2, 0, i32::MAX - 1, 2, 16));
-        assert_eq!(judge(&p, batch(2, 0, 0, 1, 18)), Ok(Verdict::Append));
-        p.note(&batch(3, 0, i32::MAX, 2, 18));
-        assert_eq!(judge(&p, batch(3, 0, 1, 1, 20)), Ok(Verdict::Append));
+        p.update(&batch(2, 0, i32::MAX - 1, 2, 16));
+        assert_eq!(judge(&p, batch(2, 0, 0, 1, 18)), Ok(SequenceCheck::Append));
+        p.update(&batch(3, 0, i32::MAX, 2, 18));
+        assert_eq!(judge(&p, batch(3, 0, 1, 1, 20)), Ok(SequenceCheck::Append));
         assert_eq!(
             judge(&p, batch(3, 0, i32::MAX, 2, 20)),
-            Ok(Verdict::Duplicate { base_offset: 18, last_offset: 19, timestamp: 7 })
+            Ok(SequenceCheck::Duplicate { base_offset: 18, last_offset: 19, timestamp: 7 })
         );
         let two = [batch(1, 1, 1, 2, 20), batch(1, 1, 3, 1, 22)];
-        assert_eq!(p.judge(two.iter()), Ok(Verdict::Append));
+        assert_eq!(p.check_sequences(two.iter()), Ok(SequenceCheck::Append));
         let gap = [batch(1, 1, 1, 2, 20), batch(1, 1, 4, 1, 22)];
-        assert_eq!(code(p.judge(gap.iter())), Code::OUT_OF_ORDER_SEQUENCE_NUMBER);
+        assert_eq!(code(p.check_sequences(gap.iter())), Code::OUT_OF_ORDER_SEQUENCE_NUMBER);
     }
 
     #[test]
     fn five_batches_are_remembered() {
-        let mut p = Producers::default();
+        let mut p = ProducerStateManager::default();
         for i in 0..6 {
-            p.note(&batch(9, 0, i, 1, i64::from(i)));
+            p.update(&batch(9, 0, i, 1, i64::from(i)));
         }
-        let judge = |i: i32| p.judge(std::iter::once(&batch(9, 0, i, 1, 0)));
+        let judge = |i: i32| p.check_sequences(std::iter::once(&batch(9, 0, i, 1, 0)));
         assert!(judge(0).is_err());
         for i in 1..6 {
-            assert!(matches!(judge(i), Ok(Verdict::Duplicate { .. })), "sequence {i}");
+            assert!(matches!(judge(i), Ok(SequenceCheck::Duplicate { .. })), "sequence {i}");
         }
     }
 
     #[test]
     fn snapshots_round_trip_and_hostile_ones_are_refused() {
-        let mut p = Producers::default();
-        p.note(&batch(9, 3, 0, 4, 100));
-        p.note(&batch(7, 0, 5, 1, 104));
-        p.note(&batch(7, 0, 6, 2, 105));
+        let mut p = ProducerStateManager::default();
+        p.update(&batch(9, 3, 0, 4, 100));
+        p.update(&batch(7, 0, 5, 1, 104));
+        p.update(&batch(7, 0, 6, 2, 105));
         p.expire(7, 100);
         let bytes = p.to_snapshot(50, 100);
         assert_eq!(bytes.len(), 10 + 3 * 46, "an entry for each remembered batch");
-        assert_eq!(Producers::from_snapshot(&bytes), Some(p.clone()));
+        assert_eq!(ProducerStateManager::from_snapshot(&bytes), Some(p.clone()));
         for cut in 0..bytes.len() {
-            assert_eq!(Producers::from_snapshot(&bytes[..cut]), None, "cut at {cut}");
+            assert_eq!(ProducerStateManager::from_snapshot(&bytes[..cut]), None, "cut at {cut}");
         }
         for at in 0..bytes.len() {
             let mut bad = bytes.clone();
             bad[at] ^= 0x40;
-            assert_eq!(Producers::from_snapshot(&bad), None, "flipped at {at}");
+            assert_eq!(ProducerStateManager::from_snapshot(&bad), None, "flipped at {at}");
         }
         // A count far beyond the bytes, with a good CRC.
         let mut huge = bytes.clone();
         huge[6..10].copy_from_slice(&i32::MAX.to_be_bytes());
         let crc = crc32c(&huge[6..]);
         huge[2..6].copy_from_slice(&crc.to_be_bytes());
-        assert_eq!(Producers::from_snapshot(&huge), None);
+        assert_eq!(ProducerStateManager::from_snapshot(&huge), None);
     }
 
     #[test]
     fn idle_producers_expire() {
-        let mut p = Producers::default();
-        p.note(&batch(9, 0, 0, 1, 0));
+        let mut p = ProducerStateManager::default();
+        p.update(&batch(9, 0, 0, 1, 0));
         // Its records are of the time 7, and it is heard of now.
         p.expire(1_000, 94);
-        let mut loaded = Producers::from_snapshot(&p.to_snapshot(1_050, 94)).unwrap();
+        let mut loaded = ProducerStateManager::from_snapshot(&p.to_snapshot(1_050, 94)).unwrap();
         for p in [&mut p, &mut loaded] {
             p.expire(1_093, 94);
             assert_eq!(p.list().len(), 1);

@@ -8,23 +8,23 @@ use wellhead_base::env::Clock;
 use wellhead_base::lock::{Condvar, Mutex};
 
 /// `T` stands for a partition.
-pub(crate) struct Queue<T> {
-    waiting: Mutex<Waiting<T>>,
+pub(crate) struct CommitQueue<T> {
+    waiting: Mutex<QueueState<T>>,
     wake: Condvar,
     /// Something was appended that no checkpoint knows.
-    unnoted: AtomicBool,
+    checkpoint_needed: AtomicBool,
 }
 
-struct Waiting<T> {
+struct QueueState<T> {
     /// Each partition at most once.
     partitions: Vec<T>,
     /// The directory went offline: tell every partition's waiters.
-    announce: bool,
+    notify_offline: bool,
     stop: bool,
 }
 
 /// Why the commit thread's wait ended.
-pub(crate) enum Woken {
+pub(crate) enum WakeReason {
     /// There is something to take.
     Work,
     /// There is nothing, and a time has come that it asked for.
@@ -33,10 +33,10 @@ pub(crate) enum Woken {
     Stop,
 }
 
-impl<T> Queue<T> {
+impl<T> CommitQueue<T> {
     pub(crate) fn new() -> Self {
-        let waiting = Waiting { partitions: Vec::new(), announce: false, stop: false };
-        Self { waiting: Mutex::new(waiting), wake: Condvar::new(), unnoted: AtomicBool::new(false) }
+        let waiting = QueueState { partitions: Vec::new(), notify_offline: false, stop: false };
+        Self { waiting: Mutex::new(waiting), wake: Condvar::new(), checkpoint_needed: AtomicBool::new(false) }
     }
 
     /// Queues a partition; the caller has set its queued flag.
@@ -52,16 +52,16 @@ impl<T> Queue<T> {
     }
     /// Something was appended that the commit thread has nothing to do for but a checkpoint in its
     /// time.
-    pub(crate) fn moved(&self) {
-        if !self.unnoted.load(Ordering::Relaxed) && !self.unnoted.swap(true, Ordering::AcqRel) {
+    pub(crate) fn request_checkpoint(&self) {
+        if !self.checkpoint_needed.load(Ordering::Relaxed) && !self.checkpoint_needed.swap(true, Ordering::AcqRel) {
             // It looks under this lock before it sleeps.
             drop(self.waiting.lock());
             self.wake.notify_one();
         }
     }
     /// The directory went offline.
-    pub(crate) fn announce(&self) {
-        self.waiting.lock().announce = true;
+    pub(crate) fn notify_offline(&self) {
+        self.waiting.lock().notify_offline = true;
         self.wake.notify_all();
     }
     /// The commit thread ends when it has done what is queued.
@@ -79,20 +79,20 @@ impl<T> Queue<T> {
     /// The partitions that are queued, and whether all are to hear that the directory went offline.
     pub(crate) fn take(&self) -> (Vec<T>, bool) {
         let mut queue = self.waiting.lock();
-        (std::mem::take(&mut queue.partitions), std::mem::take(&mut queue.announce))
+        (std::mem::take(&mut queue.partitions), std::mem::take(&mut queue.notify_offline))
     }
-    pub(crate) fn is_unnoted(&self) -> bool {
-        self.unnoted.load(Ordering::Acquire)
+    pub(crate) fn is_checkpoint_needed(&self) -> bool {
+        self.checkpoint_needed.load(Ordering::Acquire)
     }
-    pub(crate) fn set_unnoted(&self, unnoted: bool) {
-        self.unnoted.store(unnoted, Ordering::Release);
+    pub(crate) fn set_checkpoint_needed(&self, needed: bool) {
+        self.checkpoint_needed.store(needed, Ordering::Release);
     }
     /// Sleeps while there is nothing to take, up to the time that `until` names (monotonic
     /// milliseconds; None: for ever). That is asked under the lock before each sleep, so that it
     /// misses no [`Self::moved`].
-    pub(crate) fn wait(&self, clock: &dyn Clock, mut until: impl FnMut() -> Option<i64>) -> Woken {
+    pub(crate) fn wait(&self, clock: &dyn Clock, mut until: impl FnMut() -> Option<i64>) -> WakeReason {
         let mut queue = self.waiting.lock();
-        while queue.partitions.is_empty() && !queue.announce && !queue.stop {
+        while queue.partitions.is_empty() && !queue.notify_offline && !queue.stop {
             let Some(until) = until() else {
                 self.wake.wait(&mut queue);
                 continue;
@@ -103,12 +103,12 @@ impl<T> Queue<T> {
             }
             self.wake.wait_for(&mut queue, Duration::from_millis(left.min(1_000) as u64));
         }
-        if !queue.partitions.is_empty() || queue.announce {
-            Woken::Work
+        if !queue.partitions.is_empty() || queue.notify_offline {
+            WakeReason::Work
         } else if queue.stop {
-            Woken::Stop
+            WakeReason::Stop
         } else {
-            Woken::Time
+            WakeReason::Time
         }
     }
 }

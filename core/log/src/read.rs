@@ -6,9 +6,9 @@
 
 use crate::batch::HeaderScan;
 use crate::error::LogError;
-use crate::folder::Folder;
-use crate::segment::{Segment, Times};
-use crate::view::{LogPos, View, visible_end};
+use crate::partition_dir::PartitionDir;
+use crate::segment::{Segment, SegmentTimestamps};
+use crate::view::{LogPos, LogView, visible_end};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::ops::Range;
@@ -87,35 +87,35 @@ pub struct TimestampOffset {
 const PARTS_MAX: usize = 64;
 
 /// Offset, timestamp and leader epoch of the record that a lookup found.
-pub(crate) type Found = Option<(i64, i64, i32)>;
+pub(crate) type TimestampMatch = Option<(i64, i64, i32)>;
 
 /// Where an earlier read or append found an offset.
 #[derive(Debug, Clone, Copy)]
-struct Hint {
+struct PositionHint {
     offset: i64,
     /// The segment's own id: a position says nothing of another file under the same name.
     segment: u64,
     pos: u64,
 }
-const NO_HINT: Hint = Hint { offset: -1, segment: 0, pos: 0 };
+const NO_HINT: PositionHint = PositionHint { offset: -1, segment: 0, pos: 0 };
 /// Readers in sequence that are served without a lookup.
 const HINTS: usize = 4;
 
 /// Reads one partition.
-pub(crate) struct Reader {
-    folder: Arc<Folder>,
-    hints: Mutex<[Hint; HINTS]>,
+pub(crate) struct LogReader {
+    folder: Arc<PartitionDir>,
+    hints: Mutex<[PositionHint; HINTS]>,
 }
 
-impl Reader {
-    pub(crate) fn new(folder: Arc<Folder>) -> Self {
+impl LogReader {
+    pub(crate) fn new(folder: Arc<PartitionDir>) -> Self {
         Self { folder, hints: Mutex::new([NO_HINT; HINTS]) }
     }
 
     /// Whole batches from the one that holds `offset`, which lies between the view's start and end.
     pub(crate) fn read(
         &self,
-        view: &View,
+        view: &LogView,
         offset: i64,
         max_bytes: u64,
         up_to: ReadUpTo,
@@ -203,14 +203,14 @@ impl Reader {
                     // The hint was right or the header does not fit.
                     match HeaderScan::new(&*file, pos, end, segment.base)
                         .next()
-                        .map_err(|e| segment.stopped(e))?
+                        .map_err(|e| segment.scan_error(e))?
                     {
                         Some((_, h)) => slice.base_offset = h.base_offset,
                         None => unreachable!("there is something before the end"),
                     }
                 }
                 known = true;
-                if let Taken::Part(behind) =
+                if let SegmentRead::Part(behind) =
                     take_batches(segment, file, pos..end, &mut left, min_one, slice)?
                 {
                     return Ok(behind);
@@ -219,7 +219,7 @@ impl Reader {
             if last {
                 return Ok(Some(limit));
             }
-            if let Err(e) = self.goes_on(segment, &segments[i + 1]) {
+            if let Err(e) = self.check_contiguous(segment, &segments[i + 1]) {
                 // What stands before the gap is good; who asks for what is missing hears of it.
                 if slice.is_empty() {
                     return Err(e);
@@ -236,7 +236,7 @@ impl Reader {
 
     /// Whether `next` begins where the sealed `segment` ends. Compaction leaves gaps; without it
     /// records are missing, and reading on behind them would not tell anybody.
-    pub(crate) fn goes_on(&self, segment: &Segment, next: &Segment) -> Result<(), LogError> {
+    pub(crate) fn check_contiguous(&self, segment: &Segment, next: &Segment) -> Result<(), LogError> {
         let end = segment.ends_at()?;
         if end == next.base
             || self.folder.config().cleanup.compact
@@ -244,8 +244,8 @@ impl Reader {
                 < self
                     .folder
                     .store
-                    .points
-                    .cleaner_point(self.folder.topic(), self.folder.partition())
+                    .checkpoints
+                    .cleaner_offset(self.folder.topic(), self.folder.partition())
         {
             return Ok(());
         }
@@ -258,12 +258,12 @@ impl Reader {
         ))
     }
 
-    fn hint(&self, offset: i64) -> Option<Hint> {
+    fn hint(&self, offset: i64) -> Option<PositionHint> {
         self.hints.lock().iter().find(|h| h.offset == offset).copied()
     }
     fn remember(&self, segments: &[Arc<Segment>], at: LogPos) {
         let Some(segment) = segments.iter().rfind(|s| s.base == at.segment) else { return };
-        let hint = Hint { offset: at.offset, segment: segment.id, pos: at.pos };
+        let hint = PositionHint { offset: at.offset, segment: segment.id, pos: at.pos };
         let mut hints = self.hints.lock();
         if let Some(same) = hints.iter_mut().find(|h| h.offset == at.offset) {
             *same = hint;
@@ -274,7 +274,7 @@ impl Reader {
     }
 
     /// The first visible record whose timestamp is at least `timestamp_ms`.
-    pub(crate) fn at_time(&self, view: &View, timestamp_ms: i64) -> Result<Found, LogError> {
+    pub(crate) fn at_time(&self, view: &LogView, timestamp_ms: i64) -> Result<TimestampMatch, LogError> {
         let (disk, interval) =
             (&*self.folder.store.disk, self.folder.config().index_interval_bytes);
         for (i, segment) in view.segments.iter().enumerate() {
@@ -293,7 +293,7 @@ impl Reader {
                 continue;
             };
             let mut scan = HeaderScan::new(&*file, at, end, segment.base);
-            while let Some((pos, h)) = scan.next().map_err(|e| segment.stopped(e))? {
+            while let Some((pos, h)) = scan.next().map_err(|e| segment.scan_error(e))? {
                 if h.max_timestamp < timestamp_ms || h.record_count == 0 {
                     continue;
                 }
@@ -316,7 +316,7 @@ impl Reader {
     }
 
     /// The visible record with the largest timestamp (the first of equals).
-    pub(crate) fn newest(&self, view: &View) -> Result<Found, LogError> {
+    pub(crate) fn newest(&self, view: &LogView) -> Result<TimestampMatch, LogError> {
         let (disk, interval) =
             (&*self.folder.store.disk, self.folder.config().index_interval_bytes);
         let mut best: Option<(i64, usize, i64)> = None;
@@ -357,28 +357,28 @@ impl Reader {
         }
     }
 
-    fn max_of_part(&self, view: &View, i: usize) -> Result<(i64, i64), LogError> {
+    fn max_of_part(&self, view: &LogView, i: usize) -> Result<(i64, i64), LogError> {
         let (disk, interval) =
             (&*self.folder.store.disk, self.folder.config().index_interval_bytes);
         let segment = &view.segments[i];
         let file = segment.log.open()?;
         let end = visible_end(&view.segments, i, view.hw);
-        let mut seen = Times::NONE;
+        let mut seen = SegmentTimestamps::NONE;
         let Some((from, _)) =
             segment.locate(disk, &*file, view.log_start.max(segment.base), end, interval)?
         else {
             return Ok((-1, -1));
         };
         let mut scan = HeaderScan::new(&*file, from, end, segment.base);
-        while let Some((_, h)) = scan.next().map_err(|e| segment.stopped(e))? {
-            seen.note(&h);
+        while let Some((_, h)) = scan.next().map_err(|e| segment.scan_error(e))? {
+            seen.add_batch(&h);
         }
         Ok(seen.max)
     }
 }
 
 /// How much of a segment a read took.
-enum Taken {
+enum SegmentRead {
     All,
     /// The read ends in it; at this place, if that is known.
     Part(Option<LogPos>),
@@ -393,7 +393,7 @@ fn take_batches(
     left: &mut u64,
     min_one: bool,
     slice: &mut ReadSlice,
-) -> Result<Taken, LogError> {
+) -> Result<SegmentRead, LogError> {
     let Range { start: pos, end } = range;
     let have = end - pos;
     let mut take =
@@ -401,18 +401,18 @@ fn take_batches(
     if take < have && slice.parts.is_empty() && take == 0 && min_one {
         let first = HeaderScan::new(&*file, pos, end, segment.base)
             .next()
-            .map_err(|e| segment.stopped(e))?;
+            .map_err(|e| segment.scan_error(e))?;
         take = first.map_or(0, |(_, h)| h.len);
     }
-    let sound = segment.sound.check(&*file, pos..pos + take).map_err(|e| segment.stopped(e))?;
-    if sound < pos + take {
-        if sound > pos {
-            slice.parts.push(FileRange { file, position: pos, len: sound - pos });
+    let valid_end = segment.verified.check(&*file, pos..pos + take).map_err(|e| segment.scan_error(e))?;
+    if valid_end < pos + take {
+        if valid_end > pos {
+            slice.parts.push(FileRange { file, position: pos, len: valid_end - pos });
         } else if slice.is_empty() {
-            return Err(segment.wrong_checksum(&*file, sound, end));
+            return Err(segment.wrong_checksum(&*file, valid_end, end));
         }
         // What stands before the damage is good; who goes on from there hears of it.
-        return Ok(Taken::Part(None));
+        return Ok(SegmentRead::Part(None));
     }
     if take > 0 {
         slice.parts.push(FileRange { file, position: pos, len: take });
@@ -424,13 +424,13 @@ fn take_batches(
             && let Some(p) = slice.parts.last()
             && let Some((_, h)) = HeaderScan::new(&*p.file, pos + take, end, segment.base)
                 .next()
-                .map_err(|e| segment.stopped(e))?
+                .map_err(|e| segment.scan_error(e))?
         {
             next = Some(LogPos { offset: h.base_offset, segment: segment.base, pos: pos + take });
         }
-        return Ok(Taken::Part(next));
+        return Ok(SegmentRead::Part(next));
     }
-    Ok(Taken::All)
+    Ok(SegmentRead::All)
 }
 
 impl Segment {

@@ -10,10 +10,10 @@
 //! an error too, not a truncation. Under class `page-cache` nothing was promised, and the log is
 //! cut as Kafka does.
 
-use crate::batch::{CrcScan, Header, HeaderScan, ScanStop};
+use crate::batch::{CrcScan, BatchHeader, HeaderScan, ScanError};
 use crate::config::{Durability, LogConfig};
 use crate::error::LogError;
-use crate::folder::Folder;
+use crate::partition_dir::PartitionDir;
 use crate::gap::keep_copy;
 use crate::segment::{IndexEntries, Segment};
 use crate::torn::damaged_not_torn;
@@ -23,7 +23,7 @@ use wellhead_base::env::DiskFile;
 
 /// What a recovery found.
 #[derive(Debug)]
-pub(crate) struct Recovered {
+pub(crate) struct RecoveryResult {
     pub end: i64,
     /// Everything from here on was read.
     pub from_offset: i64,
@@ -32,15 +32,15 @@ pub(crate) struct Recovered {
     /// Epoch changes in what was read.
     pub epochs: Vec<(i32, i64)>,
     /// The last batch below what was read, to check the epoch checkpoint against.
-    pub last_known: Option<Header>,
+    pub last_known: Option<BatchHeader>,
 }
 
 /// Bytes read at once.
 const CHUNK: usize = 1 << 20;
 
 /// What reading past the recovery point found, and what is left to do about it.
-struct Scanned {
-    found: Recovered,
+struct RecoveryScan {
+    found: RecoveryResult,
     /// The segment and the position in it from which on everything goes.
     cut: Option<(usize, u64)>,
     /// Empty segments that the log never went on in.
@@ -53,10 +53,10 @@ struct Scanned {
 
 /// Leaves `segments` whole and durable. Records below `durable_below` were durable before.
 pub(crate) fn recover(
-    p: &Folder,
+    p: &PartitionDir,
     segments: &mut Vec<Arc<Segment>>,
     durable_below: i64,
-) -> Result<Recovered, LogError> {
+) -> Result<RecoveryResult, LogError> {
     let config = p.config();
     let disk = &*p.store.disk;
     // Files older than the recovery point: it says nothing of them, and the last segment may have
@@ -65,18 +65,18 @@ pub(crate) fn recover(
     let older = ends_below(newest, durable_below)?;
     let recovery_point = if older { newest.base } else { durable_below };
     let first = segments.partition_point(|s| s.base <= recovery_point).saturating_sub(1);
-    let Scanned { found, cut, orphans, suspect_from, unsynced } =
+    let RecoveryScan { found, cut, orphans, suspect_from, unsynced } =
         scan(p, &config, segments, first, recovery_point, older)?;
     if let Some((i, pos)) = cut {
-        cut_off(p, segments, i, pos, found.end, older)?;
+        truncate_tail(p, segments, i, pos, found.end, older)?;
     }
     for o in &orphans {
         o.retire();
         o.remove_files(disk)?;
     }
-    if p.store.is_suspect() {
+    if p.store.had_sync_failure() {
         for (i, s) in segments.iter().enumerate().skip(first) {
-            write_again(s, if i == first { suspect_from } else { 0 })?;
+            rewrite_pages(s, if i == first { suspect_from } else { 0 })?;
         }
     }
     segments.retain(|s| !orphans.iter().any(|o| Arc::ptr_eq(o, s)));
@@ -98,15 +98,15 @@ pub(crate) fn recover(
 /// Reads the segments from `first` on, up to the first batch that is not whole. With `older` the
 /// files are older than the noted recovery point.
 fn scan(
-    p: &Folder,
+    p: &PartitionDir,
     config: &LogConfig,
     segments: &[Arc<Segment>],
     first: usize,
     recovery_point: i64,
     older: bool,
-) -> Result<Scanned, LogError> {
+) -> Result<RecoveryScan, LogError> {
     let disk = &*p.store.disk;
-    let mut found = Recovered {
+    let mut found = RecoveryResult {
         end: segments[first].base,
         from_offset: 0,
         from_start: first == 0,
@@ -144,7 +144,7 @@ fn scan(
         if i + 1 < segments.len() && bad.is_none() {
             entries.seal();
         }
-        segment.adopt(disk, entries);
+        segment.install_indexes(disk, entries);
         if let Some(pos) = bad
             && segments.get(i + 1).is_some_and(|next| next.base == found.end)
         {
@@ -175,7 +175,7 @@ fn scan(
         }
         found.end = found.end.max(segment.base);
     }
-    Ok(Scanned { found, cut, orphans, suspect_from, unsynced: read_any || trimmed })
+    Ok(RecoveryScan { found, cut, orphans, suspect_from, unsynced: read_any || trimmed })
 }
 
 /// Where the reading begins in the segment that holds the recovery point.
@@ -184,7 +184,7 @@ fn begin(
     file: &dyn DiskFile,
     recovery_point: i64,
     entries: &mut IndexEntries,
-    found: &mut Recovered,
+    found: &mut RecoveryResult,
 ) -> Result<u64, LogError> {
     let pos = skip_durable(segment, file, recovery_point, entries, found)?;
     let reached = found.last_known.map_or(segment.base, |h| h.next_offset());
@@ -208,20 +208,20 @@ fn begin(
 /// Checks a segment's batches from `pos` on and takes note of them. Gives the position of the first
 /// one that is not whole.
 fn check_batches(
-    p: &Folder,
+    p: &PartitionDir,
     segment: &Segment,
     file: &dyn DiskFile,
     pos: u64,
     entries: &mut IndexEntries,
-    found: &mut Recovered,
+    found: &mut RecoveryResult,
 ) -> Result<Option<u64>, LogError> {
     let mut scan = CrcScan::new(file, pos, segment.size());
     let mut before = (0, 0);
-    let mut looked = pos;
+    let mut checked_at = pos;
     loop {
-        if scan.pos() - looked >= CHUNK as u64 {
-            looked = scan.pos();
-            if p.store.gives_up() || p.is_deleted() {
+        if scan.pos() - checked_at >= CHUNK as u64 {
+            checked_at = scan.pos();
+            if p.store.recovery_cancelled() || p.is_deleted() {
                 return Err(LogError::Gone);
             }
         }
@@ -236,27 +236,27 @@ fn check_batches(
             }
             Ok(Some((pos, h))) => {
                 before = (pos, h.base_offset);
-                entries.note(pos, &h);
+                entries.add_batch(pos, &h);
                 if h.leader_epoch >= 0 && found.epochs.last().is_none_or(|l| h.leader_epoch > l.0) {
                     found.epochs.push((h.leader_epoch, h.base_offset));
                 }
                 found.end = h.next_offset();
             }
             Ok(None) => return Ok(None),
-            Err(ScanStop::Bad(_)) if bugs::on(Bug::CutsOneBatchMore) && before.0 > 0 => {
+            Err(ScanError::Corrupt(_)) if bugs::on(Bug::CutsOneBatchMore) && before.0 > 0 => {
                 found.end = before.1;
                 return Ok(Some(before.0));
             }
-            Err(ScanStop::Bad(pos)) => return Ok(Some(pos)),
-            Err(ScanStop::Io(e)) => return Err(LogError::io("reading", segment.log.path(), e)),
+            Err(ScanError::Corrupt(pos)) => return Ok(Some(pos)),
+            Err(ScanError::Io(e)) => return Err(LogError::io("reading", segment.log.path(), e)),
         }
     }
 }
 
 /// Cuts off what lies from `pos` of segment `i` on, so that the log ends at offset `end`. Of
 /// `older` files a copy is kept.
-fn cut_off(
-    p: &Folder,
+fn truncate_tail(
+    p: &PartitionDir,
     segments: &mut Vec<Arc<Segment>>,
     i: usize,
     pos: u64,
@@ -300,7 +300,7 @@ fn ends_below(s: &Segment, offset: i64) -> Result<bool, LogError> {
     }
     let file = s.log.open()?;
     let from = match s.index.last() {
-        Ok(Some(e)) if s.entry_true(&*file, e)? => e.1 as u64,
+        Ok(Some(e)) if s.entry_is_valid(&*file, e)? => e.1 as u64,
         _ => 0,
     };
     let mut scan = HeaderScan::new(&*file, from, s.size(), s.base);
@@ -308,15 +308,15 @@ fn ends_below(s: &Segment, offset: i64) -> Result<bool, LogError> {
         match scan.next() {
             Ok(Some((_, h))) if h.next_offset() >= offset => return Ok(false),
             Ok(Some(_)) => {}
-            Ok(None) | Err(ScanStop::Bad(_)) => return Ok(true),
-            Err(ScanStop::Io(e)) => return Err(LogError::io("reading", s.log.path(), e)),
+            Ok(None) | Err(ScanError::Corrupt(_)) => return Ok(true),
+            Err(ScanError::Io(e)) => return Err(LogError::io("reading", s.log.path(), e)),
         }
     }
 }
 
 /// Writes what is there once more from `pos` on. A sync of an earlier life failed: the kernel then
 /// holds these pages as clean, and a sync alone would not bring them to the disk.
-fn write_again(s: &Segment, mut pos: u64) -> Result<(), LogError> {
+fn rewrite_pages(s: &Segment, mut pos: u64) -> Result<(), LogError> {
     let file = s.log.open()?;
     let mut buf = vec![0; CHUNK];
     while pos < s.size() {
@@ -337,7 +337,7 @@ fn skip_durable(
     file: &dyn DiskFile,
     recovery_point: i64,
     entries: &mut IndexEntries,
-    found: &mut Recovered,
+    found: &mut RecoveryResult,
 ) -> Result<u64, LogError> {
     let size = segment.size();
     if recovery_point <= segment.base {
@@ -346,7 +346,7 @@ fn skip_durable(
     let mut from = 0;
     if !segment.index.needs_rebuild()?
         && let Some(e) = segment.index.floor_key(recovery_point - 1)?
-        && segment.entry_true(file, e)?
+        && segment.entry_is_valid(file, e)?
     {
         // What is skipped must be known by offset and by time. After a power cut either index may
         // have lost its end: the last time entry that the log confirms says how far the times are
@@ -358,7 +358,7 @@ fn skip_durable(
         };
         if let Some(last) = times.last()
             && let Some(e) = segment.index.floor_key(last.1)?
-            && segment.entry_true(file, e)?
+            && segment.entry_is_valid(file, e)?
             && confirms(segment, file, e.1 as u64, *last)?
         {
             from = e.1 as u64;
@@ -376,11 +376,11 @@ fn skip_durable(
         match scan.next() {
             Ok(Some((pos, h))) if h.last_offset() >= recovery_point => return Ok(pos),
             Ok(Some((pos, h))) => {
-                entries.note(pos, &h);
+                entries.add_batch(pos, &h);
                 found.last_known = Some(h);
             }
             Ok(None) => return Ok(size),
-            Err(ScanStop::Bad(pos)) => {
+            Err(ScanError::Corrupt(pos)) => {
                 let reached = found.last_known.map_or(segment.base, |h| h.next_offset());
                 if reached >= recovery_point {
                     return Ok(pos);
@@ -393,7 +393,7 @@ fn skip_durable(
                     ),
                 ));
             }
-            Err(ScanStop::Io(e)) => return Err(LogError::io("reading", segment.log.path(), e)),
+            Err(ScanError::Io(e)) => return Err(LogError::io("reading", segment.log.path(), e)),
         }
     }
 }
@@ -410,8 +410,8 @@ fn confirms(
         match scan.next() {
             Ok(Some((_, h))) if h.last_offset() < entry.1 => {}
             Ok(Some((_, h))) => return Ok((h.max_timestamp, h.last_offset()) == entry),
-            Ok(None) | Err(ScanStop::Bad(_)) => return Ok(false),
-            Err(ScanStop::Io(e)) => return Err(LogError::io("reading", segment.log.path(), e)),
+            Ok(None) | Err(ScanError::Corrupt(_)) => return Ok(false),
+            Err(ScanError::Io(e)) => return Err(LogError::io("reading", segment.log.path(), e)),
         }
     }
 }

@@ -9,7 +9,7 @@
 
 use crate::checkpoint as names;
 use crate::error::LogError;
-use crate::files::{keep_damaged, remove_if_there};
+use crate::files::{quarantine_file, remove_if_exists};
 use crate::journal::{
     DATA, DATA_HEADER, ENTRY_HEADER, FILE_HEADER, FILE_MAGIC, FILES, GROUP_HEADER, GROUP_MAGIC,
     PAGE, SYNC_ALL_FROM, VOID, file_header,
@@ -27,7 +27,7 @@ use wellhead_base::env::{Disk, DiskFile, OpenMode};
 use wellhead_record::crc32c;
 
 /// What a replay leaves.
-pub(crate) struct Replayed {
+pub(crate) struct ReplayedJournal {
     /// The ring's files that are there, with nothing in them.
     pub files: [Option<Arc<dyn DiskFile>>; 2],
     /// The next group's sequence.
@@ -40,7 +40,7 @@ pub(crate) struct Replayed {
 }
 
 /// Where a whole group lies.
-struct Found {
+struct GroupLocation {
     file: usize,
     /// Of the entries.
     at: u64,
@@ -48,7 +48,7 @@ struct Found {
     seq: u64,
 }
 
-struct Entry<'a> {
+struct JournalEntry<'a> {
     void: bool,
     name: &'a str,
     id: TopicId,
@@ -66,8 +66,8 @@ pub(crate) fn replay(
     root: &Path,
     was_clean: bool,
     key: u64,
-) -> Result<Replayed, LogError> {
-    let mut out = Replayed {
+) -> Result<ReplayedJournal, LogError> {
+    let mut out = ReplayedJournal {
         files: [None, None],
         seq: 1,
         key: if key == 0 { new_key() } else { key },
@@ -78,7 +78,7 @@ pub(crate) fn replay(
         let stale: Vec<_> = paths.iter().filter(|p| disk.exists(p)).collect();
         for path in &stale {
             tracing::warn!("{} is older than the last clean stop and is removed", path.display());
-            remove_if_there(disk, path)?;
+            remove_if_exists(disk, path)?;
         }
         if !stale.is_empty() {
             // Before the marker goes, without which they would be believed.
@@ -104,7 +104,7 @@ pub(crate) fn replay(
             Ok(())
         })?;
     }
-    let mut place = Place {
+    let mut target = ReplayTarget {
         disk,
         root,
         dirs: BTreeMap::new(),
@@ -119,17 +119,17 @@ pub(crate) fn replay(
                 return Ok(());
             }
             (entries, bytes) = (entries + 1, bytes + e.bytes.len() as u64);
-            place.put(&e)
+            target.put(&e)
         })?;
     }
-    place.sync(lock)?;
+    target.sync(lock)?;
     if entries > 0 {
         tracing::info!(
             "{} was not closed cleanly: the journal gave back {bytes} bytes in {entries} pieces",
             root.display()
         );
     }
-    out.damaged = place.damaged;
+    out.damaged = target.damaged;
     for (file, path) in out.files.iter().zip(&paths) {
         if let Some(f) = file {
             f.write_all_at(&file_header(out.seq, out.key), 0)
@@ -153,7 +153,7 @@ pub(crate) fn abandon(disk: &dyn Disk, root: &Path, why: &LogError) -> Result<()
         }
     }
     for path in FILES.map(|f| root.join(f)).iter().filter(|p| disk.exists(p)) {
-        keep_damaged(disk, path)?;
+        quarantine_file(disk, path)?;
     }
     disk.sync_dir(root).map_err(|e| LogError::io("syncing", root, e))
 }
@@ -163,7 +163,7 @@ pub(crate) fn abandon(disk: &dyn Disk, root: &Path, why: &LogError) -> Result<()
 fn find_groups(
     files: &[Option<Arc<dyn DiskFile>>; 2],
     paths: &[PathBuf; 2],
-) -> Result<(Vec<Found>, u64), LogError> {
+) -> Result<(Vec<GroupLocation>, u64), LogError> {
     let mut chains: Vec<Chain> = Vec::new();
     let mut seq_next = 1;
     for (i, (file, path)) in files.iter().zip(paths).enumerate() {
@@ -187,7 +187,7 @@ fn find_groups(
 
 /// The groups of one file, one behind the other, and where they end.
 struct Chain {
-    groups: Vec<Found>,
+    groups: Vec<GroupLocation>,
     end: u64,
 }
 
@@ -201,11 +201,11 @@ fn find_chain(
     let mut buf = Vec::new();
     let mut chain = Chain { groups: Vec::new(), end: PAGE as u64 };
     while let Some((seq, entries)) = read_group(f, path, chain.end, len, header.key, &mut buf)? {
-        let expected = chain.groups.last().map_or(seq.max(header.seq), |g: &Found| g.seq + 1);
+        let expected = chain.groups.last().map_or(seq.max(header.seq), |g: &GroupLocation| g.seq + 1);
         if seq != expected {
             break;
         }
-        chain.groups.push(Found { file, at: chain.end + GROUP_HEADER as u64, len: entries, seq });
+        chain.groups.push(GroupLocation { file, at: chain.end + GROUP_HEADER as u64, len: entries, seq });
         chain.end += (GROUP_HEADER + entries).next_multiple_of(PAGE) as u64;
     }
     if chain.end + PAGE as u64 <= len
@@ -323,8 +323,8 @@ fn begins_group(
 fn each_entry(
     files: &[Option<Arc<dyn DiskFile>>; 2],
     paths: &[PathBuf; 2],
-    g: &Found,
-    mut f: impl FnMut(Entry<'_>) -> Result<(), LogError>,
+    g: &GroupLocation,
+    mut f: impl FnMut(JournalEntry<'_>) -> Result<(), LogError>,
 ) -> Result<(), LogError> {
     let (file, path) = (files[g.file].as_ref().expect("the group is in it"), &paths[g.file]);
     let mut buf = vec![0; g.len];
@@ -343,7 +343,7 @@ fn each_entry(
     Ok(())
 }
 
-fn parse_entry(b: &[u8]) -> Option<(Entry<'_>, &[u8])> {
+fn parse_entry(b: &[u8]) -> Option<(JournalEntry<'_>, &[u8])> {
     let kind = *b.first()?;
     let name_len = usize::from(*b.get(1)?);
     let header = match kind {
@@ -362,7 +362,7 @@ fn parse_entry(b: &[u8]) -> Option<(Entry<'_>, &[u8])> {
     // It becomes a path below the data directory.
     parse_dir_name(name)?;
     let bytes = b.get(header + name_len..)?.get(..len)?;
-    Some((Entry { void: kind == VOID, name, id, base, pos, bytes }, &b[header + name_len + len..]))
+    Some((JournalEntry { void: kind == VOID, name, id, base, pos, bytes }, &b[header + name_len + len..]))
 }
 
 fn u32_at(b: &[u8], at: usize) -> u32 {
@@ -373,7 +373,7 @@ fn u64_at(b: &[u8], at: usize) -> u64 {
 }
 
 /// Where entries are put, and what is to be synced afterwards.
-struct Place<'a> {
+struct ReplayTarget<'a> {
     disk: &'a dyn Disk,
     root: &'a Path,
     /// By directory name: whether its files are the ones that the journal means.
@@ -384,8 +384,8 @@ struct Place<'a> {
     damaged: HashMap<String, LogError>,
 }
 
-impl Place<'_> {
-    fn put(&mut self, e: &Entry<'_>) -> Result<(), LogError> {
+impl ReplayTarget<'_> {
+    fn put(&mut self, e: &JournalEntry<'_>) -> Result<(), LogError> {
         let fits = match self.dirs.get(e.name) {
             Some(fits) => *fits,
             None => {

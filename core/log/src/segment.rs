@@ -3,11 +3,11 @@
 //! Invariants: `size` bytes of the file are whole batches in offset order; bytes behind it are
 //! nobody's. Index entries are checked against the batch they point to before they are believed.
 
-use crate::batch::{Header, HeaderScan, ScanStop};
+use crate::batch::{BatchHeader, HeaderScan, ScanError};
 use crate::error::LogError;
-use crate::files::{FilePool, LogFile, remove_if_there};
-use crate::index::{Entry, Index, Kind};
-use crate::sound::Sound;
+use crate::files::{FilePool, LogFile, remove_if_exists};
+use crate::index::{IndexEntry, Index, IndexKind};
+use crate::verified::VerifiedRanges;
 use parking_lot::Mutex;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -29,16 +29,16 @@ pub(crate) fn parse_name(name: &str, suffix: &str) -> Option<i64> {
 
 /// What a segment's batches say about time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Times {
+pub(crate) struct SegmentTimestamps {
     /// The largest timestamp and the last offset of the first batch that has it; -1 where there is
     /// none.
     pub max: (i64, i64),
     /// The max timestamp of the first batch; -1 where there is none.
     pub first: i64,
 }
-impl Times {
+impl SegmentTimestamps {
     pub(crate) const NONE: Self = Self { max: (-1, -1), first: -1 };
-    pub(crate) fn note(&mut self, h: &Header) {
+    pub(crate) fn add_batch(&mut self, h: &BatchHeader) {
         if self.first < 0 {
             self.first = h.max_timestamp;
         }
@@ -53,31 +53,31 @@ impl Times {
 pub(crate) struct IndexEntries {
     interval: u64,
     since: u64,
-    pub offsets: Vec<Entry>,
-    pub times: Vec<Entry>,
-    pub seen: Times,
+    pub offsets: Vec<IndexEntry>,
+    pub times: Vec<IndexEntry>,
+    pub seen: SegmentTimestamps,
 }
 impl IndexEntries {
     pub(crate) fn new(interval: u64) -> Self {
-        Self { interval, since: 0, offsets: Vec::new(), times: Vec::new(), seen: Times::NONE }
+        Self { interval, since: 0, offsets: Vec::new(), times: Vec::new(), seen: SegmentTimestamps::NONE }
     }
     /// Goes on from entries that are known already.
-    pub(crate) fn keep(&mut self, offsets: Vec<Entry>, times: Vec<Entry>) {
+    pub(crate) fn keep(&mut self, offsets: Vec<IndexEntry>, times: Vec<IndexEntry>) {
         if let Some(&max) = times.last() {
             self.seen.max = max;
         }
         (self.offsets, self.times) = (offsets, times);
     }
-    pub(crate) fn note(&mut self, pos: u64, h: &Header) {
-        self.seen.note(h);
+    pub(crate) fn add_batch(&mut self, pos: u64, h: &BatchHeader) {
+        self.seen.add_batch(h);
         if self.since > self.interval {
             self.offsets.push((h.last_offset(), pos as i64));
-            self.note_time();
+            self.add_time_entry();
             self.since = 0;
         }
         self.since += h.len;
     }
-    fn note_time(&mut self) {
+    fn add_time_entry(&mut self) {
         let max = self.seen.max;
         if max.0 >= 0 && self.times.last().is_none_or(|l| max.0 > l.0 && max.1 > l.1) {
             self.times.push(max);
@@ -85,7 +85,7 @@ impl IndexEntries {
     }
     /// A sealed segment's time index ends with its largest timestamp.
     pub(crate) fn seal(&mut self) {
-        self.note_time();
+        self.add_time_entry();
     }
     pub(crate) fn bytes_since_entry(&self) -> u64 {
         self.since
@@ -108,12 +108,12 @@ pub(crate) struct Segment {
     /// The offset after the last batch; -1: not looked at yet. Of a sealed segment only.
     ends_at: AtomicI64,
     /// None: found on disk and not looked at yet.
-    times: Mutex<Option<Times>>,
+    times: Mutex<Option<SegmentTimestamps>>,
     /// Wall clock when it was made or found, in milliseconds.
     pub created_ms: i64,
     /// And when it was last written to: its age when its records have no timestamps.
     written_ms: AtomicI64,
-    pub sound: Sound,
+    pub verified: VerifiedRanges,
 }
 
 impl Segment {
@@ -128,15 +128,15 @@ impl Segment {
             id: NEXT_ID.fetch_add(1, Ordering::Relaxed),
             base,
             log,
-            index: Index::fresh(Kind::Offset, base, pool, dir.join(file_name(base, "index"))),
-            time: Index::fresh(Kind::Time, base, pool, dir.join(file_name(base, "timeindex"))),
+            index: Index::fresh(IndexKind::Offset, base, pool, dir.join(file_name(base, "index"))),
+            time: Index::fresh(IndexKind::Time, base, pool, dir.join(file_name(base, "timeindex"))),
             size: 0.into(),
             since_index: 0.into(),
             ends_at: (-1).into(),
-            times: Mutex::new(Some(Times::NONE)),
+            times: Mutex::new(Some(SegmentTimestamps::NONE)),
             created_ms: now_ms,
             written_ms: now_ms.into(),
-            sound: Sound::new(0),
+            verified: VerifiedRanges::new(0),
         })
     }
 
@@ -158,15 +158,15 @@ impl Segment {
             id: NEXT_ID.fetch_add(1, Ordering::Relaxed),
             base,
             log,
-            index: Index::existing(Kind::Offset, base, pool, dir.join(file_name(base, "index"))),
-            time: Index::existing(Kind::Time, base, pool, dir.join(file_name(base, "timeindex"))),
+            index: Index::existing(IndexKind::Offset, base, pool, dir.join(file_name(base, "index"))),
+            time: Index::existing(IndexKind::Time, base, pool, dir.join(file_name(base, "timeindex"))),
             size: size.into(),
             since_index: 0.into(),
             ends_at: (-1).into(),
             times: Mutex::new(None),
             created_ms: now_ms,
             written_ms: now_ms.into(),
-            sound: Sound::new(size),
+            verified: VerifiedRanges::new(size),
         })
     }
 
@@ -183,7 +183,7 @@ impl Segment {
     }
     pub(crate) fn set_size(&self, size: u64) {
         if self.size.swap(size, Ordering::Release) > size {
-            self.sound.cut(size);
+            self.verified.truncate(size);
         }
     }
     pub(crate) fn paths(&self) -> [PathBuf; 4] {
@@ -193,7 +193,7 @@ impl Segment {
     /// The log first: without it the others are nothing, and with it they can be made again.
     pub(crate) fn remove_files(&self, disk: &dyn Disk) -> Result<(), LogError> {
         for path in self.paths() {
-            remove_if_there(disk, &path)?;
+            remove_if_exists(disk, &path)?;
         }
         Ok(())
     }
@@ -205,11 +205,11 @@ impl Segment {
     }
 
     /// Takes note of a batch that was appended at `pos`.
-    pub(crate) fn note(&self, disk: &dyn Disk, interval: u64, pos: u64, h: &Header) {
+    pub(crate) fn add_batch(&self, disk: &dyn Disk, interval: u64, pos: u64, h: &BatchHeader) {
         let max = {
             let mut times = self.times.lock();
-            let times = times.get_or_insert(Times::NONE);
-            times.note(h);
+            let times = times.get_or_insert(SegmentTimestamps::NONE);
+            times.add_batch(h);
             times.max
         };
         let since = self.since_index.load(Ordering::Relaxed);
@@ -226,7 +226,7 @@ impl Segment {
 
     /// Takes over what a scan of the whole segment found. The files of damaged indexes are
     /// replaced.
-    pub(crate) fn adopt(&self, disk: &dyn Disk, entries: IndexEntries) {
+    pub(crate) fn install_indexes(&self, disk: &dyn Disk, entries: IndexEntries) {
         self.since_index.store(entries.bytes_since_entry(), Ordering::Relaxed);
         *self.times.lock() = Some(entries.seen);
         for (index, list) in [(&self.index, entries.offsets), (&self.time, entries.times)] {
@@ -272,21 +272,21 @@ impl Segment {
         let file = self.log.open()?;
         let mut entries = IndexEntries::new(interval);
         let mut scan = HeaderScan::new(&*file, 0, self.size(), self.base);
-        while let Some((pos, h)) = scan.next().map_err(|e| self.stopped(e))? {
-            entries.note(pos, &h);
+        while let Some((pos, h)) = scan.next().map_err(|e| self.scan_error(e))? {
+            entries.add_batch(pos, &h);
         }
         if sealed {
             entries.seal();
         }
         tracing::info!("rebuilt the indexes of {}", self.log.path().display());
-        self.adopt(disk, entries);
+        self.install_indexes(disk, entries);
         Ok(())
     }
 
-    pub(crate) fn stopped(&self, e: ScanStop) -> LogError {
+    pub(crate) fn scan_error(&self, e: ScanError) -> LogError {
         match e {
-            ScanStop::Io(e) => LogError::io("reading", self.log.path(), e),
-            ScanStop::Bad(pos) => LogError::corrupt(
+            ScanError::Io(e) => LogError::io("reading", self.log.path(), e),
+            ScanError::Corrupt(pos) => LogError::corrupt(
                 self.log.path(),
                 format!("no batch begins at position {pos}, where one must"),
             ),
@@ -308,14 +308,14 @@ impl Segment {
             }
             match self.index.floor_key(offset)? {
                 None => return Ok(0),
-                Some(e) if self.entry_true(file, e)? => return Ok(e.1 as u64),
+                Some(e) if self.entry_is_valid(file, e)? => return Ok(e.1 as u64),
                 Some(_) => self.index.mark_damaged(),
             }
         }
         Ok(0)
     }
 
-    pub(crate) fn entry_true(&self, file: &dyn DiskFile, e: Entry) -> Result<bool, LogError> {
+    pub(crate) fn entry_is_valid(&self, file: &dyn DiskFile, e: IndexEntry) -> Result<bool, LogError> {
         if e.1 < 0 || e.1 as u64 >= self.size() {
             return Ok(false);
         }
@@ -325,8 +325,8 @@ impl Segment {
         let mut scan = HeaderScan::new(file, e.1 as u64, self.size(), self.base);
         match scan.next() {
             Ok(Some((_, h))) => Ok(h.last_offset() == e.0),
-            Ok(None) | Err(ScanStop::Bad(_)) => Ok(false),
-            Err(stop) => Err(self.stopped(stop)),
+            Ok(None) | Err(ScanError::Corrupt(_)) => Ok(false),
+            Err(stop) => Err(self.scan_error(stop)),
         }
     }
 
@@ -338,10 +338,10 @@ impl Segment {
         offset: i64,
         end: u64,
         interval: u64,
-    ) -> Result<Option<(u64, Header)>, LogError> {
+    ) -> Result<Option<(u64, BatchHeader)>, LogError> {
         let from = self.floor_position(disk, file, offset, interval)?;
         let mut scan = HeaderScan::new(file, from.min(end), end, self.base);
-        while let Some((pos, h)) = scan.next().map_err(|e| self.stopped(e))? {
+        while let Some((pos, h)) = scan.next().map_err(|e| self.scan_error(e))? {
             if h.last_offset() >= offset {
                 return Ok(Some((pos, h)));
             }
@@ -362,13 +362,13 @@ impl Segment {
         if !self.index.needs_rebuild()?
             && let Some(e) = self.index.floor_value(limit as i64)?
             && e.1 as u64 > start
-            && self.entry_true(file, e)?
+            && self.entry_is_valid(file, e)?
         {
             from = e.1 as u64;
         }
         let mut scan = HeaderScan::new(file, from, end, self.base);
         let mut at = (from, None);
-        while let Some((pos, h)) = scan.next().map_err(|e| self.stopped(e))? {
+        while let Some((pos, h)) = scan.next().map_err(|e| self.scan_error(e))? {
             if pos + h.len > limit {
                 // The batch before `from` is not known here; its end is `from`, and this batch
                 // begins there at the earliest.
@@ -392,12 +392,12 @@ impl Segment {
         }
         let file = self.log.open()?;
         let from = match self.index.last() {
-            Ok(Some(e)) if self.entry_true(&*file, e)? => e.1 as u64,
+            Ok(Some(e)) if self.entry_is_valid(&*file, e)? => e.1 as u64,
             _ => 0,
         };
         let mut end = self.base;
         let mut scan = HeaderScan::new(&*file, from, self.size(), self.base);
-        while let Some((_, h)) = scan.next().map_err(|e| self.stopped(e))? {
+        while let Some((_, h)) = scan.next().map_err(|e| self.scan_error(e))? {
             end = h.next_offset();
         }
         self.ends_at.store(end, Ordering::Relaxed);
@@ -411,7 +411,7 @@ impl Segment {
         disk: &dyn Disk,
         interval: u64,
         sealed: bool,
-    ) -> Result<Times, LogError> {
+    ) -> Result<SegmentTimestamps, LogError> {
         if let Some(t) = *self.times.lock() {
             return Ok(t);
         }
@@ -420,10 +420,10 @@ impl Segment {
         if let Some(t) = *self.times.lock() {
             return Ok(t);
         }
-        let mut seen = Times::NONE;
+        let mut seen = SegmentTimestamps::NONE;
         let mut scan = HeaderScan::new(&*file, 0, self.size(), self.base);
-        if let Some((_, h)) = scan.next().map_err(|e| self.stopped(e))? {
-            seen.note(&h);
+        if let Some((_, h)) = scan.next().map_err(|e| self.scan_error(e))? {
+            seen.add_batch(&h);
         }
         let mut from = 0;
         if let Some(max) = self.time.last()? {
@@ -437,13 +437,13 @@ impl Segment {
                 }
                 _ => {
                     self.rebuild_indexes(disk, interval, sealed)?;
-                    return Ok(self.times.lock().unwrap_or(Times::NONE));
+                    return Ok(self.times.lock().unwrap_or(SegmentTimestamps::NONE));
                 }
             }
         }
         let mut scan = HeaderScan::new(&*file, from, self.size(), self.base);
-        while let Some((_, h)) = scan.next().map_err(|e| self.stopped(e))? {
-            seen.note(&h);
+        while let Some((_, h)) = scan.next().map_err(|e| self.scan_error(e))? {
+            seen.add_batch(&h);
         }
         *self.times.lock() = Some(seen);
         Ok(seen)

@@ -8,7 +8,7 @@
 use crate::error::LogError;
 use crate::journal::Journal;
 use crate::partition::PartitionLog;
-use crate::queue::Queue;
+use crate::queue::CommitQueue;
 use crate::store::Store;
 use crate::sync::Syncer;
 use crate::trash::Trash;
@@ -20,7 +20,7 @@ use wellhead_base::meter::Histogram;
 /// What the directory and its commit thread share.
 pub(crate) struct DirShared {
     pub store: Arc<Store>,
-    pub queue: Arc<Queue<Arc<Syncer>>>,
+    pub queue: Arc<CommitQueue<Arc<Syncer>>>,
     /// Held over a group commit, and over what must not happen beside one.
     pub journal: Mutex<Journal>,
     pub trash: Arc<Trash>,
@@ -31,7 +31,7 @@ pub(crate) struct DirShared {
 }
 
 impl DirShared {
-    pub(crate) fn new(store: Arc<Store>, queue: Arc<Queue<Arc<Syncer>>>, journal: Journal) -> Self {
+    pub(crate) fn new(store: Arc<Store>, queue: Arc<CommitQueue<Arc<Syncer>>>, journal: Journal) -> Self {
         Self {
             trash: Arc::new(Trash::new(store.clone())),
             store,
@@ -50,7 +50,7 @@ impl DirShared {
     }
     /// The partition that is open under this name, or else the one that `make` gives; and whether
     /// it is that.
-    pub(crate) fn get_or_make(
+    pub(crate) fn get_or_create(
         &self,
         name: &str,
         make: impl FnOnce() -> Arc<PartitionLog>,
@@ -73,7 +73,7 @@ impl DirShared {
         let mut open = self.partitions.lock();
         if repaired {
             self.store.remove(name);
-            self.store.made(name);
+            self.store.add_dir(name);
         }
         open.remove(name);
     }
@@ -84,18 +84,18 @@ impl DirShared {
         self.store.count(|name| !open.get(name).is_some_and(|p| p.is_loaded()))
     }
     /// At the end: the partitions hold the directory and the directory holds them.
-    pub(crate) fn let_go(&self) {
+    pub(crate) fn release_partitions(&self) {
         let partitions = std::mem::take(&mut *self.partitions.lock());
         for p in partitions.values() {
             p.syncer().wake_all();
         }
         // Also those that wait for a commit which nobody will run (`CommitMode::Manual`).
         self.queue.clear();
-        self.journal.lock().forget();
+        self.journal.lock().release_partitions();
     }
 
     /// Voids what the journal says of the partitions; with `sync`, after it is in its own place.
-    pub(crate) fn settle<'a>(
+    pub(crate) fn invalidate_journal<'a>(
         &self,
         partitions: impl IntoIterator<Item = &'a Arc<Syncer>>,
         sync: bool,
@@ -107,7 +107,7 @@ impl DirShared {
             return Ok(());
         }
         let mut journal = self.journal.lock();
-        journal.settle(&self.store, &written, sync).map_err(|e| self.store.go_offline(&e))
+        journal.invalidate(&self.store, &written, sync).map_err(|e| self.store.go_offline(&e))
     }
 
     /// Writes recovery points and log starts of the partitions in use; those not in use keep
@@ -121,11 +121,11 @@ impl DirShared {
             p.write_derived()?;
         }
         // From here on no partition's state is locked: who holds one may be waiting for this lock.
-        let mut next = self.store.points.begin();
+        let mut next = self.store.checkpoints.begin();
         let journal = self.journal.lock();
         for p in &partitions {
-            if let Some(point) = p.point() {
-                next.note(p.topic(), p.partition(), point);
+            if let Some(point) = p.checkpoint_entry() {
+                next.set(p.topic(), p.partition(), point);
             }
         }
         drop(journal);

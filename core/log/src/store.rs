@@ -11,9 +11,9 @@ use crate::config::LogDirOptions;
 use crate::error::LogError;
 use crate::files::FilePool;
 use crate::findings::{Finding, Findings, Severity};
-use crate::naming::{aside_name, parse_dir_name};
-use crate::points::Points;
-use crate::room::Room;
+use crate::naming::{suffixed_dir_name, parse_dir_name};
+use crate::offset_checkpoints::OffsetCheckpoints;
+use crate::disk_full::DiskSpace;
 use std::collections::{HashMap, HashSet};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -30,9 +30,9 @@ pub(crate) struct Store {
     pub clock: Arc<dyn Clock>,
     pub options: LogDirOptions,
     pub pool: Arc<FilePool>,
-    pub points: Points,
+    pub checkpoints: OffsetCheckpoints,
     pub findings: Findings,
-    pub room: Room,
+    pub space: DiskSpace,
     /// How often a partition was found damaged.
     pub damage_events: Counter,
     /// As `options.replicated`, and also once its node has founded a cluster.
@@ -47,7 +47,7 @@ pub(crate) struct Store {
     was_clean: bool,
     /// A sync of an earlier life failed: what lies past the recovery points may be in memory only,
     /// and its pages clean.
-    suspect: bool,
+    had_sync_failure: bool,
     offline: OnceLock<Arc<str>>,
     on_offline: Box<dyn Fn() + Send + Sync>,
     closed: AtomicBool,
@@ -58,7 +58,7 @@ pub(crate) struct Store {
 }
 
 /// What opening the directory found.
-pub(crate) struct Opened {
+pub(crate) struct OpenedDir {
     pub lock: Arc<dyn DiskFile>,
     /// The clean-shutdown marker was there.
     pub was_clean: bool,
@@ -74,20 +74,20 @@ impl Store {
         disk: Arc<dyn Disk>,
         clock: Arc<dyn Clock>,
         options: LogDirOptions,
-        opened: Opened,
+        opened: OpenedDir,
         on_offline: impl Fn() + Send + Sync + 'static,
     ) -> Result<Self, LogError> {
         Ok(Self {
-            points: Points::read(path, &disk)?,
+            checkpoints: OffsetCheckpoints::read(path, &disk)?,
             path: path.to_owned(),
             pool: FilePool::new(disk.clone(), options.open_files_max),
             findings: Findings::default(),
             damage_events: Counter::default(),
             sole_replicas: Mutex::default(),
             replicated: options.replicated.into(),
-            room: Room::new(path.to_owned(), disk.clone(), clock.clone()),
+            space: DiskSpace::new(path.to_owned(), disk.clone(), clock.clone()),
             was_clean: opened.was_clean || opened.on_disk.is_empty(),
-            suspect: disk.exists(&path.join(files::SYNC_FAILED)),
+            had_sync_failure: disk.exists(&path.join(files::SYNC_FAILED)),
             on_disk: Mutex::new(opened.on_disk),
             damaged: Mutex::new(opened.damaged),
             offline: OnceLock::new(),
@@ -106,7 +106,7 @@ impl Store {
     pub(crate) fn has(&self, name: &str) -> bool {
         self.on_disk.lock().contains(name)
     }
-    pub(crate) fn made(&self, name: &str) {
+    pub(crate) fn add_dir(&self, name: &str) {
         self.on_disk.lock().insert(name.to_owned());
     }
     /// Nothing has this name any more.
@@ -137,14 +137,14 @@ impl Store {
     }
     /// The partitions of which records were durable and that have no folder, sorted.
     pub(crate) fn partitions_missing(&self) -> Vec<(String, i32)> {
-        self.points.with_known(|known| {
+        self.checkpoints.with_known(|known| {
             let on_disk = self.on_disk.lock();
             known.into_iter().filter(|(t, p)| !on_disk.contains(&format!("{t}-{p}"))).collect()
         })
     }
 
     /// Gives whatever has this partition's name a free one, not durably yet, and says so.
-    pub(crate) fn put_aside(
+    pub(crate) fn rename_stray(
         &self,
         topic: &str,
         partition: i32,
@@ -152,21 +152,21 @@ impl Store {
         why: &str,
     ) -> Result<PathBuf, LogError> {
         let path = self.path.join(format!("{topic}-{partition}"));
-        let aside = self.free_name(topic, partition, id, "stray");
-        match self.disk.rename(&path, &aside) {
-            Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(aside),
+        let stray = self.free_name(topic, partition, id, "stray");
+        match self.disk.rename(&path, &stray) {
+            Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(stray),
             renamed => renamed.map_err(|e| LogError::io("renaming", &path, e))?,
         }
         let of = if id.is_zero() { String::new() } else { format!(" (topic id {id})") };
-        self.findings.tell(Finding {
+        self.findings.report(Finding {
             severity: Severity::Missing,
             partition: Some((topic.to_owned(), partition)),
-            path: aside.clone(),
-            what: format!("{}{of} is put aside as {}: {why}", path.display(), aside.display()),
+            path: stray.clone(),
+            what: format!("{}{of} is put aside as {}: {why}", path.display(), stray.display()),
             way_out: Some("remove it when nobody misses its records".into()),
             passable: false,
         });
-        Ok(aside)
+        Ok(stray)
     }
 
     /// A name beside the partition's own that nothing has yet.
@@ -177,7 +177,7 @@ impl Store {
         id: TopicId,
         suffix: &str,
     ) -> PathBuf {
-        let name = |n| self.path.join(aside_name(topic, partition, id, n, suffix));
+        let name = |n| self.path.join(suffixed_dir_name(topic, partition, id, n, suffix));
         (1..u32::MAX).map(name).find(|path| !self.disk.exists(path)).expect("some number is free")
     }
 
@@ -194,17 +194,17 @@ impl Store {
     pub(crate) fn unclean(&self) -> bool {
         !self.was_clean
     }
-    pub(crate) fn is_suspect(&self) -> bool {
-        self.suspect
+    pub(crate) fn had_sync_failure(&self) -> bool {
+        self.had_sync_failure
     }
     /// Whether a recovery is to be given up, since the directory closes. What it has done so far is
     /// done again.
-    pub(crate) fn gives_up(&self) -> bool {
+    pub(crate) fn recovery_cancelled(&self) -> bool {
         let until = self.recover_until.load(Ordering::Acquire);
         until != i64::MAX && self.clock.mono_ms() >= until
     }
     /// Recoveries are given up from this time on (monotonic milliseconds).
-    pub(crate) fn give_up_at(&self, mono_ms: i64) {
+    pub(crate) fn cancel_recovery_at(&self, mono_ms: i64) {
         self.recover_until.store(mono_ms, Ordering::Release);
     }
     pub(crate) fn is_closed(&self) -> bool {

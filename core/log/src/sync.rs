@@ -15,12 +15,12 @@
 use crate::append::PreparedBatch;
 use crate::config::{CommitMode, Durability, LogConfig};
 use crate::error::LogError;
-use crate::folder::Folder;
-use crate::job::{Dirty, Owed, Recent, SyncJob};
-use crate::points::Point;
-use crate::queue::Queue;
+use crate::partition_dir::PartitionDir;
+use crate::job::{DirtySegment, SyncCost, RecentWrites, SyncJob};
+use crate::offset_checkpoints::CheckpointEntry;
+use crate::queue::CommitQueue;
 use crate::segment::Segment;
-use crate::view::{LogPos, Marks, View, visible_end};
+use crate::view::{LogPos, BatchEnds, LogView, visible_end};
 use parking_lot::{RwLock, RwLockReadGuard};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -30,7 +30,7 @@ use wellhead_base::lock::{Condvar, Mutex};
 
 /// How far a log is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Ends {
+pub struct LogEnds {
     /// The offset after the last record that is written.
     pub appended: i64,
     /// The offset after the last record that is synced.
@@ -47,13 +47,13 @@ const ATTEMPTS: usize = 8;
 
 /// All that the commit thread and the journal know of a partition.
 pub(crate) struct Syncer {
-    folder: Arc<Folder>,
-    queue: Arc<Queue<Arc<Syncer>>>,
+    folder: Arc<PartitionDir>,
+    queue: Arc<CommitQueue<Arc<Syncer>>>,
     /// Taken before `view`.
     sync: Mutex<SyncState>,
     synced: Condvar,
     /// Held for moments. Readers take nothing else, so that a slow write does not stop them.
-    view: RwLock<View>,
+    view: RwLock<LogView>,
     hook: RwLock<Option<OnAdvance>>,
     /// Something was appended since this object was made: the journal may have it. Set under the
     /// state lock.
@@ -61,7 +61,7 @@ pub(crate) struct Syncer {
 }
 
 /// One write at the end of a segment.
-pub(crate) struct Written<'a> {
+pub(crate) struct SegmentWrite<'a> {
     pub segment: &'a Arc<Segment>,
     /// The list with that segment, where the view does not have it yet.
     pub segments: Option<Arc<Vec<Arc<Segment>>>>,
@@ -75,44 +75,44 @@ pub(crate) struct Written<'a> {
 
 /// Who is to hear of a write, by [`Syncer::tell`].
 #[must_use]
-pub(crate) struct Published {
+pub(crate) struct PendingNotify {
     pub log_start: i64,
     queue: bool,
     at_once: bool,
-    capped: bool,
+    replicated: bool,
 }
 
 impl Syncer {
-    pub(crate) fn new(folder: Arc<Folder>, queue: Arc<Queue<Arc<Self>>>) -> Self {
+    pub(crate) fn new(folder: Arc<PartitionDir>, queue: Arc<CommitQueue<Arc<Self>>>) -> Self {
         Self {
             folder,
             queue,
             sync: Mutex::default(),
             synced: Condvar::new(),
-            view: RwLock::new(View::empty()),
+            view: RwLock::new(LogView::empty()),
             hook: RwLock::new(None),
             appended: AtomicBool::new(false),
         }
     }
     /// The partition's files were read.
-    pub(crate) fn loaded(&self, view: View, durable: i64) {
+    pub(crate) fn loaded(&self, view: LogView, durable: i64) {
         self.sync.lock().durable = durable;
         *self.view.write() = view;
     }
 
     // ---- questions ----
 
-    pub(crate) fn folder(&self) -> &Folder {
+    pub(crate) fn folder(&self) -> &PartitionDir {
         &self.folder
     }
     /// What readers see. No other method is called while it is held.
-    pub(crate) fn view(&self) -> RwLockReadGuard<'_, View> {
+    pub(crate) fn view(&self) -> RwLockReadGuard<'_, LogView> {
         self.view.read()
     }
-    pub(crate) fn ends(&self) -> Ends {
+    pub(crate) fn ends(&self) -> LogEnds {
         let sync = self.sync.lock();
         let appended = self.view.read().end.offset;
-        Ends { appended, durable: sync.durable }
+        LogEnds { appended, durable: sync.durable }
     }
     /// Whether the journal may have something of the partition.
     pub(crate) fn was_written(&self) -> bool {
@@ -120,35 +120,35 @@ impl Syncer {
     }
     /// What a checkpoint says of the partition; None while it has no segment. The caller holds the
     /// journal's lock, so that no sync of the directory is under way.
-    pub(crate) fn point(&self) -> Option<Point> {
+    pub(crate) fn checkpoint_entry(&self) -> Option<CheckpointEntry> {
         let sync = self.sync.lock();
         let view = self.view.read();
         let first = view.segments.first()?;
         // While the removal of segments is not synced they may come back.
-        let unsaid = view.log_start > first.base || (sync.dir_entries && view.log_start > 0);
+        let start_needed = view.log_start > first.base || (sync.dir_entries && view.log_start > 0);
         let durable =
             if bugs::on(Bug::RecoveryPointAhead) { view.end.offset } else { sync.durable };
-        let watermark = sync.marks.as_ref().map(|_| view.hw.offset);
-        Some(Point { durable, start: unsaid.then_some(view.log_start), watermark })
+        let watermark = sync.batch_ends.as_ref().map(|_| view.hw.offset);
+        Some(CheckpointEntry { durable, start: start_needed.then_some(view.log_start), watermark })
     }
 
     // ---- what an append did; the caller holds the state lock ----
 
     /// The partition's folder was made.
-    pub(crate) fn made_folder(&self) {
+    pub(crate) fn on_dir_created(&self) {
         let mut sync = self.sync.lock();
         sync.dir_entries = true;
         sync.root_entry = true;
     }
     /// A file was made that is no segment, to be synced once.
-    pub(crate) fn made_file(&self, file: Arc<dyn DiskFile>) {
+    pub(crate) fn on_file_created(&self, file: Arc<dyn DiskFile>) {
         self.sync.lock().files.push(file);
     }
-    pub(crate) fn made_first_segment(&self) {
+    pub(crate) fn on_first_segment(&self) {
         self.sync.lock().dir_entries = true;
     }
     /// The active segment was sealed, and the next one made.
-    pub(crate) fn rolled(&self) {
+    pub(crate) fn on_roll(&self) {
         let mut sync = self.sync.lock();
         sync.dir_entries = true;
         // Also under class page-cache: a sealed segment is synced once, so that recovery need not
@@ -167,19 +167,19 @@ impl Syncer {
     }
     /// A write at `at` failed and was cut off. The cut has to be durable before a later segment is,
     /// or a recovery finds half a batch in the middle of the log.
-    pub(crate) fn cut_write(self: &Arc<Self>, segment: &Arc<Segment>, at: u64) {
-        self.sync.lock().wrote(segment, at);
+    pub(crate) fn on_failed_write(self: &Arc<Self>, segment: &Arc<Segment>, at: u64) {
+        self.sync.lock().mark_dirty(segment, at);
         self.request_sync(false);
     }
     /// Moves the log's end behind a write, and the high watermark with it where no sync is waited
     /// for.
     pub(crate) fn publish(
         &self,
-        written: Written<'_>,
+        written: SegmentWrite<'_>,
         config: &LogConfig,
         now_ms: i64,
-    ) -> Published {
-        let Written { segment, segments, at, bytes, batches, next } = written;
+    ) -> PendingNotify {
+        let SegmentWrite { segment, segments, at, bytes, batches, next } = written;
         let (first, pos) = (batches[0].header.base_offset, at + bytes.len() as u64);
         let mut sync = self.sync.lock();
         // What waits for its sync is not made visible by the next append either: that finds as many
@@ -190,7 +190,7 @@ impl Syncer {
         sync.want_sync |=
             config.durability == Durability::PageCache && sync.overdue(now_ms, config.flush_ms);
         if !at_once && self.folder.store.options.journal_bytes > 0 {
-            sync.recent.wrote(segment, at, bytes);
+            sync.recent.record(segment, at, bytes);
         }
         let mut view = self.view.write();
         if let Some(segments) = segments {
@@ -203,32 +203,32 @@ impl Syncer {
         }
         if !at_once {
             sync.want_sync = true;
-        } else if sync.marks.is_none() {
+        } else if sync.batch_ends.is_none() {
             view.hw = view.end;
         }
         let log_start = view.log_start;
         drop(view);
-        let capped = sync.marks.is_some();
-        if let Some(marks) = &mut sync.marks {
+        let replicated = sync.batch_ends.is_some();
+        if let Some(batch_ends) = &mut sync.batch_ends {
             let mut pos = at;
             for b in batches {
                 pos += b.header.len;
-                marks.note(LogPos { offset: b.header.next_offset(), segment: segment.base, pos });
+                batch_ends.push(LogPos { offset: b.header.next_offset(), segment: segment.base, pos });
             }
         }
-        sync.wrote(segment, at);
+        sync.mark_dirty(segment, at);
         let queue = sync.want_sync && !std::mem::replace(&mut sync.queued, true);
-        Published { log_start, queue, at_once, capped }
+        PendingNotify { log_start, queue, at_once, replicated }
     }
     /// After [`Self::publish`], with no lock held.
-    pub(crate) fn tell(self: &Arc<Self>, published: Published) {
+    pub(crate) fn notify(self: &Arc<Self>, published: PendingNotify) {
         if published.queue {
             self.queue.push(self.clone());
         }
         if published.at_once {
-            self.queue.moved();
+            self.queue.request_checkpoint();
         }
-        if published.at_once || published.capped {
+        if published.at_once || published.replicated {
             self.call_hook();
         }
     }
@@ -247,7 +247,7 @@ impl Syncer {
     /// Takes the first `count` segments out and retires them. Gives them and the log start.
     pub(crate) fn drop_first(&self, count: usize) -> (Vec<Arc<Segment>>, i64) {
         let mut view = self.view.write();
-        let View { segments, log_start, .. } = &mut *view;
+        let LogView { segments, log_start, .. } = &mut *view;
         assert!(count < segments.len(), "the active segment stays");
         for s in &segments[..count] {
             s.retire();
@@ -260,7 +260,7 @@ impl Syncer {
     /// Puts a compacted segment in the place of a run of sealed ones.
     pub(crate) fn swap(&self, group: &[Arc<Segment>], segment: Segment) {
         let mut view = self.view.write();
-        let View { segments, hw, end, .. } = &mut *view;
+        let LogView { segments, hw, end, .. } = &mut *view;
         let at = segments
             .iter()
             .position(|s| Arc::ptr_eq(s, &group[0]))
@@ -306,52 +306,52 @@ impl Syncer {
     pub(crate) fn install_empty(&self, segments: Arc<Vec<Arc<Segment>>>, end: LogPos) {
         let mut sync = self.sync.lock();
         sync.truncated(&segments, end.offset);
-        *self.view.write() = View { segments, log_start: end.offset, hw: end, end };
+        *self.view.write() = LogView { segments, log_start: end.offset, hw: end, end };
     }
 
     // ---- a log with other replicas ----
 
     /// From now on readers see what lies below `offset`, whatever is written and synced. True when
     /// the high watermark moved.
-    pub(crate) fn cap(&self, offset: i64) -> Result<bool, LogError> {
+    pub(crate) fn set_high_watermark(&self, offset: i64) -> Result<bool, LogError> {
         for _ in 0..ATTEMPTS {
             let (view, generation) = {
                 let mut sync = self.sync.lock();
-                let marks = sync.marks.get_or_insert_default();
+                let batch_ends = sync.batch_ends.get_or_insert_default();
                 let mut view = self.view.write();
                 let to = offset.clamp(view.log_start, view.end.offset);
                 if to == view.hw.offset {
                     return Ok(false);
                 }
-                if let Some(place) =
-                    if to == view.end.offset { Some(view.end) } else { marks.at(to) }
+                if let Some(position) =
+                    if to == view.end.offset { Some(view.end) } else { batch_ends.at(to) }
                 {
-                    view.hw = place;
+                    view.hw = position;
                     break;
                 }
                 (view.clone(), sync.generation)
             };
-            let (segment, place) =
-                self.place_of(&view, offset.clamp(view.log_start, view.end.offset))?;
+            let (segment, position) =
+                self.position_of(&view, offset.clamp(view.log_start, view.end.offset))?;
             let sync = self.sync.lock();
             let mut now = self.view.write();
             if sync.generation == generation
                 && now.segments.iter().any(|s| Arc::ptr_eq(s, &segment))
             {
-                if now.hw.offset == place.offset {
+                if now.hw.offset == position.offset {
                     return Ok(false);
                 }
-                now.hw = place;
+                now.hw = position;
                 break;
             }
         }
         // The next checkpoint says it.
-        self.queue.moved();
+        self.queue.request_checkpoint();
         Ok(true)
     }
 
     /// The place between two batches that `offset` is at, or the last one before it.
-    fn place_of(&self, view: &View, offset: i64) -> Result<(Arc<Segment>, LogPos), LogError> {
+    fn position_of(&self, view: &LogView, offset: i64) -> Result<(Arc<Segment>, LogPos), LogError> {
         let i = view.segments.partition_point(|s| s.base < offset).saturating_sub(1);
         let segment = view.segments.get(i).ok_or(LogError::Gone)?;
         let end = visible_end(&view.segments, i, view.end);
@@ -368,11 +368,11 @@ impl Syncer {
     }
 
     /// What is durable is visible again, and under class `page-cache` what is written.
-    pub(crate) fn uncap(self: &Arc<Self>) {
+    pub(crate) fn set_unreplicated(self: &Arc<Self>) {
         let written = self.folder.config().durability == Durability::PageCache;
         {
             let mut sync = self.sync.lock();
-            if sync.marks.take().is_none() {
+            if sync.batch_ends.take().is_none() {
                 return;
             }
             let mut view = self.view.write();
@@ -397,20 +397,20 @@ impl Syncer {
     // ---- jobs ----
 
     /// What a job would have to do.
-    pub(crate) fn owed(&self) -> Owed {
+    pub(crate) fn sync_cost(&self) -> SyncCost {
         let fsync = self.folder.config().durability == Durability::Fsync;
         let sync = self.sync.lock();
         if !sync.want_sync || self.folder.is_deleted() {
-            return Owed::default();
+            return SyncCost::default();
         }
         let upto = self.view.read().end;
         let end = |s: &Segment| if s.base == upto.segment { upto.pos } else { s.size() };
-        let bytes = sync.dirty.iter().map(|d| end(&d.segment).saturating_sub(d.covered)).sum();
+        let bytes = sync.dirty.iter().map(|d| end(&d.segment).saturating_sub(d.journaled_to)).sum();
         let files = sync.dirty.len()
             + sync.files.len()
             + usize::from(sync.dir_entries)
             + usize::from(sync.root_entry);
-        Owed { journals: fsync && bytes > 0 && !sync.frozen, bytes, files: files as u64 }
+        SyncCost { can_journal: fsync && bytes > 0 && !sync.frozen, bytes, files: files as u64 }
     }
 
     /// Takes what is to be done, if somebody wants it done.
@@ -431,7 +431,7 @@ impl Syncer {
         let mut job = SyncJob {
             sync: all,
             dirty: Vec::new(),
-            recent: Recent::default(),
+            recent: RecentWrites::default(),
             files: Vec::new(),
             dir_entries: false,
             root_entry: false,
@@ -450,18 +450,18 @@ impl Syncer {
     }
 
     /// The journal holds the job's bytes: they are durable, and the files are synced later.
-    pub(crate) fn keep_job(&self, job: SyncJob) {
+    pub(crate) fn finish_journaled_job(&self, job: SyncJob) {
         self.finish_job(&job);
         let mut sync = self.sync.lock();
         for d in &job.dirty {
-            let covered = job.end(&d.segment);
+            let journaled_to = job.end(&d.segment);
             if let Some(again) = sync.dirty.iter_mut().find(|a| Arc::ptr_eq(&a.segment, &d.segment))
             {
                 // Written to meanwhile, from where the job ends, and pinned for that.
-                again.covered = again.covered.max(covered);
+                again.journaled_to = again.journaled_to.max(journaled_to);
                 d.segment.log.unpin();
             } else {
-                sync.dirty.push(Dirty { segment: d.segment.clone(), covered });
+                sync.dirty.push(DirtySegment { segment: d.segment.clone(), journaled_to });
             }
         }
         sync.files.extend(job.files);
@@ -474,7 +474,7 @@ impl Syncer {
         let mut sync = self.sync.lock();
         if sync.generation == job.generation && !sync.frozen {
             sync.durable = sync.durable.max(job.upto.offset);
-            if sync.marks.is_none() {
+            if sync.batch_ends.is_none() {
                 let mut view = self.view.write();
                 if view.hw.offset < job.upto.offset {
                     view.hw = job.upto;
@@ -555,8 +555,8 @@ impl Syncer {
 #[derive(Default)]
 struct SyncState {
     queued: bool,
-    dirty: Vec<Dirty>,
-    recent: Recent,
+    dirty: Vec<DirtySegment>,
+    recent: RecentWrites,
     /// Other new files, to be synced once.
     files: Vec<Arc<dyn DiskFile>>,
     dir_entries: bool,
@@ -571,7 +571,7 @@ struct SyncState {
     /// A truncation is under way.
     frozen: bool,
     /// The log has a cap ([`Syncer::cap`]): nothing becomes visible by a sync or an append alone.
-    marks: Option<Marks>,
+    batch_ends: Option<BatchEnds>,
 }
 
 impl SyncState {
@@ -588,20 +588,20 @@ impl SyncState {
         due
     }
     /// Bytes were written at `at`, the end of the segment until then.
-    fn wrote(&mut self, segment: &Arc<Segment>, at: u64) {
+    fn mark_dirty(&mut self, segment: &Arc<Segment>, at: u64) {
         if !self.dirty.iter().any(|d| Arc::ptr_eq(&d.segment, segment)) {
             segment.log.pin();
-            self.dirty.push(Dirty { segment: segment.clone(), covered: at });
+            self.dirty.push(DirtySegment { segment: segment.clone(), journaled_to: at });
         }
     }
     /// The log was cut: these segments are left, synced by the truncation, and it ends here.
     fn truncated(&mut self, left: &[Arc<Segment>], end: i64) {
         self.generation += 1;
         self.frozen = false;
-        self.recent = Recent::default();
+        self.recent = RecentWrites::default();
         self.durable = end;
-        if let Some(marks) = &mut self.marks {
-            marks.cut(end);
+        if let Some(batch_ends) = &mut self.batch_ends {
+            batch_ends.truncate(end);
         }
         let (keep, gone): (Vec<_>, Vec<_>) = std::mem::take(&mut self.dirty)
             .into_iter()

@@ -2,7 +2,7 @@
 //!
 //! Reads only. What follows from the answer is [`crate::recover`]'s.
 
-use crate::batch::{CrcScan, Header, crcs, may_begin};
+use crate::batch::{CrcScan, BatchHeader, crcs, has_magic};
 use crate::error::LogError;
 use crate::segment::Segment;
 use std::io;
@@ -41,7 +41,7 @@ pub(crate) fn damaged_not_torn(
         hole_end = rest.len();
         // The end of this file may never have been written at all: then there is no whole header,
         // or its batch is cut off.
-        if Header::parse(&rest).is_none_or(|h| h.len > rest.len() as u64) {
+        if BatchHeader::parse(&rest).is_none_or(|h| h.len > rest.len() as u64) {
             return Ok(None);
         }
     }
@@ -79,7 +79,7 @@ pub(crate) fn damaged_not_torn(
 /// Whether the batch whose beginning is `head` and that has `missing` more bytes, at most three,
 /// has its CRC with some bytes there.
 fn completes(head: &[u8], missing: usize) -> bool {
-    let known = Header::parse(head)
+    let known = BatchHeader::parse(head)
         .is_some_and(|h| h.len == (head.len() + missing) as u64 && head.len() >= HEADER_LEN);
     if !known {
         return false;
@@ -109,8 +109,8 @@ fn crc32c_completes(crc: u32, missing: usize, wanted: u32) -> bool {
 /// Where a whole batch at or after `offset` begins in `bytes`, beyond the first one.
 fn later_batch(bytes: &[u8], offset: i64) -> Option<usize> {
     (1..bytes.len().saturating_sub(HEADER_LEN)).find(|&at| {
-        may_begin(&bytes[at..])
-            && Header::parse(&bytes[at..]).is_some_and(|h| {
+        has_magic(&bytes[at..])
+            && BatchHeader::parse(&bytes[at..]).is_some_and(|h| {
                 h.base_offset >= offset && h.base_offset - offset <= i64::from(i32::MAX)
             })
             && BatchRef::parse(&bytes[at..]).is_ok_and(|b| b.verify_crc().is_ok())

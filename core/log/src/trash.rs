@@ -4,7 +4,7 @@
 //! Invariant: nothing is removed once somebody else may have the directory.
 
 use crate::config::CommitMode;
-use crate::naming::is_partitions;
+use crate::naming::is_partition_file;
 use crate::store::Store;
 use std::collections::VecDeque;
 use std::io;
@@ -15,22 +15,22 @@ use wellhead_base::lock::{Condvar, Mutex};
 
 pub(crate) struct Trash {
     store: Arc<Store>,
-    pile: Mutex<Pile>,
+    queue: Mutex<DeletionQueue>,
     /// Nobody is emptying it any more.
     done: Condvar,
 }
 
 /// Folders of deleted partitions that are still to be removed.
 #[derive(Default)]
-struct Pile {
+struct DeletionQueue {
     folders: VecDeque<PathBuf>,
     /// A thread is removing them.
-    at_work: bool,
+    running: bool,
 }
 
 impl Trash {
     pub(crate) fn new(store: Arc<Store>) -> Self {
-        Self { store, pile: Mutex::default(), done: Condvar::new() }
+        Self { store, queue: Mutex::default(), done: Condvar::new() }
     }
 
     /// Removes the folder of a deleted partition. What cannot be removed now is tried by the next
@@ -44,22 +44,22 @@ impl Trash {
     }
 
     /// Has the folders removed soon.
-    pub(crate) fn throw_away(self: &Arc<Self>, folders: Vec<PathBuf>) {
+    pub(crate) fn schedule(self: &Arc<Self>, folders: Vec<PathBuf>) {
         if self.store.options.commit == CommitMode::Manual {
             return folders.iter().for_each(|folder| self.remove_folder(folder));
         }
-        let mut pile = self.pile.lock();
-        pile.folders.extend(folders);
-        if pile.at_work || pile.folders.is_empty() {
+        let mut queue = self.queue.lock();
+        queue.folders.extend(folders);
+        if queue.running || queue.folders.is_empty() {
             return;
         }
         let this = self.clone();
         let thread = std::thread::Builder::new().name("wellhead-remove".into());
-        pile.at_work = thread.spawn(move || this.empty()).is_ok();
-        if !pile.at_work {
+        queue.running = thread.spawn(move || this.empty()).is_ok();
+        if !queue.running {
             // No thread to be had: the next deletion tries again, or the next open.
             tracing::warn!(
-                folders = pile.folders.len(),
+                folders = queue.folders.len(),
                 "files of deleted topics stay for now: no thread can be started"
             );
         }
@@ -67,24 +67,24 @@ impl Trash {
 
     fn empty(&self) {
         loop {
-            let mut pile = self.pile.lock();
+            let mut queue = self.queue.lock();
             // The lock of the directory is given up after this; the next open removes what is left.
-            let next = if self.store.is_closed() { None } else { pile.folders.pop_front() };
+            let next = if self.store.is_closed() { None } else { queue.folders.pop_front() };
             let Some(folder) = next else {
-                pile.at_work = false;
+                queue.running = false;
                 self.done.notify_all();
                 return;
             };
-            drop(pile);
+            drop(queue);
             self.remove_folder(&folder);
         }
     }
 
     /// After the store is closed: waits until the thread has ended.
     pub(crate) fn wait(&self) {
-        let mut pile = self.pile.lock();
-        while pile.at_work {
-            self.done.wait(&mut pile);
+        let mut queue = self.queue.lock();
+        while queue.running {
+            self.done.wait(&mut queue);
         }
     }
 }
@@ -94,7 +94,7 @@ impl Trash {
 fn remove_partition(disk: &dyn Disk, folder: &Path) -> io::Result<()> {
     if disk.is_link(folder) {
         for (name, is_dir) in disk.read_dir(folder).unwrap_or_default() {
-            if !is_dir && name.to_str().is_some_and(is_partitions) {
+            if !is_dir && name.to_str().is_some_and(is_partition_file) {
                 disk.remove_file(&folder.join(name))?;
             }
         }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 /// The three offsets of a log, read together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Offsets {
+pub struct LogOffsets {
     pub log_start: i64,
     pub high_watermark: i64,
     pub log_end: i64,
@@ -28,7 +28,7 @@ pub(crate) struct LogPos {
 
 /// What readers see.
 #[derive(Debug, Clone)]
-pub(crate) struct View {
+pub(crate) struct LogView {
     /// In offset order; the last one is active.
     pub segments: Arc<Vec<Arc<Segment>>>,
     pub log_start: i64,
@@ -36,7 +36,7 @@ pub(crate) struct View {
     pub end: LogPos,
 }
 
-impl View {
+impl LogView {
     /// Of a log that was never written to.
     pub(crate) fn empty() -> Self {
         let zero = LogPos { offset: 0, segment: 0, pos: 0 };
@@ -58,13 +58,13 @@ pub(crate) fn visible_end(segments: &[Arc<Segment>], i: usize, limit: LogPos) ->
 
 /// Where the last batches end, so that the watermark finds its place without a read.
 #[derive(Debug, Default)]
-pub(crate) struct Marks(VecDeque<LogPos>);
+pub(crate) struct BatchEnds(VecDeque<LogPos>);
 
-impl Marks {
+impl BatchEnds {
     /// A watermark that is further behind is looked up in the segment.
     const KEPT_MAX: usize = 128;
 
-    pub(crate) fn note(&mut self, end: LogPos) {
+    pub(crate) fn push(&mut self, end: LogPos) {
         if self.0.len() == Self::KEPT_MAX {
             self.0.pop_front();
         }
@@ -78,7 +78,7 @@ impl Marks {
         self.0.front().copied().filter(|m| m.offset == offset)
     }
     /// The log ends here now.
-    pub(crate) fn cut(&mut self, end: i64) {
+    pub(crate) fn truncate(&mut self, end: i64) {
         while self.0.back().is_some_and(|m| m.offset > end) {
             self.0.pop_back();
         }

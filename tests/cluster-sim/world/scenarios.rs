@@ -1,7 +1,7 @@
 //! Faults with a course of their own: a first join that goes wrong, and one-way reachability.
 use super::{BEGIN_MS, Step, World};
 use crate::machine::Machine;
-use wellhead_log::Origin;
+use wellhead_log::AppendOrigin;
 use wellhead_log::sim::{Fault, Op};
 use wellhead_record::{BatchBuilder, BuilderOptions, NO_HEADERS};
 use wellhead_state::image::DeleteTopic;
@@ -35,7 +35,7 @@ impl World {
         batch.append(self.wall_ms(), None, Some(b"x"), NO_HEADERS).expect("it is small");
         let mut batch = batch.finish().expect("it has a record");
         let partition = node.partition(EARLY, 0).map_err(|e| e.to_string())?;
-        partition.append(&mut batch, Origin::Coordinator, &*node.clock).map_err(|e| e.message)?;
+        partition.append(&mut batch, AppendOrigin::Coordinator, &*node.clock).map_err(|e| e.message)?;
         partition.log.flush().map_err(|e| e.to_string())?;
         let disk = &self.machines[0].disk;
         let ops = [Op::Create, Op::Write, Op::Sync, Op::SyncDir, Op::Rename];

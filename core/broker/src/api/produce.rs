@@ -16,7 +16,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use wellhead_auth::acl::Operation;
 use wellhead_base::{Code, TopicId};
-use wellhead_log::{AppendError, Appended, Origin, RecordError};
+use wellhead_log::{AppendError, AppendResult, AppendOrigin, RecordError};
 use wellhead_net::{Answer, Frame};
 use wellhead_record::{BatchError, BatchRef, Codec};
 use wellhead_state::image::is_internal;
@@ -62,7 +62,7 @@ struct Topic {
 struct PartitionAppend {
     index: i32,
     records: Range<usize>,
-    outcome: Result<Appended, AppendError>,
+    outcome: Result<AppendResult, AppendError>,
     /// Where it went, while its durability is waited for.
     partition: Option<Arc<Partition>>,
     /// Who leads it, where this node does not.
@@ -216,7 +216,7 @@ fn produce(
 async fn wait_for_acks(
     node: &Node,
     partition: &Partition,
-    appended: &Appended,
+    appended: &AppendResult,
     deadline: Instant,
 ) -> Result<(), Code> {
     loop {
@@ -295,7 +295,7 @@ fn append(
     (name, id): (&str, TopicId),
     target: &mut PartitionAppend,
     frame: &mut [u8],
-) -> Result<Appended, AppendError> {
+) -> Result<AppendResult, AppendError> {
     let (index, records) = (target.index, &mut frame[target.records.clone()]);
     let by_id = context.version() >= 13;
     if !by_id && let Err(code) = authorizer.topic(Operation::Write, name) {
@@ -329,7 +329,7 @@ fn append(
         );
     }
     let batch = 0..check_batch(context.version(), records)?;
-    let appended = match found.append(&mut records[batch], Origin::Client, &*node.clock) {
+    let appended = match found.append(&mut records[batch], AppendOrigin::Client, &*node.clock) {
         Ok(a) => a,
         Err(e) => {
             if e.code == Code::KAFKA_STORAGE_ERROR {

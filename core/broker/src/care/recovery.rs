@@ -20,7 +20,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 use wellhead_base::env::{Clock, Disk, OpenMode, Rng, SystemClock};
 use wellhead_base::{Code, Error, Result};
-use wellhead_log::{CommitMode, LogDir, LogDirOptions, LogError, Overlay, real_disk};
+use wellhead_log::{CommitMode, LogDir, LogDirOptions, LogError, OverlayDisk, real_disk};
 use wellhead_quorum::{
     Blocking, Damage, Member, Options, QUORUM_TOPIC, Quorum, Times, begun, under_repair,
 };
@@ -166,11 +166,11 @@ impl StoppedMember {
                 paths[0].display()
             )));
         };
-        let disk: Arc<dyn Disk> = if writable { real.clone() } else { Overlay::of(real.clone()) };
+        let disk: Arc<dyn Disk> = if writable { real.clone() } else { OverlayDisk::of(real.clone()) };
         let options = LogDirOptions {
             commit: CommitMode::Manual,
             replicated: true,
-            maps: false,
+            mmap_indexes: false,
             journal_key: random()?,
             ..LogDirOptions::default()
         };

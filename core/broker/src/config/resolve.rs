@@ -2,7 +2,7 @@
 //! property its value. The log, the replicas and DescribeConfigs all read through it.
 use super::Config;
 use wellhead_base::props::{self, Property, broker, topic};
-use wellhead_log::{Cleanup, Compression, Durability, LogConfig};
+use wellhead_log::{CleanupPolicy, Compression, Durability, LogConfig};
 use wellhead_state::image::{
     Image, Levels, REPLICATION_SETTINGS, Rules, Topic, declared_defaults, levels,
 };
@@ -135,7 +135,7 @@ pub fn log_config(config: &Config, image: &Image, topic: Option<&Topic>) -> LogC
         max_message_bytes: int("max.message.bytes").max(0) as u64,
         retention_bytes: int("retention.bytes"),
         retention_ms: int("retention.ms"),
-        cleanup: Cleanup {
+        cleanup: CleanupPolicy {
             delete: policy.split(',').any(|p| p.trim() == "delete"),
             compact: policy.split(',').any(|p| p.trim() == "compact"),
         },

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 use wellhead_base::env::{Disk, OpenMode};
-use wellhead_log::{LogError, glance};
+use wellhead_log::{LogError, preflight};
 
 pub const NAME: &str = "node.identity";
 const BYTES_MAX: u64 = 1 << 16;
@@ -19,7 +19,7 @@ type Properties = BTreeMap<String, String>;
 
 /// The directory's `meta.properties`, or the copy if that is damaged. Blocks on the disk.
 pub fn meta_properties(disk: &dyn Disk, dir: &Path) -> Result<Properties, LogError> {
-    replacement(disk, dir).map_or_else(|| glance::meta_properties(disk, dir), Ok)
+    replacement(disk, dir).map_or_else(|| preflight::meta_properties(disk, dir), Ok)
 }
 
 /// Sets a damaged `meta.properties` aside, in a locked directory. True if it must be rewritten.
@@ -41,7 +41,7 @@ pub fn set_damaged_aside(disk: &dyn Disk, dir: &Path) -> bool {
 
 /// Brings the copy up to date. Blocks on the disk.
 pub fn write(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
-    let meta = glance::meta_properties(disk, dir).map_err(io::Error::other)?;
+    let meta = preflight::meta_properties(disk, dir).map_err(io::Error::other)?;
     if !is_complete(&meta) || read(disk, dir).as_ref() == Some(&meta) {
         return Ok(());
     }
@@ -53,7 +53,7 @@ pub fn write(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
 /// The copy, if the original is missing, malformed or truncated. An original with other values
 /// may have been edited on purpose, and is never overruled.
 fn replacement(disk: &dyn Disk, dir: &Path) -> Option<Properties> {
-    let rest = match glance::meta_properties(disk, dir) {
+    let rest = match preflight::meta_properties(disk, dir) {
         Ok(meta) if !is_complete(&meta) => meta,
         Err(LogError::Corrupt { .. }) => Properties::new(),
         _ => return None,

@@ -80,7 +80,7 @@ impl Partition {
                 let known = if state.partition_epoch >= 0 {
                     self.log.high_watermark()
                 } else {
-                    self.log.noted_watermark()
+                    self.log.checkpointed_watermark()
                 };
                 state.replica = Replica::Idle { watermark: known.min(log_ends(&self.log).appended) };
                 state.may_be_stale = log_ends(&self.log).appended > 0;
@@ -113,7 +113,7 @@ impl Partition {
             self.replica_state.replicated.store(false, Ordering::Release);
             self.replica_state.set_leader_state(LeaderState::sole_replica(role.leader_epoch));
         }
-        self.log.uncap();
+        self.log.set_unreplicated();
         self.replica_state.wake();
     }
 
@@ -274,7 +274,7 @@ impl Partition {
             Step::Refuse(offset) if self.log.confirm_suspect_epoch(offset) => return Ok(()),
             Step::Refuse(offset) => return Err(truncation_refused(offset, watermark)),
             Step::Cut(offset) => {
-                self.log.cut(offset, epoch)?;
+                self.log.truncate_as_follower(offset, epoch)?;
                 if let Some(kept) = response.diverges.map(|d| d.end).filter(|end| *end < watermark) {
                     tracing::warn!(
                         "{}-{}: after an unclean election, {} committed record(s) from offset \
@@ -294,17 +294,17 @@ impl Partition {
         }
         let empty = offsets.log_start == offsets.log_end;
         if response.log_start > offsets.log_end {
-            self.log.begin_at(response.log_start, epoch)?;
+            self.log.truncate_fully_and_start_at(response.log_start, epoch)?;
         } else if empty && (0..offsets.log_start).contains(&response.high_watermark) {
             // The leader's log ends before this one begins, which an unclean election leaves.
-            self.log.begin_at(response.high_watermark, epoch)?;
+            self.log.truncate_fully_and_start_at(response.high_watermark, epoch)?;
         } else if !response.records.is_empty() {
             // The leader's records were deleted up to the middle of a batch, which it keeps whole.
             let first = BatchRef::parse(response.records).map_or(offsets.log_end, |b| b.base_offset());
             if empty && first < offsets.log_end {
-                self.log.begin_at(first, epoch)?;
+                self.log.truncate_fully_and_start_at(first, epoch)?;
             }
-            self.log.follow(response.records, epoch)?;
+            self.log.append_as_follower(response.records, epoch)?;
         }
         let end = log_ends(&self.log).appended;
         let mut state = self.replica_state.state.lock();

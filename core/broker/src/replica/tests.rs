@@ -5,7 +5,7 @@ use super::*;
 use std::sync::Arc;
 use wellhead_base::TopicId;
 use wellhead_base::env::{Clock, ManualClock, Rng};
-use wellhead_log::{Appended, CommitMode, LogConfig, LogDir, LogDirOptions, ReadUpTo, real_disk};
+use wellhead_log::{AppendResult, CommitMode, LogConfig, LogDir, LogDirOptions, ReadUpTo, real_disk};
 use wellhead_record::{BatchBuilder, Batches, BuilderOptions, NO_HEADERS};
 
 const LAG_MS: i64 = 1_000;
@@ -42,10 +42,10 @@ impl Broker {
     fn sync(&self) {
         self.open.as_ref().expect("it is up").0.commit_now().unwrap();
     }
-    fn produce(&self, value: &str) -> Result<Appended, AppendError> {
+    fn produce(&self, value: &str) -> Result<AppendResult, AppendError> {
         let mut b = BatchBuilder::new(BuilderOptions::default());
         b.append(1, None, Some(value.as_bytes()), NO_HEADERS).unwrap();
-        self.p().append(&mut b.finish().unwrap(), wellhead_log::Origin::Client, &*self.clock)
+        self.p().append(&mut b.finish().unwrap(), wellhead_log::AppendOrigin::Client, &*self.clock)
     }
     /// Offset, leader epoch and value of every record.
     fn records(&self) -> Vec<(i64, i32, String)> {
@@ -330,7 +330,7 @@ fn a_newcomer_takes_the_batch_in_whose_middle_the_leaders_log_starts() {
     }
     c.leader()
         .p()
-        .append(&mut batch.finish().unwrap(), wellhead_log::Origin::Client, &*c.clock)
+        .append(&mut batch.finish().unwrap(), wellhead_log::AppendOrigin::Client, &*c.clock)
         .unwrap();
     c.settle();
     assert_eq!(c.leader().p().log.delete_records(2).unwrap(), 2);
@@ -406,7 +406,7 @@ fn what_was_acknowledged_survives_every_election() {
     for seed in 0..30 {
         let mut rng = Rng::seeded(seed);
         let mut c = Cluster::new(&[1, 2, 3]);
-        let mut waiting: Vec<(Appended, String)> = Vec::new();
+        let mut waiting: Vec<(AppendResult, String)> = Vec::new();
         let mut acknowledged: Vec<(i64, i32, String)> = Vec::new();
         for n in 0..400 {
             c.clock.advance(10);

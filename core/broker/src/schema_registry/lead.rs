@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 use wellhead_base::Code;
-use wellhead_log::Origin;
+use wellhead_log::AppendOrigin;
 use wellhead_record::{BatchBuilder, BuilderOptions, NO_HEADERS};
 use wellhead_registry::{Answer, Record, TOPIC, too_large};
 
@@ -100,7 +100,7 @@ impl SchemaRegistry {
                 rest = after;
             }
             let mut batch = builder.finish().map_err(|e| broken(e.to_string()))?;
-            let appended = partition.append_in_epoch(epoch, &mut batch, Origin::Client, clock);
+            let appended = partition.append_in_epoch(epoch, &mut batch, AppendOrigin::Client, clock);
             last = appended.map(|a| a.last_offset).map_err(|e| match e.code {
                 Code::MSG_SIZE_TOO_LARGE => Outcome::Response(Answer::from(too_large(format!(
                     "the schema does not fit into the topic {TOPIC}: {e}; its max.message.bytes \

@@ -209,7 +209,7 @@ mod tests {
     use wellhead_base::TopicId;
     use wellhead_base::env::ManualClock;
     use wellhead_log::{
-        AppendInfo, CommitMode, LogConfig, LogDir, LogDirOptions, Origin, real_disk,
+        AppendInfo, CommitMode, LogConfig, LogDir, LogDirOptions, AppendOrigin, real_disk,
     };
     use wellhead_record::{BatchBuilder, BuilderOptions, HEADER_LEN, NO_HEADERS};
 
@@ -247,7 +247,7 @@ mod tests {
             end += batch.len();
             log.append(
                 &mut batch,
-                AppendInfo { leader_epoch: 0, origin: Origin::Coordinator, now_ms: 5 },
+                AppendInfo { leader_epoch: 0, origin: AppendOrigin::Coordinator, now_ms: 5 },
             )
             .unwrap();
         }

@@ -16,7 +16,7 @@ use tokio::sync::oneshot;
 use wellhead_base::Code;
 use wellhead_base::bugs::{self, Bug};
 use wellhead_base::env::{Clock, Rng};
-use wellhead_log::Origin;
+use wellhead_log::AppendOrigin;
 use wellhead_record::{BatchBuilder, BuilderOptions, Codec, NO_HEADERS};
 use wellhead_state::group::{
     Append, Effects, GroupConfig, Groups, Listed, Now, Reply, Stored, Token,
@@ -331,7 +331,7 @@ impl Shard {
         }
         let result =
             built.and_then(|()| builder.finish()).map_err(|e| e.code()).and_then(|mut batch| {
-                self.partition.append(&mut batch, Origin::Coordinator, &*self.clock).map_err(|e| {
+                self.partition.append(&mut batch, AppendOrigin::Coordinator, &*self.clock).map_err(|e| {
                     if !self.leads() {
                         return Code::NOT_COORDINATOR;
                     }

@@ -12,11 +12,11 @@
 
 use super::PartitionLog;
 use crate::append::options_of;
-use crate::batch::{CrcScan, Header, HeaderScan, ScanStop};
+use crate::batch::{CrcScan, BatchHeader, HeaderScan, ScanError};
 use crate::config::LogConfig;
 use crate::error::LogError;
-use crate::folder::Folder;
-use crate::segment::{IndexEntries, Segment, Times, file_name};
+use crate::partition_dir::PartitionDir;
+use crate::segment::{IndexEntries, Segment, SegmentTimestamps, file_name};
 use crate::state::load::install_swap;
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
@@ -30,7 +30,7 @@ use wellhead_record::{
 
 /// What a compaction run did.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Compacted {
+pub struct CompactionStats {
     /// False: the log was not due (or its policy does not compact).
     pub ran: bool,
     pub bytes_before: u64,
@@ -49,7 +49,7 @@ const WRITE_BYTES: usize = 1 << 20;
 
 /// Of each key the last offset. Keys are known by 128 bits of two keyed hashes: equal ones by
 /// accident do not happen, and whoever picks the keys does not know the hashes'.
-struct KeyMap {
+struct KeyOffsetMap {
     hashers: [RandomState; 2],
     last: HashMap<u128, i64>,
     max: usize,
@@ -58,7 +58,7 @@ struct KeyMap {
     /// Tombstones from this offset on stay, since a replica may not have them yet.
     keep_tombstones_from: i64,
 }
-impl KeyMap {
+impl KeyOffsetMap {
     fn hash(&self, key: &[u8]) -> u128 {
         u128::from(self.hashers[0].hash_one(key)) << 64 | u128::from(self.hashers[1].hash_one(key))
     }
@@ -68,7 +68,7 @@ impl KeyMap {
 }
 
 /// The segments to look at and where the part begins that was not compacted yet.
-struct Plan {
+struct CompactionPlan {
     cleanable: Vec<Arc<Segment>>,
     /// The offset after the last of them.
     end: i64,
@@ -78,7 +78,7 @@ struct Plan {
 impl PartitionLog {
     /// Compacts the log if its policy asks for it and it is due. Takes long; for a background
     /// thread.
-    pub fn compact(&self, now_ms: i64) -> Result<Compacted, LogError> {
+    pub fn compact(&self, now_ms: i64) -> Result<CompactionStats, LogError> {
         self.compact_replica(now_ms, i64::MAX)
     }
 
@@ -87,10 +87,10 @@ impl PartitionLog {
         &self,
         now_ms: i64,
         keep_tombstones_from: i64,
-    ) -> Result<Compacted, LogError> {
+    ) -> Result<CompactionStats, LogError> {
         let config = self.config();
         if !config.cleanup.compact {
-            return Ok(Compacted::default());
+            return Ok(CompactionStats::default());
         }
         self.load()?;
         let _cleaning = self.cleaning.lock();
@@ -98,11 +98,11 @@ impl PartitionLog {
             return Err(e);
         }
         self.roll_for_lag(&config, now_ms)?;
-        let Some(plan) = self.plan(&config, now_ms)? else { return Ok(Compacted::default()) };
+        let Some(plan) = self.plan(&config, now_ms)? else { return Ok(CompactionStats::default()) };
         self.flush_to(plan.end)?;
         self.take_durable_snapshot()?;
         self.dir.checkpoint()?;
-        let map = KeyMap { keep_tombstones_from, ..self.map_keys(&plan)? };
+        let map = KeyOffsetMap { keep_tombstones_from, ..self.map_keys(&plan)? };
         let producers: HashMap<i64, i64> = {
             let log = self.log()?;
             log.producers()
@@ -111,7 +111,7 @@ impl PartitionLog {
                 .filter_map(|a| Some((a.producer_id, log.producers().last_offset(a.producer_id)?)))
                 .collect()
         };
-        let mut done = Compacted { ran: true, more: map.end < plan.end, ..Compacted::default() };
+        let mut done = CompactionStats { ran: true, more: map.end < plan.end, ..CompactionStats::default() };
         let segments: Vec<_> =
             plan.cleanable.iter().filter(|s| s.base < map.end).cloned().collect();
         for group in groups(&segments, &config) {
@@ -123,7 +123,7 @@ impl PartitionLog {
                 Err(e) => return Err(e),
             }
         }
-        self.folder.store.points.set_cleaner_point(self.topic(), self.partition(), map.end)?;
+        self.folder.store.checkpoints.set_cleaner_offset(self.topic(), self.partition(), map.end)?;
         if done.keyless_removed > 0 {
             tracing::warn!(
                 "{}-{}: compaction removed {} records that have no key; cleanup.policy=compact \
@@ -155,16 +155,16 @@ impl PartitionLog {
     }
 
     /// None: nothing is due.
-    fn plan(&self, config: &LogConfig, now_ms: i64) -> Result<Option<Plan>, LogError> {
+    fn plan(&self, config: &LogConfig, now_ms: i64) -> Result<Option<CompactionPlan>, LogError> {
         let view = self.snapshot_view()?;
         let (disk, interval) = (&*self.folder.store.disk, config.index_interval_bytes);
         let mut first_dirty =
-            self.folder.store.points.cleaner_point(self.topic(), self.partition());
+            self.folder.store.checkpoints.cleaner_offset(self.topic(), self.partition());
         if first_dirty < view.log_start || first_dirty > view.end.offset {
             first_dirty = view.log_start;
         }
         let (mut clean, mut dirty) = (0u64, 0u64);
-        let mut plan = Plan { cleanable: Vec::new(), end: 0, first_dirty };
+        let mut plan = CompactionPlan { cleanable: Vec::new(), end: 0, first_dirty };
         let mut overdue = false;
         for pair in view.segments.windows(2) {
             let (s, next) = (&pair[0], pair[1].base);
@@ -173,7 +173,7 @@ impl PartitionLog {
                 // It is left as it is when its turn comes, and the others are compacted.
                 Err(e @ LogError::Corrupt { .. }) => {
                     drop(self.folder.damaged_in(s, e));
-                    Times::NONE
+                    SegmentTimestamps::NONE
                 }
                 Err(e) => return Err(e),
             };
@@ -200,9 +200,9 @@ impl PartitionLog {
     }
 
     /// Reads the keys of what was not compacted yet.
-    fn map_keys(&self, plan: &Plan) -> Result<KeyMap, LogError> {
+    fn map_keys(&self, plan: &CompactionPlan) -> Result<KeyOffsetMap, LogError> {
         let max = (self.folder.store.options.dedupe_buffer_bytes / ENTRY_BYTES).max(1_000);
-        let mut map = KeyMap {
+        let mut map = KeyOffsetMap {
             hashers: [RandomState::new(), RandomState::new()],
             last: HashMap::new(),
             max,
@@ -212,7 +212,7 @@ impl PartitionLog {
         let (mut scratch, mut keys) = (Vec::new(), Vec::new());
         for s in &plan.cleanable {
             let file = s.log.open()?;
-            let mut batches = Checked::new(&self.folder, s, &*file);
+            let mut batches = VerifiedBatches::new(&self.folder, s, &*file);
             loop {
                 let (pos, h) = match batches.next() {
                     Ok(Some(found)) => found,
@@ -225,7 +225,7 @@ impl PartitionLog {
                 if h.last_offset() < plan.first_dirty || h.is_control() {
                     continue;
                 }
-                let Some(batch) = batches.whole(pos, &h) else { continue };
+                let Some(batch) = batches.intact(pos, &h) else { continue };
                 if map.last.len() + h.record_count as usize > map.max && !map.last.is_empty() {
                     map.end = h.base_offset.max(map.end);
                     return Ok(map);
@@ -261,11 +261,11 @@ impl PartitionLog {
     fn clean_group(
         &self,
         group: &[Arc<Segment>],
-        map: &KeyMap,
+        map: &KeyOffsetMap,
         producers: &HashMap<i64, i64>,
         config: &LogConfig,
         now_ms: i64,
-        done: &mut Compacted,
+        done: &mut CompactionStats,
     ) -> Result<u64, LogError> {
         let disk = &*self.folder.store.disk;
         let base = group[0].base;
@@ -273,7 +273,7 @@ impl PartitionLog {
         let io = |e| LogError::io("writing", &path, e);
         let file = disk.open(&path, OpenMode::Create).map_err(io)?;
         file.set_len(0).map_err(io)?;
-        let mut out = Output {
+        let mut out = CleanedSegmentWriter {
             file: &*file,
             at: 0,
             buf: Vec::new(),
@@ -283,9 +283,9 @@ impl PartitionLog {
         let mut scratch = Vec::new();
         for s in group {
             let input = s.log.open()?;
-            let mut batches = Checked::new(&self.folder, s, &*input);
+            let mut batches = VerifiedBatches::new(&self.folder, s, &*input);
             while let Some((pos, h)) = batches.next()? {
-                let Some(batch) = batches.whole(pos, &h) else {
+                let Some(batch) = batches.intact(pos, &h) else {
                     out.put(&batches.raw(pos, &h)?);
                     continue;
                 };
@@ -303,14 +303,14 @@ impl PartitionLog {
                     // It stays as it is, for whoever can make something of it.
                     drop(self.folder.damaged_at(h.base_offset, bad_batch(s, pos, e)));
                     keyless = 0;
-                    Cleaned::Same
+                    CleanedBatch::Same
                 });
                 done.keyless_removed += keyless;
-                changed |= !matches!(cleaned, Cleaned::Same);
+                changed |= !matches!(cleaned, CleanedBatch::Same);
                 match cleaned {
-                    Cleaned::Same => out.put(batch.bytes()),
-                    Cleaned::Gone => removed += h.record_count as u64,
-                    Cleaned::Rewritten(bytes, kept) => {
+                    CleanedBatch::Same => out.put(batch.bytes()),
+                    CleanedBatch::Gone => removed += h.record_count as u64,
+                    CleanedBatch::Rewritten(bytes, kept) => {
                         removed += h.record_count as u64 - kept;
                         out.put(&bytes);
                     }
@@ -326,7 +326,7 @@ impl PartitionLog {
         done.bytes_after += bytes_after;
         if group.len() == 1 && !changed {
             drop(file);
-            crate::files::remove_if_there(disk, &path)?;
+            crate::files::remove_if_exists(disk, &path)?;
             return Ok(0);
         }
         entries.seal();
@@ -347,7 +347,7 @@ impl PartitionLog {
         let disk = &*self.folder.store.disk;
         let base = group[0].base;
         let log = self.log()?;
-        self.settle(true)?;
+        self.invalidate_journal(true)?;
         let (from, to) = (
             self.path().join(file_name(base, "log.cleaned")),
             self.path().join(file_name(base, "log.swap")),
@@ -355,7 +355,7 @@ impl PartitionLog {
         if bugs::on(Bug::SwapOutOfOrder) {
             for s in group {
                 s.retire();
-                crate::files::remove_if_there(disk, s.log.path())?;
+                crate::files::remove_if_exists(disk, s.log.path())?;
             }
         }
         disk.rename(&from, &to).map_err(|e| LogError::io("renaming", &from, e))?;
@@ -369,8 +369,8 @@ impl PartitionLog {
             .and_then(|()| Segment::existing(&self.folder.store.pool, self.path(), base, now_ms))
             // Between old and new there is no going on; the next start finishes it.
             .map_err(|e| self.folder.fail(e))?;
-        segment.adopt(disk, entries);
-        if self.folder.store.options.maps {
+        segment.install_indexes(disk, entries);
+        if self.folder.store.options.mmap_indexes {
             segment.index.map_sealed();
             segment.time.map_sealed();
         }
@@ -407,28 +407,28 @@ fn groups<'s>(segments: &'s [Arc<Segment>], config: &LogConfig) -> Vec<&'s [Arc<
 
 /// The batches of a segment with their checksums looked at. One that is damaged between sound
 /// headers is told and passed by.
-struct Checked<'a> {
-    folder: &'a Folder,
+struct VerifiedBatches<'a> {
+    folder: &'a PartitionDir,
     segment: &'a Segment,
     file: &'a dyn DiskFile,
     scan: CrcScan<'a>,
     /// Where the batch that was given last is damaged.
     damaged: Option<u64>,
 }
-impl<'a> Checked<'a> {
-    fn new(folder: &'a Folder, segment: &'a Segment, file: &'a dyn DiskFile) -> Self {
+impl<'a> VerifiedBatches<'a> {
+    fn new(folder: &'a PartitionDir, segment: &'a Segment, file: &'a dyn DiskFile) -> Self {
         Self { folder, segment, file, scan: CrcScan::new(file, 0, segment.size()), damaged: None }
     }
 
     /// The next batch, damaged or not. An error of the kind `Corrupt` when nobody can tell where
     /// the one after it begins.
-    fn next(&mut self) -> Result<Option<(u64, Header)>, LogError> {
+    fn next(&mut self) -> Result<Option<(u64, BatchHeader)>, LogError> {
         self.damaged = None;
         let s = self.segment;
         let pos = match self.scan.next(s.base) {
             Ok(found) => return Ok(found),
-            Err(ScanStop::Io(e)) => return Err(LogError::io("reading", s.log.path(), e)),
-            Err(ScanStop::Bad(pos)) => pos,
+            Err(ScanError::Io(e)) => return Err(LogError::io("reading", s.log.path(), e)),
+            Err(ScanError::Corrupt(pos)) => pos,
         };
         let mut headers = HeaderScan::new(self.file, pos, s.size(), s.base);
         let found = headers.next();
@@ -449,11 +449,11 @@ impl<'a> Checked<'a> {
         Ok(Some((pos, h)))
     }
     /// The batch that `next` gave, unless it is damaged.
-    fn whole(&self, pos: u64, h: &Header) -> Option<BatchRef<'_>> {
+    fn intact(&self, pos: u64, h: &BatchHeader) -> Option<BatchRef<'_>> {
         if self.damaged == Some(pos) { None } else { BatchRef::parse(self.scan.batch(pos, h)).ok() }
     }
     /// The bytes of a damaged one.
-    fn raw(&self, pos: u64, h: &Header) -> Result<Vec<u8>, LogError> {
+    fn raw(&self, pos: u64, h: &BatchHeader) -> Result<Vec<u8>, LogError> {
         let mut bytes = vec![0; h.len as usize];
         self.file
             .read_exact_at(&mut bytes, pos)
@@ -462,16 +462,16 @@ impl<'a> Checked<'a> {
     }
 }
 
-struct Output<'a> {
+struct CleanedSegmentWriter<'a> {
     file: &'a dyn DiskFile,
     at: u64,
     buf: Vec<u8>,
     entries: IndexEntries,
 }
-impl Output<'_> {
+impl CleanedSegmentWriter<'_> {
     fn put(&mut self, batch: &[u8]) {
-        let h = Header::parse(batch).expect("a batch that was read or built here");
-        self.entries.note(self.at + self.buf.len() as u64, &h);
+        let h = BatchHeader::parse(batch).expect("a batch that was read or built here");
+        self.entries.add_batch(self.at + self.buf.len() as u64, &h);
         self.buf.extend_from_slice(batch);
     }
     fn flush(&mut self) -> std::io::Result<()> {
@@ -482,7 +482,7 @@ impl Output<'_> {
     }
 }
 
-enum Cleaned {
+enum CleanedBatch {
     Same,
     Gone,
     /// With the number of records that stayed.
@@ -491,15 +491,15 @@ enum Cleaned {
 
 fn clean_batch(
     batch: &BatchRef<'_>,
-    map: &KeyMap,
+    map: &KeyOffsetMap,
     producers: &HashMap<i64, i64>,
     now_ms: i64,
     delete_retention_ms: i64,
     scratch: &mut Vec<u8>,
     keyless: &mut u64,
-) -> Result<Cleaned, BatchError> {
+) -> Result<CleanedBatch, BatchError> {
     if batch.is_control() || batch.is_transactional() || batch.base_offset() >= map.end {
-        return Ok(Cleaned::Same);
+        return Ok(CleanedBatch::Same);
     }
     let horizon = batch.delete_horizon_ms();
     let expired =
@@ -532,12 +532,12 @@ fn clean_batch(
         // Also an empty batch that an earlier run left: it goes once its producer has gone on.
         let needed = batch.record_count() > 0
             || producers.get(&batch.producer_id()) == Some(&batch.last_offset());
-        return Ok(if needed { Cleaned::Same } else { Cleaned::Gone });
+        return Ok(if needed { CleanedBatch::Same } else { CleanedBatch::Gone });
     }
     let last_of_producer = batch.producer_id() >= 0
         && producers.get(&batch.producer_id()) == Some(&batch.last_offset());
     if kept == 0 && !last_of_producer {
-        return Ok(Cleaned::Gone);
+        return Ok(CleanedBatch::Gone);
     }
     let mut options = options_of(batch);
     if kept == 0 {
@@ -560,7 +560,7 @@ fn clean_batch(
         // An empty batch still says when its producer was last there.
         set_max_timestamp(&mut bytes, batch.timestamp_type(), batch.max_timestamp());
     }
-    Ok(Cleaned::Rewritten(bytes, kept))
+    Ok(CleanedBatch::Rewritten(bytes, kept))
 }
 
 fn bad_batch(s: &Segment, pos: u64, e: BatchError) -> LogError {

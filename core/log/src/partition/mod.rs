@@ -18,32 +18,32 @@ pub(crate) mod repair;
 mod replica;
 pub(crate) mod retain;
 pub(crate) mod scrub;
-mod told;
+mod warn_once;
 
-use crate::append::{self, AppendInfo, Appended};
+use crate::append::{self, AppendInfo, AppendResult};
 use crate::config::LogConfig;
 use crate::epochs::EpochEnd;
 use crate::error::{AppendError, LogError};
-use crate::folder::Folder;
-use crate::points::Point;
+use crate::partition_dir::PartitionDir;
+use crate::offset_checkpoints::CheckpointEntry;
 use crate::producers::ActiveProducer;
-use crate::queue::Queue;
-use crate::read::Reader;
-use crate::state::{Log, load};
+use crate::queue::CommitQueue;
+use crate::read::LogReader;
+use crate::state::{LogState, load};
 use crate::sync::{OnAdvance, Syncer};
-use crate::view::{Offsets, View};
+use crate::view::{LogOffsets, LogView};
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
-use told::Told;
+use warn_once::WarnOnce;
 use wellhead_base::TopicId;
 
 /// All that a partition asks of the directory which holds it: what concerns the other partitions
 /// too.
 pub(crate) trait Directory: Send + Sync {
     /// Voids what the journal says of the partition; with `sync`, after it is in its own place.
-    fn settle(&self, partition: &Arc<Syncer>, sync: bool) -> Result<(), LogError>;
+    fn invalidate_journal(&self, partition: &Arc<Syncer>, sync: bool) -> Result<(), LogError>;
     /// Runs one group commit, where there is no commit thread.
     fn commit_now(&self) -> Result<usize, LogError>;
     /// Writes a checkpoint. The caller holds no state lock.
@@ -51,7 +51,7 @@ pub(crate) trait Directory: Send + Sync {
     /// Forgets the open partition, so that the next use reads its files again.
     fn reopen(&self, name: &str, repaired: bool);
     /// Takes the partition out and keeps its folder under another name.
-    fn set_aside(&self, partition: Arc<PartitionLog>) -> Result<(), LogError>;
+    fn quarantine(&self, partition: Arc<PartitionLog>) -> Result<(), LogError>;
     /// Takes the partition out and removes its files.
     fn delete(&self, partition: Arc<PartitionLog>) -> Result<(), LogError>;
 }
@@ -59,37 +59,37 @@ pub(crate) trait Directory: Send + Sync {
 /// One partition's log. Calls block for microseconds, but the first one on a partition that has
 /// files reads (after an unclean stop: recovers) them.
 pub struct PartitionLog {
-    folder: Arc<Folder>,
+    folder: Arc<PartitionDir>,
     syncer: Arc<Syncer>,
-    reader: Reader,
+    reader: LogReader,
     dir: Arc<dyn Directory>,
     /// One compaction at a time; retention waits for it too, so that segments do not go away under
     /// it. Taken before `state`.
     cleaning: Mutex<()>,
     /// Held over one write. None: not loaded yet.
-    state: Mutex<Option<Box<Log>>>,
+    state: Mutex<Option<Box<LogState>>>,
     loaded: AtomicBool,
-    told: Told,
+    future_timestamp_warnings: WarnOnce,
     /// What the directory is given to delete.
     this: Weak<PartitionLog>,
 }
 
 impl PartitionLog {
     pub(crate) fn new(
-        folder: Folder,
-        queue: Arc<Queue<Arc<Syncer>>>,
+        folder: PartitionDir,
+        queue: Arc<CommitQueue<Arc<Syncer>>>,
         dir: Arc<dyn Directory>,
     ) -> Arc<Self> {
         let folder = Arc::new(folder);
         Arc::new_cyclic(|this| Self {
             syncer: Arc::new(Syncer::new(folder.clone(), queue)),
-            reader: Reader::new(folder.clone()),
+            reader: LogReader::new(folder.clone()),
             folder,
             dir,
             cleaning: Mutex::new(()),
             state: Mutex::new(None),
             loaded: AtomicBool::new(false),
-            told: Told::default(),
+            future_timestamp_warnings: WarnOnce::default(),
             this: this.clone(),
         })
     }
@@ -149,12 +149,12 @@ impl PartitionLog {
     }
     /// As [`crate::LogDir::full`], of this partition's directory.
     pub fn full(&self) -> bool {
-        self.folder.store.room.is_full()
+        self.folder.store.space.is_full()
     }
 
     /// The state, loaded. A partition that is damaged stays failed; other errors are tried again by
     /// the next call.
-    fn log(&self) -> Result<MappedMutexGuard<'_, Log>, LogError> {
+    fn log(&self) -> Result<MappedMutexGuard<'_, LogState>, LogError> {
         let mut state = self.state.lock();
         if self.folder.is_deleted() {
             return Err(LogError::Gone);
@@ -170,10 +170,10 @@ impl PartitionLog {
                 load::load(&self.folder).map_err(|e| {
                     if matches!(e, LogError::Corrupt { .. }) { self.folder.fail(e) } else { e }
                 })?
-            } else if let Some(e) = load::lost(&self.folder) {
+            } else if let Some(e) = load::missing_dir_error(&self.folder) {
                 return Err(self.folder.fail(e));
             } else {
-                (Log::default(), self.syncer.view().clone(), 0)
+                (LogState::default(), self.syncer.view().clone(), 0)
             };
             self.syncer.loaded(view, durable);
             *state = Some(Box::new(log));
@@ -182,7 +182,7 @@ impl PartitionLog {
         Ok(MutexGuard::map(state, |s| &mut **s.as_mut().expect("just loaded")))
     }
 
-    fn snapshot_view(&self) -> Result<View, LogError> {
+    fn snapshot_view(&self) -> Result<LogView, LogError> {
         self.load()?;
         Ok(self.syncer.view().clone())
     }
@@ -191,7 +191,7 @@ impl PartitionLog {
     /// epoch in place, and writes them with one write. The records are visible and may be
     /// acknowledged (acks=all) once `high_watermark()` is past `last_offset`; under class `fsync`
     /// the commit thread does that, under `page-cache` it is so on return.
-    pub fn append(&self, batches: &mut [u8], info: AppendInfo) -> Result<Appended, AppendError> {
+    pub fn append(&self, batches: &mut [u8], info: AppendInfo) -> Result<AppendResult, AppendError> {
         self.folder.writable()?;
         let config = self.config();
         let mut prepared = append::prepare(batches, &info, &config)?;
@@ -204,7 +204,7 @@ impl PartitionLog {
             log.append(&self.syncer, &config, info, bytes, &mut prepared)?;
         drop(log);
         if let Some(published) = published {
-            self.syncer.tell(published);
+            self.syncer.notify(published);
         }
         Ok(appended)
     }
@@ -227,8 +227,8 @@ impl PartitionLog {
     /// Before segments change in place or go: what the journal says of them is void from here on,
     /// and with `sync` in its own place. The caller holds the state lock, so that nothing is
     /// appended before it is done.
-    fn settle(&self, sync: bool) -> Result<(), LogError> {
-        self.dir.settle(&self.syncer, sync)
+    fn invalidate_journal(&self, sync: bool) -> Result<(), LogError> {
+        self.dir.invalidate_journal(&self.syncer, sync)
     }
 
     /// Writes what is known of producers now, durably. Compaction is about to take away batches
@@ -245,7 +245,7 @@ impl PartitionLog {
 
     // ---- questions ----
 
-    fn offset(&self, f: impl Fn(&View) -> i64) -> i64 {
+    fn offset(&self, f: impl Fn(&LogView) -> i64) -> i64 {
         match self.load() {
             Ok(()) => f(&self.syncer.view()),
             Err(_) => 0,
@@ -268,10 +268,10 @@ impl PartitionLog {
         self.offset(|v| v.end.offset)
     }
     /// All three at once, or why the log could not be loaded.
-    pub fn offsets(&self) -> Result<Offsets, LogError> {
+    pub fn offsets(&self) -> Result<LogOffsets, LogError> {
         self.load()?;
         let v = self.syncer.view();
-        Ok(Offsets { log_start: v.log_start, high_watermark: v.hw.offset, log_end: v.end.offset })
+        Ok(LogOffsets { log_start: v.log_start, high_watermark: v.hw.offset, log_end: v.end.offset })
     }
     /// The latest leader epoch in the log.
     pub fn latest_epoch(&self) -> Option<i32> {
@@ -279,7 +279,7 @@ impl PartitionLog {
     }
     /// The epoch in the log that holds `offset` (for ListOffsets answers); -1 where not known.
     pub fn epoch_of(&self, offset: i64) -> i32 {
-        self.log().map_or(-1, |l| l.epochs().of(offset))
+        self.log().map_or(-1, |l| l.epochs().epoch_at(offset))
     }
     /// Where the largest epoch that is not above `epoch` ends, as Kafka's OffsetForLeaderEpoch
     /// answers.
@@ -306,7 +306,7 @@ impl PartitionLog {
         let mut log = self.log()?;
         self.truncate(&mut log, offset)
     }
-    fn truncate(&self, log: &mut Log, offset: i64) -> Result<(), LogError> {
+    fn truncate(&self, log: &mut LogState, offset: i64) -> Result<(), LogError> {
         let view = self.syncer.view().clone();
         if offset >= log.end() {
             return Ok(());
@@ -318,7 +318,7 @@ impl PartitionLog {
                 log_end: log.end(),
             });
         }
-        self.settle(true)?;
+        self.invalidate_journal(true)?;
         self.syncer.freeze(offset);
         log.truncate(&self.syncer, &view, offset).map_err(|e| self.folder.fail(e))
     }
@@ -331,23 +331,23 @@ impl PartitionLog {
 
     // ---- for the directory ----
 
-    pub(crate) fn folder(&self) -> &Folder {
+    pub(crate) fn folder(&self) -> &PartitionDir {
         &self.folder
     }
     pub(crate) fn syncer(&self) -> &Arc<Syncer> {
         &self.syncer
     }
     #[cfg(test)]
-    pub(crate) fn told(&self) -> &Told {
-        &self.told
+    pub(crate) fn future_timestamp_warnings(&self) -> &WarnOnce {
+        &self.future_timestamp_warnings
     }
     /// What a checkpoint says of this partition; None while there is nothing to say. Does not take
     /// the state lock.
-    pub(crate) fn point(&self) -> Option<Point> {
+    pub(crate) fn checkpoint_entry(&self) -> Option<CheckpointEntry> {
         if !self.is_loaded() || self.folder.is_deleted() {
             return None;
         }
-        self.syncer.point()
+        self.syncer.checkpoint_entry()
     }
 
     /// Brings the derived files up to date, before a checkpoint says how far recovery need not
@@ -390,11 +390,11 @@ impl PartitionLog {
 
     /// Waits for a compaction, retention or truncation that is under way, and keeps the next one
     /// away.
-    pub(crate) fn hold_cleaning(&self) -> MutexGuard<'_, ()> {
+    pub(crate) fn lock_cleaning(&self) -> MutexGuard<'_, ()> {
         self.cleaning.lock()
     }
     /// Waits for whoever is at the log. Whether it has files.
-    pub(crate) fn end_use(&self) -> bool {
+    pub(crate) fn retire_segments(&self) -> bool {
         let state = self.state.lock();
         for s in self.syncer.view().segments.iter() {
             s.retire();

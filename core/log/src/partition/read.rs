@@ -4,10 +4,10 @@
 //! read begins again with a new view.
 
 use super::PartitionLog;
-use crate::batch::Header;
+use crate::batch::BatchHeader;
 use crate::error::{LogError, ReadError};
-use crate::read::{Found, ReadSlice, ReadUpTo, TimestampOffset};
-use crate::view::View;
+use crate::read::{TimestampMatch, ReadSlice, ReadUpTo, TimestampOffset};
+use crate::view::LogView;
 use wellhead_record::HEADER_LEN;
 
 /// A read begins again when its files were replaced; more often than this in a row does not happen.
@@ -55,7 +55,7 @@ impl PartitionLog {
         part.file
             .read_exact_at(&mut header, part.position)
             .map_err(|e| LogError::io("reading a batch of", self.path(), e))?;
-        Ok(Header::parse(&header).map(|h| h.first_timestamp()))
+        Ok(BatchHeader::parse(&header).map(|h| h.first_timestamp()))
     }
 
     /// The first visible record whose timestamp is at least `timestamp_ms`.
@@ -63,12 +63,12 @@ impl PartitionLog {
         &self,
         timestamp_ms: i64,
     ) -> Result<Option<TimestampOffset>, LogError> {
-        self.again(|view| self.reader.at_time(view, timestamp_ms))
+        self.lookup_with_retry(|view| self.reader.at_time(view, timestamp_ms))
     }
 
     /// The visible record with the largest timestamp (the first of equals).
     pub fn max_timestamp_offset(&self) -> Result<Option<TimestampOffset>, LogError> {
-        self.again(|view| self.reader.newest(view))
+        self.lookup_with_retry(|view| self.reader.newest(view))
     }
 
     /// The first offset that is on this disk; the log start, as nothing is tiered.
@@ -78,9 +78,9 @@ impl PartitionLog {
     }
 
     /// Runs a lookup on a view, again when its files were replaced meanwhile.
-    fn again(
+    fn lookup_with_retry(
         &self,
-        f: impl Fn(&View) -> Result<Found, LogError>,
+        f: impl Fn(&LogView) -> Result<TimestampMatch, LogError>,
     ) -> Result<Option<TimestampOffset>, LogError> {
         let mut last = LogError::Gone;
         for _ in 0..ATTEMPTS {

@@ -7,12 +7,12 @@
 
 use super::PartitionLog;
 use crate::checkpoint::LEADER_EPOCHS;
-use crate::damage::{Prefix, intact_prefix};
-use crate::epochs::{EPOCHS_BYTES_MAX, Epochs};
+use crate::damage::{IntactPrefix, intact_prefix};
+use crate::epochs::{EPOCHS_BYTES_MAX, LeaderEpochCache};
 use crate::error::LogError;
-use crate::files::{keep_damaged, read_derived, remove_if_there};
-use crate::folder::Defect;
-use crate::points::Point;
+use crate::files::{quarantine_file, read_derived, remove_if_exists};
+use crate::partition_dir::ReplicaDefect;
+use crate::offset_checkpoints::CheckpointEntry;
 use crate::segment::{Segment, file_name, parse_name};
 use crate::{ReadUpTo, marker};
 use parking_lot::MutexGuard;
@@ -26,13 +26,13 @@ const COPY_BYTES: u64 = 1 << 20;
 pub struct RepairPlan<'a> {
     log: &'a PartitionLog,
     segments: Vec<Segment>,
-    prefix: Option<Prefix>,
+    prefix: Option<IntactPrefix>,
     cleaning: MutexGuard<'a, ()>,
 }
 
 impl PartitionLog {
     /// What was found damaged or missing, by loading, reading or scrubbing the log.
-    pub fn defect(&self) -> Option<Defect> {
+    pub fn defect(&self) -> Option<ReplicaDefect> {
         self.folder.defect()
     }
 
@@ -129,13 +129,13 @@ impl PartitionLog {
         bases.sort_unstable();
         let open = |base: &i64| Segment::existing(&store.pool, self.path(), *base, 0);
         let segments = bases.iter().map(open).collect::<Result<Vec<_>, _>>()?;
-        let compacted_below = store.points.cleaner_point(self.topic(), self.partition());
+        let compacted_below = store.checkpoints.cleaner_offset(self.topic(), self.partition());
         let limit = self.defect().and_then(|d| d.distrust_from).unwrap_or(i64::MAX);
-        let start = store.points.log_start(self.topic(), self.partition());
+        let start = store.checkpoints.log_start(self.topic(), self.partition());
         let loaded_start = self.syncer.view().segments.first().map(|s| s.base);
         let epochs =
             read_derived(&*store.disk, &self.path().join(LEADER_EPOCHS), EPOCHS_BYTES_MAX)?;
-        let expected = loaded_start.or_else(|| Epochs::parse(&epochs?)?.start());
+        let expected = loaded_start.or_else(|| LeaderEpochCache::parse(&epochs?)?.start());
         let head_missing = bases.first().is_some_and(|b| *b > expected.unwrap_or(0).max(start));
         let prefix = intact_prefix(&segments, compacted_below, limit)?;
         let prefix = prefix.filter(|p| p.end > start && !head_missing);
@@ -153,13 +153,13 @@ impl RepairPlan<'_> {
         let Some(prefix) = self.prefix else {
             drop(self.cleaning);
             log.folder.store.findings.forget(log.topic(), log.partition());
-            return log.dir.set_aside(log.this.upgrade().ok_or(LogError::Gone)?).map(|()| 0);
+            return log.dir.quarantine(log.this.upgrade().ok_or(LogError::Gone)?).map(|()| 0);
         };
-        log.settle(true)?;
+        log.invalidate_journal(true)?;
         if !log.folder.mark_deleted() {
             return Err(LogError::Gone);
         }
-        log.end_use();
+        log.retire_segments();
         let done = self.truncate(prefix);
         log.dir.reopen(log.folder.dir_name(), done.is_ok());
         log.syncer.wake_all();
@@ -171,7 +171,7 @@ impl RepairPlan<'_> {
     }
 
     fn copy_prefix(&self) -> Result<(), LogError> {
-        let Some(Prefix { segment, bytes, .. }) = self.prefix else { return Ok(()) };
+        let Some(IntactPrefix { segment, bytes, .. }) = self.prefix else { return Ok(()) };
         let segment = &self.segments[segment];
         if bytes == segment.size() {
             return Ok(());
@@ -191,7 +191,7 @@ impl RepairPlan<'_> {
         copy().map_err(|e| LogError::io("writing", &path, e))
     }
 
-    fn truncate(&self, prefix: Prefix) -> Result<(), LogError> {
+    fn truncate(&self, prefix: IntactPrefix) -> Result<(), LogError> {
         let (store, folder) = (&self.log.folder.store, self.log.path());
         let (disk, topic, partition) = (&*store.disk, self.log.topic(), self.log.partition());
         let sync = || disk.sync_dir(folder).map_err(|e| LogError::io("syncing", folder, e));
@@ -203,11 +203,11 @@ impl RepairPlan<'_> {
         for (i, s) in self.segments.iter().enumerate().skip(prefix.segment).rev() {
             s.retire();
             for suffix in ["index", "timeindex"] {
-                remove_if_there(disk, &folder.join(file_name(s.base, suffix)))?;
+                remove_if_exists(disk, &folder.join(file_name(s.base, suffix)))?;
             }
             if i > prefix.segment || prefix.bytes < s.size() {
                 store.findings.forget(topic, partition);
-                keep_damaged(disk, s.log.path())?;
+                quarantine_file(disk, s.log.path())?;
                 if i == prefix.segment {
                     let copy = self.copy_path(s);
                     disk.rename(&copy, s.log.path())
@@ -216,15 +216,15 @@ impl RepairPlan<'_> {
             }
             sync()?;
         }
-        if store.points.cleaner_point(topic, partition) > prefix.end {
-            store.points.set_cleaner_point(topic, partition, prefix.end)?;
+        if store.checkpoints.cleaner_offset(topic, partition) > prefix.end {
+            store.checkpoints.set_cleaner_offset(topic, partition, prefix.end)?;
         }
-        let watermark = Some(store.points.watermark(topic, partition).min(prefix.end));
-        let mut checkpoint = store.points.begin();
-        checkpoint.note(topic, partition, Point { durable: prefix.end, start: None, watermark });
+        let watermark = Some(store.checkpoints.watermark(topic, partition).min(prefix.end));
+        let mut checkpoint = store.checkpoints.begin();
+        checkpoint.set(topic, partition, CheckpointEntry { durable: prefix.end, start: None, watermark });
         checkpoint.write()?;
         self.log.record_start(self.segments[0].base)?;
-        remove_if_there(disk, &folder.join(LEADER_EPOCHS))?;
+        remove_if_exists(disk, &folder.join(LEADER_EPOCHS))?;
         marker::remove(disk, folder)?;
         sync()
     }

@@ -7,15 +7,15 @@
 //! is visible.
 
 use super::PartitionLog;
-use crate::append::{AppendInfo, Appended, Origin};
+use crate::append::{AppendInfo, AppendResult, AppendOrigin};
 use crate::error::{AppendError, LogError};
-use crate::state::Log;
-use crate::sync::Ends;
+use crate::state::LogState;
+use crate::sync::LogEnds;
 use std::collections::BTreeMap;
 
 impl PartitionLog {
     /// How far it is written, and how far synced. Loads the log.
-    pub fn ends(&self) -> Result<Ends, LogError> {
+    pub fn ends(&self) -> Result<LogEnds, LogError> {
         self.load()?;
         Ok(self.syncer.ends())
     }
@@ -23,21 +23,21 @@ impl PartitionLog {
     /// From now on readers see what lies below `offset`, whatever is written and synced, and the
     /// hook (`set_on_advance`) is called after each append and each sync. True when the high
     /// watermark moved.
-    pub fn cap(&self, offset: i64) -> Result<bool, LogError> {
+    pub fn set_high_watermark(&self, offset: i64) -> Result<bool, LogError> {
         self.load()?;
-        self.syncer.cap(offset)
+        self.syncer.set_high_watermark(offset)
     }
 
     /// There are no other replicas: what is durable is visible again, and under class `page-cache`
     /// what is written.
-    pub fn uncap(&self) {
-        self.syncer.uncap();
+    pub fn set_unreplicated(&self) {
+        self.syncer.set_unreplicated();
     }
 
     /// The high watermark that the last checkpoint noted, which after a restart is what was
     /// visible; 0 where it noted none.
-    pub fn noted_watermark(&self) -> i64 {
-        self.folder.store.points.watermark(self.topic(), self.partition())
+    pub fn checkpointed_watermark(&self) -> i64 {
+        self.folder.store.checkpoints.watermark(self.topic(), self.partition())
     }
 
     /// Refuses appends and cuts of leaders before `epoch` from now on.
@@ -54,24 +54,24 @@ impl PartitionLog {
 
     /// As a follower of the leader of `epoch`: drops everything from `offset` on, where the two
     /// logs part.
-    pub fn cut(&self, offset: i64, epoch: i32) -> Result<(), AppendError> {
+    pub fn truncate_as_follower(&self, offset: i64, epoch: i32) -> Result<(), AppendError> {
         let _cleaning = self.cleaning.lock();
         self.folder.writable()?;
         let mut log = self.log()?;
         log.check_fence(epoch)?;
         if offset < self.syncer.view().log_start {
-            return Ok(self.begin_anew(&mut log, offset)?);
+            return Ok(self.truncate_fully(&mut log, offset)?);
         }
         Ok(self.truncate(&mut log, offset)?)
     }
     /// As a follower of the leader of `epoch`: drops everything and goes on at `offset`, where the
     /// leader's log begins.
-    pub fn begin_at(&self, offset: i64, epoch: i32) -> Result<(), AppendError> {
+    pub fn truncate_fully_and_start_at(&self, offset: i64, epoch: i32) -> Result<(), AppendError> {
         let _cleaning = self.cleaning.lock();
         self.folder.writable()?;
         let mut log = self.log()?;
         log.check_fence(epoch)?;
-        Ok(self.begin_anew(&mut log, offset)?)
+        Ok(self.truncate_fully(&mut log, offset)?)
     }
     /// As followers: the leaders' logs start at these offsets. Makes the new starts durable, with
     /// one checkpoint write per directory, and returns a result for each log.
@@ -90,7 +90,7 @@ impl PartitionLog {
             });
         }
         for batch in by_directory.into_values() {
-            let mut checkpoint = batch[0].1.folder.store.points.begin();
+            let mut checkpoint = batch[0].1.folder.store.checkpoints.begin();
             // A deleted partition must not leave its start to a new one of the same name.
             for (_, log, offset) in batch.iter().filter(|(_, log, _)| !log.folder.is_deleted()) {
                 checkpoint.raise_start(log.topic(), log.partition(), *offset);
@@ -104,7 +104,7 @@ impl PartitionLog {
     }
 
     pub(super) fn record_start(&self, offset: i64) -> Result<(), LogError> {
-        let points = &self.folder.store.points;
+        let points = &self.folder.store.checkpoints;
         if points.log_start(self.topic(), self.partition()) < offset {
             points.set_log_start(self.topic(), self.partition(), offset)?;
         }
@@ -118,10 +118,10 @@ impl PartitionLog {
 
     /// As a follower: appends what the leader of `epoch` sent, whole batches, which keep their
     /// offsets and epochs.
-    pub fn follow(&self, batches: &mut [u8], epoch: i32) -> Result<Appended, AppendError> {
+    pub fn append_as_follower(&self, batches: &mut [u8], epoch: i32) -> Result<AppendResult, AppendError> {
         let now_ms = self.folder.store.clock.wall_ms();
         let before = self.offsets()?;
-        let info = AppendInfo { leader_epoch: epoch, origin: Origin::Replication, now_ms };
+        let info = AppendInfo { leader_epoch: epoch, origin: AppendOrigin::Replication, now_ms };
         let appended = self.append(batches, info)?;
         if before.log_start > 0
             && before.log_start == before.log_end
@@ -134,15 +134,15 @@ impl PartitionLog {
         Ok(appended)
     }
 
-    fn begin_anew(&self, log: &mut Log, offset: i64) -> Result<(), LogError> {
+    fn truncate_fully(&self, log: &mut LogState, offset: i64) -> Result<(), LogError> {
         if offset < 0 {
             return Err(LogError::OutOfRange { offset, log_start: 0, log_end: log.end() });
         }
         let old = self.syncer.view().segments.clone();
         if !old.is_empty() {
-            self.settle(true)?;
+            self.invalidate_journal(true)?;
             self.syncer.freeze_all(offset);
         }
-        log.begin_anew(&self.syncer, old, offset)
+        log.truncate_fully(&self.syncer, old, offset)
     }
 }

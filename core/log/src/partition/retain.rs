@@ -4,17 +4,17 @@
 use super::PartitionLog;
 use crate::config::LogConfig;
 use crate::error::LogError;
-use crate::state::Log;
+use crate::state::LogState;
 use parking_lot::MappedMutexGuard;
 use std::ops::Range;
 use wellhead_base::bugs::{self, Bug};
 
 /// Clocks differ; a record that is dated ahead by more than this is worth a word.
-const AHEAD_MS: i64 = 3_600_000;
+const CLOCK_SKEW_MS: i64 = 3_600_000;
 
 /// What a retention run removed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Retained {
+pub struct RetentionStats {
     pub segments_deleted: usize,
     pub bytes_deleted: u64,
 }
@@ -23,12 +23,12 @@ impl PartitionLog {
     /// Drops segments past `retention.ms` and `retention.bytes` and forgets expired producers; does
     /// nothing on a partition that was never used, or whose configuration keeps everything and that
     /// nobody uses. For a background thread.
-    pub fn retain(&self, now_ms: i64) -> Result<Retained, LogError> {
+    pub fn retain(&self, now_ms: i64) -> Result<RetentionStats, LogError> {
         let config = self.config();
         let by_policy =
             config.cleanup.delete && (config.retention_ms >= 0 || config.retention_bytes >= 0);
         if !self.is_loaded() && !by_policy {
-            return Ok(Retained::default());
+            return Ok(RetentionStats::default());
         }
         let _cleaning = self.cleaning.lock();
         if let Some(e) = self.failed() {
@@ -63,8 +63,8 @@ impl PartitionLog {
                 && config.retention_bytes >= 0
                 && total - s.size() >= config.retention_bytes as u64;
             if !(below_start || old || excess) {
-                if by_time && newest.saturating_sub(now_ms) > AHEAD_MS && self.told.first(s.base) {
-                    self.say_ahead(newest, now_ms, s.base..next, &config);
+                if by_time && newest.saturating_sub(now_ms) > CLOCK_SKEW_MS && self.future_timestamp_warnings.is_first(s.base) {
+                    self.warn_future_timestamp(newest, now_ms, s.base..next, &config);
                 }
                 break;
             }
@@ -72,17 +72,17 @@ impl PartitionLog {
             drop_count += 1;
         }
         if drop_count == 0 {
-            return Ok(Retained::default());
+            return Ok(RetentionStats::default());
         }
         let end_before = log.end();
         drop(log);
-        self.keep_producers();
+        self.persist_producers();
         let mut log = self.log()?;
         // Nothing but an append can have come between, to the active segment or one behind it.
         if drop_count == view.segments.len() && log.end() != end_before {
             drop_count -= 1;
             if drop_count == 0 {
-                return Ok(Retained::default());
+                return Ok(RetentionStats::default());
             }
         }
         if drop_count == self.syncer.view().segments.len() {
@@ -94,7 +94,7 @@ impl PartitionLog {
 
     /// A record dated ahead keeps its segment and all behind it, as in Kafka: who dates records
     /// ahead may want them until then.
-    fn say_ahead(&self, newest: i64, now_ms: i64, offsets: Range<i64>, config: &LogConfig) {
+    fn warn_future_timestamp(&self, newest: i64, now_ms: i64, offsets: Range<i64>, config: &LogConfig) {
         let days = |ms: i64| ms as f64 / 86_400_000.0;
         tracing::warn!(
             "{}-{}: a record among the offsets {} to {} is dated {:.1} days ahead (timestamp \
@@ -141,13 +141,13 @@ impl PartitionLog {
         // And before readers see it: if it cannot be written, the next attempt must not find it
         // done.
         if !bugs::on(Bug::LogStartNotKept) {
-            self.folder.store.points.set_log_start(self.topic(), self.partition(), before)?;
+            self.folder.store.checkpoints.set_log_start(self.topic(), self.partition(), before)?;
         }
         self.syncer.set_log_start(before);
         let whole = view.segments.windows(2).take_while(|w| w[1].base <= before).count();
         drop(log);
         if whole > 0 {
-            self.keep_producers();
+            self.persist_producers();
         }
         self.drop_segments(self.log()?, whole)?;
         Ok(before)
@@ -155,7 +155,7 @@ impl PartitionLog {
 
     /// Batches are about to go from which the state of producers could be replayed, so it is made
     /// durable. On a full disk they go nevertheless: that makes room.
-    fn keep_producers(&self) {
+    fn persist_producers(&self) {
         if self.log().is_ok_and(|log| !log.producers().is_empty())
             && let Err(e) = self.take_durable_snapshot()
         {
@@ -168,11 +168,11 @@ impl PartitionLog {
     /// segments would look like lost records to the next recovery.
     fn drop_segments(
         &self,
-        mut log: MappedMutexGuard<'_, Log>,
+        mut log: MappedMutexGuard<'_, LogState>,
         count: usize,
-    ) -> Result<Retained, LogError> {
+    ) -> Result<RetentionStats, LogError> {
         if count > 0 {
-            self.settle(true)?;
+            self.invalidate_journal(true)?;
             let start = self.syncer.view().segments.get(count).map(|s| s.base);
             // Tells a restart that they were not lost. On a full disk they go nevertheless.
             if let Some(start) = start.filter(|_| self.folder.has_peers()) {
@@ -181,7 +181,7 @@ impl PartitionLog {
         }
         let dropped = log.drop_first(&self.syncer, count)?;
         drop(log);
-        let mut done = Retained::default();
+        let mut done = RetentionStats::default();
         for (i, s) in dropped.iter().enumerate() {
             if let Err(e) = s.remove_files(&*self.folder.store.disk) {
                 self.log()?.keep_leftovers(&dropped[i..]);

@@ -2,7 +2,7 @@
 
 use super::PartitionLog;
 use crate::batch::CrcScan;
-use crate::damage::Order;
+use crate::damage::OrderCheck;
 use crate::error::LogError;
 use crate::segment::Segment;
 
@@ -13,7 +13,7 @@ pub struct ScrubCursor {
     base: i64,
     segment: Option<u64>,
     position: u64,
-    order: Order,
+    order: OrderCheck,
     /// The log's end when the pass began. Later records wait for the next pass.
     until: Option<i64>,
 }
@@ -30,7 +30,7 @@ impl PartitionLog {
         let Some(segment) = view.segments.get(at) else { return Ok(None) };
         if cursor.segment != Some(segment.id) {
             (cursor.base, cursor.segment) = (segment.base, Some(segment.id));
-            (cursor.position, cursor.order) = (0, Order::new(segment.base));
+            (cursor.position, cursor.order) = (0, OrderCheck::new(segment.base));
         }
         if cursor.order.next >= until {
             return Ok(None);
@@ -40,7 +40,7 @@ impl PartitionLog {
         if verified.is_ok() && cursor.position >= size {
             cursor.base = segment.base + 1;
             if let Some(next) = view.segments.get(at + 1) {
-                verified = self.reader.goes_on(segment, next);
+                verified = self.reader.check_contiguous(segment, next);
             }
         }
         verified.map_err(|e| self.folder.damaged_at(cursor.order.next, e))?;
@@ -64,7 +64,7 @@ impl PartitionLog {
         let file = segment.log.open()?;
         let mut scan = CrcScan::new(&*file, cursor.position, size);
         while cursor.position < stop
-            && let Some((pos, h)) = scan.next(0).map_err(|e| segment.stopped(e))?
+            && let Some((pos, h)) = scan.next(0).map_err(|e| segment.scan_error(e))?
         {
             if !cursor.order.admits(&h) {
                 return Err(LogError::corrupt(
@@ -72,7 +72,7 @@ impl PartitionLog {
                     format!("the batch at position {pos} is out of order"),
                 ));
             }
-            if h.base_offset >= start && epochs.of(h.base_offset) != h.leader_epoch {
+            if h.base_offset >= start && epochs.epoch_at(h.base_offset) != h.leader_epoch {
                 let what = format!("the leader epoch at position {pos} is not its checkpoint's");
                 return Err(LogError::corrupt(path, what));
             }

@@ -1,24 +1,24 @@
 //! What is derived from the log and written beside it: producer snapshots, the epoch checkpoint,
 //! indexes. None of it is evidence about the log, and all of it can be made again.
 
-use super::Log;
+use super::LogState;
 use crate::checkpoint as names;
 use crate::error::LogError;
 use crate::files::replace;
-use crate::folder::Folder;
+use crate::partition_dir::PartitionDir;
 use crate::segment::file_name;
 use crate::sync::Syncer;
 
-impl Log {
+impl LogState {
     /// What is known of producers now, as a snapshot.
-    fn producers_now(&self, p: &Folder) -> Vec<u8> {
+    fn producers_now(&self, p: &PartitionDir) -> Vec<u8> {
         self.producers.to_snapshot(p.store.clock.wall_ms(), p.config().producer_id_expiration_ms)
     }
 
     /// Writes what is known of producers at `offset`; the newest two snapshots are kept, and the
     /// newest durable one. These are not synced: a snapshot proves itself by its CRC, and without
     /// it the state is replayed from an older one.
-    pub(super) fn take_snapshot(&mut self, p: &Folder, offset: i64) {
+    pub(super) fn take_snapshot(&mut self, p: &PartitionDir, offset: i64) {
         let disk = &*p.store.disk;
         if self.snapshot_durable == Some(offset) {
             // It says the same, and durably.
@@ -41,7 +41,7 @@ impl Log {
         }
     }
 
-    pub(super) fn write_epochs(&mut self, p: &Folder) -> Result<(), LogError> {
+    pub(super) fn write_epochs(&mut self, p: &PartitionDir) -> Result<(), LogError> {
         if std::mem::take(&mut self.epochs_dirty) {
             let done = replace(
                 &*p.store.disk,
@@ -56,7 +56,7 @@ impl Log {
     }
 
     /// Writes what is known of producers now and syncs it. Gives the snapshot's offset.
-    pub(crate) fn write_durable_snapshot(&mut self, p: &Folder) -> Result<i64, LogError> {
+    pub(crate) fn write_durable_snapshot(&mut self, p: &PartitionDir) -> Result<i64, LogError> {
         let end = self.end;
         let bytes = self.producers_now(p);
         replace(&*p.store.disk, &p.path().join(file_name(end, "snapshot")), &bytes, true)?;
@@ -74,7 +74,7 @@ impl Log {
     /// Brings the derived files up to date.
     pub(crate) fn write_derived(&mut self, syncer: &Syncer) -> Result<(), LogError> {
         let p = syncer.folder();
-        if !self.dir_made {
+        if !self.dir_created {
             return Ok(());
         }
         self.write_epochs(p)?;

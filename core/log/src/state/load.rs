@@ -5,20 +5,20 @@
 //! files (indexes, snapshots, epochs) are believed as far as they fit the log, and made again where
 //! they do not.
 
-use super::Log;
-use crate::batch::{Header, HeaderScan};
+use super::LogState;
+use crate::batch::{BatchHeader, HeaderScan};
 use crate::checkpoint as names;
-use crate::epochs::{EPOCHS_BYTES_MAX, Epochs};
+use crate::epochs::{EPOCHS_BYTES_MAX, LeaderEpochCache};
 use crate::error::LogError;
-use crate::files::{LogFile, read_derived, remove_if_there, replace};
-use crate::folder::Folder;
+use crate::files::{LogFile, read_derived, remove_if_exists, replace};
+use crate::partition_dir::PartitionDir;
 use crate::gap::{self, advice};
 use crate::marker;
-use crate::naming::is_partitions;
-use crate::producers::Producers;
+use crate::naming::is_partition_file;
+use crate::producers::ProducerStateManager;
 use crate::recover;
 use crate::segment::{Segment, file_name, parse_name};
-use crate::view::{LogPos, View};
+use crate::view::{LogPos, LogView};
 use std::io;
 use std::sync::Arc;
 use wellhead_base::bugs::{self, Bug};
@@ -32,16 +32,16 @@ const REFILL_BYTES: u64 = 256 << 10;
 
 /// Reads the partition's directory. Gives the state, what readers see, and how far the log is
 /// durable.
-pub(crate) fn load(p: &Folder) -> Result<(Log, View, i64), LogError> {
+pub(crate) fn load(p: &PartitionDir) -> Result<(LogState, LogView, i64), LogError> {
     let disk = &*p.store.disk;
     let entries = match disk.read_dir(p.path()) {
         Ok(e) => e,
         Err(e) if e.kind() == io::ErrorKind::NotFound => {
-            return lost(p).map_or_else(|| Ok(fresh()), Err);
+            return missing_dir_error(p).map_or_else(|| Ok(fresh()), Err);
         }
         Err(e) => return Err(LogError::io("listing", p.path(), e)),
     };
-    if !topic_id_fits(p)? {
+    if !topic_id_matches(p)? {
         return Ok(fresh());
     }
     if p.store.options.replicated
@@ -57,8 +57,8 @@ pub(crate) fn load(p: &Folder) -> Result<(Log, View, i64), LogError> {
         .collect();
     let bases = segment_bases(p, &listing)?;
 
-    let recovery_point = p.store.points.recovery_point(p.topic(), p.partition());
-    let start_noted = p.store.points.log_start(p.topic(), p.partition());
+    let recovery_point = p.store.checkpoints.recovery_point(p.topic(), p.partition());
+    let checkpointed_start = p.store.checkpoints.log_start(p.topic(), p.partition());
     if bases.is_empty() {
         if recovery_point > 0 {
             return Err(LogError::corrupt(
@@ -72,7 +72,7 @@ pub(crate) fn load(p: &Folder) -> Result<(Log, View, i64), LogError> {
         // Whoever made the directory may have died before it wrote the topic id: the first append
         // does all of it again.
         let mut log = fresh();
-        log.0.dir_looked = true;
+        log.0.dir_checked = true;
         return Ok(log);
     }
     let now = p.store.clock.wall_ms();
@@ -100,10 +100,10 @@ pub(crate) fn load(p: &Folder) -> Result<(Log, View, i64), LogError> {
         let what = format!("it ends at offset {end}, though it was closed at {recovery_point}");
         p.mark_defect(LogError::corrupt(p.path(), what), Some(recovery_point));
     }
-    let mut log = Log { end, dir_made: true, ..Log::default() };
+    let mut log = LogState { end, dir_created: true, ..LogState::default() };
     let first_epoch_start = load_epochs(p, &mut log, &segments, last.as_ref(), recovered.as_ref())?;
     // Snapshots of later days know of batches that are not there.
-    let there = end;
+    let end_on_disk = end;
     if end < recovery_point {
         if end == segments[0].base {
             return Err(LogError::corrupt(
@@ -120,7 +120,7 @@ pub(crate) fn load(p: &Folder) -> Result<(Log, View, i64), LogError> {
             );
             return Err(LogError::corrupt(p.path(), what));
         }
-        end = gap::leave_out(
+        end = gap::fill_gap(
             p,
             &mut segments,
             end,
@@ -129,8 +129,8 @@ pub(crate) fn load(p: &Folder) -> Result<(Log, View, i64), LogError> {
         )?;
         log.end = end;
     }
-    check_head(p, first_epoch_start, start_noted, segments[0].base)?;
-    let snapshots = snapshots_up_to(p, &listing, there)?;
+    check_head(p, first_epoch_start, checkpointed_start, segments[0].base)?;
+    let snapshots = snapshots_up_to(p, &listing, end_on_disk)?;
     // Perhaps the oldest is the one that a compaction relied on.
     log.snapshot_durable = snapshots.first().copied();
     log.snapshots = snapshots;
@@ -139,15 +139,15 @@ pub(crate) fn load(p: &Folder) -> Result<(Log, View, i64), LogError> {
     log.producers.expire(now, expiration);
 
     let first = segments[0].base;
-    let log_start = start_noted.max(first).min(end);
+    let log_start = checkpointed_start.max(first).min(end);
     let active = segments.last().expect("at least one");
     let at = LogPos { offset: end, segment: active.base, pos: active.size() };
-    Ok((log, View { segments: Arc::new(segments), log_start, hw: at, end: at }, end))
+    Ok((log, LogView { segments: Arc::new(segments), log_start, hw: at, end: at }, end))
 }
 
 /// Reports first segments that are missing. A replica would pass its start on to its followers.
 fn check_head(
-    p: &Folder,
+    p: &PartitionDir,
     first_epoch: Option<i64>,
     noted: i64,
     first: i64,
@@ -157,7 +157,7 @@ fn check_head(
     let expected =
         if replica { first_epoch.or(Some(0)) } else { first_epoch.filter(|_| !p.store.unclean()) };
     let Some(start) = expected.map(|s| s.max(noted)).filter(|s| *s < first) else { return Ok(()) };
-    gap::say_first_missing(p, start, first);
+    gap::report_missing_head(p, start, first);
     if replica {
         // The next checkpoint replaces the evidence.
         marker::write(&*p.store.disk, p.path(), Some(start))?;
@@ -168,7 +168,7 @@ fn check_head(
 }
 
 /// Where the segments begin, in order, once what a compaction left half done is finished.
-fn segment_bases(p: &Folder, listing: &[String]) -> Result<Vec<i64>, LogError> {
+fn segment_bases(p: &PartitionDir, listing: &[String]) -> Result<Vec<i64>, LogError> {
     let removed = finish_swaps(p, listing)?;
     let mut bases: Vec<i64> = listing
         .iter()
@@ -182,14 +182,14 @@ fn segment_bases(p: &Folder, listing: &[String]) -> Result<Vec<i64>, LogError> {
 }
 
 /// The offsets of the producers' snapshots, in order. Those beyond `end` are removed.
-fn snapshots_up_to(p: &Folder, listing: &[String], end: i64) -> Result<Vec<i64>, LogError> {
+fn snapshots_up_to(p: &PartitionDir, listing: &[String], end: i64) -> Result<Vec<i64>, LogError> {
     let disk = &*p.store.disk;
     let mut snapshots: Vec<i64> =
         listing.iter().filter_map(|n| parse_name(n, "snapshot")).collect();
     snapshots.sort_unstable();
     let cut_snapshots = snapshots.iter().any(|&s| s > end);
     for &s in snapshots.iter().filter(|&&s| s > end) {
-        remove_if_there(disk, &p.path().join(file_name(s, "snapshot")))?;
+        remove_if_exists(disk, &p.path().join(file_name(s, "snapshot")))?;
     }
     snapshots.retain(|&s| s <= end);
     if cut_snapshots {
@@ -200,12 +200,12 @@ fn snapshots_up_to(p: &Folder, listing: &[String], end: i64) -> Result<Vec<i64>,
 }
 
 /// Why a partition without a folder is not an empty one: records of it were durable.
-pub(crate) fn lost(p: &Folder) -> Option<LogError> {
+pub(crate) fn missing_dir_error(p: &PartitionDir) -> Option<LogError> {
     let below = p
         .store
-        .points
+        .checkpoints
         .recovery_point(p.topic(), p.partition())
-        .max(p.store.points.log_start(p.topic(), p.partition()));
+        .max(p.store.checkpoints.log_start(p.topic(), p.partition()));
     (below > 0).then(|| {
         LogError::corrupt(
             p.path(),
@@ -217,13 +217,13 @@ pub(crate) fn lost(p: &Folder) -> Option<LogError> {
     })
 }
 
-fn fresh() -> (Log, View, i64) {
-    (Log::default(), View::empty(), 0)
+fn fresh() -> (LogState, LogView, i64) {
+    (LogState::default(), LogView::empty(), 0)
 }
 
 /// Compares `partition.metadata` with the id the partition was asked for under. False: the files
 /// are another topic's and were put aside.
-fn topic_id_fits(p: &Folder) -> Result<bool, LogError> {
+fn topic_id_matches(p: &PartitionDir) -> Result<bool, LogError> {
     let disk = &*p.store.disk;
     let path = p.path().join(names::PARTITION_METADATA);
     let mine = p.topic_id();
@@ -231,8 +231,8 @@ fn topic_id_fits(p: &Folder) -> Result<bool, LogError> {
         Some(id) if mine.is_zero() => p.set_topic_id(id),
         Some(id) if id != mine => {
             // First what the checkpoints say: without the folder they would say that it was lost.
-            p.store.points.forget(&[(p.topic().to_owned(), p.partition())])?;
-            p.store.put_aside(
+            p.store.checkpoints.forget(&[(p.topic().to_owned(), p.partition())])?;
+            p.store.rename_stray(
                 p.topic(),
                 p.partition(),
                 id,
@@ -251,7 +251,7 @@ fn topic_id_fits(p: &Folder) -> Result<bool, LogError> {
     if p.store.unclean() && !p.topic_id().is_zero() {
         // The process that made it may have died before its first commit. Without its id the
         // directory would pass for any topic's.
-        if p.store.is_suspect() {
+        if p.store.had_sync_failure() {
             replace(disk, &path, names::partition_metadata(p.topic_id()).as_bytes(), true)?;
         } else {
             let synced = disk.open(&path, OpenMode::ReadWrite).and_then(|f| f.sync_data());
@@ -263,14 +263,14 @@ fn topic_id_fits(p: &Folder) -> Result<bool, LogError> {
 
 /// Removes what an interrupted operation left, and finishes a compaction that had come to its
 /// commit point (a `.log.swap`). Returns the segments that it replaced.
-fn finish_swaps(p: &Folder, listing: &[String]) -> Result<Vec<i64>, LogError> {
+fn finish_swaps(p: &PartitionDir, listing: &[String]) -> Result<Vec<i64>, LogError> {
     let disk = &*p.store.disk;
     let gone = |n: &str| {
         [".cleaned", ".deleted", ".tmp"].iter().any(|s| n.ends_with(s))
             || (n.ends_with(".swap") && !n.ends_with(".log.swap"))
     };
-    for n in listing.iter().filter(|n| gone(n) && is_partitions(n)) {
-        remove_if_there(disk, &p.path().join(n))?;
+    for n in listing.iter().filter(|n| gone(n) && is_partition_file(n)) {
+        remove_if_exists(disk, &p.path().join(n))?;
     }
     let mut removed = Vec::new();
     for base in listing.iter().filter_map(|n| parse_name(n, "log.swap")) {
@@ -301,16 +301,16 @@ fn finish_swaps(p: &Folder, listing: &[String]) -> Result<Vec<i64>, LogError> {
 /// The second half of a compaction: `<base>.log.swap` takes the place of `<base>.log` and of the
 /// segments `replaced`. Their removal is durable before the new name is, so that old and new never
 /// stand side by side.
-pub(crate) fn install_swap(p: &Folder, base: i64, replaced: &[i64]) -> Result<(), LogError> {
+pub(crate) fn install_swap(p: &PartitionDir, base: i64, replaced: &[i64]) -> Result<(), LogError> {
     let disk = &*p.store.disk;
     let dir = p.path();
     for &b in replaced {
         for suffix in ["log", "index", "timeindex", "txnindex"] {
-            remove_if_there(disk, &dir.join(file_name(b, suffix)))?;
+            remove_if_exists(disk, &dir.join(file_name(b, suffix)))?;
         }
     }
     for suffix in ["index", "timeindex"] {
-        remove_if_there(disk, &dir.join(file_name(base, suffix)))?;
+        remove_if_exists(disk, &dir.join(file_name(base, suffix)))?;
     }
     let sync = || disk.sync_dir(dir).map_err(|e| LogError::io("syncing", dir, e));
     sync()?;
@@ -322,9 +322,9 @@ pub(crate) fn install_swap(p: &Folder, base: i64, replaced: &[i64]) -> Result<()
 /// After a clean stop: the log end and the last header, from the last index entry on. None when the
 /// last segment is not whole, against what the marker says.
 fn clean_end(
-    p: &Folder,
+    p: &PartitionDir,
     segments: &[Arc<Segment>],
-) -> Result<Option<(i64, Option<Header>)>, LogError> {
+) -> Result<Option<(i64, Option<BatchHeader>)>, LogError> {
     let active = segments.last().expect("at least one");
     let file = active.log.open()?;
     let disk = &*p.store.disk;
@@ -333,7 +333,7 @@ fn clean_end(
         0
     } else {
         match active.index.last()? {
-            Some(e) if active.entry_true(&*file, e)? => e.1 as u64,
+            Some(e) if active.entry_is_valid(&*file, e)? => e.1 as u64,
             Some(_) => {
                 active.index.mark_damaged();
                 0
@@ -347,14 +347,14 @@ fn clean_end(
         match scan.next() {
             Ok(Some((_, h))) => (end, last) = (h.next_offset(), Some(h)),
             Ok(None) => break,
-            Err(crate::batch::ScanStop::Bad(pos)) => {
+            Err(crate::batch::ScanError::Corrupt(pos)) => {
                 tracing::warn!(
                     "{} is not whole at position {pos} after a clean stop; it is recovered",
                     active.log.path().display()
                 );
                 return Ok(None);
             }
-            Err(e) => return Err(active.stopped(e)),
+            Err(e) => return Err(active.scan_error(e)),
         }
     }
     active.since_index.store(active.size() - from, std::sync::atomic::Ordering::Relaxed);
@@ -366,18 +366,18 @@ fn clean_end(
 /// The epochs in the checkpoint if they fit the log, else those in the batches. Returns where the
 /// checkpoint says that the log begins.
 fn load_epochs(
-    p: &Folder,
-    log: &mut Log,
+    p: &PartitionDir,
+    log: &mut LogState,
     segments: &[Arc<Segment>],
-    last: Option<&Header>,
-    recovered: Option<&recover::Recovered>,
+    last: Option<&BatchHeader>,
+    recovered: Option<&recover::RecoveryResult>,
 ) -> Result<Option<i64>, LogError> {
-    let all = || -> Result<Epochs, LogError> {
-        let mut e = Epochs::default();
+    let all = || -> Result<LeaderEpochCache, LogError> {
+        let mut e = LeaderEpochCache::default();
         for s in segments {
             let file = s.log.open()?;
             let mut scan = HeaderScan::new(&*file, 0, s.size(), s.base);
-            while let Some((_, h)) = scan.next().map_err(|e| s.stopped(e))? {
+            while let Some((_, h)) = scan.next().map_err(|e| s.scan_error(e))? {
                 e.assign(h.leader_epoch, h.base_offset);
             }
         }
@@ -385,10 +385,10 @@ fn load_epochs(
     };
     let path = p.path().join(names::LEADER_EPOCHS);
     let bytes = read_derived(&*p.store.disk, &path, EPOCHS_BYTES_MAX)?;
-    let mut epochs = bytes.as_deref().and_then(Epochs::parse);
+    let mut epochs = bytes.as_deref().and_then(LeaderEpochCache::parse);
     let start = epochs.as_ref().map(|e| e.start().unwrap_or(segments[0].base));
     if let (Some(e), Some(h)) = (&epochs, last)
-        && e.of(h.last_offset()) != h.leader_epoch
+        && e.epoch_at(h.last_offset()) != h.leader_epoch
     {
         if recovered.is_none() && p.has_peers() {
             // After a clean stop one of the two is damaged, and no checksum says which.
@@ -416,7 +416,7 @@ fn load_epochs(
             e
         }
         None => {
-            let mut e = Epochs::default();
+            let mut e = LeaderEpochCache::default();
             if scanned_all {
                 for &(epoch, offset) in &recovered.expect("just looked").epochs {
                     e.assign(epoch, offset);
@@ -433,22 +433,22 @@ fn load_epochs(
 
 /// Producer state at the log end: the newest good snapshot, and the batches after it.
 pub(super) fn load_producers(
-    p: &Folder,
-    log: &mut Log,
+    p: &PartitionDir,
+    log: &mut LogState,
     segments: &[Arc<Segment>],
 ) -> Result<(), LogError> {
     let disk = &*p.store.disk;
-    let (mut at, mut producers) = (0, Producers::default());
+    let (mut at, mut producers) = (0, ProducerStateManager::default());
     for &offset in log.snapshots.iter().rev() {
         let path = p.path().join(file_name(offset, "snapshot"));
         let bytes = read_derived(disk, &path, SNAPSHOT_BYTES_MAX)?;
-        if let Some(found) = bytes.as_deref().and_then(Producers::from_snapshot) {
+        if let Some(found) = bytes.as_deref().and_then(ProducerStateManager::from_snapshot) {
             (at, producers) = (offset, found);
             break;
         }
         tracing::warn!("{} is damaged and ignored", path.display());
     }
-    replay(p, segments, at, |h| producers.note(h))?;
+    replay(p, segments, at, |h| producers.update(h))?;
     if !producers.is_empty() && at > 0 {
         // Walk the tail for the batches that the snapshot does not name, so that a retry from
         // before the stop is recognized.
@@ -456,24 +456,24 @@ pub(super) fn load_producers(
         let from = active.size().saturating_sub(REFILL_BYTES);
         let file = active.log.open()?;
         let boundary = active.boundary(&*file, 0, from, active.size())?.0;
-        let mut tail = Producers::default();
+        let mut tail = ProducerStateManager::default();
         let mut scan = HeaderScan::new(&*file, boundary, active.size(), active.base);
-        while let Some((_, h)) = scan.next().map_err(|e| active.stopped(e))? {
-            tail.note(&h);
+        while let Some((_, h)) = scan.next().map_err(|e| active.scan_error(e))? {
+            tail.update(&h);
         }
         producers.refill(&tail);
     }
     log.producers =
-        if bugs::on(Bug::ProducersForgotten) { Producers::default() } else { producers };
+        if bugs::on(Bug::ProducersForgotten) { ProducerStateManager::default() } else { producers };
     Ok(())
 }
 
 /// Walks the headers of all batches at or after `offset`.
 fn replay(
-    p: &Folder,
+    p: &PartitionDir,
     segments: &[Arc<Segment>],
     offset: i64,
-    mut f: impl FnMut(&Header),
+    mut f: impl FnMut(&BatchHeader),
 ) -> Result<(), LogError> {
     let (disk, interval) = (&*p.store.disk, p.config().index_interval_bytes);
     for (i, s) in segments.iter().enumerate() {
@@ -490,7 +490,7 @@ fn replay(
             }
         };
         let mut scan = HeaderScan::new(&*file, from, s.size(), s.base);
-        while let Some((_, h)) = scan.next().map_err(|e| s.stopped(e))? {
+        while let Some((_, h)) = scan.next().map_err(|e| s.scan_error(e))? {
             f(&h);
         }
     }

@@ -8,34 +8,34 @@
 //! Invariants: whenever the lock is free, epochs and producers are those of the batches below
 //! `end`; nothing of a leader before the fence is appended or cut.
 
-mod cut;
+mod truncate;
 mod derived;
 pub(crate) mod load;
 mod roll;
 mod write;
 
-use crate::epochs::Epochs;
+use crate::epochs::LeaderEpochCache;
 use crate::error::AppendError;
-use crate::producers::Producers;
+use crate::producers::ProducerStateManager;
 use crate::segment::Segment;
 use std::sync::Arc;
 use wellhead_base::Code;
 
 /// What changes under the state lock.
 #[derive(Debug, Default)]
-pub(crate) struct Log {
+pub(crate) struct LogState {
     end: i64,
     /// Leaders of earlier epochs have no say any more.
     fence: i32,
-    dir_made: bool,
+    dir_created: bool,
     /// Whether something else was in its place was looked at.
-    dir_looked: bool,
-    epochs: Epochs,
+    dir_checked: bool,
+    epochs: LeaderEpochCache,
     epochs_dirty: bool,
     /// The offsets of a batch whose leader epoch disagreed with the checkpoint after a crash.
     /// Either may be wrong, since the checkpoint is not synced.
     pub(crate) suspect_batch: Option<std::ops::Range<i64>>,
-    producers: Producers,
+    producers: ProducerStateManager,
     /// Offsets of the producer snapshots on disk, ascending.
     snapshots: Vec<i64>,
     /// The one that must stay until there is a newer durable one: compaction relies on it.
@@ -44,19 +44,19 @@ pub(crate) struct Log {
     leftovers: Vec<Arc<Segment>>,
 }
 
-impl Log {
+impl LogState {
     /// The offset that the next record gets.
     pub(crate) fn end(&self) -> i64 {
         self.end
     }
     /// Whether the partition has a folder of its own.
     pub(crate) fn has_files(&self) -> bool {
-        self.dir_made
+        self.dir_created
     }
-    pub(crate) fn epochs(&self) -> &Epochs {
+    pub(crate) fn epochs(&self) -> &LeaderEpochCache {
         &self.epochs
     }
-    pub(crate) fn producers(&self) -> &Producers {
+    pub(crate) fn producers(&self) -> &ProducerStateManager {
         &self.producers
     }
     pub(crate) fn expire_producers(&mut self, now_ms: i64, expiration_ms: i64) {

@@ -1,12 +1,12 @@
 //! Which segment takes an append: the active one, or a new one when that is full or old. The state
 //! lock is held.
 
-use super::Log;
+use super::LogState;
 use crate::append::{self, AppendInfo};
 use crate::checkpoint as names;
 use crate::config::LogConfig;
 use crate::error::LogError;
-use crate::folder::Folder;
+use crate::partition_dir::PartitionDir;
 use crate::segment::{Segment, file_name};
 use crate::sync::Syncer;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ fn base_for(end: i64, first: i64, next: i64) -> i64 {
     if next - 1 - end > i64::from(i32::MAX) { first } else { end }
 }
 
-impl Log {
+impl LogState {
     /// The segment that takes these batches, with the new list of segments if it was made for them.
     #[allow(clippy::type_complexity)]
     pub(super) fn segment_for(
@@ -28,7 +28,7 @@ impl Log {
         syncer: &Syncer,
         config: &LogConfig,
         info: &AppendInfo,
-        prepared: &append::Prepared,
+        prepared: &append::PreparedAppend,
         next: i64,
     ) -> Result<(Arc<Segment>, Option<Arc<Vec<Arc<Segment>>>>), LogError> {
         let p = syncer.folder();
@@ -54,21 +54,21 @@ impl Log {
         let segment = Segment::create(&p.store.pool, p.path(), base, info.now_ms)
             .map_err(|e| LogError::io("making", &p.path().join(file_name(base, "log")), e))?;
         let segment = Arc::new(segment);
-        syncer.made_first_segment();
+        syncer.on_first_segment();
         Ok((segment.clone(), Some(Arc::new(vec![segment]))))
     }
 
     /// The partition's directory and its `partition.metadata`, on the first append.
     fn make_dir(&mut self, syncer: &Syncer) -> Result<(), LogError> {
         let p = syncer.folder();
-        if self.dir_made {
+        if self.dir_created {
             return Ok(());
         }
         let disk = &*p.store.disk;
         // What checkpoints of an earlier partition of this name say would be taken for ours after a
         // crash.
-        p.store.points.forget(&[(p.topic().to_owned(), p.partition())])?;
-        if !std::mem::replace(&mut self.dir_looked, true) && disk.exists(p.path()) {
+        p.store.checkpoints.forget(&[(p.topic().to_owned(), p.partition())])?;
+        if !std::mem::replace(&mut self.dir_checked, true) && disk.exists(p.path()) {
             // Of a deleted topic whose files could not be removed: its segments must not be taken
             // for ours.
             let id =
@@ -76,7 +76,7 @@ impl Log {
                     .ok()
                     .flatten()
                     .unwrap_or(TopicId::ZERO);
-            p.store.put_aside(
+            p.store.rename_stray(
                 p.topic(),
                 p.partition(),
                 id,
@@ -94,11 +94,11 @@ impl Log {
                 Ok(f)
             };
             let file = write().map_err(|e| LogError::io("writing", &path, e))?;
-            syncer.made_file(file);
+            syncer.on_file_created(file);
         }
-        syncer.made_folder();
-        p.store.made(p.dir_name());
-        self.dir_made = true;
+        syncer.on_dir_created();
+        p.store.add_dir(p.dir_name());
+        self.dir_created = true;
         Ok(())
     }
 
@@ -126,20 +126,20 @@ impl Log {
         if let Err(e) = active.write_indexes(disk, true) {
             tracing::warn!("{e}");
         }
-        if p.store.options.maps {
+        if p.store.options.mmap_indexes {
             active.index.map_sealed();
             active.time.map_sealed();
         }
         self.take_snapshot(p, base);
         let mut list = Vec::clone(&segments);
         list.push(Arc::new(new));
-        syncer.rolled();
+        syncer.on_roll();
         Ok(Arc::new(list))
     }
 }
 
 fn must_roll(
-    p: &Folder,
+    p: &PartitionDir,
     active: &Segment,
     config: &LogConfig,
     bytes: u64,
@@ -169,7 +169,7 @@ fn must_roll(
 /// Whether the active segment is as old as a segment may get, measured in record time where there
 /// is one.
 fn past_segment_ms(
-    p: &Folder,
+    p: &PartitionDir,
     active: &Segment,
     config: &LogConfig,
     newest: i64,

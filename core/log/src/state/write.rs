@@ -1,19 +1,19 @@
 //! An append under the state lock: fence and sequences, offsets, the one write, and what follows
 //! from it.
 
-use super::Log;
-use crate::append::{self, AppendInfo, Appended, Origin, Prepared};
+use super::LogState;
+use crate::append::{self, AppendInfo, AppendResult, AppendOrigin, PreparedAppend};
 use crate::config::LogConfig;
 use crate::error::{AppendError, LogError};
-use crate::files::{is_full, is_shortage};
-use crate::producers::Verdict;
-use crate::room::refusal;
+use crate::files::{is_full, is_resource_exhausted};
+use crate::producers::SequenceCheck;
+use crate::disk_full::append_error;
 use crate::segment::Segment;
-use crate::sync::{Published, Syncer, Written};
+use crate::sync::{PendingNotify, Syncer, SegmentWrite};
 use std::io;
 use std::sync::Arc;
 
-impl Log {
+impl LogState {
     /// Writes batches that were prepared. Unless they were in the log already, the caller has to
     /// [`Syncer::tell`] of it once the lock is free.
     pub(crate) fn append(
@@ -22,18 +22,18 @@ impl Log {
         config: &LogConfig,
         info: AppendInfo,
         bytes: &mut [u8],
-        prepared: &mut Prepared,
-    ) -> Result<(Appended, Option<Published>), AppendError> {
+        prepared: &mut PreparedAppend,
+    ) -> Result<(AppendResult, Option<PendingNotify>), AppendError> {
         let p = syncer.folder();
         self.check_fence(info.leader_epoch)?;
-        if info.origin == Origin::Client {
-            match self.producers.judge(prepared.batches.iter().map(|b| &b.header)) {
-                Ok(Verdict::Append) => {}
-                Ok(Verdict::Duplicate { base_offset, last_offset, timestamp }) => {
+        if info.origin == AppendOrigin::Client {
+            match self.producers.check_sequences(prepared.batches.iter().map(|b| &b.header)) {
+                Ok(SequenceCheck::Append) => {}
+                Ok(SequenceCheck::Duplicate { base_offset, last_offset, timestamp }) => {
                     let log_append_time = if config.log_append_time { timestamp } else { -1 };
                     let log_start_offset = syncer.view().log_start;
-                    let leader_epoch = self.epochs.of(last_offset);
-                    let first = Appended {
+                    let leader_epoch = self.epochs.epoch_at(last_offset);
+                    let first = AppendResult {
                         base_offset,
                         last_offset,
                         log_append_time,
@@ -50,7 +50,7 @@ impl Log {
         let first = prepared.batches[0].header.base_offset;
         let (segment, mut segments) = self
             .segment_for(syncer, config, &info, prepared, next)
-            .map_err(|e| refusal(e, info.origin))?;
+            .map_err(|e| append_error(e, info.origin))?;
         if segment.base == self.end
             && let Some(list) = segments.take()
         {
@@ -61,12 +61,12 @@ impl Log {
         }
         let at = segment.size();
         syncer.will_write();
-        write(syncer, &segment, bytes, at).map_err(|e| refusal(e, info.origin))?;
+        write(syncer, &segment, bytes, at).map_err(|e| append_error(e, info.origin))?;
         let mut pos = at;
         for b in &prepared.batches {
-            segment.note(&*p.store.disk, config.index_interval_bytes, pos, &b.header);
+            segment.add_batch(&*p.store.disk, config.index_interval_bytes, pos, &b.header);
             pos += b.header.len;
-            self.producers.note(&b.header);
+            self.producers.update(&b.header);
             self.epochs_dirty |= self.epochs.assign(b.header.leader_epoch, b.header.base_offset);
         }
         debug_assert_eq!(pos, at + bytes.len() as u64);
@@ -75,9 +75,9 @@ impl Log {
         self.end = next;
 
         let written =
-            Written { segment: &segment, segments, at, bytes, batches: &prepared.batches, next };
+            SegmentWrite { segment: &segment, segments, at, bytes, batches: &prepared.batches, next };
         let published = syncer.publish(written, config, info.now_ms);
-        let appended = Appended {
+        let appended = AppendResult {
             base_offset: first,
             last_offset: next - 1,
             log_append_time: prepared.log_append_time,
@@ -110,18 +110,18 @@ fn write(
         ));
     }
     let Err(e) = file.write_all_at(bytes, at) else {
-        store.room.look();
+        store.space.probe();
         return Ok(());
     };
     let full = is_full(&e);
-    let again = full || is_shortage(&e);
+    let again = full || is_resource_exhausted(&e);
     let e = LogError::io("writing", segment.log.path(), e);
     if full {
-        store.room.note_full(&e);
+        store.space.mark_full(&e);
     }
     match file.set_len(at) {
         Ok(()) if again => {
-            syncer.cut_write(segment, at);
+            syncer.on_failed_write(segment, at);
             Err(e)
         }
         Ok(()) => Err(store.go_offline(&e)),

@@ -12,7 +12,7 @@ fn a_partition_never_written_touches_no_file() {
     let f = Fixture::real();
     let dir = f.open();
     let p = log(&dir, LogConfig::default());
-    assert_eq!(p.offsets().unwrap(), Offsets { log_start: 0, high_watermark: 0, log_end: 0 });
+    assert_eq!(p.offsets().unwrap(), LogOffsets { log_start: 0, high_watermark: 0, log_end: 0 });
     assert!(p.read(0, 100, ReadUpTo::HighWatermark, true).unwrap().is_empty());
     assert_eq!(
         p.read(1, 100, ReadUpTo::HighWatermark, true).unwrap_err().code(),
@@ -44,7 +44,7 @@ fn records_become_visible_when_durable_and_are_read_back() {
     assert_eq!((a.base_offset, a.last_offset, a.duplicate, a.log_append_time), (0, 1, false, -1));
     let b = p.append(&mut batch(&["c"]), info()).unwrap();
     assert_eq!(b.base_offset, 2);
-    assert_eq!(p.offsets().unwrap(), Offsets { log_start: 0, high_watermark: 0, log_end: 3 });
+    assert_eq!(p.offsets().unwrap(), LogOffsets { log_start: 0, high_watermark: 0, log_end: 3 });
     assert!(values(&p).is_empty());
     // Followers see it at once.
     assert!(!p.read(0, 1000, ReadUpTo::LogEnd, true).unwrap().is_empty());
@@ -58,7 +58,7 @@ fn records_become_visible_when_durable_and_are_read_back() {
     let dir = f.open();
     assert!(dir.was_clean());
     let p = log(&dir, LogConfig::default());
-    assert_eq!(p.offsets().unwrap(), Offsets { log_start: 0, high_watermark: 3, log_end: 3 });
+    assert_eq!(p.offsets().unwrap(), LogOffsets { log_start: 0, high_watermark: 3, log_end: 3 });
     assert_eq!(values(&p), ["a", "b", "c"]);
     assert_eq!(p.append(&mut batch(&["d"]), info()).unwrap().base_offset, 3);
 }
@@ -179,7 +179,7 @@ fn batches_are_checked() {
         batch_of(BuilderOptions::default(), NOW - 1001, &[(None, Some("x")), (None, Some("y"))]);
     assert_eq!(p.append(&mut old.clone(), info()).unwrap_err().record_errors.len(), 1);
     p.set_config(LogConfig {
-        cleanup: Cleanup { delete: false, compact: true },
+        cleanup: CleanupPolicy { delete: false, compact: true },
         ..LogConfig::default()
     });
     let e = p
@@ -414,7 +414,7 @@ fn truncation_cuts_records_epochs_and_producers() {
     p.flush().unwrap();
     p.truncate_to(20).unwrap();
     p.truncate_to(12).unwrap();
-    assert_eq!(p.offsets().unwrap(), Offsets { log_start: 0, high_watermark: 12, log_end: 12 });
+    assert_eq!(p.offsets().unwrap(), LogOffsets { log_start: 0, high_watermark: 12, log_end: 12 });
     assert_eq!(p.latest_epoch(), Some(2));
     assert_eq!(values(&p).len(), 12);
     assert_eq!(
@@ -450,12 +450,12 @@ fn followers_keep_the_leaders_offsets() {
             BuilderOptions { base_offset: offset, leader_epoch: 3, ..BuilderOptions::default() };
         batch_of(options, NOW, &[(None, Some("x"))])
     };
-    let replica = AppendInfo { origin: Origin::Replication, leader_epoch: 3, now_ms: NOW };
+    let replica = AppendInfo { origin: AppendOrigin::Replication, leader_epoch: 3, now_ms: NOW };
     assert_eq!(p.append(&mut at(100), replica).unwrap().base_offset, 100);
     assert_eq!(p.append(&mut at(105), replica).unwrap().base_offset, 105);
     assert!(p.append(&mut at(105), replica).is_err());
     p.flush().unwrap();
-    assert_eq!(p.offsets().unwrap(), Offsets { log_start: 0, high_watermark: 106, log_end: 106 });
+    assert_eq!(p.offsets().unwrap(), LogOffsets { log_start: 0, high_watermark: 106, log_end: 106 });
     assert_eq!(scan(&p).iter().map(|r| r.0).collect::<Vec<_>>(), [100, 105]);
 }
 

@@ -15,13 +15,13 @@ fn config() -> LogConfig {
     LogConfig {
         segment_bytes: 400,
         index_interval_bytes: 100,
-        cleanup: Cleanup { delete: false, compact: true },
+        cleanup: CleanupPolicy { delete: false, compact: true },
         min_cleanable_dirty_ratio: 0.01,
         ..LogConfig::default()
     }
 }
 
-fn put(p: &PartitionLog, records: &[(&str, Option<&str>)]) -> Appended {
+fn put(p: &PartitionLog, records: &[(&str, Option<&str>)]) -> AppendResult {
     put_with(p, BuilderOptions::default(), NOW, records)
 }
 fn put_with(
@@ -29,7 +29,7 @@ fn put_with(
     options: BuilderOptions,
     ts: i64,
     records: &[(&str, Option<&str>)],
-) -> Appended {
+) -> AppendResult {
     let records: Vec<_> = records.iter().map(|(k, v)| (Some(*k), *v)).collect();
     p.append(&mut batch_of(options, ts, &records), info()).unwrap()
 }
@@ -66,7 +66,7 @@ fn of_each_key_the_last_record_stays_at_its_offset() {
         let want = kept(&[(3, "c", Some("1")), (4, "b", Some("2")), (5, "a", Some("3"))]);
         assert_eq!(pairs(&p), want);
         assert_eq!(p.offset_for_timestamp(NOW + 60).unwrap().unwrap().offset, 5);
-        assert_eq!(p.compact(NOW).unwrap(), Compacted::default(), "nothing new, nothing due");
+        assert_eq!(p.compact(NOW).unwrap(), CompactionStats::default(), "nothing new, nothing due");
         // From any offset the next record that is left is found.
         for from in 0..6 {
             assert_eq!(scan_from(&p, from, 1)[0].0, from.max(3));

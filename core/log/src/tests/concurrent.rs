@@ -80,7 +80,7 @@ fn readers_go_on_while_segments_are_compacted_and_deleted() {
     let config = LogConfig {
         segment_bytes: 3_000,
         index_interval_bytes: 200,
-        cleanup: Cleanup { delete: true, compact: true },
+        cleanup: CleanupPolicy { delete: true, compact: true },
         min_cleanable_dirty_ratio: 0.01,
         retention_ms: -1,
         retention_bytes: 20_000,

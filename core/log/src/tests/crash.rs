@@ -405,7 +405,7 @@ fn a_recovery_under_way_ends_when_the_directory_closes() {
     sim.kill();
     let dir = f.open();
     let p = log(&dir, LogConfig::default());
-    dir.store().give_up_at(0);
+    dir.store().cancel_recovery_at(0);
     assert!(matches!(p.load(), Err(LogError::Gone)));
     assert!(sim.reads(".log") < 10, "{} reads", sim.reads(".log"));
     drop((p, dir));

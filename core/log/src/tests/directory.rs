@@ -416,9 +416,9 @@ fn check(kind: &Kind, clean: bool) {
 
     let Some(lost_max) = kind.past else { return };
     let clock = || Arc::new(ManualClock::at(NOW));
-    let cost = cost_of_going_past(Path::new(DIR), sim.disk(), clock(), "t", 0)
+    let cost = skip_corrupt_dry_run(Path::new(DIR), sim.disk(), clock(), "t", 0)
         .unwrap_or_else(|e| panic!("{story}: {e}"));
-    let passed = go_past(Path::new(DIR), sim.disk(), clock(), "t", 0)
+    let passed = skip_corrupt(Path::new(DIR), sim.disk(), clock(), "t", 0)
         .unwrap_or_else(|e| panic!("{story}: {e}"));
     assert_eq!(cost, passed, "{story}: what it costs was told before");
     let lost: i64 = passed.iter().map(|p| p.next - p.first).sum();
@@ -597,7 +597,7 @@ fn a_full_disk_is_told_at_once_and_is_over_by_itself() {
     let e = p.append(&mut batch(&["b"]), info()).unwrap_err();
     assert!(!e.code.retriable() && e.message.contains("full") && e.message.contains("t-0"), "{e}");
     let e = p
-        .append(&mut batch(&["b"]), AppendInfo { origin: Origin::Coordinator, ..info() })
+        .append(&mut batch(&["b"]), AppendInfo { origin: AppendOrigin::Coordinator, ..info() })
         .unwrap_err();
     assert_eq!(
         e.code,

@@ -49,7 +49,7 @@ fn verify_segment(f: &Fixture, base: i64) -> (usize, usize) {
 fn kafkas_dump_tool_would_accept_every_index() {
     for (seed, maps) in [(1, false), (2, true), (3, false), (4, true)] {
         let mut f = Fixture::real();
-        f.options.maps = maps;
+        f.options.mmap_indexes = maps;
         let mut rng = Rng::seeded(seed);
         let config = LogConfig { segment_bytes: 200_000, ..LogConfig::default() };
         let dir = f.open();

@@ -34,7 +34,7 @@ fn config(i: usize) -> LogConfig {
         segment_bytes: 1_500,
         index_interval_bytes: 300,
         retention_ms: -1,
-        cleanup: Cleanup { delete: i != COMPACTS, compact: i == COMPACTS },
+        cleanup: CleanupPolicy { delete: i != COMPACTS, compact: i == COMPACTS },
         min_cleanable_dirty_ratio: 0.01,
         ..LogConfig::default()
     }

@@ -15,7 +15,7 @@ fn open(dir: &LogDir) -> Arc<PartitionLog> {
 
 fn catch_up(p: &PartitionLog) {
     for offset in p.log_end_offset()..RECORDS {
-        p.follow(&mut led(offset, 1, 1), 1).unwrap();
+        p.append_as_follower(&mut led(offset, 1, 1), 1).unwrap();
         p.flush().unwrap();
     }
 }

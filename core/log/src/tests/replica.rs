@@ -54,7 +54,7 @@ fn readers_see_what_the_cap_allows() {
         p.set_on_advance(Arc::new(move || {
             calls.fetch_add(1, Ordering::Relaxed);
         }));
-        assert!(!p.cap(0).unwrap());
+        assert!(!p.set_high_watermark(0).unwrap());
         for i in 0..300 {
             p.append(&mut batch(&[&format!("{i}")]), info()).unwrap();
         }
@@ -63,18 +63,18 @@ fn readers_see_what_the_cap_allows() {
         dir.commit_now().unwrap();
         assert_eq!((offsets(&p), scan(&p).len()), ((0, 0, 300), 0), "a sync alone shows nothing");
         if durability == Durability::Fsync {
-            assert_eq!(p.ends().unwrap(), Ends { appended: 300, durable: 300 });
+            assert_eq!(p.ends().unwrap(), LogEnds { appended: 300, durable: 300 });
         }
         // The first ones are looked up in the segments, the last ones are known.
         for cap in (0..=300).step_by(7).chain([250, 11, 300]) {
-            p.cap(cap).unwrap();
-            assert!(!p.cap(cap).unwrap(), "it is there");
+            p.set_high_watermark(cap).unwrap();
+            assert!(!p.set_high_watermark(cap).unwrap(), "it is there");
             assert_eq!((offsets(&p), scan(&p).len() as i64), ((0, cap, 300), cap));
             assert_eq!(p.read(cap, 1 << 20, ReadUpTo::LogEnd, true).unwrap().high_watermark, cap);
         }
-        assert!(!p.cap(1_000).unwrap(), "there is no more");
+        assert!(!p.set_high_watermark(1_000).unwrap(), "there is no more");
         p.append(&mut batch(&["x"]), info()).unwrap();
-        p.uncap();
+        p.set_unreplicated();
         dir.commit_now().unwrap();
         assert_eq!(offsets(&p), (0, 301, 301));
         p.append(&mut batch(&["y"]), info()).unwrap();
@@ -88,10 +88,10 @@ fn a_cap_within_a_batch_is_the_end_of_the_one_before() {
     let f = Fixture::real_manual();
     let dir = f.open();
     let p = log(&dir, LogConfig::default());
-    p.cap(0).unwrap();
+    p.set_high_watermark(0).unwrap();
     p.append(&mut batch(&["a", "b"]), info()).unwrap();
     p.append(&mut batch(&["c", "d"]), info()).unwrap();
-    p.cap(3).unwrap();
+    p.set_high_watermark(3).unwrap();
     assert_eq!((offsets(&p), values(&p)), ((0, 2, 4), vec!["a".to_owned(), "b".to_owned()]));
 }
 
@@ -106,12 +106,12 @@ fn who_led_before_the_last_election_has_no_say() {
     p.fence(5).unwrap();
     p.fence(4).unwrap();
     assert_eq!(as_leader(3).unwrap_err().code, Code::NOT_LEADER_FOR_PARTITION);
-    assert_eq!(p.follow(&mut led(1, 1, 4), 4).unwrap_err().code, Code::NOT_LEADER_FOR_PARTITION);
-    assert_eq!(p.cut(0, 4).unwrap_err().code, Code::NOT_LEADER_FOR_PARTITION);
-    assert_eq!(p.begin_at(7, 4).unwrap_err().code, Code::NOT_LEADER_FOR_PARTITION);
+    assert_eq!(p.append_as_follower(&mut led(1, 1, 4), 4).unwrap_err().code, Code::NOT_LEADER_FOR_PARTITION);
+    assert_eq!(p.truncate_as_follower(0, 4).unwrap_err().code, Code::NOT_LEADER_FOR_PARTITION);
+    assert_eq!(p.truncate_fully_and_start_at(7, 4).unwrap_err().code, Code::NOT_LEADER_FOR_PARTITION);
     assert_eq!(p.offsets().unwrap().log_end, 1);
     assert_eq!(
-        p.follow(&mut led(1, 2, 4), 5).unwrap().last_offset,
+        p.append_as_follower(&mut led(1, 2, 4), 5).unwrap().last_offset,
         2,
         "an earlier epoch's records from the leader of now"
     );
@@ -139,7 +139,7 @@ fn a_follower_starts_where_its_leader_does_whatever_record_comes_first() {
         let f = Fixture::real_manual();
         let dir = f.open();
         let p = log(&dir, LogConfig::default());
-        p.follow(&mut led(first, 2, 1), 1).unwrap();
+        p.append_as_follower(&mut led(first, 2, 1), 1).unwrap();
         dir.commit_now().unwrap();
         assert_eq!(offsets(&p), (start, first + 2, first + 2));
         let want = vec![format!("{first} of 1"), format!("{} of 1", first + 1)];
@@ -159,25 +159,25 @@ fn a_follower_begins_anew_where_its_leaders_log_starts() {
         let config = LogConfig { segment_bytes: 500, ..LogConfig::default() };
         let dir = f.open();
         let p = log(&dir, config.clone());
-        p.cap(0).unwrap();
+        p.set_high_watermark(0).unwrap();
         for i in 0..written {
-            p.follow(&mut led(i, 1, 1), 1).unwrap();
+            p.append_as_follower(&mut led(i, 1, 1), 1).unwrap();
         }
         dir.commit_now().unwrap();
-        p.cap(written).unwrap();
-        p.begin_at(1_000, 2).unwrap();
+        p.set_high_watermark(written).unwrap();
+        p.truncate_fully_and_start_at(1_000, 2).unwrap();
         assert_eq!(
             (offsets(&p), p.ends().unwrap()),
-            ((1_000, 1_000, 1_000), Ends { appended: 1_000, durable: 1_000 })
+            ((1_000, 1_000, 1_000), LogEnds { appended: 1_000, durable: 1_000 })
         );
         assert_eq!(
             (p.latest_epoch(), p.read(1_000, 100, ReadUpTo::LogEnd, true).unwrap().len()),
             (None, 0)
         );
-        p.follow(&mut led(1_000, 3, 2), 2).unwrap();
-        p.follow(&mut led(1_003, 1, 2), 2).unwrap();
+        p.append_as_follower(&mut led(1_000, 3, 2), 2).unwrap();
+        p.append_as_follower(&mut led(1_003, 1, 2), 2).unwrap();
         dir.commit_now().unwrap();
-        p.cap(1_003).unwrap();
+        p.set_high_watermark(1_003).unwrap();
         assert_eq!(
             (offsets(&p), values(&p)),
             (
@@ -193,10 +193,10 @@ fn a_follower_begins_anew_where_its_leaders_log_starts() {
         drop((p, dir));
         let dir = f.open();
         let p = log(&dir, config);
-        assert_eq!((offsets(&p), p.noted_watermark()), ((1_003, 1_004, 1_004), 1_003));
+        assert_eq!((offsets(&p), p.checkpointed_watermark()), ((1_003, 1_004, 1_004), 1_003));
         assert_eq!(p.epoch_of(1_003), 2);
         // A cut below the log's start leaves nothing either.
-        p.cut(700, 3).unwrap();
+        p.truncate_as_follower(700, 3).unwrap();
         assert_eq!(offsets(&p), (700, 700, 700));
     }
 }
@@ -244,13 +244,13 @@ fn follow(sim: &SimDisk, rng: &mut Rng, m: &mut Told, steps: usize) -> Result<()
     for offset in o.log_start..m.held {
         assert_eq!(p.epoch_of(offset), m.records[(offset - m.first) as usize], "offset {offset}");
     }
-    assert!(p.noted_watermark() <= o.log_end);
+    assert!(p.checkpointed_watermark() <= o.log_end);
     m.records = (m.first..o.log_end).map(|offset| p.epoch_of(offset)).collect();
     if o.log_end == o.log_start {
         // It may have begun anew, or have lost its way there.
         (m.first, m.records) = (o.log_end, Vec::new());
     }
-    p.cap(p.noted_watermark())?;
+    p.set_high_watermark(p.checkpointed_watermark())?;
     for _ in 0..steps {
         let end = p.ends()?.appended;
         match rng.below(12) {
@@ -258,14 +258,14 @@ fn follow(sim: &SimDisk, rng: &mut Rng, m: &mut Told, steps: usize) -> Result<()
                 let n = 1 + rng.below(4) as i64;
                 // Noted first: when the machine stops under the write, they may be there.
                 m.records.extend((0..n).map(|_| m.epoch));
-                p.follow(&mut led(end, n, m.epoch), m.epoch)?;
+                p.append_as_follower(&mut led(end, n, m.epoch), m.epoch)?;
             }
             6..=8 => {
                 dir.commit_now()?;
                 let ends = p.ends()?;
                 assert_eq!(ends.appended, ends.durable);
                 m.held = ends.durable;
-                p.cap(m.first.max(m.held - rng.below(5) as i64))?;
+                p.set_high_watermark(m.first.max(m.held - rng.below(5) as i64))?;
             }
             9 => dir.checkpoint()?,
             10 => {
@@ -274,14 +274,14 @@ fn follow(sim: &SimDisk, rng: &mut Rng, m: &mut Told, steps: usize) -> Result<()
                 // A batch goes whole, and no batch here has more than 4 records.
                 let held = m.held;
                 m.held = held.min(to - 3);
-                p.cut(to, m.epoch)?;
+                p.truncate_as_follower(to, m.epoch)?;
                 m.held = held.min(p.ends()?.appended);
                 m.records.truncate((p.ends()?.appended - m.first) as usize);
             }
             _ if rng.below(4) == 0 => {
                 m.held = 0;
                 let at = end + rng.below(50) as i64 + 1;
-                p.begin_at(at, m.epoch)?;
+                p.truncate_fully_and_start_at(at, m.epoch)?;
                 (m.first, m.held, m.records) = (at, 0, Vec::new());
             }
             _ => {}

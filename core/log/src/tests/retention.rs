@@ -32,7 +32,7 @@ fn old_segments_go() {
         assert_eq!(done.segments_deleted, 10 - left, "retention {retention_ms}");
         assert_eq!(
             p.offsets().unwrap(),
-            Offsets { log_start: 10 - left as i64, high_watermark: 10, log_end: 10 }
+            LogOffsets { log_start: 10 - left as i64, high_watermark: 10, log_end: 10 }
         );
         assert_eq!(scan(&p).len(), left);
         let logs =
@@ -43,14 +43,14 @@ fn old_segments_go() {
     // Everything is old: the log goes on at its end in a new segment.
     let (f, dir, p) = ten(&LogConfig { retention_ms: hour, ..LogConfig::default() });
     assert_eq!(p.retain(NOW + 50 * hour).unwrap().segments_deleted, 10);
-    assert_eq!(p.offsets().unwrap(), Offsets { log_start: 10, high_watermark: 10, log_end: 10 });
+    assert_eq!(p.offsets().unwrap(), LogOffsets { log_start: 10, high_watermark: 10, log_end: 10 });
     assert_eq!(p.size_bytes(), 0);
     assert_eq!(p.append(&mut at(NOW), info()).unwrap().base_offset, 10);
     p.flush().unwrap();
     drop((p, dir));
     let dir = f.open();
     let p = log(&dir, LogConfig::default());
-    assert_eq!(p.offsets().unwrap(), Offsets { log_start: 10, high_watermark: 11, log_end: 11 });
+    assert_eq!(p.offsets().unwrap(), LogOffsets { log_start: 10, high_watermark: 11, log_end: 11 });
     assert_eq!(
         p.read(9, 100, ReadUpTo::HighWatermark, true).unwrap_err().code(),
         Code::OFFSET_OUT_OF_RANGE
@@ -77,12 +77,12 @@ fn a_large_log_loses_its_oldest_segments() {
     let (_f, _dir, p) = ten(&LogConfig {
         retention_bytes: 0,
         retention_ms: 0,
-        cleanup: Cleanup { delete: false, compact: true },
+        cleanup: CleanupPolicy { delete: false, compact: true },
         ..LogConfig::default()
     });
     assert_eq!(
         p.retain(NOW).unwrap(),
-        Retained::default(),
+        RetentionStats::default(),
         "without the delete policy nothing goes"
     );
 }
@@ -105,7 +105,7 @@ fn delete_records_moves_the_start_and_frees_whole_segments() {
     drop((p, dir));
     let dir = f.open();
     let p = log(&dir, LogConfig::default());
-    assert_eq!(p.offsets().unwrap(), Offsets { log_start: 10, high_watermark: 10, log_end: 10 });
+    assert_eq!(p.offsets().unwrap(), LogOffsets { log_start: 10, high_watermark: 10, log_end: 10 });
     dir.close().unwrap();
     drop((p, dir));
     let p = log(&f.open(), LogConfig::default());

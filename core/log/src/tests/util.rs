@@ -12,7 +12,7 @@ pub(super) const NOW: i64 = 1_700_000_000_000;
 pub(super) const ID: TopicId = TopicId([7; 16]);
 
 pub(super) fn info() -> AppendInfo {
-    AppendInfo { leader_epoch: 0, origin: Origin::Client, now_ms: NOW }
+    AppendInfo { leader_epoch: 0, origin: AppendOrigin::Client, now_ms: NOW }
 }
 
 /// A batch of records with these keys and values, one millisecond apart from `ts`.

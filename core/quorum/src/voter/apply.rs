@@ -24,7 +24,7 @@ use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
-use wellhead_log::{AppendInfo, Origin, PartitionLog, ReadUpTo};
+use wellhead_log::{AppendInfo, AppendOrigin, PartitionLog, ReadUpTo};
 use wellhead_record::{BatchRef, Batches, crc32c, set_base_offset, set_leader_epoch};
 
 /// Entries read at a time after a start.
@@ -158,7 +158,7 @@ impl Applier {
             Payload::Normal(batch) => {
                 let mut bytes = placed(batch, entry, offset);
                 let now_ms = self.checkpoints.clock.wall_ms();
-                let info = AppendInfo { leader_epoch: epoch, origin: Origin::Replication, now_ms };
+                let info = AppendInfo { leader_epoch: epoch, origin: AppendOrigin::Replication, now_ms };
                 while let Err(e) =
                     self.checkpoints.log.append(&mut bytes, info).map_err(io::Error::other)
                 {

@@ -26,7 +26,7 @@ use wellhead_base::bugs::{self, Bug};
 use wellhead_base::env::Clock;
 use wellhead_base::limits::{QUORUM_BATCH_BYTES_MAX, QUORUM_ENTRIES_MAX, QUORUM_SEND_BYTES};
 use wellhead_log::{
-    AppendInfo, Cleanup, LogConfig, LogDir, LogError, Origin, PartitionLog, ReadUpTo,
+    AppendInfo, CleanupPolicy, LogConfig, LogDir, LogError, AppendOrigin, PartitionLog, ReadUpTo,
 };
 use wellhead_record::{BatchBuilder, BatchRef, Batches, BuilderOptions, NO_HEADERS};
 
@@ -62,7 +62,7 @@ pub(crate) fn open_log(dir: &LogDir) -> io::Result<Arc<PartitionLog>> {
         segment_bytes: SEGMENT_BYTES,
         segment_ms: i64::MAX,
         retention_ms: -1,
-        cleanup: Cleanup { delete: false, compact: false },
+        cleanup: CleanupPolicy { delete: false, compact: false },
         ..LogConfig::default()
     };
     let log = dir.partition(QUORUM_TOPIC, 0, QUORUM_ID, config).map_err(io)?;
@@ -217,7 +217,7 @@ impl Shared {
             epoch = entry.log_id.leader_id.term as i32;
             encode(entry, now, &mut bytes)?;
         }
-        let info = AppendInfo { leader_epoch: epoch, origin: Origin::Replication, now_ms: now };
+        let info = AppendInfo { leader_epoch: epoch, origin: AppendOrigin::Replication, now_ms: now };
         let appended = self.log.append(&mut bytes, info).map_err(io::Error::other)?;
         self.room.fill();
         Ok(appended.last_offset + 1)
@@ -255,7 +255,7 @@ pub(crate) fn begin_at(
         let mut builder = BatchBuilder::new(options);
         let filler = builder.append(now_ms, None, None, NO_HEADERS).and_then(|_| builder.finish());
         let mut filler = filler.map_err(|e| LogError::Invalid(e.to_string().into()))?;
-        let info = AppendInfo { leader_epoch: epoch, origin: Origin::Replication, now_ms };
+        let info = AppendInfo { leader_epoch: epoch, origin: AppendOrigin::Replication, now_ms };
         log.append(&mut filler, info).map_err(|e| LogError::Invalid(e.message.into()))?;
     }
     log.flush()?;

@@ -20,7 +20,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use wellhead_base::TopicId;
 use wellhead_base::env::SystemClock;
-use wellhead_log::{AppendInfo, LogConfig, LogDir, LogDirOptions, Origin, real_disk};
+use wellhead_log::{AppendInfo, LogConfig, LogDir, LogDirOptions, AppendOrigin, real_disk};
 use wellhead_record::{BatchBuilder, BatchRef, BuilderOptions, NO_HEADERS};
 
 fn batch(values: &[&str]) -> Batch {
@@ -329,7 +329,7 @@ async fn a_node_alone_becomes_the_first_voter() {
         for (values, last) in [(&["a", "b"][..], 1), (&["c"], 2)] {
             let info = AppendInfo {
                 leader_epoch: 0,
-                origin: Origin::Coordinator,
+                origin: AppendOrigin::Coordinator,
                 now_ms: o.clock.wall_ms(),
             };
             assert_eq!(

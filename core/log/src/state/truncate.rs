@@ -3,24 +3,24 @@
 //!
 //! The caller has settled the partition, so that the journal says nothing of the bytes that go.
 
-use super::Log;
+use super::LogState;
 use super::load::load_producers;
-use crate::epochs::Epochs;
+use crate::epochs::LeaderEpochCache;
 use crate::error::LogError;
-use crate::files::{LogFile, remove_if_there};
-use crate::folder::Folder;
-use crate::producers::Producers;
+use crate::files::{LogFile, remove_if_exists};
+use crate::partition_dir::PartitionDir;
+use crate::producers::ProducerStateManager;
 use crate::segment::{Segment, file_name};
 use crate::sync::Syncer;
-use crate::view::{LogPos, View};
+use crate::view::{LogPos, LogView};
 use std::sync::Arc;
 
-impl Log {
+impl LogState {
     /// Cuts the log at `offset`, which lies between log start and log end. The syncer is frozen.
     pub(crate) fn truncate(
         &mut self,
         syncer: &Syncer,
-        view: &View,
+        view: &LogView,
         offset: i64,
     ) -> Result<(), LogError> {
         let p = syncer.folder();
@@ -43,14 +43,14 @@ impl Log {
         }
         // A cut within a batch removes all of it.
         syncer.freeze(end);
-        p.store.points.lower_recovery_point(p.topic(), p.partition(), end)?;
+        p.store.checkpoints.lower_recovery_point(p.topic(), p.partition(), end)?;
         for s in view.segments.iter().rev().filter(|s| !keep.iter().any(|k| Arc::ptr_eq(k, s))) {
             s.retire();
             if cut.as_ref().is_some_and(|(c, _)| Arc::ptr_eq(c, s)) {
                 continue;
             }
             for path in s.paths() {
-                remove_if_there(disk, &path)?;
+                remove_if_exists(disk, &path)?;
             }
         }
         disk.sync_dir(p.path())
@@ -73,7 +73,7 @@ impl Log {
             keep.push(Arc::new(s));
         }
         for &s in self.snapshots.iter().filter(|&&s| s > end) {
-            remove_if_there(disk, &p.path().join(file_name(s, "snapshot")))?;
+            remove_if_exists(disk, &p.path().join(file_name(s, "snapshot")))?;
         }
         self.snapshots.retain(|&s| s <= end);
         let active = keep.last().expect("just put there").clone();
@@ -124,7 +124,7 @@ impl Log {
 
     /// Drops `old`, which are all segments, and goes on at `offset`. If there are any, the syncer
     /// is frozen.
-    pub(crate) fn begin_anew(
+    pub(crate) fn truncate_fully(
         &mut self,
         syncer: &Syncer,
         old: Arc<Vec<Arc<Segment>>>,
@@ -139,8 +139,8 @@ impl Log {
             segments = Arc::new(vec![segment]);
         }
         self.end = offset;
-        self.epochs = Epochs::default();
-        self.producers = Producers::default();
+        self.epochs = LeaderEpochCache::default();
+        self.producers = ProducerStateManager::default();
         syncer.install_empty(segments, end);
         Ok(())
     }
@@ -149,7 +149,7 @@ impl Log {
     /// beginning of the old log or an empty one.
     fn replace_all(
         &mut self,
-        p: &Folder,
+        p: &PartitionDir,
         old: &[Arc<Segment>],
         offset: i64,
     ) -> Result<Arc<Segment>, LogError> {
@@ -158,19 +158,19 @@ impl Log {
             disk.sync_dir(p.path())
                 .map_err(|e| p.store.go_offline(&LogError::io("syncing", p.path(), e)))
         };
-        p.store.points.forget(&[(p.topic().to_owned(), p.partition())])?;
-        self.epochs = Epochs::default();
+        p.store.checkpoints.forget(&[(p.topic().to_owned(), p.partition())])?;
+        self.epochs = LeaderEpochCache::default();
         self.epochs_dirty = true;
         self.write_epochs(p)?;
         for s in old.iter().rev() {
             s.retire();
         }
         for path in old.iter().rev().chain(self.leftovers.iter().rev()).flat_map(|s| s.paths()) {
-            remove_if_there(disk, &path)?;
+            remove_if_exists(disk, &path)?;
         }
         self.leftovers.clear();
         for s in std::mem::take(&mut self.snapshots) {
-            remove_if_there(disk, &p.path().join(file_name(s, "snapshot")))?;
+            remove_if_exists(disk, &p.path().join(file_name(s, "snapshot")))?;
         }
         self.snapshot_durable = None;
         sync_dir()?;

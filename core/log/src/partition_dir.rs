@@ -21,13 +21,13 @@ use wellhead_base::bugs::{self, Bug};
 
 /// Why a replica differs from what it once held.
 #[derive(Debug, Clone)]
-pub struct Defect {
+pub struct ReplicaDefect {
     pub error: LogError,
     /// Records from this offset on must be fetched again, though their checksums may match.
     pub distrust_from: Option<i64>,
 }
 
-pub(crate) struct Folder {
+pub(crate) struct PartitionDir {
     pub store: Arc<Store>,
     topic: Arc<str>,
     partition: i32,
@@ -39,13 +39,13 @@ pub(crate) struct Folder {
     on_disk: bool,
     /// The folder lies on another file system than the data directory: a link, or a mount. Looked
     /// at once.
-    elsewhere: OnceLock<bool>,
+    on_other_file_system: OnceLock<bool>,
     failed: OnceLock<LogError>,
-    defect: Mutex<Option<Defect>>,
+    defect: Mutex<Option<ReplicaDefect>>,
     deleted: AtomicBool,
 }
 
-impl Folder {
+impl PartitionDir {
     /// Touches no file.
     pub(crate) fn new(
         store: Arc<Store>,
@@ -64,7 +64,7 @@ impl Folder {
             partition,
             topic_id: Mutex::new(topic_id),
             config: RwLock::new(Arc::new(config)),
-            elsewhere: OnceLock::new(),
+            on_other_file_system: OnceLock::new(),
             failed: OnceLock::new(),
             defect: Mutex::new(None),
             deleted: AtomicBool::new(false),
@@ -108,7 +108,7 @@ impl Folder {
     }
     /// Writes the id into the directory if there is one: `load_all` opened it without knowing whose
     /// it is.
-    pub(crate) fn keep_topic_id(&self) -> Result<(), LogError> {
+    pub(crate) fn write_topic_id(&self) -> Result<(), LogError> {
         if self.store.disk.exists(&self.path) {
             let text = names::partition_metadata(self.topic_id());
             replace(
@@ -124,11 +124,11 @@ impl Folder {
         *self.topic_id.lock() = id;
     }
     /// A sync of the data directory's file system does not reach its files.
-    pub(crate) fn is_elsewhere(&self) -> bool {
+    pub(crate) fn is_on_other_file_system(&self) -> bool {
         // What this object made itself lies in the data directory.
         self.on_disk
             && *self
-                .elsewhere
+                .on_other_file_system
                 .get_or_init(|| !self.store.disk.same_file_system(&self.store.path, &self.path))
     }
     pub(crate) fn is_deleted(&self) -> bool {
@@ -174,9 +174,9 @@ impl Folder {
     pub(crate) fn forbids_gaps(&self) -> bool {
         self.is_data_replica()
             && !self.config().cleanup.compact
-            && self.store.points.cleaner_point(self.topic(), self.partition) == 0
+            && self.store.checkpoints.cleaner_offset(self.topic(), self.partition) == 0
     }
-    pub(crate) fn defect(&self) -> Option<Defect> {
+    pub(crate) fn defect(&self) -> Option<ReplicaDefect> {
         self.defect.lock().clone()
     }
     pub(crate) fn clear_defect(&self) {
@@ -184,7 +184,7 @@ impl Folder {
     }
     pub(crate) fn mark_defect(&self, error: LogError, distrust_from: Option<i64>) {
         let mut known = self.defect.lock();
-        let defect = known.get_or_insert(Defect { error, distrust_from });
+        let defect = known.get_or_insert(ReplicaDefect { error, distrust_from });
         defect.distrust_from = defect.distrust_from.into_iter().chain(distrust_from).min();
         self.store.damage_events.add(1);
     }
@@ -210,7 +210,7 @@ impl Folder {
             // Of an offset, or of the whole directory, which says so itself.
             _ => return,
         };
-        let new = self.store.findings.tell(Finding {
+        let new = self.store.findings.report(Finding {
             severity: Severity::OutOfService,
             partition: Some((self.topic().to_owned(), self.partition())),
             path: e.path().unwrap_or(self.path()).to_owned(),

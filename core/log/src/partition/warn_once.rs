@@ -4,21 +4,21 @@ use parking_lot::Mutex;
 
 /// Offsets that were spoken of; the oldest is forgotten for a new one.
 #[derive(Debug, Default)]
-pub(crate) struct Told(Mutex<Vec<i64>>);
+pub(crate) struct WarnOnce(Mutex<Vec<i64>>);
 
-impl Told {
+impl WarnOnce {
     const KEPT_MAX: usize = 64;
 
     /// Whether it has to be told: false from the second time on.
-    pub(crate) fn first(&self, offset: i64) -> bool {
-        let mut told = self.0.lock();
-        if told.contains(&offset) {
+    pub(crate) fn is_first(&self, offset: i64) -> bool {
+        let mut warned = self.0.lock();
+        if warned.contains(&offset) {
             return false;
         }
-        if told.len() == Self::KEPT_MAX {
-            told.remove(0);
+        if warned.len() == Self::KEPT_MAX {
+            warned.remove(0);
         }
-        told.push(offset);
+        warned.push(offset);
         true
     }
 }

@@ -5,43 +5,43 @@
 //! Costs a reader of old data one more pass over bytes that the disk has just brought, and nothing
 //! from the second time on.
 
-use crate::batch::{CrcScan, ScanStop};
+use crate::batch::{CrcScan, ScanError};
 use parking_lot::Mutex;
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
 use wellhead_base::env::DiskFile;
 
 #[derive(Debug)]
-pub(crate) struct Sound {
+pub(crate) struct VerifiedRanges {
     /// Bytes that were found on the disk and may have to be checked; those behind them are this
     /// process's own.
-    found: AtomicU64,
+    preexisting_bytes: AtomicU64,
     /// Those of them that were, in order and apart from each other.
     checked: Mutex<Vec<Range<u64>>>,
 }
 
-impl Sound {
+impl VerifiedRanges {
     /// More ranges than this are forgotten, smallest first, and checked again.
     const RANGES_MAX: usize = 64;
 
     pub(crate) fn new(found: u64) -> Self {
-        Self { found: found.into(), checked: Mutex::default() }
+        Self { preexisting_bytes: found.into(), checked: Mutex::default() }
     }
 
     /// The file was cut, where a batch began; what comes behind it is this process's own.
-    pub(crate) fn cut(&self, size: u64) {
+    pub(crate) fn truncate(&self, size: u64) {
         let mut checked = self.checked.lock();
         checked.retain(|r| r.start < size);
         if let Some(last) = checked.last_mut() {
             last.end = last.end.min(size);
         }
-        self.found.fetch_min(size, Ordering::Relaxed);
+        self.preexisting_bytes.fetch_min(size, Ordering::Relaxed);
     }
 
     /// How far the batches in `range`, which begins and ends between two, are what their checksums
     /// say.
-    pub(crate) fn check(&self, file: &dyn DiskFile, range: Range<u64>) -> Result<u64, ScanStop> {
-        let end = range.end.min(self.found.load(Ordering::Relaxed));
+    pub(crate) fn check(&self, file: &dyn DiskFile, range: Range<u64>) -> Result<u64, ScanError> {
+        let end = range.end.min(self.preexisting_bytes.load(Ordering::Relaxed));
         let mut at = range.start;
         while at < end {
             let (known, next) = {
@@ -63,11 +63,11 @@ impl Sound {
                 match scan.next(0) {
                     Ok(Some((pos, h))) => at = pos + h.len,
                     Ok(None) => break false,
-                    Err(ScanStop::Bad(_)) => break true,
+                    Err(ScanError::Corrupt(_)) => break true,
                     Err(e) => return Err(e),
                 }
             };
-            self.note(from..at);
+            self.insert(from..at);
             if bad {
                 return Ok(at);
             }
@@ -75,7 +75,7 @@ impl Sound {
         Ok(range.end)
     }
 
-    fn note(&self, new: Range<u64>) {
+    fn insert(&self, new: Range<u64>) {
         if new.is_empty() {
             return;
         }
@@ -90,8 +90,8 @@ impl Sound {
         {
             checked.remove(i);
         }
-        if checked[0].start == 0 && checked[0].end >= self.found.load(Ordering::Relaxed) {
-            self.found.store(0, Ordering::Relaxed);
+        if checked[0].start == 0 && checked[0].end >= self.preexisting_bytes.load(Ordering::Relaxed) {
+            self.preexisting_bytes.store(0, Ordering::Relaxed);
             checked.clear();
         }
     }

@@ -2,7 +2,7 @@
 //! steps.
 
 use super::util::*;
-use crate::batch::Header;
+use crate::batch::BatchHeader;
 use crate::segment::file_name as segment_file_name;
 use crate::sim::{Chaos, Fault, Op, SimDisk};
 use crate::*;
@@ -38,7 +38,7 @@ fn without_journal(sim: &SimDisk) -> Fixture {
         None,
     )
 }
-fn append(p: &PartitionLog, value: &str) -> Result<Appended, AppendError> {
+fn append(p: &PartitionLog, value: &str) -> Result<AppendResult, AppendError> {
     p.append(&mut batch(&[value]), info())
 }
 fn big() -> String {
@@ -331,7 +331,7 @@ fn producers_survive_what_takes_their_batches_away() {
         let f = fixture(&sim);
         let config = if compact {
             LogConfig {
-                cleanup: Cleanup { delete: false, compact: true },
+                cleanup: CleanupPolicy { delete: false, compact: true },
                 min_cleanable_dirty_ratio: 0.0,
                 ..config()
             }
@@ -513,7 +513,7 @@ fn records_that_are_missing_between_segments_are_told() {
                 sim.power_cut(1);
             }
             sim.damage(&segment(&f, bases[which]), |b| {
-                let first = Header::parse(b).unwrap().len as usize;
+                let first = BatchHeader::parse(b).unwrap().len as usize;
                 b.truncate(batches * first);
             });
             let dir = f.open();

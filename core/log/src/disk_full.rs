@@ -4,8 +4,8 @@
 //! Owns: whether records are refused for want of room. A write that found none changes nothing, so
 //! that the next one may be tried; a sync that fails is another matter ([`crate::commit`]).
 
-use crate::append::Origin;
-use crate::checkpoint::ROOM;
+use crate::append::AppendOrigin;
+use crate::checkpoint::SPACE_PROBE;
 use crate::error::{AppendError, LogError};
 use crate::files::is_full;
 use std::io;
@@ -16,12 +16,12 @@ use wellhead_base::Code;
 use wellhead_base::env::{Clock, Disk, OpenMode};
 
 /// With less than this the disk counts as full, once a write found it so.
-const ROOM_BYTES: usize = 1 << 20;
+const PROBE_BYTES: usize = 1 << 20;
 /// How often it is looked at while it is full.
-const LOOK_MS: i64 = 1_000;
+const PROBE_INTERVAL_MS: i64 = 1_000;
 
 /// Whether the disk of a data directory has room.
-pub(crate) struct Room {
+pub(crate) struct DiskSpace {
     path: PathBuf,
     disk: Arc<dyn Disk>,
     clock: Arc<dyn Clock>,
@@ -31,19 +31,19 @@ pub(crate) struct Room {
     due_ms: AtomicI64,
 }
 
-impl Room {
+impl DiskSpace {
     pub(crate) fn new(path: PathBuf, disk: Arc<dyn Disk>, clock: Arc<dyn Clock>) -> Self {
         Self { path, disk, clock, full: AtomicBool::new(false), due_ms: i64::MIN.into() }
     }
 
     /// Whether records are refused. Looks at the disk, now and then, while they are.
     pub(crate) fn is_full(&self) -> bool {
-        self.look();
+        self.probe();
         self.full.load(Ordering::Acquire)
     }
 
     /// A write found no room.
-    pub(crate) fn note_full(&self, e: &LogError) {
+    pub(crate) fn mark_full(&self, e: &LogError) {
         if !self.full.swap(true, Ordering::AcqRel) {
             tracing::error!(
                 "an append failed: the disk is full, and records are refused until there is room: \
@@ -53,7 +53,7 @@ impl Room {
     }
 
     /// While the disk counts as full: whether it still is.
-    pub(crate) fn look(&self) {
+    pub(crate) fn probe(&self) {
         if !self.full.load(Ordering::Relaxed) {
             return;
         }
@@ -62,17 +62,17 @@ impl Room {
         if now < due
             || self
                 .due_ms
-                .compare_exchange(due, now + LOOK_MS, Ordering::AcqRel, Ordering::Acquire)
+                .compare_exchange(due, now + PROBE_INTERVAL_MS, Ordering::AcqRel, Ordering::Acquire)
                 .is_err()
         {
             return;
         }
-        let path = self.path.join(format!("{ROOM}.tmp"));
-        let there = || -> io::Result<()> {
+        let path = self.path.join(format!("{SPACE_PROBE}.tmp"));
+        let write_probe = || -> io::Result<()> {
             let f = self.disk.open(&path, OpenMode::Create)?;
-            f.write_all_at(&vec![0x5a; ROOM_BYTES], 0)
+            f.write_all_at(&vec![0x5a; PROBE_BYTES], 0)
         };
-        let found = there().is_ok();
+        let found = write_probe().is_ok();
         let _ = self.disk.remove_file(&path);
         if found {
             self.full.store(false, Ordering::Release);
@@ -88,9 +88,9 @@ impl Room {
 /// give up, and then say "timed out"; a producer is to hear of a full disk at once. Kafka has no
 /// code for it, and this one ends the tries and brings the message. Coordinators have Kafka's
 /// answer.
-pub(crate) fn refusal(e: LogError, origin: Origin) -> AppendError {
+pub(crate) fn append_error(e: LogError, origin: AppendOrigin) -> AppendError {
     match &e {
-        LogError::Io { source, .. } if origin != Origin::Coordinator && is_full(source) => {
+        LogError::Io { source, .. } if origin != AppendOrigin::Coordinator && is_full(source) => {
             AppendError::new(
                 Code::POLICY_VIOLATION,
                 format!("the broker's disk is full, and the record was not kept: {e}"),

@@ -1,11 +1,11 @@
 //! What a data directory and its partitions say of themselves, read from the disk as it is: nothing
 //! is opened, recovered or changed. For who has to decide whether a directory may be opened at all.
 
-use crate::batch::{Header, HeaderScan};
+use crate::batch::{BatchHeader, HeaderScan};
 use crate::checkpoint as names;
 use crate::error::LogError;
 use crate::files::read_small;
-use crate::producers::Producers;
+use crate::producers::ProducerStateManager;
 use crate::segment::{file_name, parse_name};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -31,7 +31,7 @@ pub fn topic_id(disk: &dyn Disk, partition: &Path) -> Result<Option<TopicId>, Lo
 /// What Kafka's transactions left in a partition that a reader of committed records would have to
 /// be told.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Transactions {
+pub enum TransactionScan {
     /// Every record counts.
     None,
     /// Some records were taken back.
@@ -42,7 +42,7 @@ pub enum Transactions {
 
 /// Looks for transactions in a partition that Kafka wrote: at its transaction indexes, at the
 /// newest snapshot of its producers, and at the headers of what was appended after that.
-pub fn transactions(disk: &dyn Disk, partition: &Path) -> Result<Transactions, LogError> {
+pub fn transactions(disk: &dyn Disk, partition: &Path) -> Result<TransactionScan, LogError> {
     let entries = disk.read_dir(partition).map_err(|e| LogError::io("listing", partition, e))?;
     let files: Vec<String> = entries
         .into_iter()
@@ -57,7 +57,7 @@ pub fn transactions(disk: &dyn Disk, partition: &Path) -> Result<Transactions, L
     };
     for index in files.iter().filter(|n| parse_name(n, "txnindex").is_some()) {
         if len(index)? > 0 {
-            return Ok(Transactions::Aborted);
+            return Ok(TransactionScan::Aborted);
         }
     }
     let mut open: BTreeMap<i64, i64> = BTreeMap::new();
@@ -69,7 +69,7 @@ pub fn transactions(disk: &dyn Disk, partition: &Path) -> Result<Transactions, L
             Err(LogError::Corrupt { .. }) => None,
             other => other?,
         };
-        if let Some(producers) = bytes.as_deref().and_then(Producers::from_snapshot) {
+        if let Some(producers) = bytes.as_deref().and_then(ProducerStateManager::from_snapshot) {
             let unfinished =
                 producers.list().into_iter().filter(|p| p.current_txn_start_offset >= 0);
             open = unfinished.map(|p| (p.producer_id, p.current_txn_start_offset)).collect();
@@ -93,18 +93,18 @@ pub fn transactions(disk: &dyn Disk, partition: &Path) -> Result<Transactions, L
             }
             if !h.is_control() {
                 open.entry(h.producer_id).or_insert(h.base_offset);
-            } else if open.remove(&h.producer_id).is_some() && !commits(&*file, at, &h) {
-                return Ok(Transactions::Aborted);
+            } else if open.remove(&h.producer_id).is_some() && !is_commit_marker(&*file, at, &h) {
+                return Ok(TransactionScan::Aborted);
             }
         }
     }
-    Ok(open.into_iter().next().map_or(Transactions::None, |(producer_id, first_offset)| {
-        Transactions::Open { producer_id, first_offset }
+    Ok(open.into_iter().next().map_or(TransactionScan::None, |(producer_id, first_offset)| {
+        TransactionScan::Open { producer_id, first_offset }
     }))
 }
 
 /// Whether the marker at this position says that its transaction counts.
-fn commits(file: &dyn DiskFile, at: u64, h: &Header) -> bool {
+fn is_commit_marker(file: &dyn DiskFile, at: u64, h: &BatchHeader) -> bool {
     let mut bytes = vec![0; h.len.min(MARKER_BYTES_MAX) as usize];
     if file.read_exact_at(&mut bytes, at).is_err() {
         return false;
@@ -151,12 +151,12 @@ mod tests {
             fs::write(dir.path().join(file_name(0, "log")), batches.concat()).unwrap();
             transactions(&*real_disk(), dir.path()).unwrap()
         };
-        let open = |producer_id, first_offset| Transactions::Open { producer_id, first_offset };
-        assert_eq!(look(&[]), Transactions::None);
-        assert_eq!(look(&[data(0, 7, false)]), Transactions::None);
+        let open = |producer_id, first_offset| TransactionScan::Open { producer_id, first_offset };
+        assert_eq!(look(&[]), TransactionScan::None);
+        assert_eq!(look(&[data(0, 7, false)]), TransactionScan::None);
         assert_eq!(look(&[data(0, 7, true), data(1, 7, true)]), open(7, 0));
-        assert_eq!(look(&[data(0, 7, true), marker(1, 7, true)]), Transactions::None);
-        assert_eq!(look(&[data(0, 7, true), marker(1, 7, false)]), Transactions::Aborted);
+        assert_eq!(look(&[data(0, 7, true), marker(1, 7, true)]), TransactionScan::None);
+        assert_eq!(look(&[data(0, 7, true), marker(1, 7, false)]), TransactionScan::Aborted);
         assert_eq!(look(&[data(0, 7, true), data(1, 8, true), marker(2, 7, true)]), open(8, 1));
         // A snapshot says how it stood before: only what follows is read.
         let log = [data(0, 7, true), data(1, 9, false), marker(2, 7, true)];
@@ -175,10 +175,10 @@ mod tests {
         };
         fs::write(dir.path().join(file_name(2, "snapshot")), snapshot(0)).unwrap();
         assert_eq!(look(&log[..2]), open(7, 0));
-        assert_eq!(look(&log), Transactions::None);
+        assert_eq!(look(&log), TransactionScan::None);
         fs::write(dir.path().join(file_name(3, "snapshot")), snapshot(-1)).unwrap();
-        assert_eq!(look(&log[..2]), Transactions::None, "the newest snapshot is believed");
+        assert_eq!(look(&log[..2]), TransactionScan::None, "the newest snapshot is believed");
         fs::write(dir.path().join(file_name(0, "txnindex")), [0; 34]).unwrap();
-        assert_eq!(look(&log), Transactions::Aborted);
+        assert_eq!(look(&log), TransactionScan::Aborted);
     }
 }

@@ -8,7 +8,7 @@
 
 use crate::checkpoint as names;
 use crate::error::LogError;
-use crate::folder::Folder;
+use crate::partition_dir::PartitionDir;
 use crate::partition::PartitionLog;
 use crate::shared::DirShared;
 use crate::store::Store;
@@ -18,23 +18,23 @@ use std::sync::Arc;
 
 /// What becomes of the files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Leaving {
+pub(crate) enum RemovalMode {
     /// They are removed before the call returns.
     Deleted,
     /// They are removed soon, by a thread of the directory's.
     DeletedLater,
     /// They stay under another name.
-    Aside,
+    Stray,
     /// The same, for a replica that will be fetched again.
     Damaged,
 }
 
 /// Takes the partitions out of the directory. Every later call on them fails with `Gone`. Gives the
 /// first error; the others leave all the same.
-pub(crate) fn leave(
+pub(crate) fn remove_partitions(
     shared: &DirShared,
     partitions: &[Arc<PartitionLog>],
-    how: Leaving,
+    mode: RemovalMode,
 ) -> Result<(), LogError> {
     let store = &*shared.store;
     let mut all = partitions.to_vec();
@@ -46,24 +46,24 @@ pub(crate) fn leave(
     for p in &all {
         p.syncer().wake_all();
     }
-    let guards: Vec<_> = all.iter().map(|p| p.hold_cleaning()).collect();
-    let leaving: Vec<Arc<PartitionLog>> =
+    let guards: Vec<_> = all.iter().map(|p| p.lock_cleaning()).collect();
+    let removing: Vec<Arc<PartitionLog>> =
         all.iter().zip(first).filter(|p| p.1).map(|p| p.0.clone()).collect();
-    if leaving.is_empty() {
+    if removing.is_empty() {
         return Ok(());
     }
     let have_files: Vec<bool> =
-        leaving.iter().map(|p| p.end_use() || how == Leaving::Damaged).collect();
-    let keys: Vec<_> = leaving.iter().map(|p| (p.topic().to_owned(), p.partition())).collect();
+        removing.iter().map(|p| p.retire_segments() || mode == RemovalMode::Damaged).collect();
+    let keys: Vec<_> = removing.iter().map(|p| (p.topic().to_owned(), p.partition())).collect();
     // First what the checkpoints say: the void leaves a folder without its last bytes, should it
     // come back after a power cut. On a full disk they stay until the files are gone.
-    let forgotten = store.points.forget(&keys);
-    let mut done = shared.settle(leaving.iter().map(|p| p.syncer()), forgotten.is_err());
+    let forgotten = store.checkpoints.forget(&keys);
+    let mut done = shared.invalidate_journal(removing.iter().map(|p| p.syncer()), forgotten.is_err());
     let mut gone = Vec::new();
     if done.is_ok() {
-        for p in leaving.iter().zip(&have_files).filter(|p| *p.1).map(|p| p.0) {
-            match rename_away(store, p.folder(), how) {
-                Ok(aside) => gone.extend(aside),
+        for p in removing.iter().zip(&have_files).filter(|p| *p.1).map(|p| p.0) {
+            match rename_away(store, p.folder(), mode) {
+                Ok(new_path) => gone.extend(new_path),
                 Err(e) => done = done.and(Err(e)),
             }
         }
@@ -79,45 +79,45 @@ pub(crate) fn leave(
             done = done.and(synced);
         }
     }
-    for p in &leaving {
+    for p in &removing {
         shared.remove(p.folder().dir_name());
     }
     drop(guards);
-    for p in &leaving {
+    for p in &removing {
         p.syncer().wake_all();
     }
-    match how {
-        Leaving::Deleted => gone.iter().for_each(|folder| shared.trash.remove_folder(folder)),
-        Leaving::DeletedLater => shared.trash.throw_away(gone),
-        Leaving::Aside | Leaving::Damaged => {}
+    match mode {
+        RemovalMode::Deleted => gone.iter().for_each(|folder| shared.trash.remove_folder(folder)),
+        RemovalMode::DeletedLater => shared.trash.schedule(gone),
+        RemovalMode::Stray | RemovalMode::Damaged => {}
     }
-    done.and_then(|()| if forgotten.is_err() { store.points.forget(&keys) } else { Ok(()) })
+    done.and_then(|()| if forgotten.is_err() { store.checkpoints.forget(&keys) } else { Ok(()) })
 }
 
 /// Gives the folder of a partition another name, not durably yet. Gives that name if it is to be
 /// removed.
-fn rename_away(store: &Store, p: &Folder, how: Leaving) -> Result<Option<PathBuf>, LogError> {
+fn rename_away(store: &Store, p: &PartitionDir, mode: RemovalMode) -> Result<Option<PathBuf>, LogError> {
     // It may have been opened by its name alone, and never been read.
     let known =
         names::read_partition_metadata(&*store.disk, &p.path().join(names::PARTITION_METADATA))
             .ok()
             .flatten();
     let id = known.unwrap_or(p.topic_id());
-    if how == Leaving::Damaged {
-        store.put_aside(p.topic(), p.partition(), id, "the replica is fetched again")?;
+    if mode == RemovalMode::Damaged {
+        store.rename_stray(p.topic(), p.partition(), id, "the replica is fetched again")?;
         return Ok(None);
     }
-    if how == Leaving::Aside {
-        store.put_aside(p.topic(), p.partition(), id, "no topic has it any more")?;
+    if mode == RemovalMode::Stray {
+        store.rename_stray(p.topic(), p.partition(), id, "no topic has it any more")?;
         return Ok(None);
     }
     if !p.topic_id().is_zero() && id != p.topic_id() {
-        store.put_aside(p.topic(), p.partition(), id, "it is not of the topic that is deleted")?;
+        store.rename_stray(p.topic(), p.partition(), id, "it is not of the topic that is deleted")?;
         return Ok(None);
     }
-    let aside = store.free_name(p.topic(), p.partition(), id, "delete");
-    match store.disk.rename(p.path(), &aside) {
+    let new_path = store.free_name(p.topic(), p.partition(), id, "delete");
+    match store.disk.rename(p.path(), &new_path) {
         Err(e) if e.kind() != io::ErrorKind::NotFound => Err(LogError::io("renaming", p.path(), e)),
-        _ => Ok(Some(aside)),
+        _ => Ok(Some(new_path)),
     }
 }

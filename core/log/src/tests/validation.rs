@@ -81,7 +81,7 @@ fn one_record_of_the_future_keeps_its_partition_and_is_told() {
     p.flush().unwrap();
     assert_eq!(p.retain(NOW + 5_000).unwrap().segments_deleted, 1);
     assert_eq!(p.log_start_offset(), 1);
-    assert!(!p.told().first(1), "it was told already");
+    assert!(!p.future_timestamp_warnings().is_first(1), "it was told already");
     // The way out that it names.
     p.set_config(LogConfig { retention_bytes: 200, ..(*p.config()).clone() });
     assert!(p.retain(NOW + 5_000).unwrap().segments_deleted > 0);
@@ -217,7 +217,7 @@ fn what_cannot_be_read_does_not_stop_retention_or_compaction() {
     assert_eq!(p.log_start_offset(), 7);
 
     let compact = LogConfig {
-        cleanup: Cleanup { delete: false, compact: true },
+        cleanup: CleanupPolicy { delete: false, compact: true },
         min_cleanable_dirty_ratio: 0.0,
         ..LogConfig::default()
     };
@@ -251,7 +251,7 @@ fn records_without_a_key_are_counted_when_compaction_takes_them() {
         .unwrap();
     }
     p.flush().unwrap();
-    let compact = Cleanup { delete: false, compact: true };
+    let compact = CleanupPolicy { delete: false, compact: true };
     p.set_config(LogConfig {
         segment_bytes: 400,
         cleanup: compact,

@@ -2,16 +2,16 @@
 //!
 //! Owns: what is given up by it, and that a copy of it stays. Nothing here happens by itself.
 
-use crate::batch::{CrcScan, Header};
+use crate::batch::{CrcScan, BatchHeader};
 use crate::config::{CommitMode, LogConfig, LogDirOptions};
-use crate::damage::{Damage, damages, intact_prefix};
+use crate::damage::{CorruptRange, corrupt_ranges, intact_prefix};
 use crate::dir::LogDir;
 use crate::error::LogError;
-use crate::files::remove_if_there;
+use crate::files::remove_if_exists;
 use crate::findings::METADATA;
 use crate::gap::{copy_path, empty_batch, keep_copy};
 use crate::marker;
-use crate::overlay::Overlay;
+use crate::overlay::OverlayDisk;
 use crate::segment::{Segment, file_name, parse_name};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -43,34 +43,34 @@ pub struct Passed {
 /// A partition without a folder, or without any record, becomes an empty one that goes on behind
 /// the offsets that it had. A damaged place that is not there any more is no error: nothing is
 /// given up then.
-pub fn go_past(
+pub fn skip_corrupt(
     path: &Path,
     disk: Arc<dyn Disk>,
     clock: Arc<dyn Clock>,
     topic: &str,
     partition: i32,
 ) -> Result<Vec<Passed>, LogError> {
-    pass(path, disk, clock, topic, partition, true)
+    salvage(path, disk, clock, topic, partition, true)
 }
 
 /// What [`go_past`] would give up. Changes nothing and takes no lock.
-pub fn cost_of_going_past(
+pub fn skip_corrupt_dry_run(
     path: &Path,
     disk: Arc<dyn Disk>,
     clock: Arc<dyn Clock>,
     topic: &str,
     partition: i32,
 ) -> Result<Vec<Passed>, LogError> {
-    pass(path, Overlay::of(disk), clock, topic, partition, false)
+    salvage(path, OverlayDisk::of(disk), clock, topic, partition, false)
 }
 
-fn pass(
+fn salvage(
     path: &Path,
     disk: Arc<dyn Disk>,
     clock: Arc<dyn Clock>,
     topic: &str,
     partition: i32,
-    act: bool,
+    apply: bool,
 ) -> Result<Vec<Passed>, LogError> {
     let options = LogDirOptions {
         commit: CommitMode::Manual,
@@ -81,30 +81,30 @@ fn pass(
         return Err(LogError::Invalid(format!("there is no {}", path.display()).into()));
     }
     let dir = LogDir::open(path, disk, clock, options)?;
-    let passed = Partition {
+    let skipped = PartitionSalvage {
         dir: &dir,
         path: path.join(format!("{topic}-{partition}")),
         topic,
         partition,
-        act,
+        apply,
     }
-    .pass();
+    .salvage();
     let closed = dir.close();
-    let passed = passed?;
-    closed.map(|()| passed)
+    let skipped = skipped?;
+    closed.map(|()| skipped)
 }
 
-struct Partition<'a> {
+struct PartitionSalvage<'a> {
     dir: &'a LogDir,
     path: PathBuf,
     topic: &'a str,
     partition: i32,
     /// Else it is only said what would be given up.
-    act: bool,
+    apply: bool,
 }
 
-impl Partition<'_> {
-    fn pass(&self) -> Result<Vec<Passed>, LogError> {
+impl PartitionSalvage<'_> {
+    fn salvage(&self) -> Result<Vec<Passed>, LogError> {
         if self.topic == METADATA {
             let what = format!(
                 "nothing of {} can be given up: it says which topics there are. Restore it from a \
@@ -122,7 +122,7 @@ impl Partition<'_> {
             })
         {
             // A file, or a link that leads nowhere.
-            store.put_aside(
+            store.rename_stray(
                 self.topic,
                 self.partition,
                 TopicId::ZERO,
@@ -131,7 +131,7 @@ impl Partition<'_> {
             self.dir.shared().remove(&format!("{}-{}", self.topic, self.partition));
         }
         let durable =
-            store.points.recovery_point(&key.0, key.1).max(store.points.log_start(&key.0, key.1));
+            store.checkpoints.recovery_point(&key.0, key.1).max(store.checkpoints.log_start(&key.0, key.1));
         let bases = match disk.read_dir(&self.path) {
             Ok(names) => {
                 let mut bases: Vec<i64> =
@@ -154,7 +154,7 @@ impl Partition<'_> {
         }
         // A cluster member replaces what is given up here if another replica has it.
         let member = self.dir.meta_properties()?.get("wellhead.format").is_some_and(|f| f != "1");
-        if member && self.act {
+        if member && self.apply {
             disk.create_dir_all(&self.path).map_err(|e| LogError::io("making", &self.path, e))?;
             let earlier = marker::read(disk, &self.path).ok().flatten();
             let intact = intact_prefix(&segments, 0, i64::MAX)?.map_or(0, |prefix| prefix.end);
@@ -163,29 +163,29 @@ impl Partition<'_> {
         if segments.iter().all(|s| s.size() == 0) {
             return self.begin_at(durable, &segments);
         }
-        let mut passed = Vec::new();
+        let mut skipped = Vec::new();
         for (i, s) in segments.iter().enumerate() {
-            let compacted = s.base < store.points.cleaner_point(&key.0, key.1);
-            let (found, _) = damages(s, segments.get(i + 1).map(|n| n.base), compacted)?;
-            if !self.act {
-                let kept = |d: &Damage| (d.to > d.from).then(|| copy_path(&s.log, s.base, d.from));
-                passed.extend(found.iter().map(|d| Passed {
+            let compacted = s.base < store.checkpoints.cleaner_offset(&key.0, key.1);
+            let (found, _) = corrupt_ranges(s, segments.get(i + 1).map(|n| n.base), compacted)?;
+            if !self.apply {
+                let kept = |d: &CorruptRange| (d.to > d.from).then(|| copy_path(&s.log, s.base, d.from));
+                skipped.extend(found.iter().map(|d| Passed {
                     first: d.first,
                     next: d.next,
                     kept: kept(d),
                 }));
             } else if !found.is_empty() {
-                passed.extend(self.write_anew(s, &found)?);
+                skipped.extend(self.rewrite_segment(s, &found)?);
             }
         }
-        if !self.act {
-            return Ok(passed);
+        if !self.apply {
+            return Ok(skipped);
         }
         // What is still wrong is said now and not at the next start.
         self.dir
             .partition(self.topic, self.partition, TopicId::ZERO, LogConfig::default())?
             .load()?;
-        Ok(passed)
+        Ok(skipped)
     }
 
     /// Nothing is left: an empty log that goes on where the old one was.
@@ -203,7 +203,7 @@ impl Partition<'_> {
         let sync = |path: &Path| disk.sync_dir(path).map_err(|e| LogError::io("syncing", path, e));
         sync(&self.path)?;
         for path in empty.iter().filter(|s| s.base != offset).flat_map(Segment::paths) {
-            remove_if_there(disk, &path)?;
+            remove_if_exists(disk, &path)?;
         }
         sync(&self.path)?;
         sync(&store.path)?;
@@ -212,7 +212,7 @@ impl Partition<'_> {
 
     /// Puts a file in the place of a segment's that has an empty batch where it is damaged. The old
     /// one's bytes there are kept first.
-    fn write_anew(&self, s: &Segment, found: &[Damage]) -> Result<Vec<Passed>, LogError> {
+    fn rewrite_segment(&self, s: &Segment, found: &[CorruptRange]) -> Result<Vec<Passed>, LogError> {
         let disk = &*self.dir.store().disk;
         let input = s.log.open()?;
         let path = self.path.join(file_name(s.base, "log.tmp"));
@@ -220,9 +220,9 @@ impl Partition<'_> {
         let output = disk.open(&path, OpenMode::Create).map_err(io)?;
         output.set_len(0).map_err(io)?;
         let (mut at, mut from, mut epoch) = (0, 0, 0);
-        let mut passed = Vec::new();
+        let mut skipped = Vec::new();
         for d in found {
-            at = copy_whole(s, &*input, from..d.from, &*output, at, &mut epoch)?;
+            at = copy_intact(s, &*input, from..d.from, &*output, at, &mut epoch)?;
             let mut first = d.first;
             while first < d.next {
                 // One batch takes two thousand million offsets at most.
@@ -238,25 +238,25 @@ impl Partition<'_> {
             } else {
                 None
             };
-            passed.push(Passed { first: d.first, next: d.next, kept });
+            skipped.push(Passed { first: d.first, next: d.next, kept });
             from = d.to;
         }
-        copy_whole(s, &*input, from..s.size(), &*output, at, &mut epoch)?;
+        copy_intact(s, &*input, from..s.size(), &*output, at, &mut epoch)?;
         output.sync_data().map_err(io)?;
         drop((input, output));
         s.retire();
         disk.rename(&path, s.log.path()).map_err(|e| LogError::io("renaming", &path, e))?;
         for suffix in ["index", "timeindex"] {
-            remove_if_there(disk, &self.path.join(file_name(s.base, suffix)))?;
+            remove_if_exists(disk, &self.path.join(file_name(s.base, suffix)))?;
         }
         disk.sync_dir(&self.path).map_err(|e| LogError::io("syncing", &self.path, e))?;
-        Ok(passed)
+        Ok(skipped)
     }
 }
 
 /// Copies the batches between two positions; gives where the output ends. `epoch` becomes the last
 /// one's.
-fn copy_whole(
+fn copy_intact(
     s: &Segment,
     input: &dyn DiskFile,
     range: std::ops::Range<u64>,
@@ -265,8 +265,8 @@ fn copy_whole(
     epoch: &mut i32,
 ) -> Result<u64, LogError> {
     let mut scan = CrcScan::new(input, range.start, range.end);
-    while let Some((pos, h)) = scan.next(s.base).map_err(|e| s.stopped(e))? {
-        let h: Header = h;
+    while let Some((pos, h)) = scan.next(s.base).map_err(|e| s.scan_error(e))? {
+        let h: BatchHeader = h;
         output
             .write_all_at(scan.batch(pos, &h), at)
             .map_err(|e| LogError::io("copying", s.log.path(), e))?;

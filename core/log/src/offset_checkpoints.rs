@@ -7,7 +7,7 @@
 //! Invariants: a map changes only after its file has, durably. A recovery point is lowered before
 //! a truncation.
 
-use crate::checkpoint::{self as files, Offsets};
+use crate::checkpoint::{self as files, OffsetMap};
 use crate::error::LogError;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -15,19 +15,19 @@ use std::sync::Arc;
 use wellhead_base::env::Disk;
 use wellhead_base::lock::{Mutex, MutexGuard};
 
-pub(crate) struct Points {
+pub(crate) struct OffsetCheckpoints {
     path: PathBuf,
     disk: Arc<dyn Disk>,
-    recovery_points: Mutex<Offsets>,
-    log_starts: Mutex<Offsets>,
-    cleaner_points: Mutex<Offsets>,
-    watermarks: Mutex<Offsets>,
+    recovery_points: Mutex<OffsetMap>,
+    log_starts: Mutex<OffsetMap>,
+    cleaner_offsets: Mutex<OffsetMap>,
+    watermarks: Mutex<OffsetMap>,
     /// One checkpoint at a time: two would write the same temporary file. Taken after a partition's
     /// state, never before.
     checkpointing: Mutex<()>,
 }
 
-impl Points {
+impl OffsetCheckpoints {
     /// As the files in the directory at `path` have them.
     pub(crate) fn read(path: &Path, disk: &Arc<dyn Disk>) -> Result<Self, LogError> {
         let read = |name: &str| {
@@ -36,7 +36,7 @@ impl Points {
         Ok(Self {
             recovery_points: Mutex::new(read(files::RECOVERY_POINTS)?),
             log_starts: Mutex::new(read(files::LOG_STARTS)?),
-            cleaner_points: Mutex::new(read(files::CLEANER_POINTS)?),
+            cleaner_offsets: Mutex::new(read(files::CLEANER_OFFSETS)?),
             watermarks: Mutex::new(read(files::WATERMARKS)?),
             checkpointing: Mutex::default(),
             path: path.to_owned(),
@@ -60,20 +60,20 @@ impl Points {
     pub(crate) fn watermark(&self, topic: &str, partition: i32) -> i64 {
         self.watermarks.lock().get(&(topic.to_owned(), partition)).copied().unwrap_or(0)
     }
-    pub(crate) fn cleaner_point(&self, topic: &str, partition: i32) -> i64 {
-        self.cleaner_points.lock().get(&(topic.to_owned(), partition)).copied().unwrap_or(0)
+    pub(crate) fn cleaner_offset(&self, topic: &str, partition: i32) -> i64 {
+        self.cleaner_offsets.lock().get(&(topic.to_owned(), partition)).copied().unwrap_or(0)
     }
-    pub(crate) fn set_cleaner_point(
+    pub(crate) fn set_cleaner_offset(
         &self,
         topic: &str,
         partition: i32,
         offset: i64,
     ) -> Result<(), LogError> {
         let _one = self.checkpointing.lock();
-        let mut points = self.cleaner_points.lock().clone();
+        let mut points = self.cleaner_offsets.lock().clone();
         points.insert((topic.to_owned(), partition), offset);
-        files::write_offsets(&*self.disk, &self.path.join(files::CLEANER_POINTS), &points)?;
-        *self.cleaner_points.lock() = points;
+        files::write_offsets(&*self.disk, &self.path.join(files::CLEANER_OFFSETS), &points)?;
+        *self.cleaner_offsets.lock() = points;
         Ok(())
     }
 
@@ -99,7 +99,7 @@ impl Points {
         for (map, name) in [
             (&self.recovery_points, files::RECOVERY_POINTS),
             (&self.log_starts, files::LOG_STARTS),
-            (&self.cleaner_points, files::CLEANER_POINTS),
+            (&self.cleaner_offsets, files::CLEANER_OFFSETS),
             (&self.watermarks, files::WATERMARKS),
         ] {
             let mut left = map.lock().clone();
@@ -139,17 +139,17 @@ impl Points {
     }
 
     /// Begins a checkpoint. Nobody else changes a file until it is written or dropped.
-    pub(crate) fn begin(&self) -> Checkpoint<'_> {
+    pub(crate) fn begin(&self) -> CheckpointUpdate<'_> {
         let one = self.checkpointing.lock();
         let (points, starts) =
             (self.recovery_points.lock().clone(), self.log_starts.lock().clone());
         let watermarks = self.watermarks.lock().clone();
-        Checkpoint { of: self, points, starts, watermarks, _one: one }
+        CheckpointUpdate { of: self, points, starts, watermarks, _one: one }
     }
 }
 
 /// What a checkpoint says of one partition.
-pub(crate) struct Point {
+pub(crate) struct CheckpointEntry {
     /// How far it is durable.
     pub durable: i64,
     /// The log start, where the first segment does not say it durably.
@@ -159,16 +159,16 @@ pub(crate) struct Point {
 }
 
 /// A checkpoint that is being gathered. Partitions of which it hears nothing keep their figures.
-pub(crate) struct Checkpoint<'a> {
-    of: &'a Points,
-    points: Offsets,
-    starts: Offsets,
-    watermarks: Offsets,
+pub(crate) struct CheckpointUpdate<'a> {
+    of: &'a OffsetCheckpoints,
+    points: OffsetMap,
+    starts: OffsetMap,
+    watermarks: OffsetMap,
     _one: MutexGuard<'a, ()>,
 }
 
-impl Checkpoint<'_> {
-    pub(crate) fn note(&mut self, topic: &str, partition: i32, point: Point) {
+impl CheckpointUpdate<'_> {
+    pub(crate) fn set(&mut self, topic: &str, partition: i32, point: CheckpointEntry) {
         let key = (topic.to_owned(), partition);
         if let Some(offset) = point.watermark {
             self.watermarks.insert(key.clone(), offset);
