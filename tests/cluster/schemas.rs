@@ -3,13 +3,13 @@
 
 use crate::{STUCK, until};
 use wellhead_client::{Admin, PartitionMetadata};
-use wellhead_net::http::{Place, Question};
+use wellhead_net::http::{HttpEndpoint, HttpRequest};
 
 /// The status and body of an answer; None without one.
 pub fn ask(url: &str, method: &str, path: &str, body: &str) -> Option<(u16, String)> {
     let headers = &[("Content-Type", "application/json")];
-    let place = Place::parse(url).expect("an address");
-    let said = place.ask(&Question { method, path, headers, body }, None).ok()?;
+    let place = HttpEndpoint::parse(url).expect("an address");
+    let said = place.request(&HttpRequest { method, path, headers, body }, None).ok()?;
     Some((said.status, String::from_utf8(said.body).expect("text")))
 }
 

@@ -23,7 +23,7 @@ use wellhead_broker::node::NodeService;
 use wellhead_broker::{Blocking, Env, Node};
 use wellhead_log::CommitMode;
 use wellhead_log::sim::{Chaos, SimDisk};
-use wellhead_net::{Answer, Endpoint, Peer, Service};
+use wellhead_net::{ServiceReply, Endpoint, Peer, Service};
 use wellhead_record::Batches;
 use wellhead_wire::Request;
 use wellhead_wire::headers::{decode_response, encode_request};
@@ -82,7 +82,7 @@ type Meanwhile = Arc<Mutex<VecDeque<(u64, usize, Bytes)>>>;
 
 struct Connection {
     peer: Arc<Peer>,
-    answers: mpsc::UnboundedSender<(u64, Answer)>,
+    answers: mpsc::UnboundedSender<(u64, ServiceReply)>,
 }
 
 /// From one start to its end.
@@ -205,20 +205,20 @@ impl World {
         let inbox = self.inbox.clone();
         let name = Endpoint::Embedded("sim".into());
         let peer = Arc::new(Peer::new(self.starts * 100 + n as u64, name.clone(), name, 0));
-        let (answers, mut waiting) = mpsc::unbounded_channel::<(u64, Answer)>();
+        let (answers, mut waiting) = mpsc::unbounded_channel::<(u64, ServiceReply)>();
         let life = self.life.as_mut().expect("the node is up");
         // As `net`'s server does it: an answer for later is polled once those before it were sent.
         life.runtime.spawn(async move {
             while let Some((tag, mut answer)) = waiting.recv().await {
                 let outcome = loop {
                     match answer {
-                        Answer::Now(frame) | Answer::Last(frame, _) => match frame.into_bytes() {
+                        ServiceReply::Now(frame) | ServiceReply::Last(frame, _) => match frame.into_bytes() {
                             Ok(bytes) => break Some(Outcome::Answer(bytes)),
                             Err(e) => break Some(Outcome::Closed(e.to_string())),
                         },
-                        Answer::Later(later) | Answer::Alone(later) => answer = later.await,
-                        Answer::Silent => break None,
-                        Answer::Close(why) => break Some(Outcome::Closed(why.into_owned())),
+                        ServiceReply::Later(later) | ServiceReply::Exclusive(later) => answer = later.await,
+                        ServiceReply::NoResponse => break None,
+                        ServiceReply::Close(why) => break Some(Outcome::Closed(why.into_owned())),
                     }
                 };
                 if let Some(outcome) = outcome {

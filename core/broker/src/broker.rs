@@ -32,7 +32,7 @@ use wellhead_base::env::{Clock, Rng, SystemClock};
 use wellhead_base::process::{ForkGeneration, PerProcess};
 use wellhead_base::{Code, Error, Result};
 use wellhead_log::{CommitMode, LogError, open_files_limit, real_disk};
-use wellhead_net::{Server, ServerOptions, born_here, in_process, runtime};
+use wellhead_net::{Server, ServerOptions, check_not_forked, in_process, runtime};
 
 /// How long a new node waits until it takes part in its cluster.
 const JOIN_WAIT: Duration = Duration::from_secs(10);
@@ -361,7 +361,7 @@ impl Broker {
     /// not clean: nothing acknowledged is lost, and the next open recovers.
     pub fn close(&self) -> Result<()> {
         let Some(running) = self.running.lock().take() else { return Ok(()) };
-        if born_here(self.born).is_err() {
+        if check_not_forked(self.born).is_err() {
             // A fork's copy: the threads are not here, and the directory is the parent's.
             std::mem::forget(running);
             return Ok(());
@@ -454,7 +454,7 @@ fn server_options(config: &Config) -> ServerOptions {
             .filter(|n| *n > 0)
             .unwrap_or(usize::MAX >> 16),
         idle: u64::try_from(config.int("connections.max.idle.ms")).ok().map(Duration::from_millis),
-        half_frame: config.millis("wellhead.partial.request.ms"),
+        partial_request_timeout: config.millis("wellhead.partial.request.ms"),
         connections_max: connection_limit(
             config.admission().connections_max,
             usize::try_from(open_files_limit()).unwrap_or(usize::MAX),

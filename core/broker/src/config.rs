@@ -21,7 +21,7 @@ use std::sync::Arc;
 use wellhead_base::props::broker::{self, PropertyLookup};
 use wellhead_base::props::{Kind, Properties, Property};
 use wellhead_base::{Code, Error, Result};
-use wellhead_net::{Address, Admission};
+use wellhead_net::{Address, ConnectionQuotas};
 use wellhead_state::image::Image;
 
 /// Static configuration of a node.
@@ -66,7 +66,7 @@ pub struct Config {
     /// Where the schema registry answers.
     pub registry: Vec<Listener>,
     /// Who may connect, as it was last set.
-    admission: RwLock<Arc<Admission>>,
+    admission: RwLock<Arc<ConnectionQuotas>>,
     /// How fast replicas are filled that are being moved.
     pub throttles: ReplicationThrottles,
 }
@@ -242,7 +242,7 @@ impl Config {
     }
 
     /// Who may connect.
-    pub fn admission(&self) -> Arc<Admission> {
+    pub fn admission(&self) -> Arc<ConnectionQuotas> {
         self.admission.read().clone()
     }
     /// Takes note of properties that were changed while the node runs, or before it was started.
@@ -305,19 +305,19 @@ impl PropertyReader<'_> {
 const REFUSES_ALL: &str = "max.connections.per.ip=0 refuses every TCP connection unless \
                            max.connections.per.ip.overrides lists addresses";
 
-fn refuses_all(admission: &Admission) -> bool {
+fn refuses_all(admission: &ConnectionQuotas) -> bool {
     admission.per_ip_max == 0 && admission.per_ip_overrides.is_empty()
 }
 
 /// The bounds of connections, from the texts of their properties.
-fn admission(text: impl Fn(&str) -> String) -> Result<Admission> {
+fn admission(text: impl Fn(&str) -> String) -> Result<ConnectionQuotas> {
     let number = |name: &str| text(name).parse::<usize>().unwrap_or(usize::MAX);
     let (per_ip_max, per_ip_overrides) = (
         number("max.connections.per.ip"),
         connections_per_ip(&text("max.connections.per.ip.overrides"))?,
     );
     let per_second = u32::try_from(number("max.connection.creation.rate")).unwrap_or(u32::MAX);
-    Ok(Admission {
+    Ok(ConnectionQuotas {
         connections_max: number("max.connections"),
         per_ip_max,
         per_ip_overrides,

@@ -56,7 +56,7 @@ impl Dialer for TcpDialer {
             let options = ConnectOptions {
                 setup_timeout: SETUP_TIMEOUT,
                 response_bytes_max: RESPONSE_BYTES_MAX,
-                absence: Some(DEAD_PEER_TIMEOUT),
+                dead_peer_timeout: Some(DEAD_PEER_TIMEOUT),
                 tls,
                 ..ConnectOptions::default()
             };

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use wellhead_base::env::Clock;
 use wellhead_base::meter::{HistogramSnapshot, Histogram};
-use wellhead_net::Answer;
+use wellhead_net::ServiceReply;
 use wellhead_wire::ApiKey;
 
 /// APIs by key, up to the largest that Kafka has.
@@ -53,13 +53,13 @@ pub(crate) trait Metered: Send + Sync + 'static {
 }
 
 /// `answer`, which notes its time when it is ready.
-pub(crate) fn metered<M: Metered>(owner: &Arc<M>, key: i16, start_us: i64, response: Answer) -> Answer {
-    let timed = |mut waiting: Pin<Box<dyn Future<Output = Answer> + Send>>| {
+pub(crate) fn metered<M: Metered>(owner: &Arc<M>, key: i16, start_us: i64, response: ServiceReply) -> ServiceReply {
+    let timed = |mut waiting: Pin<Box<dyn Future<Output = ServiceReply> + Send>>| {
         let owner = owner.clone();
         Box::pin(async move {
             loop {
                 match waiting.await {
-                    Answer::Later(more) | Answer::Alone(more) => waiting = more,
+                    ServiceReply::Later(more) | ServiceReply::Exclusive(more) => waiting = more,
                     ready => {
                         owner.meters().record(key, owner.clock().mono_us() - start_us);
                         return ready;
@@ -69,8 +69,8 @@ pub(crate) fn metered<M: Metered>(owner: &Arc<M>, key: i16, start_us: i64, respo
         })
     };
     match response {
-        Answer::Later(waiting) => Answer::Later(timed(waiting)),
-        Answer::Alone(waiting) => Answer::Alone(timed(waiting)),
+        ServiceReply::Later(waiting) => ServiceReply::Later(timed(waiting)),
+        ServiceReply::Exclusive(waiting) => ServiceReply::Exclusive(timed(waiting)),
         ready => {
             owner.meters().record(key, owner.clock().mono_us() - start_us);
             ready

@@ -215,11 +215,11 @@ impl Config {
             bootstrap,
             connect: ConnectOptions {
                 setup_timeout: self.ms("socket.connection.setup.timeout.ms"),
-                stall: self.ms("socket.timeout.ms"),
+                stall_timeout: self.ms("socket.timeout.ms"),
                 response_bytes_max,
                 nagle_disable: self.flag("socket.nagle.disable"),
                 keepalive: self.flag("socket.keepalive.enable"),
-                absence: None,
+                dead_peer_timeout: None,
                 tls: security::tls_client(&self.source())?,
                 family: match self.text("broker.address.family").as_str() {
                     "v4" => Family::V4,

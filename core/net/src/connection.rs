@@ -34,7 +34,7 @@ use wellhead_base::process::{CloseOnForkGuard, PerProcess};
 /// Requests that may wait to be written; callers bound what they have in flight far below.
 const QUEUE_MAX: usize = 4096;
 /// A buffer that answers are read into is used up to here, and what is left is given away.
-const SHARED_ROOM_MIN: usize = READ_AHEAD_BYTES / 8;
+const SPARE_CAPACITY_MIN: usize = READ_AHEAD_BYTES / 8;
 /// Attempts to other addresses of a name that is not this machine begin this much later, one after
 /// the other (RFC 8305).
 const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
@@ -61,12 +61,12 @@ pub struct ConnectOptions {
     /// The largest response accepted, in bytes.
     pub response_bytes_max: usize,
     /// A response that was begun must come on within this time, or the connection ends.
-    pub stall: Duration,
+    pub stall_timeout: Duration,
     pub nagle_disable: bool,
     pub keepalive: bool,
     /// The connection ends when the other machine is not there for so long, however long an answer
     /// may take.
-    pub absence: Option<Duration>,
+    pub dead_peer_timeout: Option<Duration>,
     pub family: Family,
     /// The connection is encrypted.
     pub tls: Option<tls::Client>,
@@ -76,10 +76,10 @@ impl Default for ConnectOptions {
         Self {
             setup_timeout: Duration::from_secs(30),
             response_bytes_max: RESPONSE_BYTES_MAX,
-            stall: Duration::from_secs(60),
+            stall_timeout: Duration::from_secs(60),
             nagle_disable: true,
             keepalive: false,
-            absence: None,
+            dead_peer_timeout: None,
             family: Family::Any,
             tls: None,
         }
@@ -102,9 +102,9 @@ struct Shared {
 
 impl Shared {
     /// Ends every call under way. Later calls are refused before they are queued.
-    fn fail(&self, why: &NetError) {
-        if matches!(why, NetError::Tls(_)) {
-            self.tls_error.get_or_init(|| why.clone());
+    fn fail(&self, reason: &NetError) {
+        if matches!(reason, NetError::Tls(_)) {
+            self.tls_error.get_or_init(|| reason.clone());
         }
         self.closed.store(true, Ordering::Release);
         self.ended.notify_waiters();
@@ -114,7 +114,7 @@ impl Shared {
         // he hears of it.
         calls.sort_unstable_by_key(|(id, _)| *id);
         for (_, reply) in calls {
-            let _ = reply.send(Err(why.clone()));
+            let _ = reply.send(Err(reason.clone()));
         }
     }
     /// Hands a response to its call; the first four bytes are the correlation id.
@@ -163,7 +163,7 @@ pub struct Response(Result<oneshot::Receiver<Result<Bytes, NetError>>, Option<Ne
 
 /// Has the kernel look whether the other machine is there: it answers probes while its process is
 /// busy.
-fn miss(stream: &TcpStream, absence: Duration) -> io::Result<()> {
+fn detect_dead_peer(stream: &TcpStream, absence: Duration) -> io::Result<()> {
     const PROBES: u32 = 3;
     let socket = socket2::SockRef::from(stream);
     let between = (absence / PROBES).max(Duration::from_secs(1));
@@ -203,8 +203,8 @@ impl Connection {
                         .set_keepalive(true)
                         .map_err(|e| NetError::io(&e))?;
                 }
-                if let Some(absence) = options.absence {
-                    miss(&stream, absence).map_err(|e| NetError::io(&e))?;
+                if let Some(absence) = options.dead_peer_timeout {
+                    detect_dead_peer(&stream, absence).map_err(|e| NetError::io(&e))?;
                 }
                 let Some(tls) = &options.tls else {
                     return Ok(Self::tcp(stream, options, address.to_string()));
@@ -226,7 +226,7 @@ impl Connection {
     fn tcp(stream: TcpStream, options: &ConnectOptions, peer: String) -> Connection {
         // Each task holds the mark before its half, so that it is gone when the second half closes
         // the socket.
-        let mark = Arc::new((CloseOnForkGuard::new(&stream), Own::new(&stream)));
+        let mark = Arc::new((CloseOnForkGuard::new(&stream), LocalAddressGuard::new(&stream)));
         let (read, write) = stream.into_split();
         let (read, write) =
             (Half { _mark: mark.clone(), io: read }, Half { _mark: mark, io: write });
@@ -256,7 +256,7 @@ impl Connection {
         let shared = Arc::new(Shared::default());
         let (outbox, mut inbox) = mpsc::channel(QUEUE_MAX);
         let (s, t) = (shared.clone(), shared.clone());
-        let (max, stall) = (options.response_bytes_max, options.stall);
+        let (max, stall) = (options.response_bytes_max, options.stall_timeout);
         let reader = tokio::spawn(async move {
             let read = &mut { read }; // whole, with its mark, and not the one field that is used
             let e = read_loop(&mut read.io, max, stall, &s).await;
@@ -353,7 +353,7 @@ impl Connection {
         Response(Ok(rx))
     }
     /// Queues a request that is not answered (acks=0).
-    pub fn cast(&self, parts: Vec<Bytes>) -> Result<(), NetError> {
+    pub fn send_one_way(&self, parts: Vec<Bytes>) -> Result<(), NetError> {
         if self.is_closed() {
             return Err(NetError::Closed);
         }
@@ -366,7 +366,7 @@ impl Connection {
         self.0.shared.closed.load(Ordering::Acquire)
     }
     /// Calls that have no answer yet.
-    pub fn under_way(&self) -> usize {
+    pub fn in_flight(&self) -> usize {
         self.0.shared.pending.lock().len()
     }
     /// Ends when the connection does, whoever ends it. It does not keep the connection.
@@ -461,22 +461,22 @@ fn clients() -> &'static Mutex<HashSet<SocketAddr>> {
 }
 
 /// Whether a peer with this address is a client of this process.
-pub(crate) fn is_ours(remote: &SocketAddr) -> bool {
+pub(crate) fn is_local_client(remote: &SocketAddr) -> bool {
     clients().lock().contains(remote)
 }
 
 /// An address among `CLIENTS`, for as long as its connection lasts.
-struct Own(Option<SocketAddr>);
+struct LocalAddressGuard(Option<SocketAddr>);
 
-impl Own {
-    fn new(stream: &TcpStream) -> Own {
+impl LocalAddressGuard {
+    fn new(stream: &TcpStream) -> LocalAddressGuard {
         let local =
             stream.local_addr().ok().map(|a| SocketAddr::new(a.ip().to_canonical(), a.port()));
         clients().lock().extend(local);
-        Own(local)
+        LocalAddressGuard(local)
     }
 }
-impl Drop for Own {
+impl Drop for LocalAddressGuard {
     fn drop(&mut self) {
         if let Some(local) = &self.0 {
             clients().lock().remove(local);
@@ -491,7 +491,7 @@ struct Half<G, T> {
 }
 
 #[cfg(feature = "tls")]
-type Socket = Guarded<(CloseOnForkGuard, Own)>;
+type Socket = Guarded<(CloseOnForkGuard, LocalAddressGuard)>;
 #[cfg(feature = "tls")]
 type TlsStream<S> = tokio_rustls::client::TlsStream<S>;
 
@@ -506,11 +506,11 @@ async fn encrypt(
         tokio_rustls::rustls::pki_types::ServerName::try_from(tls.name.unwrap_or(host).to_owned());
     let name = name
         .map_err(|_| NetError::Tls(format!("TLS: no certificate could be for the name {host}")))?;
-    let socket = Guarded::new((CloseOnForkGuard::new(&stream), Own::new(&stream)), stream);
+    let socket = Guarded::new((CloseOnForkGuard::new(&stream), LocalAddressGuard::new(&stream)), stream);
     tokio_rustls::TlsConnector::from(tls.config.clone())
         .connect(name, socket)
         .await
-        .map_err(|e| NetError::Tls(tls::failed_at_client(&e)))
+        .map_err(|e| NetError::Tls(tls::client_handshake_error(&e)))
 }
 
 async fn read_loop(
@@ -556,7 +556,7 @@ async fn read_loop(
         let missing = want - buf.len();
         // Who keeps an answer keeps the buffer it came in. Small ones share it: a new one is begun
         // when too little is left of it.
-        if buf.capacity() - buf.len() < missing.max(SHARED_ROOM_MIN) {
+        if buf.capacity() - buf.len() < missing.max(SPARE_CAPACITY_MIN) {
             buf.reserve(missing.min(believed.max(buf.len())).max(READ_AHEAD_BYTES));
         }
         // Between responses it may be quiet for as long as it likes: a request may wait for
@@ -582,7 +582,7 @@ async fn read_loop(
             #[cfg(feature = "tls")]
             // Of a certificate that the broker does not accept TLS 1.3 hears only now.
             Err(e) if e.kind() == io::ErrorKind::InvalidData => {
-                return NetError::Tls(tls::failed_at_client(&e));
+                return NetError::Tls(tls::client_handshake_error(&e));
             }
             Err(e) => return NetError::io(&e),
         }

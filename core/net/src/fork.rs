@@ -16,19 +16,19 @@ use wellhead_base::process;
 
 static WATCHED: AtomicBool = AtomicBool::new(false);
 
-extern "C" fn begins() {
+extern "C" fn after_fork_in_child() {
     process::forked();
-    let mut nothing = None;
+    let mut dev_null = None;
     process::release_inherited(|fd| {
-        let source = *nothing.get_or_insert_with(open_nothing);
-        put_over(source, fd);
+        let source = *dev_null.get_or_insert_with(open_dev_null);
+        replace_fd(source, fd);
     });
-    if let Some(fd) = nothing {
+    if let Some(fd) = dev_null {
         close(fd);
     }
 }
 
-fn open_nothing() -> RawFd {
+fn open_dev_null() -> RawFd {
     // SAFETY: a constant path that ends with a zero; `open` may be called where only
     // async-signal-safe functions may (tested: a_child_keeps_nothing_of_its_parent).
     unsafe { libc::open(c"/dev/null".as_ptr(), libc::O_RDWR | libc::O_CLOEXEC) }
@@ -37,7 +37,7 @@ fn open_nothing() -> RawFd {
 /// The number stays taken: what the parent made of it lies in this memory, too, and may be closed
 /// by its owner's end. Where nothing could be opened, as no number is left, it is closed
 /// nevertheless: a lock that stays would be worse.
-fn put_over(source: RawFd, fd: RawFd) {
+fn replace_fd(source: RawFd, fd: RawFd) {
     // SAFETY: `fd` was marked as one of this program's own by who has it open, and nobody uses it
     // in this process (tested: a_child_keeps_nothing_of_its_parent).
     if unsafe { libc::dup3(source, fd, libc::O_CLOEXEC) } < 0 {
@@ -60,7 +60,7 @@ pub(crate) fn watch() -> io::Result<()> {
     // SAFETY: the C library keeps the function, which lives as long as the code, and calls it in
     // the child alone, before anything else runs there; it stores to atomics and makes three system
     // calls that are async-signal-safe (tested: the_abi_holds_in_c).
-    match unsafe { libc::pthread_atfork(None, None, Some(begins)) } {
+    match unsafe { libc::pthread_atfork(None, None, Some(after_fork_in_child)) } {
         0 => Ok(()),
         code => {
             WATCHED.store(false, Ordering::SeqCst);

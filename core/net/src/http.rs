@@ -28,13 +28,13 @@ const REDIRECTS_MAX: u32 = 5;
 
 /// An HTTP or HTTPS endpoint.
 #[derive(Clone)]
-pub struct Place {
+pub struct HttpEndpoint {
     /// Without credentials.
     uri: Uri,
     /// The `Authorization` header for the user name and password in the URL.
     authorization: Option<String>,
 }
-impl std::fmt::Debug for Place {
+impl std::fmt::Debug for HttpEndpoint {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         self.uri.fmt(f)
     }
@@ -42,7 +42,7 @@ impl std::fmt::Debug for Place {
 
 /// What is sent. The body's type stands among the headers.
 #[derive(Debug, Default)]
-pub struct Question<'a> {
+pub struct HttpRequest<'a> {
     pub method: &'a str,
     /// Behind the address's own path.
     pub path: &'a str,
@@ -50,14 +50,14 @@ pub struct Question<'a> {
     pub body: &'a str,
 }
 
-pub struct Said {
+pub struct HttpResponse {
     pub status: u16,
     pub body: Vec<u8>,
 }
 
-impl Place {
+impl HttpEndpoint {
     /// The error never quotes the URL, which may contain a password.
-    pub fn parse(url: &str) -> Result<Place, &'static str> {
+    pub fn parse(url: &str) -> Result<HttpEndpoint, &'static str> {
         const FORM: &str = "write http://HOST:PORT or https://HOST";
         let (scheme, rest) = url.split_once("://").ok_or(FORM)?;
         let scheme = scheme.to_ascii_lowercase();
@@ -75,7 +75,7 @@ impl Place {
             return Err("its port is not a number up to 65535");
         }
         let header = |text| basic::write(&percent_decode_str(text).collect::<Vec<u8>>());
-        Ok(Place { uri, authorization: credentials.map(header) })
+        Ok(HttpEndpoint { uri, authorization: credentials.map(header) })
     }
 
     /// Whether requests are sent unencrypted.
@@ -97,18 +97,18 @@ impl Place {
     ///
     /// HTTPS requests to other hosts try the environment's proxy first and then go directly,
     /// because internal hosts are often missing from `NO_PROXY`.
-    pub fn ask(
+    pub fn request(
         &self,
-        question: &Question<'_>,
+        outgoing: &HttpRequest<'_>,
         trusted: Option<&tls::Client>,
-    ) -> Result<Said, String> {
+    ) -> Result<HttpResponse, String> {
         let host = self.host();
         let local = host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
         let applies = |proxy: &Proxy| !self.is_plain() && !local && !proxy.is_no_proxy(&self.uri);
-        let direct = || self.send(question, trusted, None);
+        let direct = || self.send(outgoing, trusted, None);
         match Proxy::try_from_env().filter(applies) {
             None => direct(),
-            proxy => self.send(question, trusted, proxy).or_else(|first| {
+            proxy => self.send(outgoing, trusted, proxy).or_else(|first| {
                 direct().map_err(|second| format!("through the proxy: {first}; directly: {second}"))
             }),
         }
@@ -117,11 +117,11 @@ impl Place {
     #[cfg_attr(not(feature = "tls"), allow(unused_variables))]
     fn send(
         &self,
-        question: &Question<'_>,
+        question: &HttpRequest<'_>,
         trusted: Option<&tls::Client>,
         proxy: Option<Proxy>,
-    ) -> Result<Said, String> {
-        let Question { method, path, headers, body } = *question;
+    ) -> Result<HttpResponse, String> {
+        let HttpRequest { method, path, headers, body } = *question;
         let config = Agent::config_builder()
             .http_status_as_error(false)
             .user_agent("wellhead")
@@ -156,18 +156,18 @@ impl Place {
         let status = response.status();
         if let Some(target) = response.headers().get("location").filter(|_| status.is_redirection())
         {
-            let target = shown(target.to_str().unwrap_or("another URL"));
+            let target = redact_url(target.to_str().unwrap_or("another URL"));
             return Err(format!("the server redirects to {target}: configure that URL instead"));
         }
         let body = response.body_mut().with_config().limit(BODY_BYTES_MAX).read_to_vec();
-        Ok(Said { status: status.as_u16(), body: body.map_err(|e| self.describe(e))? })
+        Ok(HttpResponse { status: status.as_u16(), body: body.map_err(|e| self.describe(e))? })
     }
 
     fn describe(&self, error: ureq::Error) -> String {
         use ureq::Error;
         match error {
             #[cfg(feature = "tls")]
-            Error::Io(e) => tls::told(&e),
+            Error::Io(e) => tls::describe_https_error(&e),
             Error::Protocol(e) if self.is_plain() => {
                 format!("the response is not HTTP ({e}); if the server uses TLS, write https://")
             }
@@ -187,7 +187,7 @@ fn bare_host(uri: &Uri) -> &str {
 }
 
 /// A URL for messages: without credentials and query, even if it is malformed.
-pub fn shown(url: &str) -> String {
+pub fn redact_url(url: &str) -> String {
     let (scheme, rest) = url.split_at(url.find("://").map_or(0, |at| at + 3));
     let rest = rest.rsplit('@').next().unwrap_or_default();
     format!("{scheme}{}", rest.split('?').next().unwrap_or_default())

@@ -10,7 +10,7 @@ pub mod frame;
 mod guarded;
 #[cfg(feature = "http")]
 pub mod http;
-mod hung_up;
+mod sigpipe;
 pub mod in_process;
 mod oversize;
 pub mod runtime;
@@ -23,6 +23,6 @@ pub use address::Address;
 pub use connection::{ConnectOptions, Connection, Family, Response};
 pub use error::NetError;
 pub use frame::{Frame, Part};
-pub use runtime::{aside, born_here, pid_check, runtime};
-pub use server::{Admission, Answer, Endpoint, Peer, Server, ServerOptions, Service, Software};
+pub use runtime::{aside, check_not_forked, pid_check, runtime};
+pub use server::{ConnectionQuotas, ServiceReply, Endpoint, Peer, Server, ServerOptions, Service, ClientSoftware};
 pub use wake::WakeFd;

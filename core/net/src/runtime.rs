@@ -3,7 +3,7 @@
 //! so a child gets one of its own, and what was made before the fork is refused there instead of
 //! hanging.
 
-use crate::{NetError, fork, hung_up};
+use crate::{NetError, fork, sigpipe};
 use parking_lot::Mutex;
 use std::sync::OnceLock;
 use tokio::runtime::{Builder, Handle, Runtime};
@@ -34,7 +34,7 @@ pub fn runtime() -> Result<Handle, NetError> {
             .worker_threads(workers)
             .thread_name("wellhead")
             .thread_stack_size(1024 * 1024)
-            .on_thread_start(hung_up::is_an_error)
+            .on_thread_start(sigpipe::block)
             .enable_all()
             .build()
             .map_err(|e| NetError::io(&e))?;
@@ -48,11 +48,11 @@ pub fn runtime() -> Result<Handle, NetError> {
 pub async fn aside<T: Send + 'static>(
     call: impl FnOnce() -> T + Send + 'static,
 ) -> wellhead_base::Result<T> {
-    aside_on(&runtime()?, call).await
+    spawn_blocking_on(&runtime()?, call).await
 }
 
 /// The same, by the threads of this runtime.
-pub async fn aside_on<T: Send + 'static>(
+pub async fn spawn_blocking_on<T: Send + 'static>(
     runtime: &Handle,
     call: impl FnOnce() -> T + Send + 'static,
 ) -> wellhead_base::Result<T> {
@@ -69,6 +69,6 @@ pub fn pid_check() -> Result<(), NetError> {
 
 /// Fails when something that was made at `birth` belongs to a parent of this process. Costs next to
 /// nothing.
-pub fn born_here(birth: ForkGeneration) -> Result<(), NetError> {
-    if birth.is_current() { Ok(()) } else { Err(NetError::Forked) }
+pub fn check_not_forked(generation: ForkGeneration) -> Result<(), NetError> {
+    if generation.is_current() { Ok(()) } else { Err(NetError::Forked) }
 }

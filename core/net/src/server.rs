@@ -13,17 +13,17 @@
 mod in_process;
 mod input;
 mod limits;
-mod places;
+mod connection_quotas;
 mod service;
 mod tcp;
-mod wire;
+mod transport;
 
 pub use limits::ServerOptions;
-pub use places::Admission;
-pub use service::{Answer, Endpoint, Peer, Service, Software};
+pub use connection_quotas::ConnectionQuotas;
+pub use service::{ServiceReply, Endpoint, Peer, Service, ClientSoftware};
 
 use parking_lot::Mutex;
-use places::Arrivals;
+use connection_quotas::AcceptRateLimiter;
 use std::borrow::Cow;
 use std::collections::{HashMap, VecDeque};
 use std::future::Future;
@@ -86,15 +86,15 @@ struct Shared {
     /// Accept loops that still hold their port or name.
     listening: watch::Sender<usize>,
     per_ip: Mutex<HashMap<IpAddr, usize>>,
-    arrivals: Mutex<Arrivals>,
+    accept_rate: Mutex<AcceptRateLimiter>,
     next_id: AtomicU64,
     /// Permits of 1 KiB for half-received requests beyond their first READ_AHEAD_BYTES.
     budget: Arc<Semaphore>,
     /// Whose holder needs no budget for its present frame.
-    lane: Arc<Semaphore>,
+    overdraft: Arc<Semaphore>,
     /// Connections that wait for budget or the lane now.
     starving: AtomicUsize,
-    complaints: Complaints,
+    disconnect_log: DisconnectLog,
 }
 
 impl Server {
@@ -107,12 +107,12 @@ impl Server {
             open: watch::Sender::new(0),
             listening: watch::Sender::new(0),
             per_ip: Mutex::default(),
-            arrivals: Mutex::default(),
+            accept_rate: Mutex::default(),
             next_id: AtomicU64::new(1),
             budget: Arc::new(Semaphore::new(kib)),
-            lane: Arc::new(Semaphore::new(1)),
+            overdraft: Arc::new(Semaphore::new(1)),
             starving: AtomicUsize::new(0),
-            complaints: Complaints::default(),
+            disconnect_log: DisconnectLog::default(),
             options,
         };
         Server { shared: Arc::new(shared), runtime }
@@ -181,7 +181,7 @@ impl Server {
 }
 
 impl Shared {
-    fn admission(&self) -> Arc<Admission> {
+    fn admission(&self) -> Arc<ConnectionQuotas> {
         self.service.admission().unwrap_or_else(|| self.options.admission.clone())
     }
 }
@@ -194,14 +194,14 @@ impl Drop for Server {
 
 /// Keeps a flood of bad peers from becoming a flood of log lines: so many a second, then a count.
 #[derive(Default)]
-struct Complaints {
+struct DisconnectLog {
     /// The second, the lines printed in it, the lines left out since the last one printed.
     state: Mutex<(Option<Instant>, u32, u64)>,
 }
 
-impl Complaints {
+impl DisconnectLog {
     const PER_SECOND: u32 = 10;
-    fn say(&self, peer: &dyn std::fmt::Display, why: &str) {
+    fn warn(&self, peer: &dyn std::fmt::Display, reason: &str) {
         let left_out = {
             let mut s = self.state.lock();
             let now = Instant::now();
@@ -218,24 +218,24 @@ impl Complaints {
         if left_out > 0 {
             tracing::warn!(left_out, "more connections were closed than are logged");
         }
-        tracing::warn!(%peer, "connection closed: {why}");
+        tracing::warn!(%peer, "connection closed: {reason}");
     }
 }
 
 /// Why a connection ended.
-enum End {
+enum CloseReason {
     /// As clients end it, or we at shutdown.
-    Quiet,
-    Complaint(Cow<'static, str>),
+    Normal,
+    Error(Cow<'static, str>),
 }
-impl From<io::Error> for End {
-    fn from(e: io::Error) -> End {
+impl From<io::Error> for CloseReason {
+    fn from(e: io::Error) -> CloseReason {
         use io::ErrorKind as K;
         match e.kind() {
             K::ConnectionReset | K::BrokenPipe | K::ConnectionAborted | K::NotConnected => {
-                End::Quiet
+                CloseReason::Normal
             }
-            _ => End::Complaint(e.to_string().into()),
+            _ => CloseReason::Error(e.to_string().into()),
         }
     }
 }
@@ -246,14 +246,14 @@ async fn reached(shared: &Shared, stage: Stage) {
 }
 
 /// Whether another request may be begun.
-fn has_room(queue: &VecDeque<Answer>, options: &ServerOptions) -> bool {
-    queue.len() < options.in_flight_max && !matches!(queue.back(), Some(Answer::Alone(_)))
+fn has_capacity(queue: &VecDeque<ServiceReply>, options: &ServerOptions) -> bool {
+    queue.len() < options.in_flight_max && !matches!(queue.back(), Some(ServiceReply::Exclusive(_)))
 }
 
 /// The answer at the head once it is there; never, when there is none.
-async fn head_answer(head: Option<&mut Answer>) -> Answer {
+async fn head_reply(head: Option<&mut ServiceReply>) -> ServiceReply {
     match head {
-        Some(Answer::Later(future) | Answer::Alone(future)) => future.await,
+        Some(ServiceReply::Later(future) | ServiceReply::Exclusive(future)) => future.await,
         _ => std::future::pending().await,
     }
 }

@@ -9,7 +9,7 @@ use wellhead::admin::{
     Acl, AclFilter, AlterOp, ConfigChange, ConfigResource, NewTopic, ResourceType,
 };
 use wellhead::{Admin, Broker, Code, Consumer, Event, Producer, ProducerRecord, Result};
-use wellhead_net::http::{Place, Question};
+use wellhead_net::http::{HttpEndpoint, HttpRequest};
 use wellhead_net::tls;
 
 const SOON: Duration = Duration::from_secs(20);
@@ -342,17 +342,17 @@ fn schemas_are_guarded_as_their_topic_is() {
         owner.create_acls(&[acl("ann", 4), acl("bob", 3)], SOON).unwrap().iter().all(Result::is_ok)
     );
     let url = broker.registry_url().unwrap();
-    let authorities = tls::authorities(&std::fs::read(&made.authority).unwrap(), None).unwrap();
+    let authorities = tls::read_ca_certificates(&std::fs::read(&made.authority).unwrap(), None).unwrap();
     let trusted = tls::Client::new(&tls::ClientSettings {
-        authorities: Some(authorities),
+        ca_certificates: Some(authorities),
         ..Default::default()
     })
     .unwrap();
     let ask = |login: &str, method: &str, path: &str, body: &str| {
-        let place = Place::parse(&url.replace("://", &format!("://{login}"))).unwrap();
+        let place = HttpEndpoint::parse(&url.replace("://", &format!("://{login}"))).unwrap();
         let question =
-            Question { method, path, headers: &[("Content-Type", "application/json")], body };
-        let said = place.ask(&question, Some(&trusted)).unwrap();
+            HttpRequest { method, path, headers: &[("Content-Type", "application/json")], body };
+        let said = place.request(&question, Some(&trusted)).unwrap();
         (said.status, String::from_utf8(said.body).unwrap())
     };
     let schema = r#"{"schema":"\"int\""}"#;
@@ -362,9 +362,9 @@ fn schemas_are_guarded_as_their_topic_is() {
     assert_eq!(register("ann:pw@"), 200);
     assert_eq!(ask("bob:pw@", "GET", "/subjects", ""), (200, r#"["t"]"#.to_owned()));
     assert_eq!(ask("eve:pw@", "GET", "/subjects", "").0, 403);
-    let why = Place::parse(&url)
+    let why = HttpEndpoint::parse(&url)
         .unwrap()
-        .ask(&Question { method: "GET", path: "/subjects", ..Question::default() }, None)
+        .request(&HttpRequest { method: "GET", path: "/subjects", ..HttpRequest::default() }, None)
         .err()
         .unwrap();
     assert!(why.contains("SSL_CERT_FILE"), "{why}");

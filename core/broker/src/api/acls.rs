@@ -12,7 +12,7 @@ use std::sync::Arc;
 use wellhead_auth::acl::{Acl, Filter, Kind, Operation, Pattern, PatternFilter, Permission};
 use wellhead_auth::host;
 use wellhead_base::{Code, Error};
-use wellhead_net::Answer;
+use wellhead_net::ServiceReply;
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::create_acls_request::AclCreation;
 use wellhead_wire::messages::create_acls_response::AclCreationResult;
@@ -78,7 +78,7 @@ pub(super) fn describe(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let r: DescribeAclsRequest = body.decode(&context)?;
     // Before version 1 there were literal names alone.
     let pattern =
@@ -149,7 +149,7 @@ pub(super) fn create(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: CreateAclsRequest = body.decode(&context)?;
     let result = |r: &Result<(), Error>| {
         let (error_code, error_message) = code_and_message(r);
@@ -194,7 +194,7 @@ pub(super) fn delete(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: DeleteAclsRequest = body.decode(&context)?;
     let refused = |e: &Error| DeleteAclsFilterResult {
         error_code: wire_code(e).get(),

@@ -7,7 +7,7 @@ use crate::security::authorizer::RequestAuthorizer;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;
 use wellhead_base::{Code, Error};
-use wellhead_net::Answer;
+use wellhead_net::ServiceReply;
 use wellhead_state::image::{Decision, Image, Resource, ResourceResult};
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::alter_configs_response::AlterConfigsResourceResponse;
@@ -17,7 +17,7 @@ pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: AlterConfigsRequest = body.decode(&context)?;
     let authorizer = context.authorizer(node);
     let (allowed, refused): (Vec<_>, Vec<_>) = request

@@ -7,7 +7,7 @@ use crate::cluster::Cluster;
 use crate::node::Node;
 use std::sync::Arc;
 use wellhead_base::{Error, Result, TopicId};
-use wellhead_net::Answer;
+use wellhead_net::ServiceReply;
 use wellhead_state::controller::{AlterPartition, Altered};
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::alter_partition_request::{
@@ -23,7 +23,7 @@ pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: AlterPartitionRequest = body.decode(&context)?;
     let sender = (request.broker_id, request.broker_epoch);
     let cluster = match Cluster::for_node(node, &context.peer, sender.0) {

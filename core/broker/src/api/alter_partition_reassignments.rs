@@ -7,7 +7,7 @@ use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;
 use wellhead_base::{Error, Result};
-use wellhead_net::Answer;
+use wellhead_net::ServiceReply;
 use wellhead_state::controller::Move;
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::alter_partition_reassignments_request::{
@@ -24,7 +24,7 @@ pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: AlterPartitionReassignmentsRequest = body.decode(&context)?;
     let factor_may_change = request.allow_replication_factor_change;
     if let Err(code) = context.authorizer(node).cluster(Operation::Alter) {

@@ -6,7 +6,7 @@ use super::{TABLE, Audience};
 use crate::node::Node;
 use std::sync::Arc;
 use wellhead_base::Code;
-use wellhead_net::{Answer, Frame, Software};
+use wellhead_net::{ServiceReply, Frame, ClientSoftware};
 use wellhead_wire::DecodeError;
 use wellhead_wire::headers::encode_response;
 use wellhead_wire::messages::api_versions_response::{
@@ -18,7 +18,7 @@ pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: ApiVersionsRequest = body.decode(&context)?;
     let valid = context.version() < 3
         || name_valid(&request.client_software_name)
@@ -57,24 +57,24 @@ pub(super) fn handle(
     Ok(context.respond(&response))
 }
 
-fn software(request: &ApiVersionsRequest) -> Option<Software> {
+fn software(request: &ApiVersionsRequest) -> Option<ClientSoftware> {
     let (name, version) = (&request.client_software_name, &request.client_software_version);
     // "librdkafka", or "confluent-kafka-python" in version "2.16.1-rdkafka-2.16.0".
     if name.contains("rdkafka") || version.contains("rdkafka") {
-        return Some(Software::Librdkafka);
+        return Some(ClientSoftware::Librdkafka);
     }
-    (name == "wellhead").then_some(Software::Wellhead)
+    (name == "wellhead").then_some(ClientSoftware::Wellhead)
 }
 
 /// The answer to a version that is not known.
-pub(super) fn unsupported(context: RequestContext) -> Answer {
+pub(super) fn unsupported(context: RequestContext) -> ServiceReply {
     match encode_response(
         &response(Code::UNSUPPORTED_VERSION, false),
         0,
         context.header.correlation_id,
     ) {
-        Ok(bytes) => Answer::Now(Frame::from(bytes)),
-        Err(e) => Answer::Close(format!("ApiVersions cannot be answered: {e}").into()),
+        Ok(bytes) => ServiceReply::Now(Frame::from(bytes)),
+        Err(e) => ServiceReply::Close(format!("ApiVersions cannot be answered: {e}").into()),
     }
 }
 

@@ -7,7 +7,7 @@ use crate::cluster::Cluster;
 use crate::node::Node;
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
-use wellhead_net::Answer;
+use wellhead_net::ServiceReply;
 use wellhead_state::controller::{Heartbeat, Standing};
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
@@ -16,7 +16,7 @@ pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: BrokerHeartbeatRequest = body.decode(&context)?;
     let cluster = match Cluster::for_node(node, &context.peer, request.broker_id) {
         Ok(cluster) => cluster,

@@ -7,7 +7,7 @@ use crate::cluster::Cluster;
 use crate::node::Node;
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
-use wellhead_net::Answer;
+use wellhead_net::ServiceReply;
 use wellhead_state::controller::Register;
 use wellhead_state::image::{Decision, Endpoint, Levels};
 use wellhead_wire::DecodeError;
@@ -17,7 +17,7 @@ pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: BrokerRegistrationRequest = body.decode(&context)?;
     let id = request.broker_id;
     let cluster = match Cluster::for_node(node, &context.peer, id) {

@@ -7,7 +7,7 @@
 
 use crate::node::Node;
 use wellhead_base::Code;
-use wellhead_net::{Address, Endpoint, Peer, Software};
+use wellhead_net::{Address, Endpoint, Peer, ClientSoftware};
 use wellhead_state::image::{self, Image, Partition};
 
 /// The name under which a listener without one is registered.
@@ -64,7 +64,7 @@ impl BrokerView {
         let software = peer.software.get().copied();
         let left = node
             .cluster()
-            .filter(|_| software == Some(Software::Librdkafka))
+            .filter(|_| software == Some(ClientSoftware::Librdkafka))
             .map(|c| c.recently_fenced(image, peer.id))
             .unwrap_or_default();
         for broker in image.nodes() {
@@ -89,7 +89,7 @@ impl BrokerView {
         let leads = node.cluster().map_or(Some(me), |c| {
             c.controller().filter(|_| !c.is_isolated()).map(|address| address.node)
         });
-        if leads.is_some() || software != Some(Software::Wellhead) {
+        if leads.is_some() || software != Some(ClientSoftware::Wellhead) {
             let all = || view.with_listener.iter().map(|b| b.id).collect();
             let successors = node.cluster().map(|c| c.possible_successors(|_| all())).unwrap_or_default();
             view.controller = view.first_active(leads.into_iter().chain(successors).chain([me]));

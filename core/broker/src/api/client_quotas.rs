@@ -9,7 +9,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;
 use wellhead_base::{Code, Error};
-use wellhead_net::Answer;
+use wellhead_net::ServiceReply;
 use wellhead_state::image::{AlterQuota, Entity, Rate};
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::describe_client_quotas_request::ComponentData;
@@ -31,7 +31,7 @@ pub(super) fn describe(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: DescribeClientQuotasRequest = body.decode(&context)?;
     let allowed = context
         .authorizer(node)
@@ -86,7 +86,7 @@ pub(super) fn alter(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: AlterClientQuotasRequest = body.decode(&context)?;
     let entities: Vec<EntityParts> = request
         .entries

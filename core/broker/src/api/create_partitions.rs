@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;
 use wellhead_base::Code;
-use wellhead_net::Answer;
+use wellhead_net::ServiceReply;
 use wellhead_state::image::GrowTopic;
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::create_partitions_response::CreatePartitionsTopicResult;
@@ -18,7 +18,7 @@ pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: CreatePartitionsRequest = body.decode(&context)?;
     let authorizer = context.authorizer(node);
     let (requested, refused): (Vec<_>, Vec<_>) =

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use wellhead_auth::acl::{self, CLUSTER, Operation};
 use wellhead_base::props::topic;
 use wellhead_base::{Code, TopicId};
-use wellhead_net::Answer;
+use wellhead_net::ServiceReply;
 use wellhead_state::image::{CreateTopics, NewTopic, Topic, TopicCreated};
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::create_topics_response::{
@@ -22,7 +22,7 @@ pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: CreateTopicsRequest = body.decode(&context)?;
     let authorizer = context.authorizer(node);
     let everything = authorizer.permits(Operation::Create, acl::Kind::Cluster, CLUSTER);

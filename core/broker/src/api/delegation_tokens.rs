@@ -11,7 +11,7 @@ use wellhead_auth::Principal;
 use wellhead_auth::acl::{Kind, Operation};
 use wellhead_auth::scram::token_password;
 use wellhead_base::Code;
-use wellhead_net::{Answer, Peer};
+use wellhead_net::{ServiceReply, Peer};
 use wellhead_state::image::{NewToken, OfToken};
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::describe_delegation_token_response::{
@@ -47,7 +47,7 @@ pub(super) fn create(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: CreateDelegationTokenRequest = body.decode(&context)?;
     let requester = context.peer.principal();
     let owner = match (
@@ -152,7 +152,7 @@ pub(super) fn renew(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: RenewDelegationTokenRequest = body.decode(&context)?;
     let (node, peer) = (node.clone(), context.peer.clone());
     Ok(context.respond_exclusive(async move {
@@ -166,7 +166,7 @@ pub(super) fn expire(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: ExpireDelegationTokenRequest = body.decode(&context)?;
     let (node, peer) = (node.clone(), context.peer.clone());
     Ok(context.respond_exclusive(async move {
@@ -181,7 +181,7 @@ pub(super) fn describe(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: DescribeDelegationTokenRequest = body.decode(&context)?;
     let (node, principal, authorizer, has_requester_fields) =
         (node.clone(), token_principal(node, &context.peer), context.authorizer(node), context.version() >= 3);

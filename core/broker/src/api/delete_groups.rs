@@ -6,7 +6,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;
 use wellhead_base::Code;
-use wellhead_net::Answer;
+use wellhead_net::ServiceReply;
 use wellhead_state::group::Reply;
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::delete_groups_response::DeletableGroupResult;
@@ -16,7 +16,7 @@ pub fn handle(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: DeleteGroupsRequest = body.decode(&context)?;
     let authorizer = context.authorizer(node);
     let delete = |group_id: String| {

@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use wellhead_auth::acl::Operation;
 use wellhead_base::Code;
-use wellhead_net::Answer;
+use wellhead_net::ServiceReply;
 use wellhead_state::image::is_internal;
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::delete_records_response::{
@@ -23,7 +23,7 @@ pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let mut request: DeleteRecordsRequest = body.decode(&context)?;
     // As Kafka: of a partition that is named twice the last word counts, and a topic without
     // partitions is nothing.

@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use wellhead_auth::acl::{Kind, Operation};
 use wellhead_base::{Code, TopicId};
-use wellhead_net::Answer;
+use wellhead_net::ServiceReply;
 use wellhead_state::image::DeleteTopic;
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::delete_topics_response::DeletableTopicResult;
@@ -18,7 +18,7 @@ pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: DeleteTopicsRequest = body.decode(&context)?;
     let topics: Vec<DeleteTopic> = if context.version() >= 6 {
         request.topics.into_iter().map(|t| DeleteTopic { name: t.name, id: t.topic_id }).collect()

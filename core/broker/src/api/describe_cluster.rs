@@ -7,7 +7,7 @@ use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::{CLUSTER, Kind};
 use wellhead_base::Code;
-use wellhead_net::Answer;
+use wellhead_net::ServiceReply;
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::describe_cluster_response::DescribeClusterBroker;
 use wellhead_wire::messages::{DescribeClusterRequest, DescribeClusterResponse};
@@ -19,7 +19,7 @@ pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: DescribeClusterRequest = body.decode(&context)?;
     if request.endpoint_type != BROKERS {
         let (code, message) = match request.endpoint_type {

@@ -11,7 +11,7 @@ use wellhead_auth::acl::Operation;
 use wellhead_base::loggers;
 use wellhead_base::props::{Kind, Property, broker, topic};
 use wellhead_base::{Code, Error};
-use wellhead_net::Answer;
+use wellhead_net::ServiceReply;
 use wellhead_state::image::Image;
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::describe_configs_response::{
@@ -29,7 +29,7 @@ pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: DescribeConfigsRequest = body.decode(&context)?;
     let options =
         DescribeOptions { synonyms: request.include_synonyms, documentation: request.include_documentation };

@@ -5,7 +5,7 @@ use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::{Kind, Operation};
-use wellhead_net::Answer;
+use wellhead_net::ServiceReply;
 use wellhead_state::group::DescribedGroup;
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::{DescribeGroupsRequest, DescribeGroupsResponse};
@@ -14,7 +14,7 @@ pub fn handle(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: DescribeGroupsRequest = body.decode(&context)?;
     let version = context.version();
     let authorizer = context.authorizer(node);

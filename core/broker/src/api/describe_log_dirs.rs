@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;
 use wellhead_base::Code;
-use wellhead_net::Answer;
+use wellhead_net::ServiceReply;
 use wellhead_state::image::Image;
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::describe_log_dirs_response::{
@@ -19,7 +19,7 @@ pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: DescribeLogDirsRequest = body.decode(&context)?;
     if let Err(code) = context.authorizer(node).cluster(Operation::Describe) {
         return Ok(context.respond(&DescribeLogDirsResponse {

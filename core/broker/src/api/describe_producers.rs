@@ -7,7 +7,7 @@ use std::sync::Arc;
 use wellhead_auth::acl::Operation;
 use wellhead_base::Code;
 use wellhead_base::ids::topic_name_valid;
-use wellhead_net::Answer;
+use wellhead_net::ServiceReply;
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::describe_producers_response::{
     PartitionResponse, ProducerState, TopicResponse,
@@ -18,7 +18,7 @@ pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: DescribeProducersRequest = body.decode(&context)?;
     let authorizer = context.authorizer(node);
     let topics = request

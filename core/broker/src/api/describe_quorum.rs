@@ -8,7 +8,7 @@ use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;
 use wellhead_base::Code;
-use wellhead_net::Answer;
+use wellhead_net::ServiceReply;
 use wellhead_quorum::{Member, Status};
 use wellhead_state::image::METADATA_TOPIC;
 use wellhead_wire::DecodeError;
@@ -26,7 +26,7 @@ pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: DescribeQuorumRequest = body.decode(&context)?;
     if let Err(code) = context.authorizer(node).cluster(Operation::Describe) {
         let error_message = Some(default_message(code));

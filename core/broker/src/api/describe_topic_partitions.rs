@@ -9,7 +9,7 @@ use std::sync::Arc;
 use wellhead_auth::acl::{Kind, Operation};
 use wellhead_base::ids::topic_name_valid;
 use wellhead_base::{Code, TopicId};
-use wellhead_net::Answer;
+use wellhead_net::ServiceReply;
 use wellhead_state::image::{Topic, is_internal};
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::describe_topic_partitions_response::{
@@ -24,7 +24,7 @@ pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: DescribeTopicPartitionsRequest = body.decode(&context)?;
     // A cursor that no response gave out.
     let named = |c: &str| request.topics.is_empty() || request.topics.iter().any(|t| t.name == c);

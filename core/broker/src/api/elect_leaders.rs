@@ -8,7 +8,7 @@ use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;
 use wellhead_base::{Code, Error, Result};
-use wellhead_net::Answer;
+use wellhead_net::ServiceReply;
 use wellhead_state::image::{Election, Image, Topic};
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::elect_leaders_request::TopicPartitions;
@@ -19,7 +19,7 @@ pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: ElectLeadersRequest = body.decode(&context)?;
     if let Err(code) = context.authorizer(node).cluster(Operation::Alter) {
         return Ok(context.respond(&ElectLeadersResponse {

@@ -12,7 +12,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use wellhead_auth::Principal;
 use wellhead_base::Code;
-use wellhead_net::{Answer, Endpoint, Frame, Peer};
+use wellhead_net::{ServiceReply, Endpoint, Frame, Peer};
 use wellhead_wire::headers::{decode_response_header, encode_response_header};
 use wellhead_wire::messages::{DefaultPrincipalData, EnvelopeRequest};
 use wellhead_wire::{ApiKey, DecodeError, EncodeError, Reader, Writer};
@@ -74,7 +74,7 @@ pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: EnvelopeRequest = body.decode(&context)?;
     let id = context.header.correlation_id;
     let Some(cluster) = node.cluster().filter(|c| c.is_controller()).cloned() else {
@@ -89,7 +89,7 @@ pub(super) fn handle(
     // Not a node's any more: the client asks.
     let client = Peer::new(at.id, remote, at.local.clone(), at.listener);
     if let Some(principal) = decode_principal(request.request_principal.as_ref(), at.node.get().is_some()) {
-        client.is(principal);
+        client.set_principal(principal);
     }
     let client = Arc::new(client);
     let answered = super::handle_forwarded(node, &client, BytesMut::from(request.request_data));
@@ -103,28 +103,28 @@ pub(super) fn handle(
             }
         }
     });
-    Ok(Answer::Later(Box::pin(async move {
+    Ok(ServiceReply::Later(Box::pin(async move {
         respond(id, &task.await.unwrap_or(ForwardResult::Rejected(Code::UNKNOWN)))
     })))
 }
 
-async fn resolve(mut response: Answer) -> Result<Bytes, String> {
+async fn resolve(mut response: ServiceReply) -> Result<Bytes, String> {
     loop {
         match response {
-            Answer::Now(frame) | Answer::Last(frame, _) => {
+            ServiceReply::Now(frame) | ServiceReply::Last(frame, _) => {
                 return frame.into_bytes().map_err(|e| e.to_string());
             }
-            Answer::Later(later) | Answer::Alone(later) => response = later.await,
-            Answer::Silent => return Err("it has no answer".into()),
-            Answer::Close(reason) => return Err(reason.into_owned()),
+            ServiceReply::Later(later) | ServiceReply::Exclusive(later) => response = later.await,
+            ServiceReply::NoResponse => return Err("it has no answer".into()),
+            ServiceReply::Close(reason) => return Err(reason.into_owned()),
         }
     }
 }
 
-fn respond(id: i32, result: &ForwardResult) -> Answer {
+fn respond(id: i32, result: &ForwardResult) -> ServiceReply {
     match write(id, result) {
-        Ok(bytes) => Answer::Now(Frame::from(bytes)),
-        Err(e) => Answer::Close(format!("the response of Envelope cannot be encoded: {e}").into()),
+        Ok(bytes) => ServiceReply::Now(Frame::from(bytes)),
+        Err(e) => ServiceReply::Close(format!("the response of Envelope cannot be encoded: {e}").into()),
     }
 }
 

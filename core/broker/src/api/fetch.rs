@@ -32,7 +32,7 @@ use tokio::time::Instant;
 use wellhead_auth::acl::Operation;
 use wellhead_base::{Code, TopicId};
 use wellhead_log::{LogError, ReadError, ReadSlice, ReadUpTo};
-use wellhead_net::{Answer, Frame, Part};
+use wellhead_net::{ServiceReply, Frame, Part};
 use wellhead_state::replica;
 use wellhead_wire::messages::fetch_response::NodeEndpoint;
 use wellhead_wire::views::{FetchPartitionHeader, FetchRequestView, FetchResponseWriter};
@@ -89,7 +89,7 @@ impl FetchParams {
         let peer = &context.peer;
         self.rights = context.authorizer(node);
         self.unauthenticated =
-            peer.close_reason().is_some() || !peer.is_good(|| node.clock.mono_ms());
+            peer.close_reason().is_some() || !peer.is_session_valid(|| node.clock.mono_ms());
     }
 
     /// The bytes of records that a consumer may get now; None means not even one batch.
@@ -202,7 +202,7 @@ pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let (frame, start) = body.into_parts();
     let mut reader = Reader::from_slice(&frame).of_request();
     reader.skip(start)?;
@@ -238,7 +238,7 @@ pub(super) fn handle(
     if immediate || is_satisfied(&fetched, &params, fetch_context.session.lock().is_empty()) {
         return Ok(finish(node, &context, &fetch_context, &params, fetched, immediate));
     }
-    Ok(Answer::Later(Box::pin(delayed_fetch(node.clone(), context, fetch_context, params, deadline))))
+    Ok(ServiceReply::Later(Box::pin(delayed_fetch(node.clone(), context, fetch_context, params, deadline))))
 }
 
 /// What the request says to its session.
@@ -281,7 +281,7 @@ async fn delayed_fetch(
     fetch_context: FetchContext,
     mut params: FetchParams,
     deadline: Instant,
-) -> Answer {
+) -> ServiceReply {
     let mut wait = Wait::new();
     wait.on(node.stop_waiters());
     if params.follower.is_some() {
@@ -624,7 +624,7 @@ fn finish(
     params: &FetchParams,
     mut fetched: Vec<PartitionRead>,
     waited: bool,
-) -> Answer {
+) -> ServiceReply {
     if params.follower.is_some() {
         let mut session = fetch_context.session.lock();
         // What a newer request has looked at since is not for this one to settle.
@@ -719,15 +719,15 @@ fn respond(
     session_id: i32,
     params: &FetchParams,
     fetched: &[PartitionRead],
-) -> Answer {
+) -> ServiceReply {
     let bytes: usize = fetched.iter().map(|f| f.len).sum();
     let throttle_ms = params.quota.as_ref().map_or(0, |quota| {
         quota.charge(bytes as f64);
         quota.throttle(&context.peer)
     });
     match encode(node, context, code, session_id, (params.read_committed, throttle_ms), fetched) {
-        Ok(parts) => Answer::Now(Frame(parts)),
-        Err(e) => Answer::Close(
+        Ok(parts) => ServiceReply::Now(Frame(parts)),
+        Err(e) => ServiceReply::Close(
             format!("the response of Fetch v{} cannot be encoded: {e}", context.version()).into(),
         ),
     }

@@ -6,7 +6,7 @@ use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
 use std::sync::Arc;
 use wellhead_base::Code;
-use wellhead_net::Answer;
+use wellhead_net::ServiceReply;
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::{FetchSnapshotRequest, FetchSnapshotResponse};
 
@@ -14,7 +14,7 @@ pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: FetchSnapshotRequest = body.decode(&context)?;
     if !node.is_broker(&context.peer, request.replica_id) {
         return Ok(context.respond(&FetchSnapshotResponse {

@@ -9,7 +9,7 @@ use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;
 use wellhead_base::Code;
-use wellhead_net::Answer;
+use wellhead_net::ServiceReply;
 use wellhead_state::image::{Image, OFFSETS_TOPIC};
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::find_coordinator_response::Coordinator;
@@ -24,7 +24,7 @@ pub fn handle(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: FindCoordinatorRequest = body.decode(&context)?;
     let version = context.version();
     let keys = if version < BATCHED_FROM { vec![request.key] } else { request.coordinator_keys };

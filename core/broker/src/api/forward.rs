@@ -15,7 +15,7 @@ use bytes::Bytes;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
-use wellhead_net::{Answer, Frame};
+use wellhead_net::{ServiceReply, Frame};
 use wellhead_wire::ApiKey;
 use wellhead_wire::messages::*;
 
@@ -38,9 +38,9 @@ pub(super) fn to_controller(
     context: RequestContext,
     body: RequestBody,
     handler: Handler,
-) -> Answer {
+) -> ServiceReply {
     let (node, cluster) = (node.clone(), cluster.clone());
-    Answer::Alone(Box::pin(async move {
+    ServiceReply::Exclusive(Box::pin(async move {
         let (frame, start) = body.frozen();
         let began = Instant::now();
         let mut until = None;
@@ -55,11 +55,11 @@ pub(super) fn to_controller(
                     Ok(ForwardResult::Response { response, decided }) => {
                         throttling::adopt_debt(&node, &context, &response);
                         wait_until_applied(&cluster, decided).await;
-                        return Answer::Now(Frame::from(response));
+                        return ServiceReply::Now(Frame::from(response));
                     }
                     Ok(ForwardResult::NotController) => {}
                     Ok(ForwardResult::Rejected(reason)) => {
-                        return Answer::Close(
+                        return ServiceReply::Close(
                             format!("the controller cannot read the request: {reason}").into(),
                         );
                     }
@@ -84,7 +84,7 @@ pub(super) fn to_controller(
         let name = ApiKey::from_i16(context.header.api_key).map_or("?", ApiKey::name);
         let version = context.version();
         handler(&node, context, RequestBody::of(frame, start)).unwrap_or_else(|e| {
-            Answer::Close(format!("a request of {name} v{version} that cannot be read: {e}").into())
+            ServiceReply::Close(format!("a request of {name} v{version} that cannot be read: {e}").into())
         })
     }))
 }

@@ -4,7 +4,7 @@ use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;
-use wellhead_net::Answer;
+use wellhead_net::ServiceReply;
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::{HeartbeatRequest, HeartbeatResponse};
 
@@ -12,7 +12,7 @@ pub fn handle(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: HeartbeatRequest = body.decode(&context)?;
     let group = request.group_id.clone();
     if let Err(code) = context.authorizer(node).group(Operation::Read, &group) {

@@ -7,7 +7,7 @@ use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
 use std::sync::Arc;
 use wellhead_base::{Code, Error, loggers};
-use wellhead_net::Answer;
+use wellhead_net::ServiceReply;
 use wellhead_state::image::{AlterConfig, AlterOp, AlterResource, Resource};
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::incremental_alter_configs_request::AlterConfigsResource;
@@ -20,7 +20,7 @@ pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: IncrementalAlterConfigsRequest = body.decode(&context)?;
     let authorizer = context.authorizer(node);
     let (allowed, forbidden): (Vec<_>, Vec<_>) = request

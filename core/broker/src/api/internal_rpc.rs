@@ -10,13 +10,13 @@ use bytes::{Bytes, BytesMut};
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
-use wellhead_net::{Answer, Frame, Part};
+use wellhead_net::{ServiceReply, Frame, Part};
 
 /// Answers it, or closes the connection of who may not ask.
-pub(super) fn handle(node: &Arc<Node>, context: RequestContext, message: Bytes) -> Answer {
+pub(super) fn handle(node: &Arc<Node>, context: RequestContext, message: Bytes) -> ServiceReply {
     let peer = &context.peer;
     let unauthenticated = || {
-        Answer::Close("a message between nodes, of somebody who has not proven to be one".into())
+        ServiceReply::Close("a message between nodes, of somebody who has not proven to be one".into())
     };
     if context.version() == RpcKind::Voter as i16 {
         if peer.node.get().is_none() && !Node::has_unknown_directory(peer) {
@@ -24,7 +24,7 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, message: Bytes) 
         }
         if !node.member() {
             node.called_by_own_cluster();
-            return Answer::Close("a voter's message, and this node is in no quorum".into());
+            return ServiceReply::Close("a voter's message, and this node is in no quorum".into());
         }
         let shared = node.clone();
         return run_detached(node, &context, async move {
@@ -39,7 +39,7 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, message: Bytes) 
         });
     }
     if context.version() == RpcKind::Join as i16 {
-        if peer.node.get().is_none() && peer.guest.get().is_none() {
+        if peer.node.get().is_none() && peer.joining_directory.get().is_none() {
             return unauthenticated();
         }
         return run_detached(node, &context, node.join(peer.clone(), message));
@@ -60,7 +60,7 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, message: Bytes) 
         }
         return run_detached(node, &context, node.schemas.clone().handle_forwarded(message));
     }
-    Answer::Close(
+    ServiceReply::Close(
         format!(
             "a message between nodes of the unknown kind {}: run the same version of Wellhead on \
              all nodes",
@@ -75,18 +75,18 @@ fn run_detached(
     node: &Arc<Node>,
     context: &RequestContext,
     work: impl Future<Output = Bytes> + Send + 'static,
-) -> Answer {
+) -> ServiceReply {
     let task = node.runtime.spawn(work);
     let id = context.header.correlation_id;
-    Answer::Later(Box::pin(async move {
+    ServiceReply::Later(Box::pin(async move {
         match task.await {
             Ok(response) => {
                 let mut head = BytesMut::with_capacity(4);
                 head.extend_from_slice(&id.to_be_bytes());
-                Answer::Now(Frame(vec![Part::Bytes(head.freeze()), Part::Bytes(response)]))
+                ServiceReply::Now(Frame(vec![Part::Bytes(head.freeze()), Part::Bytes(response)]))
             }
             Err(e) => {
-                Answer::Close(format!("a message between nodes was not answered: {e}").into())
+                ServiceReply::Close(format!("a message between nodes was not answered: {e}").into())
             }
         }
     }))

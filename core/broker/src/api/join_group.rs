@@ -7,7 +7,7 @@ use std::sync::Arc;
 use wellhead_auth::acl::Operation;
 use wellhead_base::Code;
 use wellhead_base::limits::GROUP_MEMBER_METADATA_BYTES_MAX;
-use wellhead_net::Answer;
+use wellhead_net::ServiceReply;
 use wellhead_state::group::{Client, Joining, Reply};
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::{JoinGroupRequest, JoinGroupResponse};
@@ -19,7 +19,7 @@ pub fn handle(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: JoinGroupRequest = body.decode(&context)?;
     let version = context.version();
     let client = Client { id: context.client_id().to_owned(), host: context.client_host() };

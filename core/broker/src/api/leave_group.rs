@@ -5,7 +5,7 @@ use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;
 use wellhead_base::Code;
-use wellhead_net::Answer;
+use wellhead_net::ServiceReply;
 use wellhead_state::group::Reply;
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::leave_group_request::MemberIdentity;
@@ -18,7 +18,7 @@ pub fn handle(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let mut request: LeaveGroupRequest = body.decode(&context)?;
     let batched = context.version() >= BATCHED_FROM;
     if !batched {

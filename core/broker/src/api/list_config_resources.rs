@@ -5,7 +5,7 @@ use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;
 use wellhead_base::Code;
-use wellhead_net::Answer;
+use wellhead_net::ServiceReply;
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::list_config_resources_response::ConfigResource;
 use wellhead_wire::messages::{ListConfigResourcesRequest, ListConfigResourcesResponse};
@@ -20,7 +20,7 @@ pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: ListConfigResourcesRequest = body.decode(&context)?;
     if let Err(code) = context.authorizer(node).cluster(Operation::DescribeConfigs) {
         return Ok(context.respond(&ListConfigResourcesResponse {

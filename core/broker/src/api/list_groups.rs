@@ -4,7 +4,7 @@ use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::{CLUSTER, Kind, Operation};
-use wellhead_net::Answer;
+use wellhead_net::ServiceReply;
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::list_groups_response::ListedGroup;
 use wellhead_wire::messages::{ListGroupsRequest, ListGroupsResponse};
@@ -16,7 +16,7 @@ pub fn handle(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: ListGroupsRequest = body.decode(&context)?;
     let authorizer = context.authorizer(node);
     let all_of_them = authorizer.permits(Operation::Describe, Kind::Cluster, CLUSTER);

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use wellhead_auth::acl::Operation;
 use wellhead_base::Code;
 use wellhead_log::LogError;
-use wellhead_net::Answer;
+use wellhead_net::ServiceReply;
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
@@ -30,7 +30,7 @@ pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: ListOffsetsRequest = body.decode(&context)?;
     let version = context.version();
     // A node asks how far the log is, which a follower needs, and not what is visible.

@@ -6,7 +6,7 @@ use crate::node::Node;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;
-use wellhead_net::Answer;
+use wellhead_net::ServiceReply;
 use wellhead_state::image::{Image, Topic};
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::list_partition_reassignments_request as request;
@@ -23,7 +23,7 @@ pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: ListPartitionReassignmentsRequest = body.decode(&context)?;
     if let Err(code) = context.authorizer(node).cluster(Operation::Describe) {
         let error_message = Some(default_message(code));

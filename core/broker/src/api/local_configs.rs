@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use wellhead_base::Code;
 use wellhead_base::props::broker::parse_dynamic_listener_property;
-use wellhead_net::Answer;
+use wellhead_net::ServiceReply;
 use wellhead_state::image::AlterOp;
 use wellhead_wire::messages::incremental_alter_configs_request::AlterConfigsResource;
 use wellhead_wire::messages::incremental_alter_configs_response::AlterConfigsResourceResponse;
@@ -75,12 +75,12 @@ impl LocalChange {
         row: &'static ApiHandler,
         context: RequestContext,
         body: RequestBody,
-    ) -> Answer {
+    ) -> ServiceReply {
         let LocalChange::Certificates(settings, resources) = self else {
             return handle(node, row, context, body);
         };
         let node = node.clone();
-        Answer::Alone(Box::pin(async move {
+        ServiceReply::Exclusive(Box::pin(async move {
             let trying = node.clone();
             let tried = node
                 .spawn_blocking(move || {

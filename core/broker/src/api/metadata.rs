@@ -11,7 +11,7 @@ use std::sync::Arc;
 use wellhead_auth::acl::{CLUSTER, Kind, Operation};
 use wellhead_base::ids::topic_name_valid;
 use wellhead_base::{Code, TopicId};
-use wellhead_net::Answer;
+use wellhead_net::ServiceReply;
 use wellhead_state::image::{Partition, TRANSACTIONS_TOPIC, Topic, is_internal};
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::metadata_response::{
@@ -26,7 +26,7 @@ pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: MetadataRequest = body.decode(&context)?;
     let (missing, refused) = missing_topics(node, &context, &request);
     if missing.is_empty() {

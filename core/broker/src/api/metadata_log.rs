@@ -15,7 +15,7 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 use wellhead_base::{Code, TopicId};
 use wellhead_log::{LogError, ReadUpTo};
-use wellhead_net::{Answer, Peer};
+use wellhead_net::{ServiceReply, Peer};
 use wellhead_quorum::{Member, Status};
 use wellhead_record::Batches;
 use wellhead_state::image::METADATA_TOPIC;
@@ -37,7 +37,7 @@ const WAIT_MAX: Duration = Duration::from_secs(1);
 const BYTES_MAX: i32 = 8 * 1024 * 1024;
 
 /// Answers a Fetch of the metadata log. Who asks speaks for a broker.
-pub(super) fn fetch(node: &Arc<Node>, context: RequestContext, request: FetchRequest) -> Answer {
+pub(super) fn fetch(node: &Arc<Node>, context: RequestContext, request: FetchRequest) -> ServiceReply {
     let (node, peer, version) = (node.clone(), context.peer.clone(), context.version());
     context.respond_later(async move {
         let failed =
@@ -221,7 +221,7 @@ pub(super) fn fetch_snapshot(
     node: &Arc<Node>,
     context: RequestContext,
     request: FetchSnapshotRequest,
-) -> Answer {
+) -> ServiceReply {
     let (node, version) = (node.clone(), context.version());
     context.respond_later(async move {
         match snapshot_chunk(&node, &request).await {

@@ -85,7 +85,7 @@ use bytes::BytesMut;
 use std::sync::Arc;
 use std::time::Duration;
 use wellhead_auth::acl::{Kind, Operation};
-use wellhead_net::{Answer, Peer};
+use wellhead_net::{ServiceReply, Peer};
 use wellhead_wire::{Api, ApiKey, Reader, RequestHeader};
 
 /// Who may ask.
@@ -251,14 +251,14 @@ impl RequestContext {
 }
 
 /// Reads a frame's header and answers it.
-pub fn dispatch(node: &Arc<Node>, peer: &Arc<Peer>, frame: BytesMut) -> Answer {
+pub fn dispatch(node: &Arc<Node>, peer: &Arc<Peer>, frame: BytesMut) -> ServiceReply {
     if let Some(reason) = peer.close_reason() {
-        return Answer::Close(reason.to_owned().into());
+        return ServiceReply::Close(reason.to_owned().into());
     }
-    if let Some(pause) = peer.held(|| node.clock.mono_ms()) {
+    if let Some(pause) = peer.remaining_throttle(|| node.clock.mono_ms()) {
         return delay(node.clone(), peer.clone(), frame, pause);
     }
-    if peer.is_stranger() && node.sasl_exchanges.raw(peer) {
+    if peer.is_unauthenticated() && node.sasl_exchanges.raw(peer) {
         return sasl::raw(node, peer, frame);
     }
     let (context, start) = match parse_header(peer, &frame) {
@@ -269,19 +269,19 @@ pub fn dispatch(node: &Arc<Node>, peer: &Arc<Peer>, frame: BytesMut) -> Answer {
     let Some(api) = Api::find(key) else {
         return match key {
             links::INTERNAL_API_KEY => internal_rpc::handle(node, context, frame.freeze().slice(start..)),
-            _ => Answer::Close(format!("a request of the unknown API {key}").into()),
+            _ => ServiceReply::Close(format!("a request of the unknown API {key}").into()),
         };
     };
     let Some(row) = find_handler(api.key) else {
-        return Answer::Close(
+        return ServiceReply::Close(
             format!("a request of the API {}, which is not served", api.name).into(),
         );
     };
     if Node::has_unknown_directory(peer) {
-        return Answer::Close("a request of a node that is known by another data directory".into());
+        return ServiceReply::Close("a request of a node that is known by another data directory".into());
     }
     if row.audience == Audience::Nodes && !node.is_cluster_peer(peer) {
-        return Answer::Close(
+        return ServiceReply::Close(
             format!(
                 "a request of {}, which is for the cluster's nodes, from who has not proven to be \
                  one",
@@ -292,8 +292,8 @@ pub fn dispatch(node: &Arc<Node>, peer: &Arc<Peer>, frame: BytesMut) -> Answer {
     }
     let is_handshake =
         matches!(api.key, ApiKey::ApiVersions | ApiKey::SaslHandshake | ApiKey::SaslAuthenticate);
-    if !is_handshake && peer.is_stranger() {
-        return Answer::Close(
+    if !is_handshake && peer.is_unauthenticated() {
+        return ServiceReply::Close(
             format!(
                 "it asks for {} and has not logged in: the client needs security.protocol=SASL_...",
                 api.name
@@ -301,20 +301,20 @@ pub fn dispatch(node: &Arc<Node>, peer: &Arc<Peer>, frame: BytesMut) -> Answer {
             .into(),
         );
     }
-    if !is_handshake && !peer.is_good(|| node.clock.mono_ms()) {
+    if !is_handshake && !peer.is_session_valid(|| node.clock.mono_ms()) {
         let principal = peer.principal();
         let reason = format!(
             "the session of {:?} has expired with its credential or connections.max.reauth.ms, and \
              the client has not re-authenticated",
             principal.as_str()
         );
-        return Answer::Close(reason.into());
+        return ServiceReply::Close(reason.into());
     }
     if !api.serves(version) {
         if api.key == ApiKey::ApiVersions {
             return api_versions::unsupported(context);
         }
-        return Answer::Close(
+        return ServiceReply::Close(
             format!("a request of {} version {version}, which is not served", api.name).into(),
         );
     }
@@ -346,7 +346,7 @@ pub fn dispatch(node: &Arc<Node>, peer: &Arc<Peer>, frame: BytesMut) -> Answer {
 }
 
 /// Has the controller answer what is his to decide, and this node's handlers the rest.
-fn route(node: &Arc<Node>, row: &'static ApiHandler, context: RequestContext, body: RequestBody) -> Answer {
+fn route(node: &Arc<Node>, row: &'static ApiHandler, context: RequestContext, body: RequestBody) -> ServiceReply {
     match node.cluster().filter(|_| row.route == Route::Controller) {
         Some(cluster) => forward::to_controller(node, cluster, context, body, row.handler),
         None => handle(node, row, context, body),
@@ -354,8 +354,8 @@ fn route(node: &Arc<Node>, row: &'static ApiHandler, context: RequestContext, bo
 }
 
 /// Delays a request, as when the client took more than its quota.
-fn delay(node: Arc<Node>, peer: Arc<Peer>, frame: BytesMut, pause: Duration) -> Answer {
-    Answer::Alone(Box::pin(async move {
+fn delay(node: Arc<Node>, peer: Arc<Peer>, frame: BytesMut, pause: Duration) -> ServiceReply {
+    ServiceReply::Exclusive(Box::pin(async move {
         tokio::time::sleep(pause).await;
         dispatch(&node, &peer, frame)
     }))
@@ -363,11 +363,11 @@ fn delay(node: Arc<Node>, peer: Arc<Peer>, frame: BytesMut, pause: Duration) -> 
 
 /// A member listens a moment before it knows its cluster's metadata: until then it has no answer
 /// for clients, and must decide nothing.
-fn once_started(node: Arc<Node>, peer: Arc<Peer>, frame: BytesMut) -> Answer {
-    Answer::Alone(Box::pin(async move {
+fn once_started(node: Arc<Node>, peer: Arc<Peer>, frame: BytesMut) -> ServiceReply {
+    ServiceReply::Exclusive(Box::pin(async move {
         while node.membership.starting() {
             if node.stopping() {
-                return Answer::Close("the node stops before it has started".into());
+                return ServiceReply::Close("the node stops before it has started".into());
             }
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
@@ -384,17 +384,17 @@ fn must_catch_up(node: &Node, peer: &Peer, row: &ApiHandler) -> bool {
         || node.config.authorizer.is_exempt(&peer.principal()))
 }
 
-fn once_caught_up(node: Arc<Node>, peer: Arc<Peer>, frame: BytesMut) -> Answer {
-    Answer::Alone(Box::pin(async move {
+fn once_caught_up(node: Arc<Node>, peer: Arc<Peer>, frame: BytesMut) -> ServiceReply {
+    ServiceReply::Exclusive(Box::pin(async move {
         match node.catch_up().await {
             Ok(()) => dispatch(&node, &peer, frame),
-            Err(StaleMetadata) => Answer::Close(StaleMetadata::MESSAGE.into()),
+            Err(StaleMetadata) => ServiceReply::Close(StaleMetadata::MESSAGE.into()),
         }
     }))
 }
 
 /// Answers what another node passed on to this one, the controller.
-fn handle_forwarded(node: &Arc<Node>, client: &Arc<Peer>, frame: BytesMut) -> Answer {
+fn handle_forwarded(node: &Arc<Node>, client: &Arc<Peer>, frame: BytesMut) -> ServiceReply {
     let (context, start) = match parse_header(client, &frame) {
         Ok(read) => read,
         Err(reason) => return reason,
@@ -402,28 +402,28 @@ fn handle_forwarded(node: &Arc<Node>, client: &Arc<Peer>, frame: BytesMut) -> An
     let (key, version) = (context.header.api_key, context.version());
     match Api::find(key).filter(|api| api.serves(version)).and_then(|api| find_handler(api.key)) {
         Some(row) if row.route == Route::Controller => handle(node, row, context, RequestBody { frame, start }),
-        _ => Answer::Close(
+        _ => ServiceReply::Close(
             format!("a request of the API {key} version {version}, which nobody passes on").into(),
         ),
     }
 }
 
 /// A request's header, and where its body begins.
-fn parse_header(peer: &Arc<Peer>, frame: &BytesMut) -> Result<(RequestContext, usize), Answer> {
+fn parse_header(peer: &Arc<Peer>, frame: &BytesMut) -> Result<(RequestContext, usize), ServiceReply> {
     let mut reader = Reader::from_slice(frame);
     match RequestHeader::decode(&mut reader) {
         Ok(header) => Ok((RequestContext { header, peer: peer.clone() }, reader.position())),
-        Err(e) => Err(Answer::Close(format!("a request header that cannot be read: {e}").into())),
+        Err(e) => Err(ServiceReply::Close(format!("a request header that cannot be read: {e}").into())),
     }
 }
 
-fn handle(node: &Arc<Node>, row: &ApiHandler, context: RequestContext, body: RequestBody) -> Answer {
+fn handle(node: &Arc<Node>, row: &ApiHandler, context: RequestContext, body: RequestBody) -> ServiceReply {
     let version = context.version();
     let quota = context.quota(node, QuotaType::Request);
     let run = || {
         (row.handler)(node, context, body).unwrap_or_else(|e| {
             let api = row.key.name();
-            Answer::Close(format!("a request of {api} v{version} that cannot be read: {e}").into())
+            ServiceReply::Close(format!("a request of {api} v{version} that cannot be read: {e}").into())
         })
     };
     match quota {
@@ -434,7 +434,7 @@ fn handle(node: &Arc<Node>, row: &ApiHandler, context: RequestContext, body: Req
 
 /// The answer to a produce request of which only the beginning was kept, as it is larger than
 /// `max`.
-pub fn reject_oversized(peer: &Arc<Peer>, head: &[u8], bytes: usize, max: usize) -> Answer {
+pub fn reject_oversized(peer: &Arc<Peer>, head: &[u8], bytes: usize, max: usize) -> ServiceReply {
     let mut reader = Reader::from_slice(head);
     let reason = format!(
         "the request has {bytes} bytes, and the broker's socket.request.max.bytes is {max}"
@@ -446,7 +446,7 @@ pub fn reject_oversized(peer: &Arc<Peer>, head: &[u8], bytes: usize, max: usize)
             let context = RequestContext { header, peer: peer.clone() };
             produce::reject_oversized(&context, &mut reader, &reason)
         });
-    response.unwrap_or_else(|| Answer::Close(reason.into()))
+    response.unwrap_or_else(|| ServiceReply::Close(reason.into()))
 }
 
 #[cfg(test)]

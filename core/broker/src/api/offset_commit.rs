@@ -7,7 +7,7 @@ use crate::security::authorizer::RequestAuthorizer;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;
 use wellhead_base::Code;
-use wellhead_net::Answer;
+use wellhead_net::ServiceReply;
 use wellhead_state::group::{NewOffset, OffsetCommit, Reply};
 use wellhead_state::image::Image;
 use wellhead_wire::DecodeError;
@@ -24,7 +24,7 @@ pub fn handle(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: OffsetCommitRequest = body.decode(&context)?;
     let version = context.version();
     let authorizer = context.authorizer(node);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use tokio::sync::oneshot;
 use wellhead_auth::acl::Operation;
 use wellhead_base::Code;
-use wellhead_net::Answer;
+use wellhead_net::ServiceReply;
 use wellhead_state::group::Reply;
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::offset_delete_response::{
@@ -18,7 +18,7 @@ pub fn handle(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: OffsetDeleteRequest = body.decode(&context)?;
     let mut response = OffsetDeleteResponse::default();
     if request.group_id.is_empty() {

@@ -10,7 +10,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use wellhead_auth::acl::{Kind, Operation};
 use wellhead_base::{Code, TopicId};
-use wellhead_net::Answer;
+use wellhead_net::ServiceReply;
 use wellhead_state::group::Committed;
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::offset_fetch_request::{
@@ -35,7 +35,7 @@ pub fn handle(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: OffsetFetchRequest = body.decode(&context)?;
     let (version, authorizer) = (context.version(), context.authorizer(node));
     if version >= BATCHED_FROM {

@@ -8,7 +8,7 @@ use crate::partitions::Partition;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;
 use wellhead_log::{EpochEnd, LogError};
-use wellhead_net::Answer;
+use wellhead_net::ServiceReply;
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::offset_for_leader_epoch_response::{
     EpochEndOffset, OffsetForLeaderTopicResult,
@@ -19,7 +19,7 @@ pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: OffsetForLeaderEpochRequest = body.decode(&context)?;
     let from_replica = request.replica_id >= 0 && node.is_broker(&context.peer, request.replica_id);
     let authorizer = context.authorizer(node);

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use wellhead_auth::acl::Operation;
 use wellhead_base::{Code, TopicId};
 use wellhead_log::{AppendError, AppendResult, AppendOrigin, RecordError};
-use wellhead_net::{Answer, Frame};
+use wellhead_net::{ServiceReply, Frame};
 use wellhead_record::{BatchError, BatchRef, Codec};
 use wellhead_state::image::is_internal;
 use wellhead_wire::headers::encode_response;
@@ -77,7 +77,7 @@ pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let (frame, start) = body.into_parts();
     let version = context.version();
     let mut reader = Reader::from_slice(&frame).of_request();
@@ -126,7 +126,7 @@ fn produce_with_quota(
     node: &Arc<Node>,
     context: RequestContext,
     mut request: Request,
-) -> Answer {
+) -> ServiceReply {
     // A client that times out sends the records again, and both copies would be charged and
     // appended. So a long wait becomes a retriable error, where there is a response to carry it.
     let wait_max = if request.acks == 0 { Duration::MAX } else { request.timeout / 2 };
@@ -144,7 +144,7 @@ fn produce_with_quota(
         return run();
     }
     let admitted_at = Instant::now() + wait;
-    Answer::Alone(Box::pin(async move {
+    ServiceReply::Exclusive(Box::pin(async move {
         tokio::time::sleep_until(admitted_at).await;
         run()
     }))
@@ -155,7 +155,7 @@ fn produce(
     context: RequestContext,
     request: Request,
     throttle_ms: i32,
-) -> Answer {
+) -> ServiceReply {
     let Request { mut frame, acks, timeout, mut topics, rejection } = request;
     let authorizer = context.authorizer(node);
     for topic in &mut topics {
@@ -184,8 +184,8 @@ fn produce(
             .flat_map(|t| &t.partitions)
             .find_map(|p| p.outcome.as_ref().err())
         {
-            Some(e) => Answer::Close(format!("a produce request with acks=0 failed: {e}").into()),
-            None => Answer::Silent,
+            Some(e) => ServiceReply::Close(format!("a produce request with acks=0 failed: {e}").into()),
+            None => ServiceReply::NoResponse,
         };
     }
     let visible = |t: &PartitionAppend| match (&t.outcome, &t.partition) {
@@ -198,7 +198,7 @@ fn produce(
     }
     let node = node.clone();
     let deadline = Instant::now() + timeout;
-    Answer::Later(Box::pin(async move {
+    ServiceReply::Later(Box::pin(async move {
         for target in topics.iter_mut().flat_map(|t| &mut t.partitions) {
             if let (Ok(a), Some(p)) = (&target.outcome, &target.partition)
                 && let Err(code) = wait_for_acks(&node, p, a, deadline).await
@@ -257,7 +257,7 @@ pub(super) fn reject_oversized(
     context: &RequestContext,
     head: &mut Reader<'_>,
     reason: &str,
-) -> Option<Answer> {
+) -> Option<ServiceReply> {
     let version = context.version();
     let flexible = version >= 9;
     head.opt_str(flexible).ok()?;
@@ -390,7 +390,7 @@ fn log_storage_error_once(topic: &str, partition: i32, e: &AppendError) {
     }
 }
 
-fn respond(context: &RequestContext, topics: &[Topic], throttle_ms: i32) -> Answer {
+fn respond(context: &RequestContext, topics: &[Topic], throttle_ms: i32) -> ServiceReply {
     let blamed = |p: &PartitionAppend| {
         p.leader_hint.is_some() || p.outcome.as_ref().is_err_and(|e| !e.record_errors.is_empty())
     };
@@ -401,8 +401,8 @@ fn respond(context: &RequestContext, topics: &[Topic], throttle_ms: i32) -> Answ
         encode(context, topics, throttle_ms)
     };
     match encoded {
-        Ok(frame) => Answer::Now(frame),
-        Err(e) => Answer::Close(
+        Ok(frame) => ServiceReply::Now(frame),
+        Err(e) => ServiceReply::Close(
             format!("the response of Produce v{} cannot be encoded: {e}", context.version()).into(),
         ),
     }

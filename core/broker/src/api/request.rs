@@ -7,13 +7,13 @@ use crate::shards::EMBEDDED_HOST;
 use bytes::{Bytes, BytesMut};
 use std::future::Future;
 use std::sync::Arc;
-use wellhead_net::{Answer, Frame, Peer};
+use wellhead_net::{ServiceReply, Frame, Peer};
 use wellhead_wire::headers::encode_response;
 use wellhead_wire::{ApiKey, DecodeError, Message, Reader, Request, RequestHeader};
 
 /// Answers one request. What must be ordered by arrival is done before it returns; what waits goes
 /// into `RequestContext::later`.
-pub type Handler = fn(&Arc<Node>, RequestContext, RequestBody) -> Result<Answer, DecodeError>;
+pub type Handler = fn(&Arc<Node>, RequestContext, RequestBody) -> Result<ServiceReply, DecodeError>;
 
 /// A request's header and its connection.
 #[derive(Debug, Clone)]
@@ -43,9 +43,9 @@ impl RequestContext {
         node.quota(&self.peer, self.client_id(), kind)
     }
     /// The answer to this request.
-    pub fn respond<M: Message>(&self, response: &M) -> Answer {
+    pub fn respond<M: Message>(&self, response: &M) -> ServiceReply {
         match encode_response(response, self.header.api_version, self.header.correlation_id) {
-            Ok(bytes) => Answer::Now(Frame::from(bytes)),
+            Ok(bytes) => ServiceReply::Now(Frame::from(bytes)),
             Err(e) => {
                 let api = ApiKey::from_i16(self.header.api_key).map_or("?", ApiKey::name);
                 tracing::error!(
@@ -53,7 +53,7 @@ impl RequestContext {
                     version = self.header.api_version,
                     "a response cannot be encoded: {e}"
                 );
-                Answer::Close(
+                ServiceReply::Close(
                     format!(
                         "the response of {api} v{} cannot be encoded: {e}",
                         self.header.api_version
@@ -68,15 +68,15 @@ impl RequestContext {
     pub fn respond_later<M: Message + 'static>(
         self,
         response: impl Future<Output = M> + Send + 'static,
-    ) -> Answer {
-        Answer::Later(Box::pin(self.respond_with(response)))
+    ) -> ServiceReply {
+        ServiceReply::Later(Box::pin(self.respond_with(response)))
     }
     /// Answers with where things are, once this node is sure of that (`cluster::presence`).
     pub(super) fn respond_when_settled<M: Message + 'static>(
         self,
         node: &Arc<Node>,
         response: impl FnOnce(&Arc<Node>, &RequestContext) -> M + Send + 'static,
-    ) -> Answer {
+    ) -> ServiceReply {
         let Some(cluster) = node.cluster().filter(|c| c.metadata_unsettled()).cloned() else {
             return self.respond(&response(node, &self));
         };
@@ -91,10 +91,10 @@ impl RequestContext {
     pub fn respond_exclusive<M: Message + 'static>(
         self,
         response: impl Future<Output = M> + Send + 'static,
-    ) -> Answer {
-        Answer::Alone(Box::pin(self.respond_with(response)))
+    ) -> ServiceReply {
+        ServiceReply::Exclusive(Box::pin(self.respond_with(response)))
     }
-    async fn respond_with<M: Message>(self, response: impl Future<Output = M>) -> Answer {
+    async fn respond_with<M: Message>(self, response: impl Future<Output = M>) -> ServiceReply {
         let response = response.await;
         self.respond(&response)
     }

@@ -12,7 +12,7 @@ use crate::security::authorizer::operator;
 use bytes::{Bytes, BytesMut};
 use std::sync::Arc;
 use wellhead_base::{Code, TopicId};
-use wellhead_net::{Answer, Endpoint, Frame, Peer, Software};
+use wellhead_net::{ServiceReply, Endpoint, Frame, Peer, ClientSoftware};
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::{
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
@@ -28,7 +28,7 @@ pub(super) fn handshake(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: SaslHandshakeRequest = body.decode(&context)?;
     let unsupported = SaslHandshakeResponse {
         error_code: Code::ILLEGAL_SASL_STATE.get(),
@@ -38,7 +38,7 @@ pub(super) fn handshake(
         let Some(security) = sasl_listener(node, &context.peer) else { return Ok(context.respond(&unsupported)) };
         // Only our own client authenticates as the owner; other clients get Kafka's error.
         let may_be_owner = request.mechanism == OWNER_MECHANISM.name()
-            && context.peer.software.get() == Some(&Software::Wellhead);
+            && context.peer.software.get() == Some(&ClientSoftware::Wellhead);
         let known = may_be_owner || security.mechanisms.contains(&request.mechanism);
         let code = if known { Code::NO_ERROR } else { Code::UNSUPPORTED_SASL_MECHANISM };
         let response = context.respond(&SaslHandshakeResponse {
@@ -46,14 +46,14 @@ pub(super) fn handshake(
             mechanisms: security.mechanisms.clone(),
         });
         return Ok(match response {
-            Answer::Now(_) if known => {
+            ServiceReply::Now(_) if known => {
                 node.sasl_exchanges.begin(&context.peer, &request.mechanism, context.version() == 0);
                 response
             }
-            Answer::Now(frame) => {
+            ServiceReply::Now(frame) => {
                 let requested: String =
                     request.mechanism.chars().filter(|c| !c.is_control()).take(40).collect();
-                Answer::Last(
+                ServiceReply::Last(
                     frame,
                     format!(
                         "it wants to log in by {requested}, and sasl.enabled.mechanisms has {}",
@@ -84,7 +84,7 @@ pub(super) fn authenticate(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: SaslAuthenticateRequest = body.decode(&context)?;
     let refused = |code: Code, why: String| SaslAuthenticateResponse {
         error_code: code.get(),
@@ -93,7 +93,7 @@ pub(super) fn authenticate(
     };
     let (node, peer) = (node.clone(), context.peer.clone());
     if node.sasl_exchanges.in_progress(&peer) {
-        return Ok(Answer::Alone(Box::pin(async move {
+        return Ok(ServiceReply::Exclusive(Box::pin(async move {
             match authenticate_user(&node, &peer, &request.auth_bytes).await {
                 Ok((reply, session_lifetime_ms)) => context.respond(&SaslAuthenticateResponse {
                     error_message: None,
@@ -105,17 +105,17 @@ pub(super) fn authenticate(
                     let response = refused(Code::SASL_AUTHENTICATION_FAILED, message);
                     close_after(context.respond(&response), Some(reason))
                 }
-                Err(AuthError::Stale) => Answer::Close(StaleMetadata::MESSAGE.into()),
+                Err(AuthError::Stale) => ServiceReply::Close(StaleMetadata::MESSAGE.into()),
             }
         })));
     }
-    let proven = peer.node.get().is_some() || peer.guest.get().is_some();
+    let proven = peer.node.get().is_some() || peer.joining_directory.get().is_some();
     let Some(nonce) = peer.nonce.get().copied().filter(|_| !proven) else {
         let why = "This connection needs no authentication: the broker has no SASL, or it is done \
                    already.";
         return Ok(context.respond(&refused(Code::ILLEGAL_SASL_STATE, why.into())));
     };
-    Ok(Answer::Alone(Box::pin(async move {
+    Ok(ServiceReply::Exclusive(Box::pin(async move {
         match authenticate_node(&node, &peer, nonce, &request.auth_bytes).await {
             Ok(auth_bytes) => context.respond(&SaslAuthenticateResponse {
                 error_message: None,
@@ -132,21 +132,21 @@ pub(super) fn authenticate(
 }
 
 /// After a failure the connection ends.
-fn close_after(response: Answer, reason: Option<String>) -> Answer {
+fn close_after(response: ServiceReply, reason: Option<String>) -> ServiceReply {
     match (response, reason) {
-        (Answer::Now(frame), Some(reason)) => Answer::Last(frame, reason.into()),
+        (ServiceReply::Now(frame), Some(reason)) => ServiceReply::Last(frame, reason.into()),
         (response, _) => response,
     }
 }
 
 /// The words of a login that come without a request around them.
-pub(super) fn raw(node: &Arc<Node>, peer: &Arc<Peer>, message: BytesMut) -> Answer {
+pub(super) fn raw(node: &Arc<Node>, peer: &Arc<Peer>, message: BytesMut) -> ServiceReply {
     let (node, peer) = (node.clone(), peer.clone());
-    Answer::Alone(Box::pin(async move {
+    ServiceReply::Exclusive(Box::pin(async move {
         match authenticate_user(&node, &peer, &message).await {
-            Ok((reply, _)) => Answer::Now(Frame::from(reply)),
-            Err(AuthError::Rejected { reason, .. }) => Answer::Close(reason.into()),
-            Err(AuthError::Stale) => Answer::Close(StaleMetadata::MESSAGE.into()),
+            Ok((reply, _)) => ServiceReply::Now(Frame::from(reply)),
+            Err(AuthError::Rejected { reason, .. }) => ServiceReply::Close(reason.into()),
+            Err(AuthError::Stale) => ServiceReply::Close(StaleMetadata::MESSAGE.into()),
         }
     }))
 }
@@ -187,8 +187,8 @@ async fn authenticate_node(
     let (response, identity) = handshake::respond(&me, nonce, message)?;
     match identity {
         Some(identity) if identity.node < 0 => {
-            peer.guest.get_or_init(|| TopicId::ZERO);
-            peer.is(operator());
+            peer.joining_directory.get_or_init(|| TopicId::ZERO);
+            peer.set_principal(operator());
         }
         Some(identity) => {
             if let Some(cluster) = node.cluster()
@@ -198,12 +198,12 @@ async fn authenticate_node(
                 if cluster.quorum.has_majority() {
                     return Err(reason);
                 }
-                peer.guest.get_or_init(|| identity.directory);
-                peer.is(operator());
+                peer.joining_directory.get_or_init(|| identity.directory);
+                peer.set_principal(operator());
                 return Ok(response);
             }
             peer.node.get_or_init(|| identity.node);
-            peer.is(operator());
+            peer.set_principal(operator());
         }
         None => {}
     }

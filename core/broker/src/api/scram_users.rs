@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, HashSet, btree_map};
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;
 use wellhead_base::{Code, Error};
-use wellhead_net::Answer;
+use wellhead_net::ServiceReply;
 use wellhead_state::image::{AlterUser, NewPassword};
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::alter_user_scram_credentials_response::AlterUserScramCredentialsResult;
@@ -25,7 +25,7 @@ pub(super) fn describe(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: DescribeUserScramCredentialsRequest = body.decode(&context)?;
     if let Err(code) = context.authorizer(node).cluster(Operation::Describe) {
         let error_message = Some(default_message(code));
@@ -100,7 +100,7 @@ pub(super) fn alter(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: AlterUserScramCredentialsRequest = body.decode(&context)?;
     let deletions = request.deletions.into_iter().map(|d| AlterUser {
         name: d.name,

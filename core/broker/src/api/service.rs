@@ -13,12 +13,12 @@ use bytes::BytesMut;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
-use wellhead_net::{Admission, Answer, Endpoint, Peer, Service, tls};
+use wellhead_net::{ConnectionQuotas, ServiceReply, Endpoint, Peer, Service, tls};
 
 impl Service for NodeService {
-    fn call(&self, peer: &Arc<Peer>, request: BytesMut) -> Answer {
+    fn call(&self, peer: &Arc<Peer>, request: BytesMut) -> ServiceReply {
         if rotation::is_revoked(&self.0, peer) {
-            return Answer::Close(rotation::REVOKED.into());
+            return ServiceReply::Close(rotation::REVOKED.into());
         }
         // The key is the frame's first two bytes; dispatch looks whether it is one.
         let key = request.first_chunk().map_or(-1, |b| i16::from_be_bytes(*b));
@@ -28,7 +28,7 @@ impl Service for NodeService {
     fn tls(&self, listener: usize) -> Option<tls::Server> {
         self.0.config.listener_security.get(listener)?.tls()
     }
-    fn tls_of_nodes(&self) -> Pin<Box<dyn Future<Output = Option<tls::Server>> + Send>> {
+    fn inter_node_tls(&self) -> Pin<Box<dyn Future<Output = Option<tls::Server>> + Send>> {
         let node = self.0.clone();
         Box::pin(async move {
             let me = NodeCredentials::of(&node).await.ok()?;
@@ -40,13 +40,13 @@ impl Service for NodeService {
     }
     fn connected(&self, peer: &Peer) {
         let security = match &peer.local {
-            Endpoint::Embedded(_) => return peer.is(operator()),
+            Endpoint::Embedded(_) => return peer.set_principal(operator()),
             Endpoint::Tcp(_) => self.0.config.listener_security.get(peer.listener),
         };
         match (security, &peer.subject) {
-            (Some(security), _) if security.sasl => peer.must_log_in(),
+            (Some(security), _) if security.sasl => peer.require_authentication(),
             // A node, or the owner of one.
-            _ if peer.key_of_nodes => peer.is(operator()),
+            _ if peer.has_cluster_key => peer.set_principal(operator()),
             (Some(security), Some(subject)) => {
                 session::start_with_certificate(&self.0, security, peer, subject);
             }
@@ -63,10 +63,10 @@ impl Service for NodeService {
             self.0.runtime.spawn(async move { cluster.probe_node(id).await });
         }
     }
-    fn admission(&self) -> Option<Arc<Admission>> {
+    fn admission(&self) -> Option<Arc<ConnectionQuotas>> {
         Some(self.0.config.admission())
     }
-    fn refuse_large(&self, peer: &Arc<Peer>, head: &[u8], bytes: usize, max: usize) -> Answer {
+    fn reject_oversize(&self, peer: &Arc<Peer>, head: &[u8], bytes: usize, max: usize) -> ServiceReply {
         reject_oversized(peer, head, bytes, max)
     }
 }

@@ -5,7 +5,7 @@ use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;
 use wellhead_base::Code;
-use wellhead_net::Answer;
+use wellhead_net::ServiceReply;
 use wellhead_state::group::Reply;
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::{SyncGroupRequest, SyncGroupResponse};
@@ -17,7 +17,7 @@ pub fn handle(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: SyncGroupRequest = body.decode(&context)?;
     if context.version() >= PROTOCOL_REQUIRED_FROM
         && (request.protocol_type.is_none() || request.protocol_name.is_none())

@@ -8,23 +8,23 @@ use bytes::Bytes;
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
 use std::sync::Arc;
-use wellhead_net::Answer;
+use wellhead_net::ServiceReply;
 use wellhead_wire::headers::decode_response_header;
 use wellhead_wire::{ApiKey, Reader};
 
-type Pending = Pin<Box<dyn Future<Output = Answer> + Send>>;
+type Pending = Pin<Box<dyn Future<Output = ServiceReply> + Send>>;
 
 /// Charges the time that a handler runs, including after each wait, but not the waits.
 pub(super) fn charge_time(
     node: &Arc<Node>,
     quota: Quota,
-    handler: impl FnOnce() -> Answer,
-) -> Answer {
+    handler: impl FnOnce() -> ServiceReply,
+) -> ServiceReply {
     let response = timed(node, &quota, handler);
     charge_polls(node.clone(), quota, response)
 }
 
-fn charge_polls(node: Arc<Node>, quota: Quota, response: Answer) -> Answer {
+fn charge_polls(node: Arc<Node>, quota: Quota, response: ServiceReply) -> ServiceReply {
     let wrap = |mut pending: Pending| -> Pending {
         Box::pin(async move {
             let next = poll_fn(|cx| timed(&node, &quota, || pending.as_mut().poll(cx))).await;
@@ -32,8 +32,8 @@ fn charge_polls(node: Arc<Node>, quota: Quota, response: Answer) -> Answer {
         })
     };
     match response {
-        Answer::Later(pending) => Answer::Later(wrap(pending)),
-        Answer::Alone(pending) => Answer::Alone(wrap(pending)),
+        ServiceReply::Later(pending) => ServiceReply::Later(wrap(pending)),
+        ServiceReply::Exclusive(pending) => ServiceReply::Exclusive(wrap(pending)),
         ready => ready,
     }
 }
@@ -56,12 +56,12 @@ pub(super) fn mutation_quota(node: &Node, context: &RequestContext) -> Option<Qu
 /// Runs a mutation once the entity's earlier ones are finished and paid for.
 pub(super) fn queue_mutation(
     quota: Quota,
-    run: impl FnOnce() -> Answer + Send + 'static,
-) -> Answer {
-    Answer::Alone(Box::pin(async move {
+    run: impl FnOnce() -> ServiceReply + Send + 'static,
+) -> ServiceReply {
+    ServiceReply::Exclusive(Box::pin(async move {
         let _admitted = quota.admit().await;
         let mut response = run();
-        while let Answer::Later(pending) | Answer::Alone(pending) = response {
+        while let ServiceReply::Later(pending) | ServiceReply::Exclusive(pending) = response {
             response = pending.await;
         }
         response

@@ -6,7 +6,7 @@ use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::{Kind, Operation};
 use wellhead_base::Code;
-use wellhead_net::Answer;
+use wellhead_net::ServiceReply;
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::describe_transactions_response::TransactionState;
 use wellhead_wire::messages::{
@@ -30,7 +30,7 @@ pub(super) fn list(
     _node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: ListTransactionsRequest = body.decode(&context)?;
     let unknown_state_filters =
         request.state_filters.into_iter().filter(|s| !STATES.contains(&s.as_str())).collect();
@@ -44,7 +44,7 @@ pub(super) fn describe(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: DescribeTransactionsRequest = body.decode(&context)?;
     let authorizer = context.authorizer(node);
     let unknown = |transactional_id: String| {

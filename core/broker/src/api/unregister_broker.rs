@@ -7,7 +7,7 @@ use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;
 use wellhead_base::{Code, Error, Result};
-use wellhead_net::Answer;
+use wellhead_net::ServiceReply;
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 
@@ -15,7 +15,7 @@ pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: UnregisterBrokerRequest = body.decode(&context)?;
     let id = request.broker_id;
     if let Err(code) = context.authorizer(node).cluster(Operation::Alter) {

@@ -6,7 +6,7 @@ use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;
-use wellhead_net::Answer;
+use wellhead_net::ServiceReply;
 use wellhead_state::image::{FeatureUpdate, UpgradeType};
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::update_features_response::UpdatableFeatureResult;
@@ -19,7 +19,7 @@ pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
-) -> Result<Answer, DecodeError> {
+) -> Result<ServiceReply, DecodeError> {
     let request: UpdateFeaturesRequest = body.decode(&context)?;
     let version = context.version();
     if let Err(code) = context.authorizer(node).cluster(Operation::Alter) {

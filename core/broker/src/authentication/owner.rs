@@ -13,7 +13,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use wellhead_base::{Code, Error, Result};
 use wellhead_log::real_disk;
-use wellhead_net::http::Place;
+use wellhead_net::http::HttpEndpoint;
 
 /// The owner's password follows from the cluster's secret.
 pub use wellhead_state::image::OWNER;
@@ -157,7 +157,7 @@ pub(crate) fn registry_access(dir: &Path, url: &str) -> Result<Option<Access>> {
 impl Endpoint {
     /// Whether `url` is this listener and no other, and has no credentials of its own.
     fn is_at(&self, url: &str) -> bool {
-        let Ok(parsed) = Place::parse(url) else { return false };
+        let Ok(parsed) = HttpEndpoint::parse(url) else { return false };
         let host = if parsed.host() == "localhost" { "127.0.0.1" } else { parsed.host() };
         !url.contains([',', '@'])
             && (host, parsed.port()) == (self.host.as_deref().unwrap_or("127.0.0.1"), self.port)

@@ -19,7 +19,7 @@ pub(crate) fn start(
     mut identity: Identity,
 ) -> Result<i64, AuthError> {
     let (old, new) = (peer.principal(), &identity.principal);
-    if !peer.is_stranger() && old != *new {
+    if !peer.is_unauthenticated() && old != *new {
         let reason = format!("Cannot change principals during re-authentication from {old} to {new}");
         return Err(AuthError::explained(reason));
     }
@@ -67,6 +67,6 @@ fn remaining_ms(node: &Node, expires_ms: i64) -> i64 {
 fn bind(node: &Node, peer: &Peer, identity: Identity, lifetime_ms: Option<i64>) {
     tracing::debug!(%peer, principal = identity.principal.as_str(), "authenticated");
     record_success(node, address(peer), &identity);
-    peer.good_until(lifetime_ms.map_or(i64::MAX, |ms| node.clock.mono_ms().saturating_add(ms)));
-    peer.is(identity.principal);
+    peer.set_session_expiry(lifetime_ms.map_or(i64::MAX, |ms| node.clock.mono_ms().saturating_add(ms)));
+    peer.set_principal(identity.principal);
 }

@@ -62,8 +62,8 @@ impl Ca {
     }
 
     fn generate() -> Result<Ca, String> {
-        let key = tls::authority_key()?;
-        Ok(Ca { certificate: tls::issue(&[], &key)?.authority, key })
+        let key = tls::generate_ca_key()?;
+        Ok(Ca { certificate: tls::issue(&[], &key)?.ca_certificate, key })
     }
 }
 
@@ -127,12 +127,12 @@ fn cover(dir: &Path, names: &[String]) -> Result<()> {
     }
     let old = old.unwrap_or_default();
     let identity = tls::identity(old.as_bytes(), None, None).ok();
-    let leaf = identity.as_ref().map(tls::own_certificate).unwrap_or_default();
+    let leaf = identity.as_ref().map(tls::leaf_certificate).unwrap_or_default();
     let earlier = tls::names(&leaf);
     // Names in a certificate have no trailing dot.
     let names = names.iter().map(|name| name.trim_end_matches('.').to_owned());
     let mut names: Vec<String> = names.filter(|name| name.is_ascii() && !name.is_empty()).collect();
-    let up_to_date = identity.is_some_and(|identity| tls::out_of_time(&identity).is_none())
+    let up_to_date = identity.is_some_and(|identity| tls::validity_problem(&identity).is_none())
         && names.iter().all(|name| earlier.contains(name) || tls::covers(&leaf, name));
     let (addresses, hosts): (Vec<_>, Vec<_>) =
         earlier.into_iter().partition(|name| name.parse::<IpAddr>().is_ok());
@@ -144,7 +144,7 @@ fn cover(dir: &Path, names: &[String]) -> Result<()> {
         if up_to_date {
             return Ok(());
         }
-        let created = tls::make(&names).map_err(Error::invalid_arg)?;
+        let created = tls::generate_certificate(&names).map_err(Error::invalid_arg)?;
         return replace(dir, IDENTITY, &(created.identity + PLACEHOLDER), 0o600);
     };
     let created = tls::issue(&names, &ca.key).map_err(|reason| {
@@ -152,9 +152,9 @@ fn cover(dir: &Path, names: &[String]) -> Result<()> {
         Error::invalid_arg(format!("{}: {reason}. Restore it from another node", path.display()))
     })?;
     if !tls::issued_by(&created.identity, &ca.certificate) {
-        publish(dir, &created.authority)?;
+        publish(dir, &created.ca_certificate)?;
     }
-    if !up_to_date || !tls::issued_by(&old, &created.authority) {
+    if !up_to_date || !tls::issued_by(&old, &created.ca_certificate) {
         replace(dir, IDENTITY, &(created.identity + GENERATED), 0o600)?;
         tracing::info!("issued {} for {}", dir.join(IDENTITY).display(), names.join(", "));
     }
@@ -208,7 +208,7 @@ mod tests {
         assert_eq!(fs::read(&created.identity).unwrap(), key);
         assert!(
             tls::identity(&key, None, None).is_ok()
-                && tls::authorities(&fs::read(&created.authority).unwrap(), None).is_ok()
+                && tls::read_ca_certificates(&fs::read(&created.authority).unwrap(), None).is_ok()
         );
     }
 }

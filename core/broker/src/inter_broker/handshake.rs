@@ -89,9 +89,9 @@ impl NodeCredentials {
     }
 
     /// Both sides of TLS between nodes. Made anew for each connection, which is quick, and rare.
-    pub fn tls(&self) -> Result<tls::Nodes, String> {
+    pub fn tls(&self) -> Result<tls::InterNodeTls, String> {
         let alternate = self.alternate.as_ref().map(|secret| secret.key(TLS_KEY));
-        tls::Nodes::accepting(&self.secret.key(TLS_KEY), alternate.as_ref().map(|key| &key[..]))
+        tls::InterNodeTls::accepting(&self.secret.key(TLS_KEY), alternate.as_ref().map(|key| &key[..]))
     }
 
     fn party(&self, nonce: [u8; 32]) -> Party {

@@ -13,7 +13,7 @@ impl Node {
     /// Whether the peer authenticated as a node that this one knows by another directory. Either
     /// may be out of date, so the peer may send quorum messages, which settle that, and no others.
     pub(crate) fn has_unknown_directory(peer: &Peer) -> bool {
-        peer.guest.get().is_some_and(|directory| !directory.is_zero())
+        peer.joining_directory.get().is_some_and(|directory| !directory.is_zero())
     }
     /// Whether the other side is the node of this id: it has proven it, or it is one of Apache
     /// Kafka's at its address.

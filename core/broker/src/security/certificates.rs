@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 use wellhead_auth::Secret;
 use wellhead_base::props::broker::parse_dynamic_listener_property;
-use wellhead_net::tls::{self, Choice, ClientAuth, ServerSettings};
+use wellhead_net::tls::{self, ProtocolOptions, ClientAuth, ServerSettings};
 
 /// What says which keys and certificates a listener has, and how it speaks TLS.
 const TLS_PROPERTIES: [&str; 11] = [
@@ -121,26 +121,26 @@ fn server(all: &TlsProperties) -> PropertyResult<(tls::Server, Vec<u8>, Option<S
                 .into()),
         };
     let identity = identity.map_err(|e| ("ssl.keystore.location", e))?;
-    let authorities = match (&trusted, text("ssl.truststore.certificates")) {
+    let ca_certificates = match (&trusted, text("ssl.truststore.certificates")) {
         (Some(path), _) => read_file(path).and_then(|bytes| {
-            tls::authorities(&bytes, text("ssl.truststore.password"))
+            tls::read_ca_certificates(&bytes, text("ssl.truststore.password"))
                 .map_err(|e| format!("{}: {e}", path.display()))
         }),
-        (None, Some(certificates)) => tls::authorities(certificates.as_bytes(), None),
+        (None, Some(certificates)) => tls::read_ca_certificates(certificates.as_bytes(), None),
         (None, None) if client_auth(all) != ClientAuth::None => {
             Err("clients are to show certificates, and nothing says who signs them".into())
         }
         (None, None) => Ok(Vec::new()),
     };
-    let authorities = authorities.map_err(|e| ("ssl.truststore.location", e))?;
-    let choice =
-        Choice { versions: list("ssl.enabled.protocols"), ciphers: list("ssl.cipher.suites") };
-    let (own, validity_problem) = (tls::own_certificate(&identity), tls::out_of_time(&identity));
+    let ca_certificates = ca_certificates.map_err(|e| ("ssl.truststore.location", e))?;
+    let protocols =
+        ProtocolOptions { versions: list("ssl.enabled.protocols"), ciphers: list("ssl.cipher.suites") };
+    let (own, validity_problem) = (tls::leaf_certificate(&identity), tls::validity_problem(&identity));
     let server = tls::Server::new(&ServerSettings {
         identity,
         client_auth: client_auth(all),
-        authorities,
-        choice,
+        ca_certificates,
+        protocols,
     });
     Ok((server.map_err(|e| ("ssl.keystore.location", e))?, own, validity_problem))
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 use wellhead_auth::jwt::{self, Jwks, ValidationRules};
 use wellhead_auth::{Secret, jaas};
-use wellhead_net::http::{self, Place, Question};
+use wellhead_net::http::{self, HttpEndpoint, HttpRequest};
 use wellhead_net::tls;
 
 const URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
@@ -36,7 +36,7 @@ enum KeySource {
     /// With the file's time when it was last read.
     File(PathBuf, Mutex<Option<SystemTime>>),
     Url {
-        place: Place,
+        place: HttpEndpoint,
         trusted: Option<tls::Client>,
         display_url: String,
         refresh_interval: Duration,
@@ -94,11 +94,11 @@ impl OAuthValidator {
                 .map_err(|e| (URL, e))?;
             return Ok(bearer(keys, KeySource::File(path, time)));
         }
-        let place = Place::parse(&url).map_err(|reason| (URL, reason.to_owned()))?;
+        let place = HttpEndpoint::parse(&url).map_err(|reason| (URL, reason.to_owned()))?;
         let refresh_interval = of("", "sasl.oauthbearer.jwks.endpoint.refresh.ms")
             .parse()
             .map_or(Duration::from_secs(3600), Duration::from_millis);
-        let display_url = http::shown(&url);
+        let display_url = http::redact_url(&url);
         if place.is_plain() {
             tracing::warn!(
                 "{URL}: whoever is between this node and {display_url} can let anybody in; https:// does \
@@ -160,9 +160,9 @@ fn truststore(line: &str) -> Result<Option<tls::Client>, String> {
     }
     let module = jaas::parse(line)?;
     let path = module.get("ssl.truststore.location").unwrap_or_default();
-    let found = tls::authorities(&read_file(path.as_ref())?, module.get("ssl.truststore.password"));
-    let authorities = Some(found.map_err(|e| format!("{path}: {e}"))?);
-    tls::Client::new(&tls::ClientSettings { authorities, ..Default::default() }).map(Some)
+    let found = tls::read_ca_certificates(&read_file(path.as_ref())?, module.get("ssl.truststore.password"));
+    let ca_certificates = Some(found.map_err(|e| format!("{path}: {e}"))?);
+    tls::Client::new(&tls::ClientSettings { ca_certificates, ..Default::default() }).map(Some)
 }
 
 impl KeyCache {
@@ -180,11 +180,11 @@ impl KeyCache {
                 if !forced && last.lock().is_some_and(|at| at.elapsed() < *refresh_interval) {
                     return;
                 }
-                let requested = place.ask(
-                    &Question {
+                let requested = place.request(
+                    &HttpRequest {
                         method: "GET",
                         headers: &[("Accept", "application/json")],
-                        ..Question::default()
+                        ..HttpRequest::default()
                     },
                     trusted.as_ref(),
                 );

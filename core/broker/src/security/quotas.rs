@@ -74,7 +74,7 @@ impl Quotas {
                 (vec![Some(ip)], rate)
             }
             // Clients that are still authenticating must not share the anonymous user's bucket.
-            _ if peer.is_stranger() => return None,
+            _ if peer.is_unauthenticated() => return None,
             _ => metadata.image().quota_of(kind.name(), principal.name(), client_id)?,
         };
         // A hundred percent is one processor.
@@ -136,7 +136,7 @@ impl Quota {
         }
         let jitter_ms = Rng::seeded(peer.id << 32 ^ now_ms as u64).next_u64() % JITTER_MS;
         let ms = i32::try_from(debt_ms + jitter_ms).unwrap_or(i32::MAX);
-        peer.hold_until(now_ms + i64::from(ms));
+        peer.throttle_until(now_ms + i64::from(ms));
         ms
     }
 

@@ -216,7 +216,7 @@ impl BrokerConnection {
             return Ok(());
         };
         let again = async {
-            while self.conn.under_way() > 0 {
+            while self.conn.in_flight() > 0 {
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
             sasl.authenticate(&self.conn, &cluster.cfg.client_id, || cluster.correlation_id()).await
@@ -276,7 +276,7 @@ impl BrokerConnection {
     /// As `call`, for a request that has no answer.
     pub fn send_one_way(&self, parts: Vec<Bytes>) -> Result<(), NetError> {
         self.sent(&parts);
-        self.conn.cast(parts)
+        self.conn.send_one_way(parts)
     }
     fn sent(&self, parts: &[Bytes]) -> Instant {
         self.counters

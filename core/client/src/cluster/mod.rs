@@ -125,7 +125,7 @@ impl Cluster {
     /// Fails in a child of a fork: the tasks of this client run in the parent alone. Costs next to
     /// nothing.
     pub fn check_not_forked(&self) -> Result<()> {
-        Ok(wellhead_net::born_here(self.fork_generation)?)
+        Ok(wellhead_net::check_not_forked(self.fork_generation)?)
     }
 
     /// Runs a task of this client; what it has to say is said in the client's name.
@@ -172,7 +172,7 @@ impl Cluster {
         call: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T> {
         self.check_not_forked()?;
-        wellhead_net::runtime::aside_on(&self.handle, call).await
+        wellhead_net::runtime::spawn_blocking_on(&self.handle, call).await
     }
 
     /// Closes every connection; what is under way fails with TRANSPORT.

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use tokio::sync::Mutex;
 use wellhead_auth::{Secret, basic, bearer, jaas};
 use wellhead_base::{Code, Error, Result};
-use wellhead_net::http::{self, Place, Question, encoded};
+use wellhead_net::http::{self, HttpEndpoint, HttpRequest, encoded};
 use wellhead_net::tls::{self, ClientSettings};
 
 const URL: &str = "sasl.oauthbearer.token.endpoint.url";
@@ -39,7 +39,7 @@ struct TokenRequest {
 
 #[derive(Debug)]
 enum Endpoint {
-    Http(Place),
+    Http(HttpEndpoint),
     /// A file with the token, such as a projected service account token of Kubernetes.
     File(PathBuf),
 }
@@ -64,7 +64,7 @@ impl Source {
         let endpoint = match http::file_path(&url) {
             Some(path) => Endpoint::File(path),
             None => Endpoint::Http(
-                Place::parse(&url).map_err(|reason| Error::invalid_arg(format!("{URL}: {reason}")))?,
+                HttpEndpoint::parse(&url).map_err(|reason| Error::invalid_arg(format!("{URL}: {reason}")))?,
             ),
         };
         let of = |name: &str, option: &str| {
@@ -105,7 +105,7 @@ impl Source {
         );
         let request = TokenRequest {
             endpoint,
-            redacted_url: http::shown(&url),
+            redacted_url: http::redact_url(&url),
             authorization: id.map(|id| Secret(basic::write(format!("{id}:{secret}").as_bytes()))),
             scope: of("sasl.oauthbearer.scope", "scope").unwrap_or_default(),
             assertion,
@@ -143,17 +143,17 @@ fn unsupported(what: String, instead: &str) -> Error {
 fn trusted(props: &impl PropertySource, line: Option<&jaas::LoginModule>) -> Result<Option<tls::Client>> {
     let bad = |name: &str, reason: String| Error::new(Code::SSL, format!("{name}: {reason}"));
     let authorities = if let Some(pem) = props.non_empty("https.ca.pem") {
-        tls::authorities(pem.as_bytes(), None).map_err(|e| bad("https.ca.pem", e))?
+        tls::read_ca_certificates(pem.as_bytes(), None).map_err(|e| bad("https.ca.pem", e))?
     } else if let Some(path) = props.non_empty("https.ca.location").filter(|l| l != "probe") {
         read_trusted(&path).map_err(|e| bad("https.ca.location", e))?
     } else if let Some(path) = line.and_then(|l| l.get("ssl.truststore.location")) {
         let password = line.and_then(|l| l.get("ssl.truststore.password"));
         let bytes = std::fs::read(path).map_err(|e| bad(path, e.to_string()))?;
-        tls::authorities(&bytes, password).map_err(|e| bad(path, e))?
+        tls::read_ca_certificates(&bytes, password).map_err(|e| bad(path, e))?
     } else {
         return Ok(None);
     };
-    let settings = ClientSettings { authorities: Some(authorities), ..ClientSettings::default() };
+    let settings = ClientSettings { ca_certificates: Some(authorities), ..ClientSettings::default() };
     tls::Client::new(&settings).map(Some).map_err(|e| bad("https.ca.location", e))
 }
 
@@ -164,7 +164,7 @@ impl TokenRequest {
             Endpoint::File(path) => {
                 let token = std::fs::read_to_string(path).map_err(|e| e.to_string())?;
                 let body = serde_json::json!({ "access_token": token.trim() }).to_string().into();
-                return read(&http::Said { status: 200, body }, now_ms, &self.extensions);
+                return read(&http::HttpResponse { status: 200, body }, now_ms, &self.extensions);
             }
         };
         let mut form = match &self.assertion {
@@ -184,8 +184,8 @@ impl TokenRequest {
             ("Content-Type", "application/x-www-form-urlencoded"),
         ];
         headers.extend(self.authorization.as_ref().map(|l| ("Authorization", l.0.as_str())));
-        let response = url.ask(
-            &Question { method: "POST", path: "", headers: &headers, body: &form },
+        let response = url.request(
+            &HttpRequest { method: "POST", path: "", headers: &headers, body: &form },
             self.trusted.as_ref(),
         )?;
         read(&response, now_ms, &self.extensions)
@@ -194,7 +194,7 @@ impl TokenRequest {
 
 /// The token in an answer. The error has the provider's words, and no token.
 fn read(
-    response: &http::Said,
+    response: &http::HttpResponse,
     now_ms: i64,
     extensions: &[(String, String)],
 ) -> std::result::Result<Token, String> {
@@ -238,7 +238,7 @@ mod tests {
     #[test]
     fn answers_of_providers() {
         let response = |status, body: &str| {
-            read(&http::Said { status, body: body.into() }, 1_000_000, &[])
+            read(&http::HttpResponse { status, body: body.into() }, 1_000_000, &[])
                 .map(|t| (t.value, t.expires_ms))
         };
         assert_eq!(

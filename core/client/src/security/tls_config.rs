@@ -3,7 +3,7 @@
 use super::property_source::PropertySource;
 use std::path::{Path, PathBuf};
 use wellhead_base::{Code, Error, Result};
-use wellhead_net::tls::{self, Choice, ClientSettings};
+use wellhead_net::tls::{self, ProtocolOptions, ClientSettings};
 
 const CLUSTER_KEY: &str = "wellhead.ssl.cluster.key";
 
@@ -28,13 +28,13 @@ pub(crate) fn tls_client(props: &impl PropertySource) -> Result<Option<tls::Clie
     if let Some(key) = props.non_empty(CLUSTER_KEY) {
         let key = data_encoding::HEXLOWER_PERMISSIVE.decode(key.as_bytes());
         let key = key.map_err(|_| bad(CLUSTER_KEY, "expected hexadecimal digits".into()))?;
-        return tls::Nodes::of(&key).map(|n| Some(n.client)).map_err(|e| bad(CLUSTER_KEY, e));
+        return tls::InterNodeTls::of(&key).map(|n| Some(n.client)).map_err(|e| bad(CLUSTER_KEY, e));
     }
     let key_password = props.non_empty("ssl.key.password");
     let mut settings = ClientSettings {
-        believes_anybody: props.text("enable.ssl.certificate.verification") == "false",
-        any_name: props.text("ssl.endpoint.identification.algorithm") == "none",
-        choice: Choice {
+        skip_verification: props.text("enable.ssl.certificate.verification") == "false",
+        skip_hostname_check: props.text("ssl.endpoint.identification.algorithm") == "none",
+        protocols: ProtocolOptions {
             versions: Vec::new(),
             // OpenSSL's lists have colons.
             ciphers: props
@@ -48,22 +48,22 @@ pub(crate) fn tls_client(props: &impl PropertySource) -> Result<Option<tls::Clie
     };
     // "probe" is librdkafka's word for whom the machine trusts.
     let location = props.non_empty("ssl.ca.location").filter(|l| l != "probe");
-    settings.authorities = if let Some(pem) = props.non_empty("ssl.ca.pem") {
-        Some(tls::authorities(pem.as_bytes(), None).map_err(|e| bad("ssl.ca.pem", e))?)
+    settings.ca_certificates = if let Some(pem) = props.non_empty("ssl.ca.pem") {
+        Some(tls::read_ca_certificates(pem.as_bytes(), None).map_err(|e| bad("ssl.ca.pem", e))?)
     } else if let Some(path) = location {
         Some(read_trusted(&path).map_err(|e| bad("ssl.ca.location", e))?)
     } else if let Some(path) = props.non_empty("ssl.truststore.location") {
         let name = "ssl.truststore.location";
         let password = props.non_empty("ssl.truststore.password");
         Some(
-            tls::authorities(&file(name, &path)?, password.as_deref())
+            tls::read_ca_certificates(&file(name, &path)?, password.as_deref())
                 .map_err(|e| bad(name, format!("{path}: {e}")))?,
         )
     } else {
         None
     };
     if let Some(path) = props.non_empty("ssl.crl.location") {
-        settings.revoked = tls::revoked(&file("ssl.crl.location", &path)?)
+        settings.crls = tls::read_crls(&file("ssl.crl.location", &path)?)
             .map_err(|e| bad("ssl.crl.location", e))?;
     }
     let chain = match (props.non_empty("ssl.certificate.pem"), props.non_empty("ssl.certificate.location"))
@@ -101,7 +101,7 @@ pub(crate) fn tls_client(props: &impl PropertySource) -> Result<Option<tls::Clie
 pub(super) fn read_trusted(path: &str) -> std::result::Result<Vec<tls::Certificate>, String> {
     let read = |p: &Path| std::fs::read(p).map_err(|e| format!("{}: {e}", p.display()));
     if !Path::new(path).is_dir() {
-        return tls::authorities(&read(Path::new(path))?, None).map_err(|e| format!("{path}: {e}"));
+        return tls::read_ca_certificates(&read(Path::new(path))?, None).map_err(|e| format!("{path}: {e}"));
     }
     let mut files: Vec<PathBuf> = std::fs::read_dir(path)
         .map_err(|e| format!("{path}: {e}"))?
@@ -112,7 +112,7 @@ pub(super) fn read_trusted(path: &str) -> std::result::Result<Vec<tls::Certifica
     let all: Vec<_> = files
         .iter()
         .filter(|f| f.is_file())
-        .filter_map(|f| tls::authorities(&read(f).ok()?, None).ok())
+        .filter_map(|f| tls::read_ca_certificates(&read(f).ok()?, None).ok())
         .flatten()
         .collect();
     if all.is_empty() { Err(format!("no file in {path} has a certificate")) } else { Ok(all) }

@@ -70,7 +70,7 @@ async fn small_answers_that_are_kept_share_their_memory() {
         .filter(|two| two[1].as_ptr().addr().abs_diff(two[0].as_ptr().addr()) > 1000)
         .count();
     assert!(
-        own < 1000 * 204 / (READ_AHEAD_BYTES - SHARED_ROOM_MIN) + 2,
+        own < 1000 * 204 / (READ_AHEAD_BYTES - SPARE_CAPACITY_MIN) + 2,
         "{own} of 1000 answers begin a buffer"
     );
     drop(server.await.unwrap());
@@ -100,8 +100,8 @@ async fn a_hostile_length_or_an_unasked_answer_ends_the_connection() {
         )
         .await
         .unwrap();
-        let answer = c.call(request(1, b"")).await;
-        assert!(matches!(answer, Err(NetError::BadFrame(_))), "{frame:?}: {answer:?}");
+        let response = c.call(request(1, b"")).await;
+        assert!(matches!(response, Err(NetError::BadFrame(_))), "{frame:?}: {response:?}");
         drop(server.await.unwrap());
     }
 }
@@ -135,7 +135,7 @@ async fn in_process_calls_are_answered_and_end_with_their_server() {
     .await
     .unwrap();
     let mut end = acceptor.accept().await.unwrap();
-    let answer = c.call(request(5, b"abc"));
+    let response = c.call(request(5, b"abc"));
     let got = end.requests.recv().await.unwrap();
     assert_eq!(&got[8..], b"abc");
     end.responses
@@ -145,7 +145,7 @@ async fn in_process_calls_are_answered_and_end_with_their_server() {
         ]))
         .await
         .unwrap();
-    assert_eq!(&answer.await.unwrap()[4..], b"xyz");
+    assert_eq!(&response.await.unwrap()[4..], b"xyz");
     let left = c.call(request(6, b""));
     drop(end);
     assert!(matches!(left.await, Err(NetError::Closed)));
@@ -157,11 +157,11 @@ async fn in_process_calls_are_answered_and_end_with_their_server() {
 async fn half_a_response_ends_the_connection_and_silence_before_one_does_not() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let at = Address::parse(&listener.local_addr().unwrap().to_string()).unwrap();
-    let options = ConnectOptions { stall: Duration::from_secs(5), ..Default::default() };
+    let options = ConnectOptions { stall_timeout: Duration::from_secs(5), ..Default::default() };
     let c = Connection::connect(&at, &options).await.unwrap();
     let (mut s, _) = listener.accept().await.unwrap();
     let began = tokio::time::Instant::now();
-    let answer = c.call(request(1, b"x"));
+    let response = c.call(request(1, b"x"));
     read_request(&mut s).await;
     tokio::time::sleep(Duration::from_secs(600)).await;
     // It comes slowly, and comes.
@@ -169,11 +169,11 @@ async fn half_a_response_ends_the_connection_and_silence_before_one_does_not() {
         s.write_all(&[b]).await.unwrap();
         tokio::time::sleep(Duration::from_secs(4)).await;
     }
-    assert_eq!(answer.await.unwrap(), [0, 0, 0, 1][..]);
-    let answer = c.call(request(2, b"x"));
+    assert_eq!(response.await.unwrap(), [0, 0, 0, 1][..]);
+    let response = c.call(request(2, b"x"));
     read_request(&mut s).await;
     s.write_all(&[0x7f, 0xff, 0xff]).await.unwrap();
-    let e = answer.await.unwrap_err();
+    let e = response.await.unwrap_err();
     assert!(e.to_string().contains("3 of 4 bytes"), "{e}");
     assert!(c.is_closed() && began.elapsed() < Duration::from_secs(650));
 }

@@ -24,8 +24,8 @@ fn serve(response: &str) -> (String, Receiver<String>) {
 }
 
 fn call(method: &str, address: &str, path: &str) -> Result<String, String> {
-    let request = Question { method, path, ..Question::default() };
-    let response = Place::parse(&format!("http://{address}"))?.ask(&request, None)?;
+    let request = HttpRequest { method, path, ..HttpRequest::default() };
+    let response = HttpEndpoint::parse(&format!("http://{address}"))?.request(&request, None)?;
     Ok(String::from_utf8(response.body).unwrap())
 }
 
@@ -35,11 +35,11 @@ fn redirect(target: &str) -> String {
 
 #[test]
 fn urls() {
-    let a = Place::parse("http://me:p%40ss@registry:8081/api/").unwrap();
+    let a = HttpEndpoint::parse("http://me:p%40ss@registry:8081/api/").unwrap();
     assert_eq!((a.host(), a.port(), a.is_plain()), ("registry", 8081, true));
     assert_eq!(a.authorization.as_deref(), Some("Basic bWU6cEBzcw=="));
     assert_eq!(format!("{a:?}"), "http://registry:8081/api/");
-    let a = Place::parse("HTTPS://[::1]").unwrap();
+    let a = HttpEndpoint::parse("HTTPS://[::1]").unwrap();
     assert_eq!((a.host(), a.port(), a.is_plain()), ("::1", 443, false));
     for (url, expected) in [
         ("registry:8081", "http://HOST"),
@@ -49,9 +49,9 @@ fn urls() {
         ("http://a/b c", "http://HOST"),
         ("ftp://a", "http://HOST"),
     ] {
-        assert!(Place::parse(url).expect_err(url).contains(expected), "{url}");
+        assert!(HttpEndpoint::parse(url).expect_err(url).contains(expected), "{url}");
     }
-    assert_eq!(shown("http://a:b/?@c:1/x?key=k"), "http://c:1/x");
+    assert_eq!(redact_url("http://a:b/?@c:1/x?key=k"), "http://c:1/x");
     assert_eq!(encoded(":.ctx:a/b é"), "%3A.ctx%3Aa%2Fb%20%C3%A9");
 }
 
@@ -84,8 +84,8 @@ fn only_a_get_follows_redirects_and_it_drops_credentials() {
 fn a_proxy_is_asked_for_a_tunnel() {
     let (proxy, requests) = serve("HTTP/1.1 403 Forbidden\r\n\r\n");
     let (target, _) = serve(OK);
-    let request = Question { method: "GET", ..Question::default() };
-    let place = Place::parse(&format!("https://{target}")).unwrap();
+    let request = HttpRequest { method: "GET", ..HttpRequest::default() };
+    let place = HttpEndpoint::parse(&format!("https://{target}")).unwrap();
     let refused = place.send(&request, None, Proxy::new(&proxy).ok());
     assert!(refused.is_err_and(|e| e.contains("403")));
     assert!(requests.recv().unwrap().starts_with(&format!("CONNECT {target}")));

@@ -24,7 +24,7 @@ impl<Inner: Transport> Connector<Inner> for TlsConnector {
             return Ok(Some(inner));
         }
         let socket = TransportAdapter::new(inner, to.current_time.clone());
-        let mut session = tls::over(socket, super::bare_host(to.uri), self.0.as_ref())
+        let mut session = tls::client_stream(socket, super::bare_host(to.uri), self.0.as_ref())
             .map_err(io::Error::other)?;
         session.sock.set_timeout(to.timeout);
         session.conn.complete_io(&mut session.sock)?;

@@ -1,7 +1,7 @@
 //! Peers that mean no good, over real sockets and on a clock that only moves when everybody waits:
 //! slow ones, greedy ones, many of one address. What each test holds is that the others are served.
 
-use super::places::Place;
+use super::connection_quotas::ConnectionPermit;
 use super::tests::{Echo, framed, receive, start};
 use super::*;
 use std::sync::atomic::Ordering;
@@ -41,9 +41,9 @@ async fn a_healthy_client_goes_on_under_a_thousand_slow_ones_and_they_are_closed
             let began = Instant::now();
             c.write_all(&1_000i32.to_be_bytes()).await.expect("a length");
             loop {
-                let mut answer = [0; 8];
+                let mut response = [0; 8];
                 tokio::select! {
-                    n = c.read(&mut answer) => {
+                    n = c.read(&mut response) => {
                         assert_eq!(n.unwrap_or(0), 0, "an answer to half a request");
                         return began.elapsed();
                     }
@@ -60,13 +60,13 @@ async fn a_healthy_client_goes_on_under_a_thousand_slow_ones_and_they_are_closed
     let mut served = 0;
     let mut lived = Vec::new();
     while lived.len() < count {
-        let asked = Instant::now();
+        let requested = Instant::now();
         healthy.write_all(&framed(b"00000001x")).await.unwrap();
         assert_eq!(receive(&mut healthy).await.unwrap(), b"00000001x");
         assert!(
-            asked.elapsed() < Duration::from_secs(1),
+            requested.elapsed() < Duration::from_secs(1),
             "the healthy client waited {:?}",
-            asked.elapsed()
+            requested.elapsed()
         );
         served += 1;
         tokio::time::sleep(Duration::from_secs(1)).await;
@@ -88,19 +88,19 @@ async fn a_healthy_client_goes_on_under_a_thousand_slow_ones_and_they_are_closed
 /// of silence.
 #[tokio::test(start_paused = true)]
 async fn bytes_that_came_fast_do_not_buy_a_long_silence() {
-    let half_frame = Duration::from_secs(5);
+    let partial_request_timeout = Duration::from_secs(5);
     let (_server, mut client) =
-        start(Arc::default(), ServerOptions { half_frame, ..Default::default() }).await;
+        start(Arc::default(), ServerOptions { partial_request_timeout, ..Default::default() }).await;
     client.write_all(&[&2_000_000i32.to_be_bytes()[..], &vec![0; 1 << 20]].concat()).await.unwrap();
     let lived = closed_after(&mut client).await;
-    assert!(lived >= half_frame && lived < 3 * half_frame, "{lived:?}");
+    assert!(lived >= partial_request_timeout && lived < 3 * partial_request_timeout, "{lived:?}");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_large_request_over_a_slow_line_is_served() {
-    let half_frame = Duration::from_secs(5);
+    let partial_request_timeout = Duration::from_secs(5);
     let (_server, mut client) =
-        start(Arc::default(), ServerOptions { half_frame, ..Default::default() }).await;
+        start(Arc::default(), ServerOptions { partial_request_timeout, ..Default::default() }).await;
     let began = Instant::now();
     let frame = framed(&vec![b'x'; 600_000]);
     for piece in frame.chunks(20_000) {
@@ -110,23 +110,23 @@ async fn a_large_request_over_a_slow_line_is_served() {
     let (mut read, len) = (0, receive(&mut client).await.unwrap().len());
     read += len;
     assert_eq!(read, 600_000);
-    assert!(began.elapsed() > 4 * half_frame);
+    assert!(began.elapsed() > 4 * partial_request_timeout);
 }
 
 /// The next request waits in the socket because the server has enough to do: that is not the peer's
 /// fault.
 #[tokio::test(start_paused = true)]
 async fn the_clock_stands_while_the_server_does_not_read() {
-    let half_frame = Duration::from_secs(5);
+    let partial_request_timeout = Duration::from_secs(5);
     let service = Arc::new(Echo::default());
     let (_server, mut client) = start(
         service.clone(),
-        ServerOptions { half_frame, in_flight_max: 1, ..Default::default() },
+        ServerOptions { partial_request_timeout, in_flight_max: 1, ..Default::default() },
     )
     .await;
     let second = framed(b"00000002x");
     client.write_all(&[&framed(b"00000001l")[..], &second[..7]].concat()).await.unwrap();
-    tokio::time::sleep(10 * half_frame).await;
+    tokio::time::sleep(10 * partial_request_timeout).await;
     service.release.notify_one();
     assert_eq!(receive(&mut client).await.unwrap(), b"00000001l");
     client.write_all(&second[7..]).await.unwrap();
@@ -157,12 +157,12 @@ async fn half_requests_that_wait_for_each_others_memory_are_completed() {
                 }
                 io::Result::Ok(())
             };
-            let answer = async {
+            let response = async {
                 let mut out = vec![0; r.read_i32().await? as usize];
                 r.read_exact(&mut out).await?;
                 io::Result::Ok(out.len())
             };
-            let (sent, got) = tokio::join!(send, answer);
+            let (sent, got) = tokio::join!(send, response);
             sent.and(got)
         });
     }
@@ -170,7 +170,7 @@ async fn half_requests_that_wait_for_each_others_memory_are_completed() {
         assert_eq!(done.unwrap().expect("served"), 3 << 20);
     }
     assert_eq!(server.shared.starving.load(Ordering::SeqCst), 0);
-    assert_eq!(server.shared.lane.available_permits(), 1);
+    assert_eq!(server.shared.overdraft.available_permits(), 1);
     assert_eq!(server.shared.budget.available_permits(), 512);
 }
 
@@ -178,9 +178,9 @@ async fn half_requests_that_wait_for_each_others_memory_are_completed() {
 /// alone: it is closed when somebody else waits, and only then.
 #[tokio::test(start_paused = true)]
 async fn memory_that_others_wait_for_is_not_held_for_long() {
-    let half_frame = Duration::from_secs(5);
+    let partial_request_timeout = Duration::from_secs(5);
     let options = ServerOptions {
-        half_frame,
+        partial_request_timeout,
         buffered_bytes_max: 256 * 1024,
         request_bytes_max: 100 << 20,
         ..Default::default()
@@ -198,36 +198,36 @@ async fn memory_that_others_wait_for_is_not_held_for_long() {
             }
         }
     });
-    tokio::time::sleep(10 * half_frame).await;
+    tokio::time::sleep(10 * partial_request_timeout).await;
     assert!(!greedy.is_finished(), "nobody waited, and it came fast enough");
     assert_eq!(
-        (server.shared.lane.available_permits(), server.shared.starving.load(Ordering::SeqCst)),
+        (server.shared.overdraft.available_permits(), server.shared.starving.load(Ordering::SeqCst)),
         (0, 0)
     );
-    let asked = Instant::now();
+    let requested = Instant::now();
     let (mut r, mut w) = healthy.split();
     let frame = framed(&vec![b'x'; 2 << 20]);
-    let answer = async {
+    let response = async {
         let mut out = vec![0; r.read_i32().await? as usize];
         r.read_exact(&mut out).await.map(|_| out.len())
     };
-    let (sent, len) = tokio::join!(w.write_all(&frame), answer);
+    let (sent, len) = tokio::join!(w.write_all(&frame), response);
     sent.unwrap();
     assert_eq!(len.unwrap(), 2 << 20);
-    assert!(asked.elapsed() < 2 * half_frame, "the healthy client waited {:?}", asked.elapsed());
-    assert!(greedy.await.unwrap() > 10 * half_frame);
+    assert!(requested.elapsed() < 2 * partial_request_timeout, "the healthy client waited {:?}", requested.elapsed());
+    assert!(greedy.await.unwrap() > 10 * partial_request_timeout);
 }
 
 #[tokio::test]
 async fn what_a_peer_has_of_ipv6_counts_as_one_address() {
     let options = ServerOptions {
-        admission: Arc::new(Admission { per_ip_max: 2, ..Admission::default() }),
+        admission: Arc::new(ConnectionQuotas { per_ip_max: 2, ..ConnectionQuotas::default() }),
         connections_max: 5,
         ..Default::default()
     };
     let server = Server::new(Arc::new(Echo::default()), options, Handle::current());
     let take = |ip: &str| {
-        Place::take(&server.shared, Some(ip.parse::<IpAddr>().expect("an address").to_canonical()))
+        ConnectionPermit::acquire(&server.shared, Some(ip.parse::<IpAddr>().expect("an address").to_canonical()))
     };
     let mut places =
         vec![take("2001:db8:1:2::1").unwrap(), take("2001:db8:1:2:ffff:ffff:ffff:ffff").unwrap()];
@@ -268,20 +268,20 @@ fn logged(f: impl FnOnce()) -> String {
 
 #[test]
 fn the_log_lines_about_peers_are_few_and_name_them() {
-    let complaints = Complaints::default();
+    let complaints = DisconnectLog::default();
     let peers: Vec<SocketAddr> =
         (1..=100).map(|port| SocketAddr::from(([192, 0, 2, 7], port))).collect();
-    let said =
-        logged(|| peers.iter().for_each(|p| complaints.say(p, "max.connections is reached")));
-    let lines: Vec<&str> = said.lines().collect();
-    assert_eq!(lines.len(), Complaints::PER_SECOND as usize, "{said}");
+    let message =
+        logged(|| peers.iter().for_each(|p| complaints.warn(p, "max.connections is reached")));
+    let lines: Vec<&str> = message.lines().collect();
+    assert_eq!(lines.len(), DisconnectLog::PER_SECOND as usize, "{message}");
     assert!(
         lines[3].contains("192.0.2.7:4") && lines[3].contains("max.connections is reached"),
-        "{said}"
+        "{message}"
     );
     assert_eq!(
         complaints.state.lock().2,
-        100 - u64::from(Complaints::PER_SECOND),
+        100 - u64::from(DisconnectLog::PER_SECOND),
         "the others are counted"
     );
 }

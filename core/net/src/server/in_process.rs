@@ -1,7 +1,7 @@
 //! Connections within the process: accepting them, and the order of answers.
 
-use super::places::Place;
-use super::{Answer, End, Endpoint, Peer, Shared, Stage, has_room, head_answer, reached};
+use super::connection_quotas::ConnectionPermit;
+use super::{ServiceReply, CloseReason, Endpoint, Peer, Shared, Stage, has_capacity, head_reply, reached};
 use crate::in_process;
 use bytes::BytesMut;
 use std::collections::VecDeque;
@@ -21,11 +21,11 @@ pub(super) async fn accept_in_process(shared: Arc<Shared>, mut acceptor: in_proc
                 None => return,
             },
         };
-        match Place::take(&shared, None) {
-            Ok(place) => {
-                tokio::spawn(serve_in_process(shared.clone(), end, name.clone(), place));
+        match ConnectionPermit::acquire(&shared, None) {
+            Ok(permit) => {
+                tokio::spawn(serve_in_process(shared.clone(), end, name.clone(), permit));
             }
-            Err(why) => shared.complaints.say(&format_args!("embedded:{name}"), why),
+            Err(reason) => shared.disconnect_log.warn(&format_args!("embedded:{name}"), reason),
         }
     }
 }
@@ -34,69 +34,69 @@ async fn serve_in_process(
     shared: Arc<Shared>,
     mut end: in_process::ServerEnd,
     name: Arc<str>,
-    place: Place,
+    permit: ConnectionPermit,
 ) {
     let id = shared.next_id.fetch_add(1, Ordering::Relaxed);
     let peer =
         Arc::new(Peer::new(id, Endpoint::Embedded(name.clone()), Endpoint::Embedded(name), 0));
     shared.service.connected(&peer);
-    if let End::Complaint(why) = answer_in_process(&shared, &peer, &mut end).await {
-        shared.complaints.say(&*peer, &why);
+    if let CloseReason::Error(reason) = process_requests(&shared, &peer, &mut end).await {
+        shared.disconnect_log.warn(&*peer, &reason);
     }
     shared.service.disconnected(&peer);
-    drop(place);
+    drop(permit);
 }
 
-async fn answer_in_process(
+async fn process_requests(
     shared: &Arc<Shared>,
     peer: &Arc<Peer>,
     end: &mut in_process::ServerEnd,
-) -> End {
+) -> CloseReason {
     let mut draining = pin!(reached(shared, Stage::Draining));
     let mut ended = pin!(reached(shared, Stage::Ended));
-    let mut queue: VecDeque<Answer> = VecDeque::new();
+    let mut queue: VecDeque<ServiceReply> = VecDeque::new();
     let mut stopping = false;
     loop {
         while let Some(front) = queue.pop_front() {
             match front {
-                Answer::Now(frame) => tokio::select! {
+                ServiceReply::Now(frame) => tokio::select! {
                     biased;
                     sent = end.responses.send(frame) => if sent.is_err() {
-                        return End::Quiet;
+                        return CloseReason::Normal;
                     },
-                    () = &mut ended => return End::Quiet,
+                    () = &mut ended => return CloseReason::Normal,
                 },
-                Answer::Silent => {}
-                Answer::Last(frame, why) => {
+                ServiceReply::NoResponse => {}
+                ServiceReply::Last(frame, reason) => {
                     let _ = end.responses.try_send(frame);
-                    return End::Complaint(why);
+                    return CloseReason::Error(reason);
                 }
-                Answer::Close(why) => return End::Complaint(why),
-                later @ (Answer::Later(_) | Answer::Alone(_)) => {
+                ServiceReply::Close(reason) => return CloseReason::Error(reason),
+                later @ (ServiceReply::Later(_) | ServiceReply::Exclusive(_)) => {
                     queue.push_front(later);
                     break;
                 }
             }
         }
         if stopping && queue.is_empty() {
-            return End::Quiet;
+            return CloseReason::Normal;
         }
-        let room = has_room(&queue, &shared.options) && !stopping;
+        let room = has_capacity(&queue, &shared.options) && !stopping;
         tokio::select! {
             biased;
-            answer = head_answer(queue.front_mut()) => {
+            answer = head_reply(queue.front_mut()) => {
                 if let Some(front) = queue.front_mut() {
                     *front = answer;
                 }
             }
             request = end.requests.recv(), if room => {
-                let Some(request) = request else { return End::Quiet };
+                let Some(request) = request else { return CloseReason::Normal };
                 if request.len() < 8 {
-                    return End::Complaint(format!("a request of {} bytes", request.len()).into());
+                    return CloseReason::Error(format!("a request of {} bytes", request.len()).into());
                 }
                 let (bytes, max) = (request.len(), shared.options.request_bytes_max);
                 if bytes > max {
-                    queue.push_back(shared.service.refuse_large(peer, &request, bytes, max));
+                    queue.push_back(shared.service.reject_oversize(peer, &request, bytes, max));
                     continue;
                 }
                 // A request that the client still holds (it may send it again) is copied, since
@@ -105,7 +105,7 @@ async fn answer_in_process(
                 queue.push_back(shared.service.call(peer, request));
             }
             () = &mut draining, if !stopping => stopping = true,
-            () = &mut ended => return End::Quiet,
+            () = &mut ended => return CloseReason::Normal,
         }
     }
 }

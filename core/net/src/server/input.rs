@@ -11,8 +11,8 @@
 //!   bytes do not fill it.
 
 use super::service::too_large;
-use super::wire::Wire;
-use super::{End, ServerOptions, Shared};
+use super::transport::Transport;
+use super::{CloseReason, ServerOptions, Shared};
 use crate::oversize::Oversize;
 use bytes::BytesMut;
 use std::io;
@@ -26,19 +26,19 @@ use wellhead_base::limits::{FRAME_BYTES_PER_SECOND_MIN, READ_AHEAD_BYTES};
 const TLS_HELLO: usize = 0x1603;
 
 /// What was read and is not a whole frame yet.
-pub(super) struct Input {
+pub(super) struct ReceiveBuffer {
     pub(super) buf: BytesMut,
     /// The clock of the frame in `buf`; None when there is none.
     pub(super) clock: Option<FrameClock>,
     /// Budget held for it.
     pub(super) held: Option<OwnedSemaphorePermit>,
-    pub(super) lane: Option<OwnedSemaphorePermit>,
+    pub(super) overdraft: Option<OwnedSemaphorePermit>,
     /// A request that is thrown away as it comes.
     oversize: Option<Oversize>,
 }
 
 /// What came of a request.
-pub(super) enum Came {
+pub(super) enum ReceivedFrame {
     Whole(BytesMut),
     /// Its beginning, and how long it was.
     TooLarge(BytesMut, usize),
@@ -52,31 +52,31 @@ pub(super) struct FrameClock {
     whole_by: Instant,
     /// When it must be complete or have come on.
     next_by: Instant,
-    stands_since: Option<Instant>,
+    paused_since: Option<Instant>,
 }
 
 impl FrameClock {
-    fn start(now: Instant, half_frame: Duration) -> FrameClock {
-        FrameClock { whole_by: now + half_frame, next_by: now + half_frame, stands_since: None }
+    fn start(now: Instant, timeout: Duration) -> FrameClock {
+        FrameClock { whole_by: now + timeout, next_by: now + timeout, paused_since: None }
     }
     fn stop(&mut self, now: Instant) {
-        self.stands_since.get_or_insert(now);
+        self.paused_since.get_or_insert(now);
     }
-    fn go(&mut self, now: Instant) {
-        if let Some(since) = self.stands_since.take() {
+    fn resume(&mut self, now: Instant) {
+        if let Some(since) = self.paused_since.take() {
             self.whole_by += now - since;
             self.next_by += now - since;
         }
     }
-    fn received(&mut self, bytes: usize, now: Instant, half_frame: Duration) {
+    fn received(&mut self, bytes: usize, now: Instant, timeout: Duration) {
         let earned = Duration::from_micros(
             (bytes as u64).saturating_mul(1_000_000) / FRAME_BYTES_PER_SECOND_MIN,
         );
-        self.next_by = (self.next_by + earned).min(now + half_frame);
+        self.next_by = (self.next_by + earned).min(now + timeout);
     }
     /// The instant at which the connection is closed; None while the clock stands.
     pub(super) fn limit(&self, starving: bool) -> Option<Instant> {
-        if self.stands_since.is_some() {
+        if self.paused_since.is_some() {
             return None;
         }
         Some(if starving { self.next_by.min(self.whole_by) } else { self.next_by })
@@ -97,9 +97,9 @@ impl Drop for Starving<'_> {
     }
 }
 
-impl Input {
+impl ReceiveBuffer {
     pub(super) fn new() -> Self {
-        Self { buf: BytesMut::new(), clock: None, held: None, lane: None, oversize: None }
+        Self { buf: BytesMut::new(), clock: None, held: None, overdraft: None, oversize: None }
     }
 
     /// The next whole frame, if it is there; `request_bytes_max` is what this peer may send.
@@ -107,12 +107,12 @@ impl Input {
         &mut self,
         options: &ServerOptions,
         request_bytes_max: usize,
-    ) -> Result<Option<Came>, End> {
+    ) -> Result<Option<ReceivedFrame>, CloseReason> {
         if let Some(oversize) = self.oversize.take() {
             return Ok(match oversize.skip(&mut self.buf) {
                 Ok((head, bytes)) => {
                     self.clock = None;
-                    Some(Came::TooLarge(head, bytes))
+                    Some(ReceivedFrame::TooLarge(head, bytes))
                 }
                 Err(more) => {
                     self.oversize = Some(more);
@@ -125,14 +125,14 @@ impl Input {
             return Ok(None);
         }
         if self.clock.is_none() {
-            self.clock = Some(FrameClock::start(Instant::now(), options.half_frame));
+            self.clock = Some(FrameClock::start(Instant::now(), options.partial_request_timeout));
         }
         let Some(declared) = self.declared() else { return Ok(None) };
         // The smallest request header is 8 bytes: key, version, correlation id.
         let len = match usize::try_from(declared) {
             Ok(n) if (8..=request_bytes_max).contains(&n) => n,
             Ok(n) if n >> 16 == TLS_HELLO => {
-                return Err(End::Complaint(
+                return Err(CloseReason::Error(
                     "it speaks TLS, and this listener plain text: the client needs \
                      security.protocol=PLAINTEXT or another port"
                         .into(),
@@ -144,9 +144,9 @@ impl Input {
                     self.oversize = begun;
                     return self.take_frame(options, request_bytes_max);
                 }
-                Err(()) => return Err(End::Complaint(too_large(n, request_bytes_max))),
+                Err(()) => return Err(CloseReason::Error(too_large(n, request_bytes_max))),
             },
-            _ => return Err(End::Complaint(format!("a request of {declared} bytes").into())),
+            _ => return Err(CloseReason::Error(format!("a request of {declared} bytes").into())),
         };
         if self.buf.len() < 4 + len {
             return Ok(None);
@@ -154,16 +154,16 @@ impl Input {
         let mut frame = self.buf.split_to(4 + len);
         let _ = frame.split_to(4);
         self.clock = None;
-        Ok(Some(Came::Whole(frame)))
+        Ok(Some(ReceivedFrame::Whole(frame)))
     }
     pub(super) fn stop_clock(&mut self) {
         if let Some(c) = &mut self.clock {
             c.stop(Instant::now());
         }
     }
-    pub(super) fn go_on(&mut self) {
+    pub(super) fn resume_clock(&mut self) {
         if let Some(c) = &mut self.clock {
-            c.go(Instant::now());
+            c.resume(Instant::now());
         }
     }
 
@@ -176,9 +176,9 @@ impl Input {
     }
 
     /// Reads once what has come; bytes read, 0 at the end. Cancelling it loses nothing.
-    pub(super) async fn read(&mut self, shared: &Shared, wire: &mut Wire) -> io::Result<usize> {
+    pub(super) async fn read(&mut self, shared: &Shared, transport: &mut Transport) -> io::Result<usize> {
         loop {
-            wire.readable().await?;
+            transport.readable().await?;
             // The declared length was checked by take_frame. Grow by what has come already, so that
             // a large frame needs few steps and a large claim costs nothing.
             let missing = self
@@ -187,11 +187,11 @@ impl Input {
             let step = missing.min(READ_AHEAD_BYTES.max(self.buf.len())).max(4096);
             let over = (self.buf.len() + step).saturating_sub(READ_AHEAD_BYTES).div_ceil(1024);
             let have = self.held.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
-            if over > have && self.lane.is_none() {
+            if over > have && self.overdraft.is_none() {
                 self.take_budget(shared, (over - have) as u32).await?;
             }
             self.buf.reserve(step);
-            match wire.try_read_buf(&mut self.buf) {
+            match transport.try_read_buf(&mut self.buf) {
                 Err(e)
                     if matches!(
                         e.kind(),
@@ -199,7 +199,7 @@ impl Input {
                     ) => {}
                 other => {
                     if let (Ok(n), Some(clock)) = (&other, &mut self.clock) {
-                        clock.received(*n, Instant::now(), shared.options.half_frame);
+                        clock.received(*n, Instant::now(), shared.options.partial_request_timeout);
                     }
                     return other;
                 }
@@ -217,13 +217,13 @@ impl Input {
                 let _starving = Starving::new(&shared.starving);
                 tokio::select! {
                     biased;
-                    lane = shared.lane.clone().acquire_owned() => {
-                        self.lane = Some(lane.map_err(io::Error::other)?);
-                        self.go_on();
+                    overdraft = shared.overdraft.clone().acquire_owned() => {
+                        self.overdraft = Some(overdraft.map_err(io::Error::other)?);
+                        self.resume_clock();
                         return Ok(());
                     }
                     more = shared.budget.clone().acquire_many_owned(kib) => {
-                        self.go_on();
+                        self.resume_clock();
                         more.map_err(io::Error::other)?
                     }
                 }

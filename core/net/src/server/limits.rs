@@ -1,6 +1,6 @@
 //! The bounds of a server, under the names of their properties.
 
-use super::Admission;
+use super::ConnectionQuotas;
 use std::sync::Arc;
 use std::time::Duration;
 use wellhead_base::limits::{
@@ -23,11 +23,11 @@ pub struct ServerOptions {
     /// A half-sent frame may rest this long, and longer than this it must come at
     /// `FRAME_BYTES_PER_SECOND_MIN` at least. While other connections wait for `buffered_bytes_max`
     /// the whole frame must come within it (`wellhead.partial.request.ms`).
-    pub half_frame: Duration,
+    pub partial_request_timeout: Duration,
     /// Connections over all listeners, whatever the admission says.
     pub connections_max: usize,
     /// Who may connect, unless the service says otherwise.
-    pub admission: Arc<Admission>,
+    pub admission: Arc<ConnectionQuotas>,
     /// Connections that wait to be accepted (`socket.listen.backlog.size`).
     pub backlog: u32,
     /// SO_SNDBUF and SO_RCVBUF in bytes; None leaves them to the kernel.
@@ -42,7 +42,7 @@ impl Default for ServerOptions {
             in_flight_max: IN_FLIGHT_PER_CONNECTION_MAX,
             buffered_bytes_max: QUEUED_REQUEST_BYTES_MAX,
             idle: Some(Duration::from_secs(600)),
-            half_frame: PARTIAL_REQUEST_TIMEOUT,
+            partial_request_timeout: PARTIAL_REQUEST_TIMEOUT,
             connections_max: CONNECTIONS_MAX,
             admission: Arc::default(),
             backlog: 1024,

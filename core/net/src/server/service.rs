@@ -18,17 +18,17 @@ use wellhead_base::limits::UNAUTHENTICATED_REQUEST_BYTES_MAX;
 /// What reads and answers the frames.
 pub trait Service: Send + Sync + 'static {
     /// One request without its length field. Must not block: it runs on a worker of the runtime.
-    fn call(&self, peer: &Arc<Peer>, request: BytesMut) -> Answer;
+    fn call(&self, peer: &Arc<Peer>, request: BytesMut) -> ServiceReply;
     /// The beginning of a produce request of so many bytes, more than the `max` that are read.
-    fn refuse_large(&self, _peer: &Arc<Peer>, _head: &[u8], bytes: usize, max: usize) -> Answer {
-        Answer::Close(too_large(bytes, max))
+    fn reject_oversize(&self, _peer: &Arc<Peer>, _head: &[u8], bytes: usize, max: usize) -> ServiceReply {
+        ServiceReply::Close(too_large(bytes, max))
     }
     /// How this listener is encrypted, if it is; asked for each connection.
     fn tls(&self, _listener: usize) -> Option<tls::Server> {
         None
     }
     /// The same for nodes of the cluster, on any listener that is encrypted.
-    fn tls_of_nodes(&self) -> Pin<Box<dyn Future<Output = Option<tls::Server>> + Send>> {
+    fn inter_node_tls(&self) -> Pin<Box<dyn Future<Output = Option<tls::Server>> + Send>> {
         Box::pin(std::future::ready(None))
     }
     /// Somebody has connected, and nothing of his was read yet.
@@ -36,7 +36,7 @@ pub trait Service: Send + Sync + 'static {
     /// The connection ended; what was remembered for `peer.id` may go.
     fn disconnected(&self, _peer: &Peer) {}
     /// Who may connect now, asked for each connection; None: as the options say.
-    fn admission(&self) -> Option<Arc<super::Admission>> {
+    fn admission(&self) -> Option<Arc<super::ConnectionQuotas>> {
         None
     }
 }
@@ -48,16 +48,16 @@ pub(super) fn too_large(bytes: usize, max: usize) -> Cow<'static, str> {
 }
 
 /// How a request is answered.
-pub enum Answer {
+pub enum ServiceReply {
     Now(Frame),
     /// Polled once the answers before it are there. What must happen at once belongs before the
     /// future is returned.
-    Later(Pin<Box<dyn Future<Output = Answer> + Send>>),
+    Later(Pin<Box<dyn Future<Output = ServiceReply> + Send>>),
     /// As `Later`, and no request behind it on the connection is begun before it is answered: it
     /// changes what they may ask for.
-    Alone(Pin<Box<dyn Future<Output = Answer> + Send>>),
+    Exclusive(Pin<Box<dyn Future<Output = ServiceReply> + Send>>),
     /// No answer is sent (a produce request with acks=0).
-    Silent,
+    NoResponse,
     /// Answered, and then the connection is closed; the log line says why.
     Last(Frame, Cow<'static, str>),
     /// The connection is closed after the answers before it; the log line says why.
@@ -90,31 +90,31 @@ pub struct Peer {
     /// When that certificate expires, in seconds since the epoch.
     pub certificate_expires_s: Option<i64>,
     /// It has shown the key that follows from the cluster's secret (`tls::Nodes`).
-    pub key_of_nodes: bool,
+    pub has_cluster_key: bool,
     /// Who it is, as far as that is known.
     principal: RwLock<Principal>,
     /// It has yet to say who it is.
-    stranger: AtomicBool,
+    unauthenticated: AtomicBool,
     /// Until when it is known, by the clock of who said so.
-    until_ms: AtomicI64,
+    session_expires_ms: AtomicI64,
     /// It took too much: no request is begun before.
-    held_until_ms: AtomicI64,
+    throttled_until_ms: AtomicI64,
     /// Why the service has closed the connection.
     close_reason: OnceLock<String>,
     closing: Notify,
     /// What the client says that it is, if that is one of these.
-    pub software: OnceLock<Software>,
+    pub software: OnceLock<ClientSoftware>,
     /// The node of the same cluster at the other side, once it has proven to be one.
     pub node: OnceLock<i32>,
     /// The directory of somebody who has proven to know the cluster's secret and is no node yet.
-    pub guest: OnceLock<TopicId>,
+    pub joining_directory: OnceLock<TopicId>,
     /// What this connection was given to prove anything with.
     pub nonce: OnceLock<[u8; 32]>,
 }
 
 /// Clients that are answered in a way of their own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Software {
+pub enum ClientSoftware {
     Wellhead,
     /// Or something over it.
     Librdkafka,
@@ -122,7 +122,7 @@ pub enum Software {
 
 impl Peer {
     pub fn new(id: u64, remote: Endpoint, local: Endpoint, listener: usize) -> Peer {
-        let (principal, stranger) = (RwLock::new(Principal::anonymous()), AtomicBool::new(false));
+        let (principal, unauthenticated) = (RwLock::new(Principal::anonymous()), AtomicBool::new(false));
         Peer {
             id,
             remote,
@@ -131,16 +131,16 @@ impl Peer {
             accepted: std::time::Instant::now(),
             subject: None,
             certificate_expires_s: None,
-            key_of_nodes: false,
+            has_cluster_key: false,
             principal,
-            stranger,
-            until_ms: AtomicI64::new(i64::MAX),
-            held_until_ms: AtomicI64::new(0),
+            unauthenticated,
+            session_expires_ms: AtomicI64::new(i64::MAX),
+            throttled_until_ms: AtomicI64::new(0),
             close_reason: OnceLock::new(),
             closing: Notify::new(),
             software: OnceLock::new(),
             node: OnceLock::new(),
-            guest: OnceLock::new(),
+            joining_directory: OnceLock::new(),
             nonce: OnceLock::new(),
         }
     }
@@ -148,29 +148,29 @@ impl Peer {
         self.principal.read().clone()
     }
     /// It is this one from now on.
-    pub fn is(&self, principal: Principal) {
+    pub fn set_principal(&self, principal: Principal) {
         *self.principal.write() = principal;
-        self.stranger.store(false, Ordering::Release);
+        self.unauthenticated.store(false, Ordering::Release);
     }
     /// It has to say who it is before it may ask for anything.
-    pub fn must_log_in(&self) {
-        self.stranger.store(true, Ordering::Release);
+    pub fn require_authentication(&self) {
+        self.unauthenticated.store(true, Ordering::Release);
     }
     /// What is known of it counts until then, in monotonic milliseconds.
-    pub fn good_until(&self, ms: i64) {
-        self.until_ms.store(ms, Ordering::Release);
+    pub fn set_session_expiry(&self, ms: i64) {
+        self.session_expires_ms.store(ms, Ordering::Release);
     }
-    pub fn is_good(&self, now_ms: impl FnOnce() -> i64) -> bool {
-        let until = self.until_ms.load(Ordering::Acquire);
+    pub fn is_session_valid(&self, now_ms: impl FnOnce() -> i64) -> bool {
+        let until = self.session_expires_ms.load(Ordering::Acquire);
         until == i64::MAX || now_ms() < until
     }
     /// Holds back its next requests, in monotonic milliseconds.
-    pub fn hold_until(&self, ms: i64) {
-        self.held_until_ms.fetch_max(ms, Ordering::AcqRel);
+    pub fn throttle_until(&self, ms: i64) {
+        self.throttled_until_ms.fetch_max(ms, Ordering::AcqRel);
     }
     /// For how long it is held back.
-    pub fn held(&self, now_ms: impl FnOnce() -> i64) -> Option<std::time::Duration> {
-        let until = self.held_until_ms.load(Ordering::Acquire);
+    pub fn remaining_throttle(&self, now_ms: impl FnOnce() -> i64) -> Option<std::time::Duration> {
+        let until = self.throttled_until_ms.load(Ordering::Acquire);
         let left = if until > 0 { until - now_ms() } else { 0 };
         u64::try_from(left).ok().filter(|ms| *ms > 0).map(std::time::Duration::from_millis)
     }
@@ -188,17 +188,17 @@ impl Peer {
         self.closing.notified().await;
         self.close_reason().unwrap_or_default().to_owned()
     }
-    pub fn is_stranger(&self) -> bool {
-        self.stranger.load(Ordering::Acquire)
+    pub fn is_unauthenticated(&self) -> bool {
+        self.unauthenticated.load(Ordering::Acquire)
     }
     /// Bytes of its next request, where others may have so many.
     pub(crate) fn bytes_max(&self, others: usize) -> usize {
-        if self.is_stranger() { others.min(UNAUTHENTICATED_REQUEST_BYTES_MAX) } else { others }
+        if self.is_unauthenticated() { others.min(UNAUTHENTICATED_REQUEST_BYTES_MAX) } else { others }
     }
     /// Whether the client is in this process, also where it came by TCP.
     pub fn in_this_process(&self) -> bool {
         match &self.remote {
-            Endpoint::Tcp(a) => connection::is_ours(a),
+            Endpoint::Tcp(a) => connection::is_local_client(a),
             Endpoint::Embedded(_) => true,
         }
     }

@@ -1,10 +1,10 @@
 //! Connections by TCP: accepting them, and for each the reading of frames, the order of answers and
 //! the deadlines.
 
-use super::input::{Came, Input};
-use super::places::{self, Place};
-use super::wire::Wire;
-use super::{Answer, End, Endpoint, Peer, Shared, Stage, has_room, head_answer, reached};
+use super::input::{ReceivedFrame, ReceiveBuffer};
+use super::connection_quotas::{self, ConnectionPermit};
+use super::transport::Transport;
+use super::{ServiceReply, CloseReason, Endpoint, Peer, Shared, Stage, has_capacity, head_reply, reached};
 use crate::sendfile::Outgoing;
 use bytes::BytesMut;
 use std::collections::VecDeque;
@@ -28,18 +28,18 @@ pub(super) async fn accept_tcp(shared: Arc<Shared>, accepting: CloseOnFork<TcpLi
             biased;
             () = &mut stop => return,
             a = async {
-                places::turn(&shared).await;
+                connection_quotas::wait_to_accept(&shared).await;
                 accepting.io.accept().await
             } => a,
         };
         match accepted {
             Ok((stream, remote)) => {
                 let remote = SocketAddr::new(remote.ip().to_canonical(), remote.port());
-                match Place::take(&shared, Some(remote.ip())) {
-                    Ok(place) => {
-                        tokio::spawn(serve_tcp(shared.clone(), stream, remote, listener, place));
+                match ConnectionPermit::acquire(&shared, Some(remote.ip())) {
+                    Ok(permit) => {
+                        tokio::spawn(serve_tcp(shared.clone(), stream, remote, listener, permit));
                     }
-                    Err(why) => shared.complaints.say(&remote, why),
+                    Err(reason) => shared.disconnect_log.warn(&remote, reason),
                 }
             }
             Err(e) => {
@@ -64,7 +64,7 @@ async fn serve_tcp(
     stream: TcpStream,
     remote: SocketAddr,
     listener: usize,
-    place: Place,
+    permit: ConnectionPermit,
 ) {
     let Ok(local) = stream.local_addr() else { return };
     let accepted = std::time::Instant::now();
@@ -72,97 +72,97 @@ async fn serve_tcp(
     let local = SocketAddr::new(local.ip().to_canonical(), local.port());
     let opened = tokio::select! {
         biased;
-        opened = Wire::open(&shared, listener, stream) => opened,
+        opened = Transport::open(&shared, listener, stream) => opened,
         () = reached(&shared, Stage::Ended) => return,
     };
-    let (mut wire, shown) = match opened {
+    let (mut transport, identity) = match opened {
         Ok(opened) => opened,
-        Err(Some(why)) => return shared.complaints.say(&remote, &why),
+        Err(Some(why)) => return shared.disconnect_log.warn(&remote, &why),
         Err(None) => return,
     };
     let id = shared.next_id.fetch_add(1, Ordering::Relaxed);
     let mut peer = Peer::new(id, Endpoint::Tcp(remote), Endpoint::Tcp(local), listener);
     peer.accepted = accepted;
-    (peer.subject, peer.key_of_nodes) = (shown.subject, shown.key_of_nodes);
-    peer.certificate_expires_s = wire.certificate_expires_s();
+    (peer.subject, peer.has_cluster_key) = (identity.subject, identity.has_cluster_key);
+    peer.certificate_expires_s = transport.certificate_expires_s();
     let peer = Arc::new(peer);
     shared.service.connected(&peer);
     // The socket closes when what there is to say of it has been said.
     let reason = tokio::select! {
         biased;
-        why = peer.closed() => End::Complaint(why.into()),
-        end = TcpConnection::new(&shared, &peer, &mut wire).run() => end,
+        why = peer.closed() => CloseReason::Error(why.into()),
+        end = TcpConnection::new(&shared, &peer, &mut transport).run() => end,
     };
     shared.service.disconnected(&peer);
     match reason {
-        End::Quiet => {}
-        End::Complaint(why) => shared.complaints.say(&*peer, &why),
+        CloseReason::Normal => {}
+        CloseReason::Error(why) => shared.disconnect_log.warn(&*peer, &why),
     }
-    drop(place);
+    drop(permit);
 }
 
 struct TcpConnection<'a> {
     shared: &'a Arc<Shared>,
     peer: &'a Arc<Peer>,
-    wire: &'a mut Wire,
-    input: Input,
-    queue: VecDeque<Answer>,
+    transport: &'a mut Transport,
+    input: ReceiveBuffer,
+    queue: VecDeque<ServiceReply>,
     out: Outgoing,
     last_frame: Instant,
 }
 
 impl<'a> TcpConnection<'a> {
-    fn new(shared: &'a Arc<Shared>, peer: &'a Arc<Peer>, wire: &'a mut Wire) -> Self {
+    fn new(shared: &'a Arc<Shared>, peer: &'a Arc<Peer>, transport: &'a mut Transport) -> Self {
         Self {
             shared,
             peer,
-            wire,
-            input: Input::new(),
+            transport,
+            input: ReceiveBuffer::new(),
             queue: VecDeque::new(),
             out: Outgoing::default(),
             last_frame: Instant::now(),
         }
     }
 
-    async fn run(mut self) -> End {
+    async fn run(mut self) -> CloseReason {
         match self.serve().await {
             Ok(end) | Err(end) => end,
         }
     }
 
-    async fn serve(&mut self) -> Result<End, End> {
+    async fn serve(&mut self) -> Result<CloseReason, CloseReason> {
         let options = &self.shared.options;
         let stall = options.idle.unwrap_or(Duration::from_secs(600));
         let mut draining = pin!(reached(self.shared, Stage::Draining));
         let mut ended = pin!(reached(self.shared, Stage::Ended));
-        let mut alarm = pin!(tokio::time::sleep(options.half_frame));
+        let mut alarm = pin!(tokio::time::sleep(options.partial_request_timeout));
         let mut stopping = false;
         loop {
             if !stopping {
                 self.call_whole_frames()?;
             }
-            self.gather_answers().await?;
+            self.gather_replies().await?;
             if !self.out.is_empty() {
                 self.input.stop_clock();
                 tokio::select! {
                     biased;
-                    r = self.wire.write(&mut self.out, stall) => r?,
-                    () = &mut ended => return Ok(End::Quiet),
+                    r = self.transport.write(&mut self.out, stall) => r?,
+                    () = &mut ended => return Ok(CloseReason::Normal),
                 }
                 continue;
             }
-            if matches!(self.queue.front(), Some(Answer::Close(_))) {
-                let Some(Answer::Close(why)) = self.queue.pop_front() else {
+            if matches!(self.queue.front(), Some(ServiceReply::Close(_))) {
+                let Some(ServiceReply::Close(reason)) = self.queue.pop_front() else {
                     unreachable!("the front is Close")
                 };
-                return Err(End::Complaint(why));
+                return Err(CloseReason::Error(reason));
             }
             if stopping && self.queue.is_empty() {
-                return Ok(End::Quiet);
+                return Ok(CloseReason::Normal);
             }
-            let room = has_room(&self.queue, options) && !stopping;
+            let room = has_capacity(&self.queue, options) && !stopping;
             if room {
-                self.input.go_on();
+                self.input.resume_clock();
             } else {
                 self.input.stop_clock();
             }
@@ -170,19 +170,19 @@ impl<'a> TcpConnection<'a> {
             let waiting = head.is_some();
             tokio::select! {
                 biased;
-                answer = head_answer(head) => {
+                response = head_reply(head) => {
                     if let Some(front) = self.queue.front_mut() {
-                        *front = answer;
+                        *front = response;
                     }
                 }
-                read = self.input.read(self.shared, self.wire), if room => if read? == 0 {
+                read = self.input.read(self.shared, self.transport), if room => if read? == 0 {
                     if self.input.buf.is_empty() {
-                        return Ok(End::Quiet);
+                        return Ok(CloseReason::Normal);
                     }
-                    return Err(End::Complaint("the peer left in the middle of a request".into()));
+                    return Err(CloseReason::Error("the peer left in the middle of a request".into()));
                 },
                 () = &mut draining, if !stopping => stopping = true,
-                () = &mut ended => return Ok(End::Quiet),
+                () = &mut ended => return Ok(CloseReason::Normal),
                 () = &mut alarm => {
                     let next = self.check_deadlines(waiting)?;
                     alarm.as_mut().reset(next);
@@ -192,8 +192,8 @@ impl<'a> TcpConnection<'a> {
     }
 
     /// Hands whole frames to the service while there is room for their answers.
-    fn call_whole_frames(&mut self) -> Result<(), End> {
-        while has_room(&self.queue, &self.shared.options) {
+    fn call_whole_frames(&mut self) -> Result<(), CloseReason> {
+        while has_capacity(&self.queue, &self.shared.options) {
             let Some(frame) = self.input.take_frame(
                 &self.shared.options,
                 self.peer.bytes_max(self.shared.options.request_bytes_max),
@@ -202,18 +202,18 @@ impl<'a> TcpConnection<'a> {
                 return Ok(());
             };
             self.last_frame = Instant::now();
-            let answer = match frame {
-                Came::Whole(frame) => self.shared.service.call(self.peer, frame),
-                Came::TooLarge(head, bytes) => self.shared.service.refuse_large(
+            let response = match frame {
+                ReceivedFrame::Whole(frame) => self.shared.service.call(self.peer, frame),
+                ReceivedFrame::TooLarge(head, bytes) => self.shared.service.reject_oversize(
                     self.peer,
                     &head,
                     bytes,
                     self.shared.options.request_bytes_max,
                 ),
             };
-            (self.input.held, self.input.lane) = (None, None);
-            let close = matches!(answer, Answer::Close(_));
-            self.queue.push_back(answer);
+            (self.input.held, self.input.overdraft) = (None, None);
+            let close = matches!(response, ServiceReply::Close(_));
+            self.queue.push_back(response);
             if close {
                 return Ok(());
             }
@@ -224,26 +224,26 @@ impl<'a> TcpConnection<'a> {
     /// Moves the answers that are ready, in order, to what is written next. When there is one,
     /// those behind it that were not ready before are asked again: what a group commit made durable
     /// together is written with one call.
-    async fn gather_answers(&mut self) -> Result<(), End> {
+    async fn gather_replies(&mut self) -> Result<(), CloseReason> {
         while let Some(front) = self.queue.pop_front() {
             match front {
-                Answer::Now(frame) => self.out.push(frame)?,
-                Answer::Silent => {}
-                Answer::Last(frame, why) => {
+                ServiceReply::Now(frame) => self.out.push(frame)?,
+                ServiceReply::NoResponse => {}
+                ServiceReply::Last(frame, reason) => {
                     self.out.push(frame)?;
-                    self.queue.push_front(Answer::Close(why));
+                    self.queue.push_front(ServiceReply::Close(reason));
                     break;
                 }
-                Answer::Later(mut future) if !self.out.is_empty() => {
+                ServiceReply::Later(mut future) if !self.out.is_empty() => {
                     match poll_fn(|context| Poll::Ready(future.as_mut().poll(context))).await {
-                        Poll::Ready(answer) => self.queue.push_front(answer),
+                        Poll::Ready(response) => self.queue.push_front(response),
                         Poll::Pending => {
-                            self.queue.push_front(Answer::Later(future));
+                            self.queue.push_front(ServiceReply::Later(future));
                             break;
                         }
                     }
                 }
-                Answer::Later(_) | Answer::Alone(_) | Answer::Close(_) => {
+                ServiceReply::Later(_) | ServiceReply::Exclusive(_) | ServiceReply::Close(_) => {
                     self.queue.push_front(front);
                     break;
                 }
@@ -253,7 +253,7 @@ impl<'a> TcpConnection<'a> {
     }
 
     /// The alarm rang: when it must ring next, or why the connection ends.
-    fn check_deadlines(&mut self, waiting: bool) -> Result<Instant, End> {
+    fn check_deadlines(&mut self, waiting: bool) -> Result<Instant, CloseReason> {
         let options = &self.shared.options;
         if self.input.buf.is_empty() && self.input.buf.capacity() > READ_AHEAD_BYTES {
             // What large requests left behind; while they come the buffer is used again.
@@ -265,7 +265,7 @@ impl<'a> TcpConnection<'a> {
             if limit.is_some_and(|t| now >= t) {
                 let (have, want) =
                     (self.input.buf.len(), self.input.declared().map_or(4, |n| 4 + i64::from(n)));
-                return Err(End::Complaint(
+                return Err(CloseReason::Error(
                     format!("a request was begun and not completed, {have} of {want} bytes came")
                         .into(),
                 ));
@@ -275,10 +275,10 @@ impl<'a> TcpConnection<'a> {
             return Ok(limit.map_or(soon, |t| t.clamp(now + Duration::from_millis(100), soon)));
         }
         match options.idle {
-            Some(idle) if !waiting && now >= self.last_frame + idle => Err(End::Quiet),
+            Some(idle) if !waiting && now >= self.last_frame + idle => Err(CloseReason::Normal),
             Some(idle) => Ok((self.last_frame + idle)
-                .clamp(now + Duration::from_millis(100), now + options.half_frame)),
-            None => Ok(now + options.half_frame),
+                .clamp(now + Duration::from_millis(100), now + options.partial_request_timeout)),
+            None => Ok(now + options.partial_request_timeout),
         }
     }
 }

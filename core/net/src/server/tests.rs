@@ -18,41 +18,41 @@ pub(super) struct Echo {
     changed: Arc<AtomicBool>,
 }
 impl Service for Echo {
-    fn call(&self, _peer: &Arc<Peer>, request: BytesMut) -> Answer {
+    fn call(&self, _peer: &Arc<Peer>, request: BytesMut) -> ServiceReply {
         self.calls.fetch_add(1, Ordering::SeqCst);
         let frame = Frame::from(request.clone().freeze());
         match request.get(8) {
             Some(b'l') => {
                 let release = self.release.clone();
-                Answer::Later(Box::pin(async move {
+                ServiceReply::Later(Box::pin(async move {
                     release.notified().await;
-                    Answer::Now(frame)
+                    ServiceReply::Now(frame)
                 }))
             }
             Some(b'a') => {
                 let (release, changed) = (self.release.clone(), self.changed.clone());
-                Answer::Alone(Box::pin(async move {
+                ServiceReply::Exclusive(Box::pin(async move {
                     release.notified().await;
                     changed.store(true, Ordering::SeqCst);
-                    Answer::Now(frame)
+                    ServiceReply::Now(frame)
                 }))
             }
-            Some(b'?') => Answer::Now(Frame::from(Bytes::from(format!(
+            Some(b'?') => ServiceReply::Now(Frame::from(Bytes::from(format!(
                 "changed: {}",
                 self.changed.load(Ordering::SeqCst)
             )))),
-            Some(b's') => Answer::Silent,
-            Some(b'c') => Answer::Close("asked for".into()),
+            Some(b's') => ServiceReply::NoResponse,
+            Some(b'c') => ServiceReply::Close("asked for".into()),
             Some(b'f') => {
                 let file = self.file.clone().expect("the test gave a file");
                 let len = file.len().expect("the file's length");
-                Answer::Now(Frame(vec![
+                ServiceReply::Now(Frame(vec![
                     Part::Bytes(Bytes::from_static(b"head")),
                     Part::File { file, offset: 3, len: len - 3 },
                     Part::Bytes(Bytes::from_static(b"tail")),
                 ]))
             }
-            _ => Answer::Now(frame),
+            _ => ServiceReply::Now(frame),
         }
     }
 }
@@ -216,7 +216,7 @@ async fn file_parts_are_sent_by_both_paths() {
 async fn idle_and_half_sent_connections_are_closed() {
     let options = ServerOptions {
         idle: Some(Duration::from_secs(60)),
-        half_frame: Duration::from_secs(5),
+        partial_request_timeout: Duration::from_secs(5),
         ..Default::default()
     };
     let (_server, mut half) = start(Arc::default(), options).await;
@@ -242,7 +242,7 @@ async fn connection_limits_hold_and_places_come_back() {
     let (server, mut first) = start(
         Arc::default(),
         ServerOptions {
-            admission: Arc::new(Admission { per_ip_max: 1, ..Admission::default() }),
+            admission: Arc::new(ConnectionQuotas { per_ip_max: 1, ..ConnectionQuotas::default() }),
             ..Default::default()
         },
     )
@@ -265,10 +265,10 @@ async fn connection_limits_hold_and_places_come_back() {
 async fn connection_limits_may_differ_by_address() {
     for (others, own, expected) in [(1, 3, 3), (5, 2, 2), (2, 0, 0)] {
         let other = "203.0.113.9".parse().unwrap();
-        let admission = Admission {
+        let admission = ConnectionQuotas {
             per_ip_max: others,
             per_ip_overrides: vec![(other, 9), (IpAddr::from([127, 0, 0, 1]), own)],
-            ..Admission::default()
+            ..ConnectionQuotas::default()
         };
         let options = ServerOptions { admission: Arc::new(admission), ..Default::default() };
         let server = Server::new(Arc::new(Echo::default()), options, Handle::current());
@@ -298,15 +298,15 @@ async fn stopping_lets_what_is_under_way_be_answered() {
     let stop = async {
         server.stop(Duration::from_secs(20)).await;
     };
-    let answer = async {
+    let response = async {
         while TcpStream::connect(address).await.is_ok() {
             tokio::task::yield_now().await;
         }
         service.release.notify_one();
         receive(&mut client).await.unwrap()
     };
-    let ((), answer) = tokio::join!(stop, answer);
-    assert_eq!(answer, b"00000001l");
+    let ((), response) = tokio::join!(stop, response);
+    assert_eq!(response, b"00000001l");
     assert_eq!(server.connections(), 0);
 }
 

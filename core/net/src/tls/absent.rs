@@ -16,12 +16,12 @@ pub struct Server(pub(crate) Infallible);
 #[derive(Debug, Clone)]
 pub struct Client(pub(crate) Infallible);
 #[derive(Debug, Clone)]
-pub struct Nodes {
+pub struct InterNodeTls {
     pub server: Server,
     pub client: Client,
 }
-pub struct Made {
-    pub authority: String,
+pub struct GeneratedCertificate {
+    pub ca_certificate: String,
     pub identity: String,
 }
 
@@ -35,11 +35,11 @@ impl Client {
         Err(WHY.into())
     }
 }
-impl Nodes {
-    pub fn accepting(_: &[u8], _: Option<&[u8]>) -> Result<Nodes, String> {
+impl InterNodeTls {
+    pub fn accepting(_: &[u8], _: Option<&[u8]>) -> Result<InterNodeTls, String> {
         Err(WHY.into())
     }
-    pub fn of(_: &[u8]) -> Result<Nodes, String> {
+    pub fn of(_: &[u8]) -> Result<InterNodeTls, String> {
         Err(WHY.into())
     }
 }
@@ -53,28 +53,28 @@ pub async fn accept(
 pub fn identity(_: &[u8], _: Option<&[u8]>, _: Option<&str>) -> Result<Identity, String> {
     Err(WHY.into())
 }
-pub fn own_certificate(identity: &Identity) -> Vec<u8> {
+pub fn leaf_certificate(identity: &Identity) -> Vec<u8> {
     match *identity {}
 }
-pub fn out_of_time(identity: &Identity) -> Option<String> {
+pub fn validity_problem(identity: &Identity) -> Option<String> {
     match *identity {}
 }
-pub fn authorities(_: &[u8], _: Option<&str>) -> Result<Vec<Certificate>, String> {
+pub fn read_ca_certificates(_: &[u8], _: Option<&str>) -> Result<Vec<Certificate>, String> {
     Err(WHY.into())
 }
-pub fn revoked(_: &[u8]) -> Result<Vec<Revocations>, String> {
+pub fn read_crls(_: &[u8]) -> Result<Vec<Revocations>, String> {
     Err(WHY.into())
 }
-pub fn authority_key() -> Result<String, String> {
+pub fn generate_ca_key() -> Result<String, String> {
     Err(WHY.into())
 }
 pub fn covers(_: &[u8], _: &str) -> bool {
     false
 }
-pub fn issue(_: &[String], _: &str) -> Result<Made, String> {
+pub fn issue(_: &[String], _: &str) -> Result<GeneratedCertificate, String> {
     Err(WHY.into())
 }
-pub fn make(_: &[String]) -> Result<Made, String> {
+pub fn generate_certificate(_: &[String]) -> Result<GeneratedCertificate, String> {
     Err(WHY.into())
 }
 pub fn is_valid_name(_: &str) -> bool {

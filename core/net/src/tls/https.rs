@@ -1,13 +1,13 @@
 //! TLS under HTTP: a connection on which one question is asked, and which is waited for, and the
 //! connections of a server.
 
-use super::{Client, ClientSettings, Server, words};
+use super::{Client, ClientSettings, Server, diagnostics};
 use std::io;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::{ClientConnection, StreamOwned};
 
 /// `trusted` says whose certificates are believed; by default whom this machine trusts.
-pub(crate) fn over<S: io::Read + io::Write>(
+pub(crate) fn client_stream<S: io::Read + io::Write>(
     stream: S,
     host: &str,
     trusted: Option<&Client>,
@@ -28,7 +28,7 @@ pub async fn accept(
 ) -> Result<(tokio_rustls::server::TlsStream<tokio::net::TcpStream>, Option<String>), String> {
     let stream =
         tokio_rustls::TlsAcceptor::from(server.0.clone()).accept(stream).await.map_err(|e| {
-            words::failed_at_server(&e)
+            diagnostics::server_handshake_error(&e)
                 .unwrap_or_else(|| "the connection ended before the TLS handshake did".to_owned())
         })?;
     let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
@@ -37,6 +37,6 @@ pub async fn accept(
 }
 
 /// Why the exchange failed.
-pub(crate) fn told(e: &io::Error) -> String {
-    words::failed_by_https(e)
+pub(crate) fn describe_https_error(e: &io::Error) -> String {
+    diagnostics::https_error(e)
 }

@@ -31,7 +31,7 @@ const ENCRYPTED: &str = "ENCRYPTED PRIVATE KEY";
 
 /// What a text or a file of any kind has in it.
 #[derive(Default)]
-struct Found {
+struct KeyMaterial {
     certificates: Vec<CertificateDer<'static>>,
     key: Option<PrivateKeyDer<'static>>,
 }
@@ -40,7 +40,7 @@ fn is_pem(bytes: &[u8]) -> bool {
     bytes.windows(11).any(|w| w == b"-----BEGIN ")
 }
 
-fn read(bytes: &[u8], password: Option<&str>) -> Result<Found, String> {
+fn read(bytes: &[u8], password: Option<&str>) -> Result<KeyMaterial, String> {
     if bytes.starts_with(&[0xfe, 0xed, 0xfe, 0xed]) || bytes.starts_with(&[0xce; 4]) {
         return Err(
             "JKS and JCEKS keystores are not supported. Convert it: keytool -importkeystore \
@@ -77,8 +77,8 @@ fn sections(bytes: &[u8]) -> Result<String, String> {
 /// What a parser says of it may have parts of a key.
 const NO_BASE64: &str = "it is no whole PEM: a section of it is no base64";
 
-fn pem(bytes: &[u8], password: Option<&str>) -> Result<Found, String> {
-    let mut found = Found::default();
+fn pem(bytes: &[u8], password: Option<&str>) -> Result<KeyMaterial, String> {
+    let mut found = KeyMaterial::default();
     let text = sections(bytes)?;
     if text.contains("-----BEGIN PKCS7-----") && !text.contains("CERTIFICATE-----") {
         return Err(
@@ -152,13 +152,13 @@ fn trusted_for_tls(settings: &[u8]) -> Option<bool> {
 }
 
 /// PKCS#12, or one certificate in DER.
-fn binary(bytes: &[u8], password: Option<&str>) -> Result<Found, String> {
+fn binary(bytes: &[u8], password: Option<&str>) -> Result<KeyMaterial, String> {
     if x509_parser::parse_x509_certificate(bytes).is_ok_and(|(rest, _)| rest.is_empty()) {
-        return Ok(Found { certificates: vec![bytes.to_vec().into()], key: None });
+        return Ok(KeyMaterial { certificates: vec![bytes.to_vec().into()], key: None });
     }
     let archive = Pkcs12Archive::from_pkcs12(bytes, password.unwrap_or_default()).map_err(|_| {
-let asked = if password.is_some() { "the password may be wrong" } else { "it may need a password" };
-format!("it is neither PEM nor a PKCS#12 keystore that can be opened ({asked}). To convert a \
+let requested = if password.is_some() { "the password may be wrong" } else { "it may need a password" };
+format!("it is neither PEM nor a PKCS#12 keystore that can be opened ({requested}). To convert a \
              keystore: openssl pkcs12 -legacy -in OLD.p12 -out NEW.pem; a DER key: openssl pkey \
              -inform DER -in OLD.der -out NEW.pem")
 })?;
@@ -167,7 +167,7 @@ format!("it is neither PEM nor a PKCS#12 keystore that can be opened ({asked}). 
     let mut certificates = archive.certs;
     // The key's own goes first; then whoever signed the one before.
     certificates.sort_by_key(|c| own.is_none() || c.local_key_id != own);
-    Ok(Found {
+    Ok(KeyMaterial {
         certificates: certificates.iter().map(|c| c.cert.as_der().to_vec().into()).collect(),
         key: key.map(|k| PrivatePkcs8KeyDer::from(k.key.as_der().to_vec()).into()),
     })
@@ -187,11 +187,11 @@ pub fn identity(
     if found.certificates.is_empty() {
         return Err("there is no certificate".into());
     }
-    Ok(Identity { chain: chained(found.certificates, &key), key })
+    Ok(Identity { chain: order_chain(found.certificates, &key), key })
 }
 
 /// The key's own certificate first, then whoever has signed the one before; the rest as it came.
-fn chained(
+fn order_chain(
     mut left: Vec<CertificateDer<'static>>,
     key: &PrivateKeyDer<'static>,
 ) -> Vec<CertificateDer<'static>> {
@@ -221,12 +221,12 @@ fn chained(
 }
 
 /// The certificate that others are shown first.
-pub fn own_certificate(identity: &Identity) -> Vec<u8> {
+pub fn leaf_certificate(identity: &Identity) -> Vec<u8> {
     identity.chain.first().map_or_else(Vec::new, |c| c.to_vec())
 }
 
 /// What is wrong with its time, if nobody will accept it now.
-pub fn out_of_time(identity: &Identity) -> Option<String> {
+pub fn validity_problem(identity: &Identity) -> Option<String> {
     let own = identity.chain.first()?;
     let (_, own) = x509_parser::parse_x509_certificate(own).ok()?;
     let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |d| d.as_secs() as i64);
@@ -243,7 +243,7 @@ pub fn out_of_time(identity: &Identity) -> Option<String> {
 }
 
 /// Whom to trust: every certificate in the file.
-pub fn authorities(
+pub fn read_ca_certificates(
     bytes: &[u8],
     password: Option<&str>,
 ) -> Result<Vec<CertificateDer<'static>>, String> {
@@ -256,7 +256,7 @@ pub fn authorities(
 }
 
 /// Reads certificate revocation lists, in PEM or DER.
-pub fn revoked(bytes: &[u8]) -> Result<Vec<CertificateRevocationListDer<'static>>, String> {
+pub fn read_crls(bytes: &[u8]) -> Result<Vec<CertificateRevocationListDer<'static>>, String> {
     let crls: Vec<_> = if is_pem(bytes) {
         CertificateRevocationListDer::pem_slice_iter(sections(bytes)?.as_bytes())
             .collect::<Result<_, _>>()

@@ -21,13 +21,13 @@ mod keys;
 #[cfg(feature = "tls")]
 mod legacy;
 #[cfg(feature = "tls")]
-mod made;
+mod generate;
 #[cfg(feature = "tls")]
-mod nodes;
+mod inter_node;
 #[cfg(feature = "tls")]
 mod seal;
 #[cfg(feature = "tls")]
-mod sides;
+mod config;
 #[cfg(feature = "tls")]
 mod subject;
 #[cfg(feature = "tls")]
@@ -35,7 +35,7 @@ mod unsupported;
 #[cfg(feature = "tls")]
 mod verify;
 #[cfg(feature = "tls")]
-mod words;
+mod diagnostics;
 #[cfg(feature = "tls")]
 mod x509;
 
@@ -47,17 +47,17 @@ pub use absent::*;
 #[cfg(feature = "tls")]
 pub(crate) use {
     crypto::provider,
-    https::{over, told},
-    words::{failed_at_client, failed_at_server},
+    https::{client_stream, describe_https_error},
+    diagnostics::{client_handshake_error, server_handshake_error},
 };
 #[cfg(feature = "tls")]
 pub use {
     https::accept,
-    keys::{Identity, authorities, identity, out_of_time, own_certificate, revoked},
-    made::{Made, authority_key, covers, is_valid_name, issue, issued_by, make, names},
-    nodes::{NODES, Nodes},
+    keys::{Identity, read_ca_certificates, identity, validity_problem, leaf_certificate, read_crls},
+    generate::{GeneratedCertificate, generate_ca_key, covers, is_valid_name, issue, issued_by, generate_certificate, names},
+    inter_node::{INTER_NODE_SERVER_NAME, InterNodeTls},
     seal::{seal, unseal},
-    sides::{Certificate, Client, Revocations, Server},
+    config::{Certificate, Client, Revocations, Server},
     subject::subject,
 };
 
@@ -72,7 +72,7 @@ pub enum ClientAuth {
 
 /// Versions and ciphers; empty means all that are safe.
 #[derive(Debug, Clone, Default)]
-pub struct Choice {
+pub struct ProtocolOptions {
     /// As in `ssl.enabled.protocols`.
     pub versions: Vec<String>,
     /// Names of Java's or OpenSSL's.
@@ -85,20 +85,20 @@ pub struct ServerSettings {
     pub identity: Identity,
     pub client_auth: ClientAuth,
     /// Who signs the certificates of clients.
-    pub authorities: Vec<Certificate>,
-    pub choice: Choice,
+    pub ca_certificates: Vec<Certificate>,
+    pub protocols: ProtocolOptions,
 }
 
 /// How a client finds out that it is the broker who answers.
 #[derive(Debug, Clone, Default)]
 pub struct ClientSettings {
     /// Who signs the certificates of brokers; None: whom this machine trusts.
-    pub authorities: Option<Vec<Certificate>>,
-    pub revoked: Vec<Revocations>,
+    pub ca_certificates: Option<Vec<Certificate>>,
+    pub crls: Vec<Revocations>,
     pub identity: Option<Identity>,
     /// Whoever answers is believed: good for nothing but trying things out.
-    pub believes_anybody: bool,
+    pub skip_verification: bool,
     /// The certificate may be for another name.
-    pub any_name: bool,
-    pub choice: Choice,
+    pub skip_hostname_check: bool,
+    pub protocols: ProtocolOptions,
 }

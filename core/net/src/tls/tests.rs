@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::{
-    Address, Answer, ConnectOptions, Connection, NetError, Peer, Server as Listener, ServerOptions,
+    Address, ServiceReply, ConnectOptions, Connection, NetError, Peer, Server as Listener, ServerOptions,
     Service,
 };
 use bytes::{Bytes, BytesMut};
@@ -23,13 +23,13 @@ struct Echo {
 }
 
 impl Service for Echo {
-    fn call(&self, _: &Arc<Peer>, request: BytesMut) -> Answer {
-        Answer::Now(request.freeze().slice(4..).into())
+    fn call(&self, _: &Arc<Peer>, request: BytesMut) -> ServiceReply {
+        ServiceReply::Now(request.freeze().slice(4..).into())
     }
     fn tls(&self, _: usize) -> Option<Server> {
         self.tls.clone()
     }
-    fn tls_of_nodes(&self) -> Pin<Box<dyn Future<Output = Option<Server>> + Send>> {
+    fn inter_node_tls(&self) -> Pin<Box<dyn Future<Output = Option<Server>> + Send>> {
         Box::pin(ready(self.nodes.clone()))
     }
     fn connected(&self, peer: &Peer) {
@@ -45,28 +45,28 @@ fn listen(echo: Echo) -> (Arc<Echo>, Listener, u16) {
     (echo, server, port)
 }
 
-fn own() -> Made {
-    make(&["localhost".into(), "127.0.0.1".into()]).unwrap()
+fn own() -> GeneratedCertificate {
+    generate_certificate(&["localhost".into(), "127.0.0.1".into()]).unwrap()
 }
-fn server(made: &Made, client_auth: ClientAuth, authorities: &[&Made]) -> Option<Server> {
+fn server(made: &GeneratedCertificate, client_auth: ClientAuth, authorities: &[&GeneratedCertificate]) -> Option<Server> {
     let identity = identity(made.identity.as_bytes(), None, None).unwrap();
     let all = authorities
         .iter()
-        .flat_map(|m| super::authorities(m.authority.as_bytes(), None).unwrap())
+        .flat_map(|m| read_ca_certificates(m.ca_certificate.as_bytes(), None).unwrap())
         .collect();
     Some(
         Server::new(&ServerSettings {
             identity,
             client_auth,
-            authorities: all,
-            choice: Choice::default(),
+            ca_certificates: all,
+            protocols: ProtocolOptions::default(),
         })
         .unwrap(),
     )
 }
-fn trusting(made: &Made) -> ClientSettings {
+fn trusting(made: &GeneratedCertificate) -> ClientSettings {
     ClientSettings {
-        authorities: Some(authorities(made.authority.as_bytes(), None).unwrap()),
+        ca_certificates: Some(read_ca_certificates(made.ca_certificate.as_bytes(), None).unwrap()),
         ..ClientSettings::default()
     }
 }
@@ -80,43 +80,43 @@ async fn talk(port: u16, host: &str, tls: Option<Client>) -> Result<(), String> 
     let body = Bytes::from(vec![7; 300_000]);
     for id in 0..3i32 {
         let head = [&[0, 18, 0, 0][..], &id.to_be_bytes()].concat();
-        let answer =
+        let response =
             connection.call(vec![head.into(), body.clone()]).await.map_err(|e| e.to_string())?;
-        assert_eq!((&answer[..4], answer.len()), (&id.to_be_bytes()[..], 4 + body.len()));
+        assert_eq!((&response[..4], response.len()), (&id.to_be_bytes()[..], 4 + body.len()));
     }
     Ok(())
 }
 
 #[tokio::test]
 async fn whoever_trusts_the_authority_gets_in_and_the_others_are_told_why_not() {
-    let made = make(&["localhost".into()]).unwrap();
+    let made = generate_certificate(&["localhost".into()]).unwrap();
     let (_, _server, port) =
         listen(Echo { tls: server(&made, ClientAuth::None, &[]), ..Echo::default() });
     let with = |s: ClientSettings| Some(Client::new(&s).unwrap());
     talk(port, "localhost", with(trusting(&made))).await.unwrap();
     let named = |s: Result<(), String>, part: &str| {
-        let said = s.unwrap_err();
-        assert!(said.contains(part), "{said}");
+        let message = s.unwrap_err();
+        assert!(message.contains(part), "{message}");
     };
     named(talk(port, "localhost", with(trusting(&own()))).await, "ssl.ca.location");
 
     named(talk(port, "127.0.0.1", with(trusting(&made))).await, "other names");
-    talk(port, "127.0.0.1", with(ClientSettings { any_name: true, ..trusting(&made) }))
+    talk(port, "127.0.0.1", with(ClientSettings { skip_hostname_check: true, ..trusting(&made) }))
         .await
         .unwrap();
     talk(
         port,
         "127.0.0.1",
-        with(ClientSettings { believes_anybody: true, ..ClientSettings::default() }),
+        with(ClientSettings { skip_verification: true, ..ClientSettings::default() }),
     )
     .await
     .unwrap();
-    let choice = |v: &str, c: &str| Choice { versions: vec![v.into()], ciphers: vec![c.into()] };
+    let choice = |v: &str, c: &str| ProtocolOptions { versions: vec![v.into()], ciphers: vec![c.into()] };
     talk(
         port,
         "localhost",
         with(ClientSettings {
-            choice: choice("TLSv1.2", "ECDHE-ECDSA-AES128-GCM-SHA256"),
+            protocols: choice("TLSv1.2", "ECDHE-ECDSA-AES128-GCM-SHA256"),
             ..trusting(&made)
         }),
     )
@@ -126,7 +126,7 @@ async fn whoever_trusts_the_authority_gets_in_and_the_others_are_told_why_not() 
         port,
         "localhost",
         with(ClientSettings {
-            choice: choice("TLSv1.3", "TLS_CHACHA20_POLY1305_SHA256"),
+            protocols: choice("TLSv1.3", "TLS_CHACHA20_POLY1305_SHA256"),
             ..trusting(&made)
         }),
     )
@@ -139,26 +139,26 @@ async fn whoever_trusts_the_authority_gets_in_and_the_others_are_told_why_not() 
 #[tokio::test]
 async fn tls_where_plain_text_is_spoken_is_told_on_both_sides() {
     let (_, _server, port) = listen(Echo::default());
-    let said =
+    let message =
         talk(port, "localhost", Some(Client::new(&trusting(&own())).unwrap())).await.unwrap_err();
-    assert!(said.contains("plain text"), "{said}");
+    assert!(message.contains("plain text"), "{message}");
 }
 
 #[tokio::test]
 async fn clients_show_who_they_are() {
-    let (made, ann) = (own(), make(&["ann".into()]).unwrap());
+    let (made, ann) = (own(), generate_certificate(&["ann".into()]).unwrap());
     let (echo, _server, port) =
         listen(Echo { tls: server(&made, ClientAuth::Required, &[&ann]), ..Echo::default() });
-    let said =
+    let message =
         talk(port, "localhost", Some(Client::new(&trusting(&made)).unwrap())).await.unwrap_err();
-    assert!(said.contains("ssl.certificate.location"), "{said}");
-    let with = |m: &Made| {
+    assert!(message.contains("ssl.certificate.location"), "{message}");
+    let with = |m: &GeneratedCertificate| {
         let identity = Some(identity(m.identity.as_bytes(), None, None).unwrap());
         Some(Client::new(&ClientSettings { identity, ..trusting(&made) }).unwrap())
     };
     talk(port, "127.0.0.1", with(&ann)).await.unwrap();
-    let said = talk(port, "localhost", with(&own())).await.unwrap_err();
-    assert!(said.contains("does not accept this client's certificate"), "{said}");
+    let message = talk(port, "localhost", with(&own())).await.unwrap_err();
+    assert!(message.contains("does not accept this client's certificate"), "{message}");
     assert_eq!(*echo.subjects.lock(), [Some("CN=ann".to_owned())]);
 }
 
@@ -192,18 +192,18 @@ WPZ2M0MbT33b
 
 #[tokio::test]
 async fn certificates_without_extensions_are_taken_from_both_sides() {
-    let made = Made { authority: AUTHORITY.into(), identity: VERSION_1.into() };
+    let made = GeneratedCertificate { ca_certificate: AUTHORITY.into(), identity: VERSION_1.into() };
     let (echo, _server, port) =
         listen(Echo { tls: server(&made, ClientAuth::Required, &[&made]), ..Echo::default() });
-    let with = |trusted: &Made, version: &str| {
-        let choice = Choice { versions: vec![version.into()], ..Choice::default() };
+    let with = |trusted: &GeneratedCertificate, version: &str| {
+        let protocols = ProtocolOptions { versions: vec![version.into()], ..ProtocolOptions::default() };
         let identity = Some(identity(VERSION_1.as_bytes(), None, None).unwrap());
-        Some(Client::new(&ClientSettings { identity, choice, ..trusting(trusted) }).unwrap())
+        Some(Client::new(&ClientSettings { identity, protocols, ..trusting(trusted) }).unwrap())
     };
     for version in ["TLSv1.2", "TLSv1.3"] {
         talk(port, "localhost", with(&made, version)).await.unwrap();
-        let said = talk(port, "127.0.0.1", with(&made, version)).await.unwrap_err();
-        assert!(said.contains("other names"), "{said}");
+        let message = talk(port, "127.0.0.1", with(&made, version)).await.unwrap_err();
+        assert!(message.contains("other names"), "{message}");
         assert!(talk(port, "localhost", with(&own(), version)).await.is_err());
     }
     assert_eq!(echo.subjects.lock()[0].as_deref(), Some("CN=localhost"));
@@ -211,27 +211,27 @@ async fn certificates_without_extensions_are_taken_from_both_sides() {
 
 #[tokio::test]
 async fn nodes_know_each_other_by_the_clusters_secret() {
-    let (made, nodes) = (own(), Nodes::of(b"secret").unwrap());
+    let (made, nodes) = (own(), InterNodeTls::of(b"secret").unwrap());
     let tls = server(&made, ClientAuth::Required, &[&made]);
     let (_, _server, port) = listen(Echo { tls, nodes: Some(nodes.server), ..Echo::default() });
     // Another process has made its own from the same secret.
-    talk(port, "127.0.0.1", Some(Nodes::of(b"secret").unwrap().client)).await.unwrap();
-    let said =
-        talk(port, "127.0.0.1", Some(Nodes::of(b"other").unwrap().client)).await.unwrap_err();
-    assert!(said.contains("secret"), "{said}");
+    talk(port, "127.0.0.1", Some(InterNodeTls::of(b"secret").unwrap().client)).await.unwrap();
+    let message =
+        talk(port, "127.0.0.1", Some(InterNodeTls::of(b"other").unwrap().client)).await.unwrap_err();
+    assert!(message.contains("secret"), "{message}");
 }
 
 /// Who asked for the nodes' name needed no certificate, whatever the listener demanded.
 #[tokio::test]
 async fn the_name_of_the_nodes_lets_nobody_in_without_their_key() {
-    let (made, nodes) = (own(), Nodes::of(b"secret").unwrap());
+    let (made, nodes) = (own(), InterNodeTls::of(b"secret").unwrap());
     let tls = server(&made, ClientAuth::Required, &[&made]);
     let (echo, _server, port) = listen(Echo { tls, nodes: Some(nodes.server), ..Echo::default() });
     let another = || identity(own().identity.as_bytes(), None, None).unwrap();
     for identity in [None, Some(another())] {
         let settings =
-            ClientSettings { believes_anybody: true, identity, ..ClientSettings::default() };
-        let client = Client { name: Some(NODES), ..Client::new(&settings).unwrap() };
+            ClientSettings { skip_verification: true, identity, ..ClientSettings::default() };
+        let client = Client { name: Some(INTER_NODE_SERVER_NAME), ..Client::new(&settings).unwrap() };
         talk(port, "127.0.0.1", Some(client)).await.unwrap_err();
     }
     assert_eq!(*echo.subjects.lock(), []);
@@ -311,18 +311,18 @@ fn keys_are_read_whatever_became_of_their_lines() {
     ] {
         let read = identity(text.as_bytes(), None, None).unwrap();
         assert!(read.chain == whole.chain && read.key == whole.key, "{text}");
-        assert!(authorities(text.as_bytes(), None).is_ok());
+        assert!(read_ca_certificates(text.as_bytes(), None).is_ok());
     }
     // The key's own certificate goes first, wherever it stands.
     let turned =
-        identity(format!("{}\n{}", made.authority, made.identity).as_bytes(), None, None).unwrap();
+        identity(format!("{}\n{}", made.ca_certificate, made.identity).as_bytes(), None, None).unwrap();
     assert!(
         turned.chain[0] == whole.chain[0]
             && Server::new(&ServerSettings {
                 identity: turned,
                 client_auth: ClientAuth::None,
-                authorities: vec![],
-                choice: Choice::default()
+                ca_certificates: vec![],
+                protocols: ProtocolOptions::default()
             })
             .is_ok()
     );
@@ -332,8 +332,8 @@ fn keys_are_read_whatever_became_of_their_lines() {
         made.identity.replacen("MI", "M?", 1),
         made.identity[..made.identity.len() / 3].to_owned(),
     ] {
-        let said = identity(broken.as_bytes(), None, None).unwrap_err();
-        assert!(said.contains("no whole PEM") && said.len() < 100, "{said}");
+        let message = identity(broken.as_bytes(), None, None).unwrap_err();
+        assert!(message.contains("no whole PEM") && message.len() < 100, "{message}");
     }
 }
 
@@ -341,14 +341,14 @@ fn keys_are_read_whatever_became_of_their_lines() {
 fn keys_that_cannot_be_read_say_what_to_do() {
     let made = own();
     let both = made.identity.as_bytes();
-    let said = |r: Result<Identity, String>| r.unwrap_err();
-    assert!(said(identity(made.authority.as_bytes(), None, None)).contains("no private key"));
+    let message = |r: Result<Identity, String>| r.unwrap_err();
+    assert!(message(identity(made.ca_certificate.as_bytes(), None, None)).contains("no private key"));
     assert!(
-        said(identity(&[0xfe, 0xed, 0xfe, 0xed, 0, 0, 0, 2], None, None))
+        message(identity(&[0xfe, 0xed, 0xfe, 0xed, 0, 0, 0, 2], None, None))
             .contains("keytool -importkeystore")
     );
-    assert!(said(identity(b"nonsense", None, Some("x"))).contains("PKCS#12"));
-    assert!(said(identity(b"", None, None)).contains("PKCS#12"));
+    assert!(message(identity(b"nonsense", None, Some("x"))).contains("PKCS#12"));
+    assert!(message(identity(b"", None, None)).contains("PKCS#12"));
     for n in (0..both.len()).step_by(50) {
         let _ = identity(&both[..n], None, None);
     }
@@ -358,14 +358,14 @@ fn keys_that_cannot_be_read_say_what_to_do() {
     let settings = ServerSettings {
         identity: mixed,
         client_auth: ClientAuth::None,
-        authorities: vec![],
-        choice: Choice::default(),
+        ca_certificates: vec![],
+        protocols: ProtocolOptions::default(),
     };
     assert!(Server::new(&settings).unwrap_err().contains("do not go together"));
     let choice = |v: &[&str], c: &[&str]| {
         let text = |l: &[&str]| l.iter().map(|s| (*s).to_owned()).collect();
         let client = ClientSettings {
-            choice: Choice { versions: text(v), ciphers: text(c) },
+            protocols: ProtocolOptions { versions: text(v), ciphers: text(c) },
             ..trusting(&made)
         };
         Client::new(&client).map(|_| ()).unwrap_err()

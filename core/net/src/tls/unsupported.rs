@@ -22,8 +22,8 @@ impl fmt::Display for Rejection {
 }
 impl std::error::Error for Rejection {}
 
-pub(super) fn reject(why: impl Into<String>) -> Error {
-    CertificateError::Other(OtherError(Arc::new(Rejection(why.into())))).into()
+pub(super) fn reject(reason: impl Into<String>) -> Error {
+    CertificateError::Other(OtherError(Arc::new(Rejection(reason.into())))).into()
 }
 
 /// The certificate's key type, if its signatures cannot be verified.

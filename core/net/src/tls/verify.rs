@@ -128,7 +128,7 @@ impl TrustStore {
 pub(super) struct ServerVerifier {
     pub trusted: TrustStore,
     pub crls: Vec<Revocations>,
-    pub any_name: bool,
+    pub skip_hostname_check: bool,
 }
 
 impl ServerCertVerifier for ServerVerifier {
@@ -151,7 +151,7 @@ impl ServerCertVerifier for ServerVerifier {
             (self.trusted.pins(leaf) || !chain.iter().any(x509::has_name_constraints))
                 && x509::common_name_matches(&chain[0], name)
         };
-        if self.any_name || alternative_name_matches(leaf, name) || by_common_name() {
+        if self.skip_hostname_check || alternative_name_matches(leaf, name) || by_common_name() {
             return Ok(ServerCertVerified::assertion());
         }
         Err(CertificateError::NotValidForName.into())

@@ -21,7 +21,7 @@ use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::registry_auth::RegistryAuth;
 pub use wellhead_client::registry_auth::is_property;
-use wellhead_net::http::{self, Place, Question, encoded};
+use wellhead_net::http::{self, HttpEndpoint, HttpRequest, encoded};
 
 /// The newest versions of a subject that are read: those before give no columns of their own.
 const VERSIONS_MAX: usize = 100;
@@ -75,7 +75,7 @@ pub struct RegisteredSchema {
 #[derive(Debug)]
 pub struct Registry {
     /// They hold the same, and are asked in turn.
-    addresses: Vec<Place>,
+    addresses: Vec<HttpEndpoint>,
     shown: String,
     /// Kept here and not in the plan, because plans are stored and printed.
     auth: Mutex<Option<Arc<RegistryAuth>>>,
@@ -120,14 +120,14 @@ impl Registry {
         if let Some(known) = ALL.lock().get(url) {
             return Ok(known.clone());
         }
-        let place = |one: &str| match Place::parse(one) {
+        let place = |one: &str| match HttpEndpoint::parse(one) {
             Ok(place) if place.has_query() => Err("it has a question mark"),
             parsed => parsed,
         };
         let wrong = |one: &str, why| {
             Error::invalid_arg(format!(
                 "\"{}\" is no address of a schema registry: {why}",
-                http::shown(one)
+                http::redact_url(one)
             ))
         };
         let addresses = url
@@ -135,7 +135,7 @@ impl Registry {
             .map(str::trim)
             .map(|one| place(one).map_err(|why| wrong(one, why)))
             .collect::<Result<_>>()?;
-        let shown = url.split(',').map(http::shown).collect::<Vec<_>>().join(",");
+        let shown = url.split(',').map(http::redact_url).collect::<Vec<_>>().join(",");
         let new = Arc::new(Registry {
             addresses,
             shown,
@@ -158,16 +158,16 @@ impl Registry {
             ("Content-Type", "application/vnd.schemaregistry.v1+json"),
         ];
         headers.extend(authorization.as_deref().map(|value| ("Authorization", value)));
-        let question = Question { method, path, headers: &headers, body };
+        let question = HttpRequest { method, path, headers: &headers, body };
         let mut why = String::new();
         for attempt in 0..ATTEMPTS {
             if attempt > 0 {
                 std::thread::sleep(PAUSE * (1 << (attempt - 1)));
             }
             for address in &self.addresses {
-                let response = match address.ask(&question, auth.tls.as_ref()) {
+                let response = match address.request(&question, auth.tls.as_ref()) {
                     Err(e) if auth.tls_inherited && e.contains("certificate") => {
-                        address.ask(&question, None).or(Err(e))
+                        address.request(&question, None).or(Err(e))
                     }
                     other => other,
                 };

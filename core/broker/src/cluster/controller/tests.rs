@@ -8,7 +8,7 @@ use bytes::{Bytes, BytesMut};
 use std::net::TcpListener;
 use std::time::Instant;
 use wellhead_base::TopicId;
-use wellhead_net::{Answer, Endpoint, Peer};
+use wellhead_net::{ServiceReply, Endpoint, Peer};
 use wellhead_state::image::levels;
 use wellhead_wire::Request;
 use wellhead_wire::headers::{decode_response, encode_request};
@@ -41,12 +41,12 @@ fn peer(node: Option<i32>) -> Arc<Peer> {
     Arc::new(peer)
 }
 
-async fn bytes(mut response: Answer) -> Option<Bytes> {
+async fn bytes(mut response: ServiceReply) -> Option<Bytes> {
     loop {
         response = match response {
-            Answer::Now(frame) => return frame.into_bytes().ok(),
-            Answer::Later(next) | Answer::Alone(next) => next.await,
-            Answer::Silent | Answer::Close(_) | Answer::Last(..) => return None,
+            ServiceReply::Now(frame) => return frame.into_bytes().ok(),
+            ServiceReply::Later(next) | ServiceReply::Exclusive(next) => next.await,
+            ServiceReply::NoResponse | ServiceReply::Close(_) | ServiceReply::Last(..) => return None,
         };
     }
 }

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::runtime::Handle;
 use wellhead_base::{Code, Result};
-use wellhead_net::{Answer, Frame, Peer, Server, ServerOptions, Service, tls};
+use wellhead_net::{ServiceReply, Frame, Peer, Server, ServerOptions, Service, tls};
 use wellhead_wire::headers::encode_response;
 use wellhead_wire::messages::{
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
@@ -63,36 +63,36 @@ impl<H> Service for SeedService<H>
 where
     H: Fn(Arc<Peer>, Bytes) -> BoxFuture<'static, Bytes> + Send + Sync + 'static,
 {
-    fn call(&self, peer: &Arc<Peer>, request: BytesMut) -> Answer {
+    fn call(&self, peer: &Arc<Peer>, request: BytesMut) -> ServiceReply {
         let reason = if (self.me)().is_none_or(|me| me.node < 0) {
             "this node serves no clients until it has joined its cluster"
         } else {
             "a controller listener serves joining nodes only"
         };
-        self.answer(peer, &request.freeze()).unwrap_or(Answer::Close(reason.into()))
+        self.answer(peer, &request.freeze()).unwrap_or(ServiceReply::Close(reason.into()))
     }
     fn tls(&self, listener: usize) -> Option<tls::Server> {
         self.tls.get(listener)?.then(&self.me)??.tls().ok().map(|t| t.server)
     }
-    fn tls_of_nodes(&self) -> BoxFuture<'static, Option<tls::Server>> {
+    fn inter_node_tls(&self) -> BoxFuture<'static, Option<tls::Server>> {
         Box::pin(std::future::ready((self.me)().and_then(|me| me.tls().ok()).map(|t| t.server)))
     }
 }
 
 impl<H: Fn(Arc<Peer>, Bytes) -> BoxFuture<'static, Bytes>> SeedService<H> {
     /// None closes the connection.
-    fn answer(&self, peer: &Arc<Peer>, frame: &Bytes) -> Option<Answer> {
+    fn answer(&self, peer: &Arc<Peer>, frame: &Bytes) -> Option<ServiceReply> {
         let mut reader = Reader::new(frame).of_request();
         let header = RequestHeader::decode(&mut reader).ok()?;
         let (version, id) = (header.api_version, header.correlation_id);
         if (header.api_key, version) == (INTERNAL_API_KEY, RpcKind::Join as i16) {
-            peer.guest.get()?;
+            peer.joining_directory.get()?;
             // A membership change must finish even if the connection ends.
             let task = tokio::spawn((self.handler)(peer.clone(), frame.slice(reader.position()..)));
-            return Some(Answer::Later(Box::pin(async move {
+            return Some(ServiceReply::Later(Box::pin(async move {
                 match task.await {
-                    Ok(body) => Answer::Now(Frame::from([&id.to_be_bytes()[..], &body].concat())),
-                    Err(e) => Answer::Close(format!("a join request failed: {e}").into()),
+                    Ok(body) => ServiceReply::Now(Frame::from([&id.to_be_bytes()[..], &body].concat())),
+                    Err(e) => ServiceReply::Close(format!("a join request failed: {e}").into()),
                 }
             })));
         }
@@ -103,15 +103,15 @@ impl<H: Fn(Arc<Peer>, Bytes) -> BoxFuture<'static, Bytes>> SeedService<H> {
                 peer.nonce.set(nonce).ok()?;
                 let response =
                     SaslHandshakeResponse { error_code: 0, mechanisms: vec![MECHANISM.into()] };
-                Some(Answer::Now(encode_response(&response, version, id).ok()?.into()))
+                Some(ServiceReply::Now(encode_response(&response, version, id).ok()?.into()))
             }
             ApiKey::SaslAuthenticate => {
                 let request = SaslAuthenticateRequest::decode(&mut reader, version).ok()?;
                 let response = self.authenticate(peer, *peer.nonce.get()?, &request.auth_bytes);
                 let frame = encode_response(&response, version, id).ok()?.into();
                 Some(match response.error_message {
-                    Some(reason) => Answer::Last(frame, format!("a node was refused: {reason}").into()),
-                    None => Answer::Now(frame),
+                    Some(reason) => ServiceReply::Last(frame, format!("a node was refused: {reason}").into()),
+                    None => ServiceReply::Now(frame),
                 })
             }
             _ => None,
@@ -123,7 +123,7 @@ impl<H: Fn(Arc<Peer>, Bytes) -> BoxFuture<'static, Bytes>> SeedService<H> {
         match me.and_then(|me| handshake::respond(&me, nonce, bytes)) {
             Ok((auth_bytes, proven)) => {
                 if let Some(caller) = proven {
-                    peer.guest.get_or_init(|| caller.directory);
+                    peer.joining_directory.get_or_init(|| caller.directory);
                     self.member_called.fetch_or(!caller.directory.is_zero(), Ordering::Relaxed);
                 }
                 SaslAuthenticateResponse { error_message: None, auth_bytes, ..Default::default() }

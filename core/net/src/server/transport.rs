@@ -23,15 +23,15 @@ use {
 
 #[cfg(feature = "tls")]
 /// A handshake that is not over by then never will be.
-const HANDSHAKE: Duration = Duration::from_secs(10);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// So long the rest of a peer's words is waited for that were no TLS.
 #[cfg(feature = "tls")]
-const PARTING: Duration = Duration::from_secs(1);
+const LINGER_TIMEOUT: Duration = Duration::from_secs(1);
 
 type Socket = Guarded<CloseOnForkGuard>;
 
-pub(super) enum Wire {
+pub(super) enum Transport {
     Plain(Socket),
     #[cfg(feature = "tls")]
     Tls {
@@ -43,14 +43,14 @@ pub(super) enum Wire {
 
 /// What was learned about a peer by the handshake.
 #[derive(Debug, Default)]
-pub(super) struct Shown {
+pub(super) struct PeerIdentity {
     /// The subject of its certificate.
     pub subject: Option<String>,
     /// It has the key of the nodes.
-    pub key_of_nodes: bool,
+    pub has_cluster_key: bool,
 }
 
-impl Wire {
+impl Transport {
     /// Encrypted, where the listener says so. The error is for the log, where there is something to
     /// say.
     #[cfg_attr(not(feature = "tls"), allow(clippy::unused_async))]
@@ -58,18 +58,18 @@ impl Wire {
         shared: &Shared,
         listener: usize,
         stream: TcpStream,
-    ) -> Result<(Wire, Shown), Option<String>> {
+    ) -> Result<(Transport, PeerIdentity), Option<String>> {
         let socket = Guarded::new(CloseOnForkGuard::new(&stream), stream);
         match shared.service.tls(listener) {
-            None => Ok((Wire::Plain(socket), Shown::default())),
+            None => Ok((Transport::Plain(socket), PeerIdentity::default())),
             #[cfg(not(feature = "tls"))]
             Some(tls) => match tls.0 {},
             #[cfg(feature = "tls")]
-            Some(tls) => match timeout(HANDSHAKE, shake(&*shared.service, tls, socket)).await {
-                Ok(done) => done.map_err(|e| tls::failed_at_server(&e)),
+            Some(tls) => match timeout(HANDSHAKE_TIMEOUT, handshake(&*shared.service, tls, socket)).await {
+                Ok(done) => done.map_err(|e| tls::server_handshake_error(&e)),
                 Err(_) => Err(Some(format!(
                     "the TLS handshake was not completed within {} s",
-                    HANDSHAKE.as_secs()
+                    HANDSHAKE_TIMEOUT.as_secs()
                 ))),
             },
         }
@@ -78,9 +78,9 @@ impl Wire {
     /// When the client's certificate expires, in seconds since the epoch.
     pub fn certificate_expires_s(&self) -> Option<i64> {
         match self {
-            Wire::Plain(_) => None,
+            Transport::Plain(_) => None,
             #[cfg(feature = "tls")]
-            Wire::Tls { stream, .. } => {
+            Transport::Tls { stream, .. } => {
                 let der = stream.get_ref().1.peer_certificates()?.first()?;
                 let (_, certificate) = x509_parser::parse_x509_certificate(der).ok()?;
                 Some(certificate.validity().not_after.timestamp())
@@ -91,9 +91,9 @@ impl Wire {
     /// Waits until there is something to read, or the end.
     pub async fn readable(&mut self) -> io::Result<()> {
         match self {
-            Wire::Plain(socket) => socket.io().readable().await,
+            Transport::Plain(socket) => socket.io().readable().await,
             #[cfg(feature = "tls")]
-            Wire::Tls { stream, ended } => {
+            Transport::Tls { stream, ended } => {
                 match stream.fill_buf().await {
                     Ok([]) => *ended = true,
                     // Many clients just close the socket.
@@ -108,11 +108,11 @@ impl Wire {
     /// Reads what is there into the room that `buf` has; WouldBlock where there is nothing.
     pub fn try_read_buf(&mut self, buf: &mut BytesMut) -> io::Result<usize> {
         match self {
-            Wire::Plain(socket) => socket.io().try_read_buf(buf),
+            Transport::Plain(socket) => socket.io().try_read_buf(buf),
             #[cfg(feature = "tls")]
-            Wire::Tls { ended: true, .. } => Ok(0),
+            Transport::Tls { ended: true, .. } => Ok(0),
             #[cfg(feature = "tls")]
-            Wire::Tls { stream, .. } => {
+            Transport::Tls { stream, .. } => {
                 let mut reader = stream.get_mut().1.reader();
                 let there = reader.fill_buf()?;
                 let n = there.len().min(buf.capacity() - buf.len());
@@ -126,9 +126,9 @@ impl Wire {
     /// Writes all of it. Waits while the peer does not read, at most `stall` without any progress.
     pub async fn write(&mut self, out: &mut Outgoing, stall: Duration) -> io::Result<()> {
         match self {
-            Wire::Plain(socket) => out.write(socket.io(), stall).await,
+            Transport::Plain(socket) => out.write(socket.io(), stall).await,
             #[cfg(feature = "tls")]
-            Wire::Tls { stream, .. } => out.write_by_copy(stream, stall).await,
+            Transport::Tls { stream, .. } => out.write_by_copy(stream, stall).await,
         }
     }
 }
@@ -136,41 +136,41 @@ impl Wire {
 /// Closes after a failed handshake. The client may still be sending, and closing a socket with
 /// unread input resets the connection, which discards the alert that explains the failure.
 #[cfg(feature = "tls")]
-async fn part(mut socket: Socket) {
+async fn close_lingering(mut socket: Socket) {
     let _ = socket.shutdown().await;
     let mut rest = [0; 4096];
     let _ =
-        timeout(PARTING, async { while matches!(socket.read(&mut rest).await, Ok(1..)) {} }).await;
+        timeout(LINGER_TIMEOUT, async { while matches!(socket.read(&mut rest).await, Ok(1..)) {} }).await;
 }
 
 #[cfg(feature = "tls")]
 /// The client says first whom it wants to reach: nodes of the cluster ask for a name of their own.
-async fn shake(
+async fn handshake(
     service: &dyn Service,
     tls: tls::Server,
     socket: Socket,
-) -> io::Result<(Wire, Shown)> {
+) -> io::Result<(Transport, PeerIdentity)> {
     let mut acceptor = LazyConfigAcceptor::new(Acceptor::default(), socket);
     let start = match (&mut acceptor).await {
         Ok(start) => start,
         Err(e) => {
             if let Some(socket) = acceptor.take_io() {
-                part(socket).await;
+                close_lingering(socket).await;
             }
             return Err(e);
         }
     };
-    let of_node = start.client_hello().server_name() == Some(tls::NODES);
-    let of_nodes = if of_node { service.tls_of_nodes().await } else { None };
-    let key_of_nodes = of_nodes.is_some();
+    let of_node = start.client_hello().server_name() == Some(tls::INTER_NODE_SERVER_NAME);
+    let of_nodes = if of_node { service.inter_node_tls().await } else { None };
+    let has_cluster_key = of_nodes.is_some();
     let stream = match start.into_stream(of_nodes.unwrap_or(tls).0).into_fallible().await {
         Ok(stream) => stream,
         Err((e, socket)) => {
-            part(socket).await;
+            close_lingering(socket).await;
             return Err(e);
         }
     };
     let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
-    let subject = certificate.filter(|_| !key_of_nodes).and_then(|c| tls::subject(c));
-    Ok((Wire::Tls { stream: Box::new(stream), ended: false }, Shown { subject, key_of_nodes }))
+    let subject = certificate.filter(|_| !has_cluster_key).and_then(|c| tls::subject(c));
+    Ok((Transport::Tls { stream: Box::new(stream), ended: false }, PeerIdentity { subject, has_cluster_key }))
 }

@@ -5,7 +5,7 @@
 //! Invariant: both sides show the key. Anybody can ask for that name, and the listener's own demand
 //! of a client's certificate does not hold for it.
 
-use super::made::of_key;
+use super::generate::self_signed;
 use super::verify::handshake_signatures;
 use super::{Client, Server, provider};
 use hmac::{Hmac, Mac};
@@ -22,7 +22,7 @@ use tokio_rustls::rustls::{
 };
 
 /// The name that nodes ask for. Nobody owns names below `internal`.
-pub const NODES: &str = "nodes.wellhead.internal";
+pub const INTER_NODE_SERVER_NAME: &str = "nodes.wellhead.internal";
 /// PKCS#8 of an Ed25519 key, up to its 32 bytes.
 const ED25519: [u8; 16] = [
     0x30, 0x2e, 0x02, 0x01, 0x00, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x04, 0x22, 0x04, 0x20,
@@ -30,44 +30,44 @@ const ED25519: [u8; 16] = [
 
 /// Both sides of a node.
 #[derive(Debug, Clone)]
-pub struct Nodes {
+pub struct InterNodeTls {
     pub server: Server,
     pub client: Client,
 }
 
-impl Nodes {
-    pub fn of(secret: &[u8]) -> Result<Nodes, String> {
+impl InterNodeTls {
+    pub fn of(secret: &[u8]) -> Result<InterNodeTls, String> {
         Self::accepting(secret, None)
     }
 
     /// Presents the key of `secret`, and also accepts that of `alternate` during a rotation.
-    pub fn accepting(secret: &[u8], alternate: Option<&[u8]>) -> Result<Nodes, String> {
+    pub fn accepting(secret: &[u8], alternate: Option<&[u8]>) -> Result<InterNodeTls, String> {
         let key = derive_key(secret);
-        let (certificate, public) = of_key(&key, NODES)?;
+        let (certificate, public) = self_signed(&key, INTER_NODE_SERVER_NAME)?;
         let mut accepted = vec![public];
         if let Some(alternate) = alternate {
-            accepted.push(of_key(&derive_key(alternate), NODES)?.1);
+            accepted.push(self_signed(&derive_key(alternate), INTER_NODE_SERVER_NAME)?.1);
         }
-        let verifier = Arc::new(OfNode { accepted });
-        let said = |e: Error| format!("TLS between nodes: {e}");
+        let verifier = Arc::new(ClusterKeyVerifier { accepted });
+        let to_error = |e: Error| format!("TLS between nodes: {e}");
         let server = ServerConfig::builder_with_provider(provider())
             .with_protocol_versions(&[&version::TLS13])
-            .map_err(said)?;
+            .map_err(to_error)?;
         let server = server
             .with_client_cert_verifier(verifier.clone())
             .with_single_cert(vec![certificate.clone()], key.clone_key().into())
-            .map_err(said)?;
+            .map_err(to_error)?;
         let client = ClientConfig::builder_with_provider(provider())
             .with_protocol_versions(&[&version::TLS13])
-            .map_err(said)?;
+            .map_err(to_error)?;
         let client = client
             .dangerous()
             .with_custom_certificate_verifier(verifier)
             .with_client_auth_cert(vec![certificate], key.into())
-            .map_err(said)?;
-        Ok(Nodes {
+            .map_err(to_error)?;
+        Ok(InterNodeTls {
             server: Server(Arc::new(server)),
-            client: Client { config: Arc::new(client), name: Some(NODES) },
+            client: Client { config: Arc::new(client), name: Some(INTER_NODE_SERVER_NAME) },
         })
     }
 }
@@ -80,11 +80,11 @@ fn derive_key(secret: &[u8]) -> PrivatePkcs8KeyDer<'static> {
 
 /// Accepts these public keys, and ignores validity periods.
 #[derive(Debug)]
-struct OfNode {
+struct ClusterKeyVerifier {
     accepted: Vec<Vec<u8>>,
 }
 
-impl OfNode {
+impl ClusterKeyVerifier {
     fn has_key(&self, certificate: &CertificateDer<'_>) -> Result<(), Error> {
         let (_, read) = x509_parser::parse_x509_certificate(certificate)
             .map_err(|_| CertificateError::BadEncoding)?;
@@ -95,7 +95,7 @@ impl OfNode {
     }
 }
 
-impl ServerCertVerifier for OfNode {
+impl ServerCertVerifier for ClusterKeyVerifier {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,
@@ -109,7 +109,7 @@ impl ServerCertVerifier for OfNode {
     handshake_signatures!();
 }
 
-impl ClientCertVerifier for OfNode {
+impl ClientCertVerifier for ClusterKeyVerifier {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &[]
     }

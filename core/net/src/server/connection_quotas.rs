@@ -11,7 +11,7 @@ use wellhead_base::limits::{CONNECTIONS_MAX, CONNECTIONS_PER_IP_MAX};
 
 /// The bounds of connections.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Admission {
+pub struct ConnectionQuotas {
     /// Over all listeners (`max.connections`).
     pub connections_max: usize,
     /// From one IPv4 address or one IPv6 network of 64 bits (`max.connections.per.ip`).
@@ -24,7 +24,7 @@ pub struct Admission {
     pub per_second: u32,
 }
 
-impl Default for Admission {
+impl Default for ConnectionQuotas {
     fn default() -> Self {
         Self {
             connections_max: CONNECTIONS_MAX,
@@ -36,7 +36,7 @@ impl Default for Admission {
 }
 
 /// Holds a connection's place in the counts.
-pub(super) struct Place {
+pub(super) struct ConnectionPermit {
     shared: Arc<Shared>,
     /// As `network` gives it.
     ip: Option<IpAddr>,
@@ -51,9 +51,9 @@ fn network(ip: IpAddr) -> IpAddr {
     }
 }
 
-impl Place {
+impl ConnectionPermit {
     /// An error, which says the reason, when a limit is reached.
-    pub(super) fn take(shared: &Arc<Shared>, ip: Option<IpAddr>) -> Result<Place, &'static str> {
+    pub(super) fn acquire(shared: &Arc<Shared>, ip: Option<IpAddr>) -> Result<ConnectionPermit, &'static str> {
         let admission = shared.admission();
         if *shared.open.borrow() >= shared.options.connections_max.min(admission.connections_max) {
             return Err("max.connections is reached");
@@ -69,11 +69,11 @@ impl Place {
             *n += 1;
         }
         shared.open.send_modify(|n| *n += 1);
-        Ok(Place { shared: shared.clone(), ip })
+        Ok(ConnectionPermit { shared: shared.clone(), ip })
     }
 }
 
-impl Drop for Place {
+impl Drop for ConnectionPermit {
     fn drop(&mut self) {
         if let Some(ip) = self.ip {
             let mut per_ip = self.shared.per_ip.lock();
@@ -90,24 +90,24 @@ impl Drop for Place {
 
 /// When connections came. A second's worth may come at once.
 #[derive(Default)]
-pub(super) struct Arrivals {
+pub(super) struct AcceptRateLimiter {
     /// When the next one would come if all came evenly.
     next: Option<Instant>,
     /// When it was last said that connections wait.
-    said: Option<Instant>,
+    warned_at: Option<Instant>,
 }
 
 const BURST: Duration = Duration::from_secs(1);
-const SAY_AGAIN: Duration = Duration::from_secs(60);
+const WARN_INTERVAL: Duration = Duration::from_secs(60);
 
-impl Arrivals {
+impl AcceptRateLimiter {
     /// Takes a place in time, or says how long until there is one.
     fn take(&mut self, now: Instant, per_second: u32) -> Result<(), Duration> {
         let next = self.next.map_or(now, |n| n.max(now));
         let wait = next.saturating_duration_since(now + BURST);
         if !wait.is_zero() {
-            if self.said.is_none_or(|t| now >= t + SAY_AGAIN) {
-                self.said = Some(now);
+            if self.warned_at.is_none_or(|t| now >= t + WARN_INTERVAL) {
+                self.warned_at = Some(now);
                 tracing::warn!(
                     per_second,
                     "max.connection.creation.rate is reached: new connections wait"
@@ -121,14 +121,14 @@ impl Arrivals {
 }
 
 /// Waits until one more connection may be accepted.
-pub(super) async fn turn(shared: &Shared) {
+pub(super) async fn wait_to_accept(shared: &Shared) {
     loop {
         let per_second = shared.admission().per_second;
         // Nothing comes at such a rate.
         if per_second >= 1_000_000 {
             return;
         }
-        let taken = shared.arrivals.lock().take(Instant::now(), per_second);
+        let taken = shared.accept_rate.lock().take(Instant::now(), per_second);
         match taken {
             Ok(()) => return,
             // A new rate holds soon.
@@ -146,9 +146,9 @@ mod tests {
 
     #[test]
     fn a_rate_lets_a_second_through_at_once_and_then_one_by_one() {
-        let (mut arrivals, start) = (Arrivals::default(), Instant::now());
+        let (mut arrivals, start) = (AcceptRateLimiter::default(), Instant::now());
         let at = |ms: u64| start + Duration::from_millis(ms);
-        let count = |arrivals: &mut Arrivals, ms: u64| {
+        let count = |arrivals: &mut AcceptRateLimiter, ms: u64| {
             (0..100).take_while(|_| arrivals.take(at(ms), 10).is_ok()).count()
         };
         assert_eq!(count(&mut arrivals, 0), 11);

@@ -43,7 +43,7 @@ fn violation(error: &str) -> String {
 }
 
 /// At whoever asks something by https.
-pub(super) fn failed_by_https(e: &io::Error) -> String {
+pub(super) fn https_error(e: &io::Error) -> String {
     match inner(e) {
         Some(Error::InvalidCertificate(Bad::UnknownIssuer | Bad::BadSignature)) => {
             "its certificate is signed by nobody who is trusted here: SSL_CERT_FILE names the file \
@@ -64,7 +64,7 @@ pub(super) fn failed_by_https(e: &io::Error) -> String {
 }
 
 /// At the client, of the broker.
-pub(crate) fn failed_at_client(e: &io::Error) -> String {
+pub(crate) fn client_handshake_error(e: &io::Error) -> String {
     let broker = |what: &str| format!("TLS: the broker's certificate {what}");
     match inner(e) {
         Some(Error::InvalidCertificate(bad)) => match bad {
@@ -126,7 +126,7 @@ pub(crate) fn failed_at_client(e: &io::Error) -> String {
 }
 
 /// At the server, of a client. None: it has only looked whether somebody listens.
-pub(crate) fn failed_at_server(e: &io::Error) -> Option<String> {
+pub(crate) fn server_handshake_error(e: &io::Error) -> Option<String> {
     let gone = inner(e).is_none()
         && matches!(e.kind(), io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset);
     (!gone).then(|| refused(e))

@@ -15,20 +15,20 @@ use x509_parser::extensions::GeneralName;
 const YEARS: i32 = 10;
 
 /// Texts in PEM.
-pub struct Made {
+pub struct GeneratedCertificate {
     /// For clients (`ssl.ca.location`).
-    pub authority: String,
+    pub ca_certificate: String,
     /// The broker's certificate and its private key.
     pub identity: String,
 }
 
 /// Makes a certificate for these names and addresses.
-pub fn make(names: &[String]) -> Result<Made, String> {
-    issue(names, &authority_key()?)
+pub fn generate_certificate(names: &[String]) -> Result<GeneratedCertificate, String> {
+    issue(names, &generate_ca_key()?)
 }
 
 /// A new private key for a certificate authority, in PEM.
-pub fn authority_key() -> Result<String, String> {
+pub fn generate_ca_key() -> Result<String, String> {
     let key = KeyPair::generate().map_err(|e| format!("a key cannot be generated: {e}"))?;
     Ok(key.serialize_pem())
 }
@@ -63,7 +63,7 @@ pub fn names(certificate: &[u8]) -> Vec<String> {
 
 /// Whether a certificate in `bundle` has signed the first one in `certificate`. Both are PEM.
 pub fn issued_by(certificate: &str, bundle: &str) -> bool {
-    let read = |pem: &str| super::authorities(pem.as_bytes(), None).unwrap_or_default();
+    let read = |pem: &str| super::read_ca_certificates(pem.as_bytes(), None).unwrap_or_default();
     let (chain, bundle) = (read(certificate), read(bundle));
     chain.first().and_then(|leaf| x509::parse(leaf)).is_some_and(|leaf| {
         bundle.iter().filter_map(|ca| x509::parse(ca)).any(|ca| x509::signed_by(&leaf, &ca))
@@ -72,45 +72,45 @@ pub fn issued_by(certificate: &str, bundle: &str) -> bool {
 
 /// Issues a certificate for these names and addresses. The authority's subject follows from its
 /// key, so clients that trust an earlier certificate of that authority accept this one.
-pub fn issue(names: &[String], authority_key: &str) -> Result<Made, String> {
-    let said = |e: rcgen::Error| format!("a certificate cannot be made: {e}");
+pub fn issue(names: &[String], authority_key: &str) -> Result<GeneratedCertificate, String> {
+    let to_error = |e: rcgen::Error| format!("a certificate cannot be made: {e}");
     let now_s = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |d| d.as_secs());
     let year = 1970 + (now_s / 31_556_952) as i32;
     let params = |names: Vec<String>, called: &str| {
-        let mut p = CertificateParams::new(names).map_err(said)?;
+        let mut p = CertificateParams::new(names).map_err(to_error)?;
         (p.not_before, p.not_after) =
             (date_time_ymd(year - 1, 1, 1), date_time_ymd(year + YEARS, 1, 1));
         p.distinguished_name = rcgen::DistinguishedName::new();
         p.distinguished_name.push(DnType::CommonName, called);
         Ok::<_, String>(p)
     };
-    let signs = KeyPair::from_pem(authority_key).map_err(said)?;
+    let ca_key = KeyPair::from_pem(authority_key).map_err(to_error)?;
     // Two of one name would be taken for each other, and then refused.
-    let mark = data_encoding::HEXLOWER.encode(&signs.der_bytes()[signs.der_bytes().len() - 4..]);
+    let mark = data_encoding::HEXLOWER.encode(&ca_key.der_bytes()[ca_key.der_bytes().len() - 4..]);
     let mut authority = params(Vec::new(), &format!("Wellhead's own authority {mark}"))?;
     authority.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     authority.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    let text = authority.self_signed(&signs).map_err(said)?.pem();
+    let text = authority.self_signed(&ca_key).map_err(to_error)?.pem();
     let mut own = params(names.to_vec(), names.first().map_or("localhost", String::as_str))?;
     own.is_ca = IsCa::ExplicitNoCa;
     own.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     own.extended_key_usages =
         vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
     own.use_authority_key_identifier_extension = true;
-    let key = KeyPair::generate().map_err(said)?;
-    let certificate = own.signed_by(&key, &Issuer::new(authority, signs)).map_err(said)?;
-    Ok(Made { authority: text, identity: format!("{}{}", certificate.pem(), key.serialize_pem()) })
+    let key = KeyPair::generate().map_err(to_error)?;
+    let certificate = own.signed_by(&key, &Issuer::new(authority, ca_key)).map_err(to_error)?;
+    Ok(GeneratedCertificate { ca_certificate: text, identity: format!("{}{}", certificate.pem(), key.serialize_pem()) })
 }
 
 /// The certificate that somebody with this key gives himself, and the public key in it.
-pub(super) fn of_key(
+pub(super) fn self_signed(
     key: &PrivatePkcs8KeyDer<'_>,
     name: &str,
 ) -> Result<(CertificateDer<'static>, Vec<u8>), String> {
-    let said = |e: rcgen::Error| format!("a certificate cannot be made: {e}");
-    let key = KeyPair::try_from(key).map_err(said)?;
+    let to_error = |e: rcgen::Error| format!("a certificate cannot be made: {e}");
+    let key = KeyPair::try_from(key).map_err(to_error)?;
     let certificate = CertificateParams::new(vec![name.to_owned()])
         .and_then(|p| p.self_signed(&key))
-        .map_err(said)?;
+        .map_err(to_error)?;
     Ok((certificate.into(), key.der_bytes().to_vec()))
 }

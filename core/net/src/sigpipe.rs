@@ -7,7 +7,7 @@ use std::mem::MaybeUninit;
 use std::ptr;
 
 /// From now on a write to a closed connection is an error on this thread, and nothing else.
-pub(crate) fn is_an_error() {
+pub(crate) fn block() {
     let mut set = MaybeUninit::uninit();
     // SAFETY: the first call makes the set, the others read it, and it lives until the end of this
     // function; nothing is written back where the last pointer is null (tested:

@@ -4,7 +4,7 @@ use super::legacy::Role;
 use super::unsupported::{self, KEY_TYPES};
 use super::verify::{ClientVerifier, NoVerification, ServerVerifier, TrustStore};
 use super::{
-    Choice, ClientAuth, ClientSettings, Identity, ServerSettings, ciphers, provider, x509,
+    ProtocolOptions, ClientAuth, ClientSettings, Identity, ServerSettings, ciphers, provider, x509,
 };
 use std::fmt;
 use std::sync::{Arc, OnceLock};
@@ -41,7 +41,7 @@ impl fmt::Debug for Client {
     }
 }
 
-impl Choice {
+impl ProtocolOptions {
     fn provider(&self, role: Role) -> Result<Arc<CryptoProvider>, String> {
         let all = provider();
         if self.ciphers.is_empty() {
@@ -75,7 +75,7 @@ impl Choice {
 }
 
 /// Whom this machine trusts. Read once: it takes milliseconds.
-fn of_this_machine() -> Result<Vec<CertificateDer<'static>>, String> {
+fn system_roots() -> Result<Vec<CertificateDer<'static>>, String> {
     static FOUND: OnceLock<Vec<CertificateDer<'static>>> = OnceLock::new();
     let found = FOUND.get_or_init(|| {
         let found = rustls_native_certs::load_native_certs();
@@ -93,7 +93,7 @@ fn of_this_machine() -> Result<Vec<CertificateDer<'static>>, String> {
 }
 
 /// A certificate with the key that it is for.
-fn shown(Identity { chain, key }: &Identity) -> Result<Arc<SingleCertAndKey>, String> {
+fn certified_key(Identity { chain, key }: &Identity) -> Result<Arc<SingleCertAndKey>, String> {
     let leaf =
         chain.first().and_then(|c| x509::parse(c)).ok_or("the certificate is not valid X.509")?;
     let key = provider().key_provider.load_private_key(key.clone_key()).map_err(|_| {
@@ -118,41 +118,41 @@ fn shown(Identity { chain, key }: &Identity) -> Result<Arc<SingleCertAndKey>, St
 
 impl Server {
     pub fn new(settings: &ServerSettings) -> Result<Server, String> {
-        let provider = settings.choice.provider(Role::Server)?;
+        let provider = settings.protocols.provider(Role::Server)?;
         let builder = ServerConfig::builder_with_provider(provider)
-            .with_protocol_versions(&settings.choice.versions()?)
+            .with_protocol_versions(&settings.protocols.versions()?)
             .map_err(|e| format!("these ciphers and versions of TLS do not go together: {e}"))?;
         let builder = match settings.client_auth {
             ClientAuth::None => builder.with_no_client_auth(),
             mode => builder.with_client_cert_verifier(Arc::new(ClientVerifier {
-                trusted: TrustStore::new(settings.authorities.clone())?,
+                trusted: TrustStore::new(settings.ca_certificates.clone())?,
                 required: mode == ClientAuth::Required,
             })),
         };
-        Ok(Server(Arc::new(builder.with_cert_resolver(shown(&settings.identity)?))))
+        Ok(Server(Arc::new(builder.with_cert_resolver(certified_key(&settings.identity)?))))
     }
 }
 
 impl Client {
     pub fn new(settings: &ClientSettings) -> Result<Client, String> {
-        let provider = settings.choice.provider(Role::Client)?;
+        let provider = settings.protocols.provider(Role::Client)?;
         let builder = ClientConfig::builder_with_provider(provider)
-            .with_protocol_versions(&settings.choice.versions()?)
+            .with_protocol_versions(&settings.protocols.versions()?)
             .map_err(|e| format!("these ciphers and versions of TLS do not go together: {e}"))?;
-        let builder: ConfigBuilder<ClientConfig, WantsClientCert> = if settings.believes_anybody {
+        let builder: ConfigBuilder<ClientConfig, WantsClientCert> = if settings.skip_verification {
             builder.dangerous().with_custom_certificate_verifier(Arc::new(NoVerification))
         } else {
-            let authorities = settings.authorities.clone().map_or_else(of_this_machine, Ok)?;
+            let authorities = settings.ca_certificates.clone().map_or_else(system_roots, Ok)?;
             let verifier = ServerVerifier {
                 trusted: TrustStore::new(authorities)?,
-                crls: settings.revoked.clone(),
-                any_name: settings.any_name,
+                crls: settings.crls.clone(),
+                skip_hostname_check: settings.skip_hostname_check,
             };
             builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier))
         };
         let config = match &settings.identity {
             None => builder.with_no_client_auth(),
-            Some(identity) => builder.with_client_cert_resolver(shown(identity)?),
+            Some(identity) => builder.with_client_cert_resolver(certified_key(identity)?),
         };
         Ok(Client { config: Arc::new(config), name: None })
     }
