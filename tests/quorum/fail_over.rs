@@ -5,7 +5,7 @@ use crate::history::lock;
 use crate::plan::Plan;
 use crate::trace::Trace;
 use crate::world::{Step, World};
-use wellhead_quorum::Times;
+use wellhead_quorum::QuorumTiming;
 
 /// How the leader goes.
 #[derive(Debug, Clone, Copy)]
@@ -20,7 +20,7 @@ enum End {
     Orderly,
 }
 
-fn one(seed: u64, times: Times, voters: usize, how: End) -> Step<i64> {
+fn one(seed: u64, times: QuorumTiming, voters: usize, how: End) -> Step<i64> {
     let mut plan = Plan::calm(times, voters);
     plan.refuses = matches!(how, End::Killed | End::Told);
     let mut world = World::new(seed, plan, Trace::new(false));
@@ -39,7 +39,7 @@ fn one(seed: u64, times: Times, voters: usize, how: End) -> Step<i64> {
     if matches!(how, End::Orderly) {
         let life = world.machines[leader].life.as_ref().ok_or("it is up")?;
         let quorum = life.quorum.clone();
-        life.runtime.spawn(async move { drop(quorum.hand_over().await) });
+        life.runtime.spawn(async move { drop(quorum.transfer_leadership().await) });
         while world.leader().is_none_or(|l| l == leader) {
             world.step()?;
             if world.now_ms > began + 60_000 {
@@ -64,17 +64,17 @@ fn one(seed: u64, times: Times, voters: usize, how: End) -> Step<i64> {
 
 /// Prints a line for each way; false when a quorum did not come back.
 pub fn measure(from: u64, seeds: u64) -> bool {
-    let kafka = Times {
+    let kafka = QuorumTiming {
         heartbeat_ms: 500,
         election_ms_min: 1_000,
         election_ms_max: 2_000,
-        ..Times::default()
+        ..QuorumTiming::default()
     };
-    let slow = Times {
+    let slow = QuorumTiming {
         heartbeat_ms: 100,
         election_ms_min: 500,
         election_ms_max: 1_000,
-        ..Times::default()
+        ..QuorumTiming::default()
     };
     println!(
         "milliseconds without a commit, {seeds} runs each; 1 ms of network, syncs of 1 to 2 ms"
@@ -83,7 +83,7 @@ pub fn measure(from: u64, seeds: u64) -> bool {
         "| heartbeat, election | voters | the leader is | median | 99% | longest |\n|---|---|---|---|---|---|"
     );
     let mut fine = true;
-    for times in [Times::default(), slow, kafka] {
+    for times in [QuorumTiming::default(), slow, kafka] {
         for (voters, how) in [
             (3, End::Told),
             (3, End::Killed),

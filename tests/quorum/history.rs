@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
-use wellhead_quorum::{Committed, Image};
+use wellhead_quorum::{CommittedBatch, ReplicatedState};
 use wellhead_record::{BatchRef, crc32c};
 
 #[derive(Debug, Default)]
@@ -70,7 +70,7 @@ impl History {
         }
     }
 
-    pub fn answered(&mut self, value: u64, committed: Committed) {
+    pub fn answered(&mut self, value: u64, committed: CommittedBatch) {
         self.acknowledged += 1;
         if self.values.get(&value) != Some(&committed.offset) {
             self.broke(format!(
@@ -129,7 +129,7 @@ pub fn verify(snapshot: &[u8]) -> Result<(), String> {
     if intact { Ok(()) } else { Err("its checksum is wrong".into()) }
 }
 
-impl Image for Model {
+impl ReplicatedState for Model {
     fn restore(&self, offset: i64, snapshot: &[u8]) -> Result<(), String> {
         let image = match snapshot.get(..8) {
             _ if offset == 0 => 0,

@@ -15,7 +15,7 @@ use wellhead_log::sim::SimDisk;
 use wellhead_log::{
     AppendInfo, CleanupPolicy, CommitMode, LogConfig, LogDir, LogDirOptions, AppendOrigin, PartitionLog,
 };
-use wellhead_quorum::{Address, Blocking, Member, Options, Quorum};
+use wellhead_quorum::{Address, Blocking, Member, QuorumOptions, Quorum};
 use wellhead_record::{BatchBuilder, BatchRef, BuilderOptions, NO_HEADERS};
 
 pub struct Machine {
@@ -147,7 +147,7 @@ impl Machine {
             if !self.damaged {
                 return Err(format!("nobody damaged its files, but {damage}"));
             }
-            Quorum::set_aside(&self.disk.disk(), &dir, &*open()?, &damage).map_err(|e| text(&e))?;
+            Quorum::quarantine(&self.disk.disk(), &dir, &*open()?, &damage).map_err(|e| text(&e))?;
             lock(history).repairs += 1;
         }
         let metadata = open()?;
@@ -159,7 +159,7 @@ impl Machine {
             at: Mutex::default(),
         });
         let wire = Arc::new(Wire::new(self.slot, life));
-        let o = Options {
+        let o = QuorumOptions {
             me: self.member.clone(),
             disk: self.disk.disk(),
             clock: clock.clone(),
@@ -262,7 +262,7 @@ fn release(
     records: u64,
     now_ms: i64,
 ) -> Result<(), String> {
-    use wellhead_quorum::Image;
+    use wellhead_quorum::ReplicatedState;
     for n in 0..records {
         let mut bytes = batch((1 << 40) + n, None, 1, now_ms);
         let info = AppendInfo { leader_epoch: 3, origin: AppendOrigin::Coordinator, now_ms };

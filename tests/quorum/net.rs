@@ -57,7 +57,7 @@ impl Wire {
 }
 
 impl Peers for Wire {
-    fn ask(
+    fn send(
         &self,
         to: &Member,
         request: Bytes,

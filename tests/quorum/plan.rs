@@ -2,7 +2,7 @@
 //! into a few.
 
 use wellhead_base::env::Rng;
-use wellhead_quorum::Times;
+use wellhead_quorum::QuorumTiming;
 
 #[derive(Debug, Clone)]
 pub struct Plan {
@@ -45,7 +45,7 @@ pub struct Plan {
     pub snapshot_bytes: usize,
     /// Metadata records that the first node had before there was a quorum.
     pub released_records: u64,
-    pub times: Times,
+    pub times: QuorumTiming,
 }
 
 impl Plan {
@@ -80,14 +80,14 @@ impl Plan {
             decides: rate(50, 1) > 0,
             snapshot_bytes: 100,
             released_records: rate(30, 20),
-            times: Times {
+            times: QuorumTiming {
                 heartbeat_ms: 50,
                 election_ms_min: 200,
                 election_ms_max: 400,
                 disk_ms: 400,
                 snapshot_piece_ms: 400,
                 snapshot_entries: 10,
-                ..Times::default()
+                ..QuorumTiming::default()
             },
         };
         plan.voters += 2 * usize::from(rng.below(4) == 0);
@@ -107,7 +107,7 @@ impl Plan {
     }
 
     /// Nothing goes wrong but what the caller does: for measuring.
-    pub fn calm(times: Times, voters: usize) -> Self {
+    pub fn calm(times: QuorumTiming, voters: usize) -> Self {
         Self {
             kills: 0,
             power_cuts: 0,

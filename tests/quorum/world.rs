@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use wellhead_base::env::Rng;
 use wellhead_log::ReadUpTo;
-use wellhead_quorum::{Batch, Committed, Member, Propose, Refused};
+use wellhead_quorum::{MetadataBatch, CommittedBatch, Member, Propose, QuorumError};
 use wellhead_record::Batches;
 
 /// After the faults the voters must be whole again within this time.
@@ -24,8 +24,8 @@ const MALFORMED: [u8; 3] = [wellhead_quorum::VERSION, 255, 2];
 
 /// What a task in a machine's process says to the world.
 enum Said {
-    Proposed(u64, Result<Committed, Refused>),
-    Changed(Result<(), Refused>),
+    Proposed(u64, Result<CommittedBatch, QuorumError>),
+    Changed(Result<(), QuorumError>),
 }
 
 pub struct World {
@@ -217,7 +217,7 @@ impl World {
         if life.failed.load(std::sync::atomic::Ordering::Relaxed) {
             return Err(format!("the disk of machine {slot} failed, and nobody broke it"));
         }
-        if status.leads && machine.runs(now) {
+        if status.is_leader && machine.runs(now) {
             lock(&self.history).leads(status.term, machine.member.number());
         }
         Ok(())
@@ -226,7 +226,7 @@ impl World {
     /// The machine whose voter leads, of several the one of the latest term.
     pub fn leader(&self) -> Option<usize> {
         let leads = |m: &Machine| {
-            m.life.as_ref().map(|l| l.quorum.status()).filter(|s| s.leads).map(|s| (s.term, m.slot))
+            m.life.as_ref().map(|l| l.quorum.status()).filter(|s| s.is_leader).map(|s| (s.term, m.slot))
         };
         self.machines.iter().filter(|m| m.runs(self.now_ms)).filter_map(leads).max().map(|l| l.1)
     }
@@ -236,7 +236,7 @@ impl World {
         for life in self.machines.iter().filter(|m| m.slot != slot).filter_map(|m| m.life.as_ref())
         {
             let (quorum, member) = (life.quorum.clone(), self.machines[slot].member.clone());
-            life.runtime.spawn(async move { drop(quorum.gone(&member).await) });
+            life.runtime.spawn(async move { drop(quorum.on_leader_exit(&member).await) });
         }
     }
 
@@ -260,16 +260,16 @@ impl World {
                 (life.quorum.clone(), self.said.clone(), self.now_ms, self.plan.decides);
             let (image, turn) = (life.image.clone(), life.turn.clone());
             let new =
-                move |at| Batch::new(batch(value, at, records, now).into()).expect("it is a batch");
+                move |at| MetadataBatch::new(batch(value, at, records, now).into()).expect("it is a batch");
             life.runtime.spawn(async move {
                 let done = if decides {
                     let _turn = turn.lock().await;
-                    match quorum.leads() {
+                    match quorum.leader_term() {
                         Some(term) => {
                             let at = lock(&image.at).0;
                             quorum.propose_in(term, new(Some(at))).await
                         }
-                        None => Err(Refused::NotLeader(quorum.leader())),
+                        None => Err(QuorumError::NotLeader(quorum.leader())),
                     }
                 } else {
                     quorum.propose(new(None)).await
@@ -289,8 +289,8 @@ impl World {
                     let mut history = lock(&self.history);
                     match done {
                         Ok(committed) => history.answered(value, committed),
-                        Err(Refused::NotLeader(_)) => history.refused(value),
-                        Err(Refused::Invalid(e)) => {
+                        Err(QuorumError::NotLeader(_)) => history.refused(value),
+                        Err(QuorumError::Invalid(e)) => {
                             history.broke(format!("proposal {value} is refused: {e}"))
                         }
                         Err(_) => {}
@@ -339,7 +339,7 @@ impl World {
             for member in members {
                 quorum.add(member).await?;
             }
-            quorum.change(voters).await
+            quorum.set_voters(voters).await
         };
         life.runtime.spawn(async move {
             // Who gives up must not go on with what was wanted then.
@@ -397,7 +397,7 @@ impl World {
         }
         if hand_over && let Some(life) = &self.machines[slot].life {
             let quorum = life.quorum.clone();
-            life.runtime.spawn(async move { drop(quorum.hand_over().await) });
+            life.runtime.spawn(async move { drop(quorum.transfer_leadership().await) });
             // And somewhere else somebody is wrong about it.
             self.gone(slot);
         }

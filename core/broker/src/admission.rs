@@ -380,13 +380,13 @@ fn any_reachable(endpoints: &[AdvertisedEndpoint], other: &Endpoint) -> Result<(
     )))
 }
 
-fn quorum_error(e: wellhead_quorum::Refused) -> Error {
+fn quorum_error(e: wellhead_quorum::QuorumError) -> Error {
     let code = match e {
-        wellhead_quorum::Refused::NotLeader(_) | wellhead_quorum::Refused::Unknown(_) => {
+        wellhead_quorum::QuorumError::NotLeader(_) | wellhead_quorum::QuorumError::Unknown(_) => {
             Code::NOT_CONTROLLER
         }
-        wellhead_quorum::Refused::Invalid(_) => Code::INVALID_REQUEST,
-        wellhead_quorum::Refused::Stopped(_) => Code::FAIL,
+        wellhead_quorum::QuorumError::Invalid(_) => Code::INVALID_REQUEST,
+        wellhead_quorum::QuorumError::Stopped(_) => Code::FAIL,
     };
     Error::new(code, e.to_string())
 }

@@ -83,7 +83,7 @@ impl Node {
             if let Some(damage) = &report.damage {
                 tracing::warn!("{damage}");
                 let (dir, _) = dirs.metadata();
-                Quorum::set_aside(&disk, dir, &*open_log(dir, metadata_log_limits(&config))?, damage)
+                Quorum::quarantine(&disk, dir, &*open_log(dir, metadata_log_limits(&config))?, damage)
                     .map_err(|e| quorum_error(&e))?;
             }
             if dirs.is_member() {

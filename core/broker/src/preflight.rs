@@ -15,14 +15,14 @@ use wellhead_base::env::{Clock, Disk, Rng};
 use wellhead_base::{Code, Error, Result};
 use wellhead_log::preflight::{self, TransactionScan};
 use wellhead_log::{CommitMode, LogDir, LogDirOptions, LogError, OverlayDisk};
-use wellhead_quorum::{Damage, QUORUM_TOPIC, Quorum, begun, under_repair};
+use wellhead_quorum::{QuorumDamage, QUORUM_TOPIC, Quorum, is_initialized, under_repair};
 use wellhead_state::image::{Image, METADATA_TOPIC, Settings};
 
 /// What there is, and what an operator should know of it, each a sentence.
 pub struct PreflightReport {
     pub metadata: ReplayedMetadata,
     /// Of a member's metadata; opening the node sets it aside.
-    pub damage: Option<Damage>,
+    pub damage: Option<QuorumDamage>,
     pub offline: Vec<String>,
     pub lost_identity: Option<String>,
 }
@@ -69,7 +69,7 @@ pub fn check(
         let (log_dir, _) = dirs.metadata();
         if dirs.is_member() && !first_join_interrupted(config, &dirs, &shadow)? {
             let mut damage = None;
-            if config.kafka_controllers.is_empty() && Quorum::possible().is_ok() {
+            if config.kafka_controllers.is_empty() && Quorum::check_supported().is_ok() {
                 let log = metadata::open_log(log_dir, metadata_log_limits(config))?;
                 damage = Quorum::check(&shadow, log_dir, &log, &metadata::verify_snapshot)
                     .map_err(|e| quorum_error(&e))?;
@@ -78,7 +78,7 @@ pub fn check(
             let metadata = ReplayedMetadata::unknown(Image::new(settings(config, &dirs)));
             return Ok(PreflightReport { metadata, damage, offline: Vec::new(), lost_identity: None });
         }
-        if !dirs.is_member() && begun(&**disk, log_dir.path()) {
+        if !dirs.is_member() && is_initialized(&**disk, log_dir.path()) {
             return Err(cannot_serve(
                 log_dir.path(),
                 "it belongs to a cluster member, but its meta.properties is missing or outdated. \

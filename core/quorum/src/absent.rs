@@ -1,6 +1,6 @@
 //! In the place of the voter, in a program without the feature `cluster`.
 
-use crate::{Batch, Checkpoint, Committed, Damage, Member, Options, Refused, Status};
+use crate::{MetadataBatch, Checkpoint, CommittedBatch, QuorumDamage, Member, QuorumOptions, QuorumError, QuorumStatus};
 use bytes::Bytes;
 use std::io;
 use std::sync::Arc;
@@ -19,13 +19,13 @@ fn missing() -> io::Error {
 #[expect(clippy::unused_async, reason = "as the voter's")]
 impl Quorum {
     /// Whether this program can have a voter; if not, why.
-    pub fn possible() -> io::Result<()> {
+    pub fn check_supported() -> io::Result<()> {
         Err(missing())
     }
-    pub fn begin(_: &Options, _: Option<(i64, i32)>) -> io::Result<()> {
+    pub fn begin(_: &QuorumOptions, _: Option<(i64, i32)>) -> io::Result<()> {
         Err(missing())
     }
-    pub async fn open(_: Options) -> io::Result<Self> {
+    pub async fn open(_: QuorumOptions) -> io::Result<Self> {
         Err(missing())
     }
     pub fn check(
@@ -33,14 +33,14 @@ impl Quorum {
         _: &LogDir,
         _: &PartitionLog,
         _: &dyn Fn(&[u8]) -> Result<(), String>,
-    ) -> io::Result<Option<Damage>> {
+    ) -> io::Result<Option<QuorumDamage>> {
         Err(missing())
     }
-    pub fn set_aside(
+    pub fn quarantine(
         _: &Arc<dyn Disk>,
         _: &LogDir,
         _: &PartitionLog,
-        _: &Damage,
+        _: &QuorumDamage,
     ) -> io::Result<()> {
         Err(missing())
     }
@@ -50,7 +50,7 @@ impl Quorum {
     pub fn salvage(_: &Arc<dyn Disk>, _: &LogDir) -> io::Result<Vec<u8>> {
         Err(missing())
     }
-    pub fn begin_recovered(_: &Options, _: (i64, i32), _: &[u8]) -> io::Result<()> {
+    pub fn begin_recovered(_: &QuorumOptions, _: (i64, i32), _: &[u8]) -> io::Result<()> {
         Err(missing())
     }
     pub fn probed_by_majority(&self) -> bool {
@@ -62,46 +62,46 @@ impl Quorum {
     pub fn leader_messages(&self) -> u64 {
         match *self {}
     }
-    pub fn status(&self) -> Status {
+    pub fn status(&self) -> QuorumStatus {
         match *self {}
     }
     pub fn leader(&self) -> Option<Member> {
         match *self {}
     }
-    pub fn leads(&self) -> Option<u64> {
+    pub fn leader_term(&self) -> Option<u64> {
         match *self {}
     }
-    pub fn followed(&self) -> bool {
+    pub fn has_quorum(&self) -> bool {
         match *self {}
     }
-    pub async fn changed(&self, _: &Status) -> Result<Status, Refused> {
+    pub async fn changed(&self, _: &QuorumStatus) -> Result<QuorumStatus, QuorumError> {
         match *self {}
     }
-    pub async fn lead_changed(&self, _: Option<u64>) -> Result<Option<u64>, Refused> {
+    pub async fn leader_term_changed(&self, _: Option<u64>) -> Result<Option<u64>, QuorumError> {
         match *self {}
     }
-    pub async fn propose_in(&self, _: u64, _: Batch) -> Result<Committed, Refused> {
+    pub async fn propose_in(&self, _: u64, _: MetadataBatch) -> Result<CommittedBatch, QuorumError> {
         match *self {}
     }
-    pub async fn newest_snapshot(&self) -> Result<Option<Checkpoint>, Refused> {
+    pub async fn newest_snapshot(&self) -> Result<Option<Checkpoint>, QuorumError> {
         match *self {}
     }
     pub async fn receive(&self, _: Bytes) -> Bytes {
         match *self {}
     }
-    pub async fn add(&self, _: Member) -> Result<(), Refused> {
+    pub async fn add(&self, _: Member) -> Result<(), QuorumError> {
         match *self {}
     }
-    pub async fn change(&self, _: Vec<Member>) -> Result<(), Refused> {
+    pub async fn set_voters(&self, _: Vec<Member>) -> Result<(), QuorumError> {
         match *self {}
     }
-    pub async fn remove(&self, _: &Member) -> Result<(), Refused> {
+    pub async fn remove(&self, _: &Member) -> Result<(), QuorumError> {
         match *self {}
     }
-    pub async fn gone(&self, _: &Member) -> Result<(), Refused> {
+    pub async fn on_leader_exit(&self, _: &Member) -> Result<(), QuorumError> {
         match *self {}
     }
-    pub async fn hand_over(&self) -> Result<(), Refused> {
+    pub async fn transfer_leadership(&self) -> Result<(), QuorumError> {
         match *self {}
     }
     pub async fn scrub(&self) -> io::Result<bool> {

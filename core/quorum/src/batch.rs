@@ -7,12 +7,12 @@ use wellhead_record::BatchRef;
 
 /// One record batch, checked: its records are what one metadata command decided.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Batch {
+pub struct MetadataBatch {
     bytes: Bytes,
     records: i64,
 }
 
-impl Batch {
+impl MetadataBatch {
     /// Refuses what is not one whole batch with a right checksum and offsets without gaps.
     pub fn new(bytes: Bytes) -> Result<Self, &'static str> {
         if bytes.len() > QUORUM_BATCH_BYTES_MAX {
@@ -39,12 +39,12 @@ impl Batch {
         self.records
     }
 }
-impl fmt::Debug for Batch {
+impl fmt::Debug for MetadataBatch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
     }
 }
-impl fmt::Display for Batch {
+impl fmt::Display for MetadataBatch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} records", self.records)
     }
@@ -52,7 +52,7 @@ impl fmt::Display for Batch {
 
 /// Where committed records are in `__cluster_metadata-0`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Committed {
+pub struct CommittedBatch {
     /// Of the first record; for an entry without records, of the next one.
     pub offset: i64,
     /// Of the last record; `offset - 1` without records.

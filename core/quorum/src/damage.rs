@@ -10,14 +10,14 @@ pub(crate) const REPAIR_MARKER: &str = "cluster-quorum.repair";
 
 /// The result of a failed [`crate::Quorum::check`], with the reason.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Damage {
+pub enum QuorumDamage {
     /// Only the metadata log is damaged. It is rebuilt from the local quorum log.
     MetadataLog(String),
     /// The state file, the snapshot or the quorum log is damaged. All of them are fetched again.
     Quorum(String),
 }
 
-impl std::fmt::Display for Damage {
+impl std::fmt::Display for QuorumDamage {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::MetadataLog(why) => write!(

@@ -5,7 +5,7 @@ use wellhead_record::BatchRef;
 
 /// The state that committed batches are replayed into. Calls come one after the other, in the order
 /// of the log, and block. An error ends the voter: one that went on would serve what no other has.
-pub trait Image: Send + Sync + 'static {
+pub trait ReplicatedState: Send + Sync + 'static {
     /// Everything is as `snapshot` (what [`Self::snapshot`] gave, here or elsewhere; empty before
     /// the first record) says, and the next record is the one at `offset`.
     fn restore(&self, offset: i64, snapshot: &[u8]) -> Result<(), String>;

@@ -25,14 +25,14 @@ mod voter;
 
 #[cfg(not(feature = "cluster"))]
 pub use absent::Quorum;
-pub use batch::{Batch, Committed};
+pub use batch::{MetadataBatch, CommittedBatch};
 pub use blocking::Blocking;
-pub use damage::{Damage, under_repair};
-pub use image::{Checkpoint, Image};
+pub use damage::{QuorumDamage, under_repair};
+pub use image::{Checkpoint, ReplicatedState};
 pub use members::{Address, Member};
-pub use options::{Options, Times, begun};
+pub use options::{QuorumOptions, QuorumTiming, is_initialized};
 pub use peers::Peers;
-pub use status::Status;
+pub use status::QuorumStatus;
 #[cfg(feature = "cluster")]
 pub use voter::{Quorum, VERSION};
 
@@ -46,12 +46,12 @@ pub const QUORUM_TOPIC: &str = "__cluster_quorum";
 pub trait Propose: Send + Sync {
     /// Returns when the batch is committed and in the [`Image`] here. Who stops waiting takes
     /// nothing back.
-    fn propose(&self, batch: Batch) -> BoxFuture<'_, Result<Committed, Refused>>;
+    fn propose(&self, batch: MetadataBatch) -> BoxFuture<'_, Result<CommittedBatch, QuorumError>>;
 }
 
 /// Why something was not done.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Refused {
+pub enum QuorumError {
     /// Nothing was done: another voter leads, if one is known; or the term that was asked for is
     /// over.
     NotLeader(Option<Member>),
@@ -62,7 +62,7 @@ pub enum Refused {
     /// This voter has failed or is closed. What was asked may have been done.
     Stopped(String),
 }
-impl fmt::Display for Refused {
+impl fmt::Display for QuorumError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NotLeader(Some(leader)) => {
@@ -83,4 +83,4 @@ impl fmt::Display for Refused {
         }
     }
 }
-impl std::error::Error for Refused {}
+impl std::error::Error for QuorumError {}

@@ -1,7 +1,7 @@
 //! What a voter gets from outside, and whether a directory is one's.
 
 use crate::blocking::Blocking;
-use crate::image::Image;
+use crate::image::ReplicatedState;
 use crate::members::Member;
 use crate::peers::Peers;
 use std::path::Path;
@@ -13,7 +13,7 @@ use wellhead_log::{LogDir, PartitionLog};
 pub(crate) const FILE: &str = "cluster-quorum.state";
 
 /// What a voter gets from outside.
-pub struct Options {
+pub struct QuorumOptions {
     pub me: Member,
     pub disk: Arc<dyn Disk>,
     pub clock: Arc<dyn Clock>,
@@ -23,14 +23,14 @@ pub struct Options {
     /// The open data directory, and in it the log `__cluster_metadata-0`.
     pub dir: LogDir,
     pub metadata: Arc<PartitionLog>,
-    pub image: Arc<dyn Image>,
+    pub image: Arc<dyn ReplicatedState>,
     pub peers: Arc<dyn Peers>,
-    pub times: Times,
+    pub times: QuorumTiming,
 }
 
 /// When voters act, in milliseconds; and after how many entries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Times {
+pub struct QuorumTiming {
     /// A leader is heard at least so often, and an answer to it may take as long. Each voter also
     /// wakes five times within it to look at its own clocks, which is most of what an idle one
     /// does.
@@ -54,7 +54,7 @@ pub struct Times {
     /// A snapshot is also taken after this many bytes of metadata batches.
     pub snapshot_bytes: u64,
 }
-impl Default for Times {
+impl Default for QuorumTiming {
     fn default() -> Self {
         Self {
             heartbeat_ms: 330,
@@ -70,6 +70,6 @@ impl Default for Times {
 }
 
 /// Whether this data directory is a voter's or a learner's. Blocks on the disk.
-pub fn begun(disk: &dyn Disk, dir: &Path) -> bool {
+pub fn is_initialized(disk: &dyn Disk, dir: &Path) -> bool {
     disk.exists(&dir.join(FILE))
 }

@@ -13,7 +13,7 @@ pub trait Peers: Send + Sync + 'static {
     /// `waits`: the answer waits for the other side's disk. Others must not wait behind it. An
     /// error of the kind `ConnectionRefused` or `NotConnected` has the voter wait longer before it
     /// tries again. An answer that comes after `within` is of no use.
-    fn ask(
+    fn send(
         &self,
         to: &Member,
         request: Bytes,

@@ -5,15 +5,15 @@ use std::collections::BTreeMap;
 
 /// What a node knows of the quorum. It may be late: another voter may lead already.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Status {
+pub struct QuorumStatus {
     /// Kafka's controller epoch.
     pub term: u64,
     pub leader: Option<Member>,
     /// This node leads, as far as it knows. Who decides something asks [`crate::Quorum::leads`].
-    pub leads: bool,
+    pub is_leader: bool,
     pub voters: Vec<Member>,
     /// Those of the voters that are becoming it: until then the former ones are needed as before.
-    pub becoming: Vec<Member>,
+    pub pending_voters: Vec<Member>,
     /// The other nodes of the cluster: they get the log and do not vote.
     pub learners: Vec<Member>,
     /// The members are being changed: this is not committed yet, or both old and new voters are
@@ -29,7 +29,7 @@ pub struct Status {
     pub failed: Option<String>,
 }
 
-impl Status {
+impl QuorumStatus {
     /// All nodes of the cluster.
     pub fn members(&self) -> impl Iterator<Item = &Member> {
         self.voters.iter().chain(&self.learners)

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use wellhead_auth::acl::Operation;
 use wellhead_base::Code;
 use wellhead_net::ServiceReply;
-use wellhead_quorum::{Member, Status};
+use wellhead_quorum::{Member, QuorumStatus};
 use wellhead_state::image::METADATA_TOPIC;
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::describe_quorum_request::TopicData as Asked;
@@ -46,7 +46,7 @@ pub(super) fn handle(
     let (mut partition, mut nodes) = match node.cluster() {
         // One that is cut off still thinks that it leads.
         Some(cluster) => {
-            describe_quorum(&Status { leads: cluster.quorum.has_majority(), ..cluster.quorum.status() }, now)
+            describe_quorum(&QuorumStatus { is_leader: cluster.quorum.has_majority(), ..cluster.quorum.status() }, now)
         }
         None => describe_standalone(node, &context, now),
     };
@@ -93,9 +93,9 @@ fn describe_standalone(node: &Node, context: &RequestContext, now: i64) -> (Part
 
 /// What the quorum's leader says of it. Offsets are those of the voters' own log, which has an
 /// entry for each metadata command and each change of the members.
-fn describe_quorum(status: &Status, now: i64) -> (PartitionData, Vec<QuorumNode>) {
+fn describe_quorum(status: &QuorumStatus, now: i64) -> (PartitionData, Vec<QuorumNode>) {
     let offset = |index: Option<u64>| index.map_or(0, |i| i as i64 + 1);
-    let leader = status.leader.as_ref().filter(|_| status.leads);
+    let leader = status.leader.as_ref().filter(|_| status.is_leader);
     let Some(leader) = leader else {
         let code = Code::NOT_LEADER_FOR_PARTITION;
         let partition = PartitionData {
@@ -123,14 +123,14 @@ fn describe_quorum(status: &Status, now: i64) -> (PartitionData, Vec<QuorumNode>
         }
     };
     // Who hears of three voters takes it that any one of them may die.
-    let settled = |m: &&Member| !status.becoming.contains(m);
+    let settled = |m: &&Member| !status.pending_voters.contains(m);
     let partition = PartitionData {
         error_message: None,
         leader_id: leader.node_id,
         leader_epoch: i32::try_from(status.term).unwrap_or(i32::MAX),
         high_watermark: offset(status.applied),
         current_voters: status.voters.iter().filter(settled).map(replica).collect(),
-        observers: status.becoming.iter().chain(&status.learners).map(replica).collect(),
+        observers: status.pending_voters.iter().chain(&status.learners).map(replica).collect(),
         ..PartitionData::default()
     };
     let listener = |a: &wellhead_quorum::Address| Listener {
@@ -182,13 +182,13 @@ mod tests {
     #[test]
     fn the_leader_tells_how_far_the_others_are() {
         let (one, two, three) = (member(1), member(2), member(3));
-        let mut status = Status {
+        let mut status = QuorumStatus {
             term: 7,
             leader: Some(one.clone()),
-            leads: true,
+            is_leader: true,
             matched: [(two.number(), Some(9)), (three.number(), None)].into(),
             voters: vec![one, two],
-            becoming: Vec::new(),
+            pending_voters: Vec::new(),
             learners: vec![three],
             changing: false,
             last: Some(9),
@@ -210,10 +210,10 @@ mod tests {
             nodes.iter().map(|n| n.listeners[0].host.as_str()).collect::<Vec<_>>(),
             ["h1", "h2", "h3"]
         );
-        status.becoming = vec![member(2)];
+        status.pending_voters = vec![member(2)];
         let (p, _) = describe_quorum(&status, 5);
         assert_eq!((p.current_voters.len(), p.observers.len()), (1, 2), "it does not count yet");
-        status.leads = false;
+        status.is_leader = false;
         assert_eq!(Code(describe_quorum(&status, 5).0.error_code), Code::NOT_LEADER_FOR_PARTITION);
     }
 }

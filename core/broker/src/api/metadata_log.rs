@@ -16,7 +16,7 @@ use tokio::time::{Instant, timeout_at};
 use wellhead_base::{Code, TopicId};
 use wellhead_log::{LogError, ReadUpTo};
 use wellhead_net::{ServiceReply, Peer};
-use wellhead_quorum::{Member, Status};
+use wellhead_quorum::{Member, QuorumStatus};
 use wellhead_record::Batches;
 use wellhead_state::image::METADATA_TOPIC;
 use wellhead_wire::messages::fetch_request::FetchPartition;
@@ -141,13 +141,13 @@ async fn read(
     }
 }
 
-fn epoch(status: &Status) -> i32 {
+fn epoch(status: &QuorumStatus) -> i32 {
     i32::try_from(status.term).unwrap_or(i32::MAX)
 }
 
 /// Whether this node serves an observer that knows this epoch; the inner error is told with the
 /// leader. The outer one makes it try another node.
-fn check_leadership(cluster: &Cluster, status: &Status, known: i32) -> Result<Result<(), Code>, Code> {
+fn check_leadership(cluster: &Cluster, status: &QuorumStatus, known: i32) -> Result<Result<(), Code>, Code> {
     let epoch = epoch(status);
     if known != epoch {
         return Ok(Err(if known < epoch {
@@ -156,7 +156,7 @@ fn check_leadership(cluster: &Cluster, status: &Status, known: i32) -> Result<Re
             Code::UNKNOWN_LEADER_EPOCH
         }));
     }
-    if !status.leads {
+    if !status.is_leader {
         return Ok(Err(Code::NOT_LEADER_FOR_PARTITION));
     }
     if cluster.quorum.has_majority() { Ok(Ok(())) } else { Err(Code::BROKER_NOT_AVAILABLE) }

@@ -22,7 +22,7 @@ use wellhead_base::env::{Clock, Disk, OpenMode, Rng, SystemClock};
 use wellhead_base::{Code, Error, Result};
 use wellhead_log::{CommitMode, LogDir, LogDirOptions, LogError, OverlayDisk, real_disk};
 use wellhead_quorum::{
-    Blocking, Damage, Member, Options, QUORUM_TOPIC, Quorum, Times, begun, under_repair,
+    Blocking, QuorumDamage, Member, QuorumOptions, QUORUM_TOPIC, Quorum, QuorumTiming, is_initialized, under_repair,
 };
 use wellhead_state::image::{METADATA_TOPIC, Settings};
 
@@ -87,7 +87,7 @@ pub fn recover(
     let snapshot = encode_snapshot(&shrink(&found.image, &survivors), clock.wall_ms())?;
     // The quorum is written and not run, so it needs neither an image nor peers.
     let unused = Arc::new(MetadataPublisher(Weak::new()));
-    let quorum = Options {
+    let quorum = QuorumOptions {
         me: member.me.clone(),
         disk: member.disk.clone(),
         clock,
@@ -97,7 +97,7 @@ pub fn recover(
         metadata: open_log(&member.dirs[0], metadata_log_limits(&member.config))?,
         image: unused.clone(),
         peers: unused,
-        times: Times::default(),
+        times: QuorumTiming::default(),
     };
     let from = (found.offset, found.epoch.saturating_add(SKIP));
     Quorum::begin_recovered(&quorum, from, &snapshot).map_err(failed)?;
@@ -153,7 +153,7 @@ impl StoppedMember {
         let config = Config::read(properties.iter().map(|(k, v)| (k, v)))?;
         let (places, real) = (LogDirPaths::new(dir, &config), real_disk());
         let mut paths: Vec<&PathBuf> = places.all().map(|(path, _)| path).collect();
-        paths.sort_by_key(|path| (!begun(&*real, path), **path != places.metadata));
+        paths.sort_by_key(|path| (!is_initialized(&*real, path), **path != places.metadata));
         let meta = backup::meta_properties(&*real, paths[0])?;
         let node_id = meta.get("node.id").and_then(|id| id.parse().ok()).unwrap_or(config.node_id);
         let DirIdentity {
@@ -282,8 +282,8 @@ impl StoppedMember {
     /// Sets aside all that ties the directories to the old quorum.
     fn detach(&self, cluster_id: &str) -> Result<()> {
         let log = open_log(&self.dirs[0], metadata_log_limits(&self.config))?;
-        let reason = Damage::Quorum("replaced by a recovery".to_owned());
-        Quorum::set_aside(&self.disk, &self.dirs[0], &log, &reason).map_err(failed)?;
+        let reason = QuorumDamage::Quorum("replaced by a recovery".to_owned());
+        Quorum::quarantine(&self.disk, &self.dirs[0], &log, &reason).map_err(failed)?;
         for name in [secret_file::NAME, "node.addresses"] {
             let path = self.root().join(name);
             let mut names = (1..u32::MAX).map(|n| self.root().join(format!("{name}.retired-{n}")));

@@ -22,7 +22,7 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use wellhead_base::env::Rng;
 use wellhead_base::{Code, Error, Result};
-use wellhead_quorum::{Batch, Refused};
+use wellhead_quorum::{MetadataBatch, QuorumError};
 use wellhead_state::controller::{At, Controller};
 use wellhead_state::image::{Decision, Image, Record};
 use wellhead_wire::messages::ApiVersionsRequest;
@@ -45,10 +45,10 @@ fn stopping() -> Error {
     Error::new(Code::NOT_CONTROLLER, "this node is stopping")
 }
 
-fn quorum_error(reason: &Refused) -> Error {
+fn quorum_error(reason: &QuorumError) -> Error {
     let code = match reason {
-        Refused::Invalid(_) => Code::INVALID_REQUEST,
-        Refused::NotLeader(_) | Refused::Unknown(_) | Refused::Stopped(_) => Code::NOT_CONTROLLER,
+        QuorumError::Invalid(_) => Code::INVALID_REQUEST,
+        QuorumError::NotLeader(_) | QuorumError::Unknown(_) | QuorumError::Stopped(_) => Code::NOT_CONTROLLER,
     };
     Error::new(code, reason.to_string())
 }
@@ -104,7 +104,7 @@ impl Cluster {
         let mut lead = self.lock_controller().await?;
         let Some(term) = self.quorum.leader_term() else {
             *lead = None;
-            return Err(quorum_error(&Refused::NotLeader(self.quorum.leader())));
+            return Err(quorum_error(&QuorumError::NotLeader(self.quorum.leader())));
         };
         let local = self.local.upgrade().ok_or_else(stopping)?;
         let (batch, offset, response) = {
@@ -133,7 +133,7 @@ impl Cluster {
             (encode_batch(&records, 0, local.clock.wall_ms()), end, response)
         };
         let committed = match batch.and_then(|b| {
-            Batch::new(b.into()).map_err(|reason| Error::new(Code::INVALID_REQUEST, reason))
+            MetadataBatch::new(b.into()).map_err(|reason| Error::new(Code::INVALID_REQUEST, reason))
         }) {
             Ok(batch) => self.quorum.propose_in(term, batch).await.map_err(|reason| quorum_error(&reason)),
             Err(e) => Err(e),

@@ -57,7 +57,7 @@ use tokio::task::JoinHandle;
 use isolation::IsolationDetector;
 pub(crate) use publisher::MetadataPublisher;
 use wellhead_base::{Code, Error, Result, TopicId};
-use wellhead_quorum::{Member, Options, Quorum, Times, begun};
+use wellhead_quorum::{Member, QuorumOptions, Quorum, QuorumTiming, is_initialized};
 
 /// See the module.
 pub struct Cluster {
@@ -84,7 +84,7 @@ impl Deref for Cluster {
 /// Whether this program can be part of a cluster; a node finds out before anything is changed for
 /// it.
 pub(crate) fn check_supported() -> Result<()> {
-    Quorum::possible().map_err(|e| Error::new(Code::NOT_IMPLEMENTED, e.to_string()))
+    Quorum::check_supported().map_err(|e| Error::new(Code::NOT_IMPLEMENTED, e.to_string()))
 }
 
 impl Cluster {
@@ -108,7 +108,7 @@ impl Cluster {
         // node appends alone. So a failure after that point must stop the node.
         local.metadata.set_sealed(true);
         Self::open_quorum(membership, me).await.inspect_err(|e| {
-            if begun(&**local.metadata.disk(), local.dirs.metadata().0.path()) {
+            if is_initialized(&**local.metadata.disk(), local.dirs.metadata().0.path()) {
                 let advice = "nothing is lost: fix the disk and start the node again";
                 local.fail(Error::new(e.code, format!("{e}; {advice}")));
             } else {
@@ -122,7 +122,7 @@ impl Cluster {
         let failed = |e| quorum_error(&e);
         let (dir, _) = local.dirs.metadata();
         let publisher = || Arc::new(MetadataPublisher(Arc::downgrade(membership)));
-        let options = Options {
+        let options = QuorumOptions {
             me: me.clone(),
             disk: local.metadata.disk().clone(),
             clock: local.clock.clone(),
@@ -135,11 +135,11 @@ impl Cluster {
             metadata: local.metadata.log().clone(),
             image: publisher(),
             peers: publisher(),
-            times: Times {
+            times: QuorumTiming {
                 snapshot_bytes: metadata_log_limits(&local.config).snapshot_bytes,
                 // A controller must notice that it is unreachable before a session expires.
                 probe_ms: (local.config.int("broker.session.timeout.ms") / 6).max(50) as u64,
-                ..Times::default()
+                ..QuorumTiming::default()
             },
         };
         let from = local.config.takeover_snapshot;

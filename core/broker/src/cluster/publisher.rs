@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
-use wellhead_quorum::{Image as Committed, Member, Peers};
+use wellhead_quorum::{ReplicatedState as Committed, Member, Peers};
 use wellhead_record::BatchRef;
 use wellhead_state::image::{Entry, Image, Record, Replay, decode};
 
@@ -175,7 +175,7 @@ pub(super) fn committed_records(
 }
 
 impl Peers for MetadataPublisher {
-    fn ask(
+    fn send(
         &self,
         to: &Member,
         request: Bytes,

@@ -10,7 +10,7 @@ use crate::inter_broker::quorum::MetadataQuorum;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::task::JoinHandle;
-use wellhead_quorum::{Member, Refused, Status};
+use wellhead_quorum::{Member, QuorumError, QuorumStatus};
 use wellhead_state::image::Image;
 
 /// What the node that leads knows of the voters.
@@ -72,7 +72,7 @@ impl VoterManager {
     /// The voters that have been away for longer than that.
     fn expired_voters(
         &mut self,
-        status: &Status,
+        status: &QuorumStatus,
         now_ms: i64,
         absence_max_ms: i64,
         active: &BTreeSet<i32>,
@@ -101,7 +101,7 @@ pub(crate) async fn remove_member(
     quorum: &MetadataQuorum,
     member: &Member,
     active: &BTreeSet<i32>,
-) -> Result<(), Refused> {
+) -> Result<(), QuorumError> {
     if let Some(voters) = replaced(&quorum.status(), member, active) {
         quorum.change_voters(voters).await?;
     }
@@ -110,7 +110,7 @@ pub(crate) async fn remove_member(
 
 /// The voters with another node in the place of `member`. None: it does not vote, or there is no
 /// other.
-fn replaced(status: &Status, member: &Member, active: &BTreeSet<i32>) -> Option<Vec<Member>> {
+fn replaced(status: &QuorumStatus, member: &Member, active: &BTreeSet<i32>) -> Option<Vec<Member>> {
     let spare = status.learners.iter().find(|m| active.contains(&m.node_id) && *m != member)?;
     let mut voters = status.voters.clone();
     voters.iter_mut().find(|v| *v == member)?.clone_from(spare);
@@ -125,13 +125,13 @@ fn voter_count(nodes: usize, configured: usize) -> usize {
 }
 
 fn next_change(
-    status: &Status,
+    status: &QuorumStatus,
     configured: usize,
     active: &BTreeSet<i32>,
     expired: &BTreeSet<i32>,
     racks: &BTreeMap<i32, String>,
 ) -> Option<VoterChange> {
-    if !status.leads || status.changing {
+    if !status.is_leader || status.changing {
         return None;
     }
     let wanted = voter_count(status.members().count(), configured);
@@ -180,14 +180,14 @@ mod tests {
     fn member(node_id: i32) -> Member {
         Member { node_id, directory_id: TopicId([node_id as u8; 16]), addresses: Vec::new() }
     }
-    fn status(voters: &[i32], learners: &[i32]) -> Status {
+    fn status(voters: &[i32], learners: &[i32]) -> QuorumStatus {
         let members = |ids: &[i32]| ids.iter().map(|id| member(*id)).collect::<Vec<_>>();
-        Status {
+        QuorumStatus {
             term: 1,
             leader: Some(member(voters[0])),
-            leads: true,
+            is_leader: true,
             voters: members(voters),
-            becoming: Vec::new(),
+            pending_voters: Vec::new(),
             learners: members(learners),
             changing: false,
             last: None,
@@ -196,10 +196,10 @@ mod tests {
             failed: None,
         }
     }
-    fn chosen(status: &Status, active: &[i32], expired: &[i32]) -> Option<Vec<i32>> {
+    fn chosen(status: &QuorumStatus, active: &[i32], expired: &[i32]) -> Option<Vec<i32>> {
         chosen_of(3, status, active, expired)
     }
-    fn chosen_of(configured: usize, status: &Status, active: &[i32], expired: &[i32]) -> Option<Vec<i32>> {
+    fn chosen_of(configured: usize, status: &QuorumStatus, active: &[i32], expired: &[i32]) -> Option<Vec<i32>> {
         let change = next_change(
             status,
             configured,
@@ -236,11 +236,11 @@ mod tests {
         assert_eq!(chosen(&status(&[1], &[2, 3]), &[1, 2, 3], &[]), Some(vec![1, 2, 3]));
         assert_eq!(chosen(&status(&[1, 2], &[]), &[1, 2], &[]), Some(vec![1]), "two remain");
         assert_eq!(
-            chosen(&Status { changing: true, ..status(&[1], &[2, 3]) }, &[1, 2, 3], &[]),
+            chosen(&QuorumStatus { changing: true, ..status(&[1], &[2, 3]) }, &[1, 2, 3], &[]),
             None
         );
         assert_eq!(
-            chosen(&Status { leads: false, ..status(&[1], &[2, 3]) }, &[1, 2, 3], &[]),
+            chosen(&QuorumStatus { is_leader: false, ..status(&[1], &[2, 3]) }, &[1, 2, 3], &[]),
             None
         );
     }

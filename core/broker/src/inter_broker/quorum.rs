@@ -5,7 +5,7 @@
 use bytes::Bytes;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use wellhead_quorum::{Batch, Checkpoint, Committed, Member, Quorum, Refused, Status};
+use wellhead_quorum::{MetadataBatch, Checkpoint, CommittedBatch, Member, Quorum, QuorumError, QuorumStatus};
 
 /// See the module.
 pub enum MetadataQuorum {
@@ -13,8 +13,8 @@ pub enum MetadataQuorum {
     Kafka(Observer),
 }
 
-fn managed_by_kafka() -> Refused {
-    Refused::Invalid(
+fn managed_by_kafka() -> QuorumError {
+    QuorumError::Invalid(
         "Apache Kafka's controllers keep this cluster's metadata, and its members are what they say"
             .into(),
     )
@@ -26,17 +26,17 @@ impl MetadataQuorum {
     pub fn is_kafka(&self) -> bool {
         matches!(self, MetadataQuorum::Kafka(_))
     }
-    pub fn status(&self) -> Status {
+    pub fn status(&self) -> QuorumStatus {
         match self {
             MetadataQuorum::Native(q) => q.status(),
             MetadataQuorum::Kafka(o) => o.status(),
         }
     }
-    pub async fn changed(&self, seen: &Status) -> Result<Status, Refused> {
+    pub async fn changed(&self, seen: &QuorumStatus) -> Result<QuorumStatus, QuorumError> {
         match self {
             MetadataQuorum::Native(q) => q.changed(seen).await,
             MetadataQuorum::Kafka(o) => o.changed(seen).await.ok_or_else(|| {
-                Refused::Stopped("this node follows no controllers any more".into())
+                QuorumError::Stopped("this node follows no controllers any more".into())
             }),
         }
     }
@@ -48,19 +48,19 @@ impl MetadataQuorum {
     }
     pub fn leader_term(&self) -> Option<u64> {
         match self {
-            MetadataQuorum::Native(q) => q.leads(),
+            MetadataQuorum::Native(q) => q.leader_term(),
             MetadataQuorum::Kafka(_) => None,
         }
     }
-    pub async fn leadership_changed(&self, seen: Option<u64>) -> Result<Option<u64>, Refused> {
+    pub async fn leadership_changed(&self, seen: Option<u64>) -> Result<Option<u64>, QuorumError> {
         match self {
-            MetadataQuorum::Native(q) => q.lead_changed(seen).await,
+            MetadataQuorum::Native(q) => q.leader_term_changed(seen).await,
             MetadataQuorum::Kafka(_) => Err(managed_by_kafka()),
         }
     }
     pub fn has_majority(&self) -> bool {
         match self {
-            MetadataQuorum::Native(q) => q.followed(),
+            MetadataQuorum::Native(q) => q.has_quorum(),
             MetadataQuorum::Kafka(_) => false,
         }
     }
@@ -73,17 +73,17 @@ impl MetadataQuorum {
     /// None where no leader pushes the metadata to this node.
     pub fn leader_messages(&self) -> Option<u64> {
         match self {
-            MetadataQuorum::Native(q) if q.leads().is_none() => Some(q.leader_messages()),
+            MetadataQuorum::Native(q) if q.leader_term().is_none() => Some(q.leader_messages()),
             _ => None,
         }
     }
-    pub async fn propose_in(&self, term: u64, batch: Batch) -> Result<Committed, Refused> {
+    pub async fn propose_in(&self, term: u64, batch: MetadataBatch) -> Result<CommittedBatch, QuorumError> {
         match self {
             MetadataQuorum::Native(q) => q.propose_in(term, batch).await,
             MetadataQuorum::Kafka(_) => Err(managed_by_kafka()),
         }
     }
-    pub async fn newest_snapshot(&self) -> Result<Option<Checkpoint>, Refused> {
+    pub async fn newest_snapshot(&self) -> Result<Option<Checkpoint>, QuorumError> {
         match self {
             MetadataQuorum::Native(q) => q.newest_snapshot().await,
             MetadataQuorum::Kafka(_) => Err(managed_by_kafka()),
@@ -96,34 +96,34 @@ impl MetadataQuorum {
             MetadataQuorum::Kafka(_) => Bytes::new(),
         }
     }
-    pub async fn add(&self, member: Member) -> Result<(), Refused> {
+    pub async fn add(&self, member: Member) -> Result<(), QuorumError> {
         match self {
             MetadataQuorum::Native(q) => q.add(member).await,
             MetadataQuorum::Kafka(_) => Err(managed_by_kafka()),
         }
     }
-    pub async fn change_voters(&self, voters: Vec<Member>) -> Result<(), Refused> {
+    pub async fn change_voters(&self, voters: Vec<Member>) -> Result<(), QuorumError> {
         match self {
-            MetadataQuorum::Native(q) => q.change(voters).await,
+            MetadataQuorum::Native(q) => q.set_voters(voters).await,
             MetadataQuorum::Kafka(_) => Err(managed_by_kafka()),
         }
     }
-    pub async fn remove(&self, member: &Member) -> Result<(), Refused> {
+    pub async fn remove(&self, member: &Member) -> Result<(), QuorumError> {
         match self {
             MetadataQuorum::Native(q) => q.remove(member).await,
             MetadataQuorum::Kafka(_) => Err(managed_by_kafka()),
         }
     }
-    pub async fn report_dead_leader(&self, leader: &Member) -> Result<(), Refused> {
+    pub async fn report_dead_leader(&self, leader: &Member) -> Result<(), QuorumError> {
         match self {
-            MetadataQuorum::Native(q) => q.gone(leader).await,
+            MetadataQuorum::Native(q) => q.on_leader_exit(leader).await,
             // They find it out by themselves.
             MetadataQuorum::Kafka(_) => Ok(()),
         }
     }
-    pub async fn transfer_leadership(&self) -> Result<(), Refused> {
+    pub async fn transfer_leadership(&self) -> Result<(), QuorumError> {
         match self {
-            MetadataQuorum::Native(q) => q.hand_over().await,
+            MetadataQuorum::Native(q) => q.transfer_leadership().await,
             MetadataQuorum::Kafka(_) => Ok(()),
         }
     }
@@ -138,7 +138,7 @@ impl MetadataQuorum {
 /// The task that follows Apache Kafka's controllers (`cluster::kafka::observer`), and what it knows
 /// of them.
 pub struct Observer {
-    status: watch::Receiver<Status>,
+    status: watch::Receiver<QuorumStatus>,
     task: JoinHandle<()>,
 }
 
@@ -149,14 +149,14 @@ impl Drop for Observer {
 }
 
 impl Observer {
-    pub(crate) fn of(status: watch::Receiver<Status>, task: JoinHandle<()>) -> Observer {
+    pub(crate) fn of(status: watch::Receiver<QuorumStatus>, task: JoinHandle<()>) -> Observer {
         Observer { status, task }
     }
-    pub fn status(&self) -> Status {
+    pub fn status(&self) -> QuorumStatus {
         self.status.borrow().clone()
     }
     /// Returns when the status is another than `seen`; None at the end.
-    pub async fn changed(&self, seen: &Status) -> Option<Status> {
+    pub async fn changed(&self, seen: &QuorumStatus) -> Option<QuorumStatus> {
         let mut status = self.status.clone();
         status.wait_for(|now| now != seen).await.ok().map(|s| s.clone())
     }

@@ -9,14 +9,14 @@
 
 use super::checkpoint::Checkpoints;
 use super::codec::Payload;
-use super::entries::{Entries, io};
-use super::keep::Base;
+use super::raft_log::{RaftLog, io};
+use super::state_file::SnapshotBase;
 use super::message::FINGERPRINTS_MAX;
-use super::room::Room;
-use super::types::{Entry, LogId, SnapshotMeta, Stored, Types};
-use crate::batch::{Batch, Committed};
+use super::reserve::DiskReserve;
+use super::types::{Entry, LogId, SnapshotMeta, StoredMembership, Types};
+use crate::batch::{MetadataBatch, CommittedBatch};
 use crate::blocking::Blocking;
-use crate::image::{Checkpoint, Image};
+use crate::image::{Checkpoint, ReplicatedState};
 use futures::{Stream, StreamExt};
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{OptionalSend, RaftSnapshotBuilder};
@@ -32,9 +32,9 @@ const REPLAY_BYTES: usize = 4 * 1024 * 1024;
 
 /// How far this voter has come.
 #[derive(Clone, Default)]
-struct Position {
+struct AppliedPosition {
     applied: Option<LogId>,
-    membership: Stored,
+    membership: StoredMembership,
     /// Of the next record in the metadata log.
     offset: i64,
     epoch: i32,
@@ -51,10 +51,10 @@ pub(crate) struct Progress {
 pub(crate) struct Applier {
     pub progress: Arc<Mutex<Progress>>,
     checkpoints: Arc<Checkpoints>,
-    image: Arc<dyn Image>,
+    image: Arc<dyn ReplicatedState>,
     blocking: Blocking,
-    room: Arc<Room>,
-    at: Position,
+    reserve: Arc<DiskReserve>,
+    at: AppliedPosition,
 }
 
 type Snapshot = openraft::type_config::alias::SnapshotOf<Types, Checkpoint>;
@@ -67,19 +67,19 @@ impl Applier {
     /// Brings metadata log, quorum's log and image together. Blocks on the disk.
     pub fn open(
         checkpoints: Arc<Checkpoints>,
-        entries: &Entries,
-        image: Arc<dyn Image>,
+        entries: &RaftLog,
+        image: Arc<dyn ReplicatedState>,
         blocking: Blocking,
-        room: Arc<Room>,
+        reserve: Arc<DiskReserve>,
     ) -> io::Result<Self> {
         let newest = checkpoints.open()?;
         let log = checkpoints.log.clone();
-        let mut at = Position::default();
+        let mut at = AppliedPosition::default();
         if let Some((base, bytes)) = newest {
             image
                 .restore(base.offset, &bytes)
                 .map_err(|e| image_error("the newest metadata snapshot", e))?;
-            at = Position {
+            at = AppliedPosition {
                 applied: Some(base.last),
                 membership: base.membership,
                 offset: base.offset,
@@ -88,7 +88,7 @@ impl Applier {
         } else {
             image.restore(0, &[]).map_err(|e| image_error("an image without records", e))?;
         }
-        let mut applier = Self { progress: Arc::default(), checkpoints, image, blocking, room, at };
+        let mut applier = Self { progress: Arc::default(), checkpoints, image, blocking, reserve, at };
         let end = applier.replay(entries, &log)?;
         if end < log.offsets().map_err(io)?.log_end {
             // Committed, and gone from the quorum's log with a power cut: the leader sends it
@@ -99,7 +99,7 @@ impl Applier {
     }
 
     /// Replays the records that are in both logs. Gives the offset behind the last one.
-    fn replay(&mut self, entries: &Entries, log: &PartitionLog) -> io::Result<i64> {
+    fn replay(&mut self, entries: &RaftLog, log: &PartitionLog) -> io::Result<i64> {
         // What has no records is committed for sure only if something behind it is in the metadata
         // log.
         let mut maybe = self.at.clone();
@@ -114,11 +114,11 @@ impl Applier {
                 match &entry.payload {
                     Payload::Blank => {}
                     Payload::Membership(m) => {
-                        maybe.membership = Stored::new(Some(entry.log_id), m.clone());
+                        maybe.membership = StoredMembership::new(Some(entry.log_id), m.clone());
                     }
                     Payload::Normal(batch) => {
-                        let bytes = placed(batch, &entry, maybe.offset);
-                        if !holds(log, maybe.offset, &bytes)? {
+                        let bytes = with_offset_and_epoch(batch, &entry, maybe.offset);
+                        if !contains_batch(log, maybe.offset, &bytes)? {
                             return Ok(self.at.offset);
                         }
                         self.replay_one(&bytes)?;
@@ -147,22 +147,22 @@ impl Applier {
     }
 
     /// Applies one committed entry.
-    async fn apply_one(&mut self, entry: &Entry) -> io::Result<Committed> {
+    async fn apply_one(&mut self, entry: &Entry) -> io::Result<CommittedBatch> {
         let epoch = entry.log_id.leader_id.term as i32;
         let offset = self.at.offset;
         match &entry.payload {
             Payload::Blank => {}
             Payload::Membership(m) => {
-                self.at.membership = Stored::new(Some(entry.log_id), m.clone());
+                self.at.membership = StoredMembership::new(Some(entry.log_id), m.clone());
             }
             Payload::Normal(batch) => {
-                let mut bytes = placed(batch, entry, offset);
+                let mut bytes = with_offset_and_epoch(batch, entry, offset);
                 let now_ms = self.checkpoints.clock.wall_ms();
                 let info = AppendInfo { leader_epoch: epoch, origin: AppendOrigin::Replication, now_ms };
                 while let Err(e) =
                     self.checkpoints.log.append(&mut bytes, info).map_err(io::Error::other)
                 {
-                    if !self.room.again(&e).await {
+                    if !self.reserve.should_retry(&e).await {
                         return Err(e);
                     }
                 }
@@ -172,12 +172,12 @@ impl Applier {
             }
         }
         self.at.applied = Some(entry.log_id);
-        Ok(Committed { offset, last_offset: self.at.offset - 1, leader_epoch: epoch })
+        Ok(CommittedBatch { offset, last_offset: self.at.offset - 1, leader_epoch: epoch })
     }
 }
 
 /// The batch as it stands in the metadata log.
-pub(crate) fn placed(batch: &Batch, entry: &Entry, offset: i64) -> Vec<u8> {
+pub(crate) fn with_offset_and_epoch(batch: &MetadataBatch, entry: &Entry, offset: i64) -> Vec<u8> {
     let mut bytes = batch.bytes().to_vec();
     set_base_offset(&mut bytes, offset);
     set_leader_epoch(&mut bytes, entry.log_id.leader_id.term as i32);
@@ -185,7 +185,7 @@ pub(crate) fn placed(batch: &Batch, entry: &Entry, offset: i64) -> Vec<u8> {
 }
 
 /// Whether the log has exactly this batch at this offset.
-fn holds(log: &PartitionLog, offset: i64, bytes: &[u8]) -> io::Result<bool> {
+fn contains_batch(log: &PartitionLog, offset: i64, bytes: &[u8]) -> io::Result<bool> {
     if offset >= log.offsets().map_err(io)?.log_end {
         return Ok(false);
     }
@@ -200,9 +200,9 @@ fn holds(log: &PartitionLog, offset: i64, bytes: &[u8]) -> io::Result<bool> {
 
 impl RaftStateMachine<Types> for Applier {
     type SnapshotData = Checkpoint;
-    type SnapshotBuilder = Builder;
+    type SnapshotBuilder = SnapshotWriter;
 
-    async fn applied_state(&mut self) -> io::Result<(Option<LogId>, Stored)> {
+    async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
         Ok((self.at.applied, self.at.membership.clone()))
     }
 
@@ -221,14 +221,14 @@ impl RaftStateMachine<Types> for Applier {
         Ok(())
     }
 
-    async fn get_snapshot_builder(&mut self) -> Builder {
+    async fn get_snapshot_builder(&mut self) -> SnapshotWriter {
         self.progress.lock().bytes_since_snapshot = 0;
         // Taken here, where nothing is applied meanwhile; written later, beside what is applied
         // then.
-        Builder {
+        SnapshotWriter {
             checkpoints: self.checkpoints.clone(),
             blocking: self.blocking,
-            room: self.room.clone(),
+            reserve: self.reserve.clone(),
             at: self.at.clone(),
             bytes: self.image.snapshot().map(Into::into),
         }
@@ -241,13 +241,13 @@ impl RaftStateMachine<Types> for Applier {
     ) -> io::Result<()> {
         let last =
             meta.last_log_id.ok_or_else(|| io::Error::other("a snapshot without an entry"))?;
-        let base = Base {
+        let base = SnapshotBase {
             last,
             membership: meta.last_membership.clone(),
             offset: snapshot.offset,
             epoch: snapshot.epoch,
         };
-        self.at = Position {
+        self.at = AppliedPosition {
             applied: Some(last),
             membership: base.membership.clone(),
             offset: base.offset,
@@ -259,7 +259,7 @@ impl RaftStateMachine<Types> for Applier {
             image
                 .restore(snapshot.offset, &snapshot.bytes)
                 .map_err(|e| image_error("a snapshot of the leader's", e))?;
-            checkpoints.place(base, &snapshot.bytes)
+            checkpoints.install(base, &snapshot.bytes)
         };
         self.blocking.run(work).await
     }
@@ -271,11 +271,11 @@ impl RaftStateMachine<Types> for Applier {
         if let Some((_, bytes)) = newest.as_ref().filter(|(base, _)| base.offset > 0) {
             self.image.verify(bytes).map_err(|e| image_error("the newest metadata snapshot", e))?;
         }
-        Ok(newest.map(|(base, bytes)| whole(base, bytes)))
+        Ok(newest.map(|(base, bytes)| to_snapshot(base, bytes)))
     }
 }
 
-fn whole(base: Base, bytes: bytes::Bytes) -> Snapshot {
+fn to_snapshot(base: SnapshotBase, bytes: bytes::Bytes) -> Snapshot {
     Snapshot {
         meta: SnapshotMeta { last_log_id: Some(base.last), last_membership: base.membership },
         snapshot: Checkpoint { offset: base.offset, epoch: base.epoch, bytes },
@@ -283,15 +283,15 @@ fn whole(base: Base, bytes: bytes::Bytes) -> Snapshot {
 }
 
 /// A snapshot that is taken and not written yet.
-pub(crate) struct Builder {
+pub(crate) struct SnapshotWriter {
     checkpoints: Arc<Checkpoints>,
     blocking: Blocking,
-    room: Arc<Room>,
-    at: Position,
+    reserve: Arc<DiskReserve>,
+    at: AppliedPosition,
     bytes: Result<bytes::Bytes, String>,
 }
 
-impl RaftSnapshotBuilder<Types> for Builder {
+impl RaftSnapshotBuilder<Types> for SnapshotWriter {
     type SnapshotData = Checkpoint;
 
     async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
@@ -301,7 +301,7 @@ impl RaftSnapshotBuilder<Types> for Builder {
             .at
             .applied
             .ok_or_else(|| io::Error::other("there is nothing to take a snapshot of"))?;
-        let base = Base {
+        let base = SnapshotBase {
             last,
             membership: self.at.membership.clone(),
             offset: self.at.offset,
@@ -309,9 +309,9 @@ impl RaftSnapshotBuilder<Types> for Builder {
         };
         loop {
             let (checkpoints, written) = (self.checkpoints.clone(), (base.clone(), bytes.clone()));
-            match self.blocking.run(move || checkpoints.place(written.0, &written.1)).await {
-                Err(e) if self.room.again(&e).await => {}
-                done => return done.map(|()| whole(base, bytes)),
+            match self.blocking.run(move || checkpoints.install(written.0, &written.1)).await {
+                Err(e) if self.reserve.should_retry(&e).await => {}
+                done => return done.map(|()| to_snapshot(base, bytes)),
             }
         }
     }

@@ -6,8 +6,8 @@
 //! undone. openraft clears its own log after all of them. A voter that has no metadata yet has no
 //! folder for them either: its first snapshot waits in the data directory until there is one.
 
-use super::entries::{begin_at, io};
-use super::keep::{Base, Keeper, Kept, replace};
+use super::raft_log::{begin_at, io};
+use super::state_file::{SnapshotBase, StateFile, PersistentState, replace};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::io;
@@ -22,12 +22,12 @@ use wellhead_log::PartitionLog;
 pub(crate) struct Checkpoints {
     pub disk: Arc<dyn Disk>,
     pub clock: Arc<dyn Clock>,
-    pub keeper: Arc<Keeper>,
+    pub state_file: Arc<StateFile>,
     pub log: Arc<PartitionLog>,
     /// The data directory.
     pub dir: PathBuf,
     /// One snapshot at a time is put in its place or read.
-    pub placing: Mutex<()>,
+    pub install_lock: Mutex<()>,
     /// The next snapshot is written even if it ends where the current one does.
     pub damaged: AtomicBool,
 }
@@ -39,26 +39,26 @@ pub(crate) fn name(offset: i64, epoch: i32) -> String {
 impl Checkpoints {
     /// Makes this the newest snapshot, durably, unless there is a newer one. The metadata log then
     /// begins behind it. Blocks on the disk.
-    pub fn place(&self, base: Base, bytes: &[u8]) -> io::Result<()> {
-        self.place_with(base, bytes, |_| {})
+    pub fn install(&self, base: SnapshotBase, bytes: &[u8]) -> io::Result<()> {
+        self.install_with(base, bytes, |_| {})
     }
 
     /// As [`Self::place`], with a further change of the state file in the same atomic write.
-    pub fn place_with(
+    pub fn install_with(
         &self,
-        base: Base,
+        base: SnapshotBase,
         bytes: &[u8],
-        change: impl FnOnce(&mut Kept),
+        change: impl FnOnce(&mut PersistentState),
     ) -> io::Result<()> {
-        let _placing = self.placing.lock();
+        let _placing = self.install_lock.lock();
         let damaged = self.damaged.swap(false, Ordering::AcqRel);
-        let (current, new) = (self.keeper.kept().base.map(|b| b.last.index), Some(base.last.index));
+        let (current, new) = (self.state_file.get().base.map(|b| b.last.index), Some(base.last.index));
         if current > new || current == new && !damaged {
             return Ok(());
         }
         let (offset, name) = (base.offset, name(base.offset, base.epoch));
         if bugs::on(Bug::LogClearedBeforeSnapshot) {
-            self.keeper.change(|k| k.base = Some(base.clone()))?;
+            self.state_file.change(|k| k.base = Some(base.clone()))?;
             begin_at(&self.log, offset, base.epoch, self.clock.wall_ms()).map_err(io)?;
         }
         // A snapshot is as durable as the folder that it is in.
@@ -69,16 +69,16 @@ impl Checkpoints {
             let place = if self.disk.exists(folder) { folder } else { &*self.dir };
             replace(&*self.disk, place, &name, bytes)?;
         }
-        self.keeper.change(|k| {
+        self.state_file.change(|k| {
             k.base = Some(base);
             change(k);
         })?;
-        self.settle()
+        self.finish_install()
     }
 
     /// Does what is left to be done for the newest snapshot.
-    fn settle(&self) -> io::Result<()> {
-        let Some(base) = self.keeper.kept().base.filter(|b| b.offset > 0) else { return Ok(()) };
+    fn finish_install(&self) -> io::Result<()> {
+        let Some(base) = self.state_file.get().base.filter(|b| b.offset > 0) else { return Ok(()) };
         begin_at(&self.log, base.offset, base.epoch, self.clock.wall_ms()).map_err(io)?;
         let (name, folder) = (name(base.offset, base.epoch), self.log.path());
         if self.disk.exists(&self.dir.join(&name)) && !self.disk.exists(&folder.join(&name)) {
@@ -99,18 +99,18 @@ impl Checkpoints {
     }
 
     /// After a start: finishes what a crash left undone, and gives the newest snapshot.
-    pub fn open(&self) -> io::Result<Option<(Base, Bytes)>> {
+    pub fn open(&self) -> io::Result<Option<(SnapshotBase, Bytes)>> {
         {
-            let _placing = self.placing.lock();
-            self.settle()?;
+            let _placing = self.install_lock.lock();
+            self.finish_install()?;
         }
         self.newest()
     }
 
     /// The newest snapshot, read from the disk.
-    pub fn newest(&self) -> io::Result<Option<(Base, Bytes)>> {
-        let _placing = self.placing.lock();
-        let Some(base) = self.keeper.kept().base else { return Ok(None) };
+    pub fn newest(&self) -> io::Result<Option<(SnapshotBase, Bytes)>> {
+        let _placing = self.install_lock.lock();
+        let Some(base) = self.state_file.get().base else { return Ok(None) };
         if base.offset == 0 {
             return Ok(Some((base, Bytes::new())));
         }

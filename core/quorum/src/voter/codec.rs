@@ -3,8 +3,8 @@
 //! there before anything is allocated, and a value that openraft would stumble over is refused
 //! here.
 
-use super::types::{LogId, Membership, Stored, Vote, log_id};
-use crate::batch::Batch;
+use super::types::{LogId, Membership, StoredMembership, Vote, log_id};
+use crate::batch::MetadataBatch;
 use crate::members::{Address, Member};
 use bytes::Bytes;
 use openraft::EntryPayload;
@@ -22,7 +22,7 @@ const INDEX_MAX: u64 = i64::MAX as u64 - 1;
 /// A joint membership has two sets of voters.
 const VOTER_SETS_MAX: usize = 2;
 
-pub(crate) type Payload = EntryPayload<Batch, u64, Member>;
+pub(crate) type Payload = EntryPayload<MetadataBatch, u64, Member>;
 
 /// What is wrong with the bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -157,13 +157,13 @@ impl Reader {
         // It refuses an empty set of voters, and a voter that is no member.
         Membership::new(configs, nodes).map_err(|_| Malformed("the members do not fit each other"))
     }
-    pub fn stored(&mut self) -> Read<Stored> {
-        Ok(Stored::new(self.option(Self::log_id)?, self.membership()?))
+    pub fn stored(&mut self) -> Read<StoredMembership> {
+        Ok(StoredMembership::new(self.option(Self::log_id)?, self.membership()?))
     }
     pub fn payload(&mut self) -> Read<Payload> {
         match self.u8()? {
             0 => Ok(Payload::Blank),
-            1 => Batch::new(self.bytes(QUORUM_BATCH_BYTES_MAX)?)
+            1 => MetadataBatch::new(self.bytes(QUORUM_BATCH_BYTES_MAX)?)
                 .map(Payload::Normal)
                 .map_err(Malformed),
             2 => self.membership().map(Payload::Membership),
@@ -250,7 +250,7 @@ impl Writer {
         }
         self
     }
-    pub fn stored(&mut self, v: &Stored) -> &mut Self {
+    pub fn stored(&mut self, v: &StoredMembership) -> &mut Self {
         self.maybe_log_id(v.log_id().as_ref()).membership(v.membership())
     }
     pub fn payload(&mut self, v: &Payload) -> &mut Self {

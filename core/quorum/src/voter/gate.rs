@@ -9,8 +9,8 @@
 //!
 //! Pure: `monitor` collects the answers and supplies the time since the start.
 
-use super::message::Position;
-use super::types::{LogId, Stored, Vote};
+use super::message::PeerStatus;
+use super::types::{LogId, StoredMembership, Vote};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -18,15 +18,15 @@ use std::time::Duration;
 const LONGEST_LOG_GRACES: u32 = 4;
 
 #[derive(Default)]
-pub(crate) struct Gate {
+pub(crate) struct ElectionGate {
     me: u64,
     grace: Duration,
     /// This member is known to have lost entries or votes.
     pub repairing: bool,
     /// The newest membership that this member or a peer knows.
-    pub members: Stored,
+    pub members: StoredMembership,
     /// Each peer's latest answer, and when it came.
-    answers: BTreeMap<u64, (Duration, Position)>,
+    responses: BTreeMap<u64, (Duration, PeerStatus)>,
     /// The peers for which a probe has ended, with or without an answer.
     probed: BTreeSet<u64>,
     /// The last leader that sent entries, and its commit index.
@@ -37,28 +37,28 @@ pub(crate) struct Gate {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Blocked {
     MembersUnknown,
-    NoAnswerFrom(u64),
+    NoResponseFrom(u64),
     Behind(u64),
 }
 
-impl Gate {
+impl ElectionGate {
     pub fn new(me: u64, grace: Duration, repairing: bool) -> Self {
         Self { me, grace, repairing, ..Self::default() }
     }
 
-    pub fn learn_members(&mut self, members: &Stored) {
+    pub fn learn_members(&mut self, members: &StoredMembership) {
         if members.log_id() > self.members.log_id() {
             self.members = members.clone();
         }
     }
 
-    pub fn on_probe(&mut self, peer: u64, answer: Option<Position>, now: Duration) {
+    pub fn on_probe(&mut self, peer: u64, answer: Option<PeerStatus>, now: Duration) {
         self.probed.insert(peer);
         if let Some(position) = answer {
             self.learn_members(&position.members);
             // That leader has lost its log since.
             self.leader_commit.take_if(|(id, commit)| *id == peer && position.last < Some(*commit));
-            self.answers.insert(peer, (now, position));
+            self.responses.insert(peer, (now, position));
         }
     }
 
@@ -79,7 +79,7 @@ impl Gate {
     /// Whether a peer knows a later leader, for which this member may have voted and forgotten it.
     pub fn is_deposed(&self, leader: &Vote) -> bool {
         let term = leader.leader_id.term;
-        self.answers.values().any(|(_, p)| {
+        self.responses.values().any(|(_, p)| {
             p.vote.committed && p.vote.leader_id.term > term
                 || p.last.is_some_and(|last| last.leader_id.term > term)
         })
@@ -88,7 +88,7 @@ impl Gate {
     /// Whether a vote for this candidate could be the second one in its term.
     pub fn may_have_voted(&self, candidate: &Vote) -> bool {
         let asked = &candidate.leader_id;
-        self.answers.values().any(|(_, Position { vote, .. })| {
+        self.responses.values().any(|(_, PeerStatus { vote, .. })| {
             (self.repairing || vote.committed)
                 && vote.leader_id.term >= asked.term
                 && vote.leader_id.voted_for != asked.voted_for
@@ -104,7 +104,7 @@ impl Gate {
         if let Some((peer, _)) = self.commits().find(|(_, commit)| Some(*commit) > last) {
             return Err(Blocked::Behind(peer));
         }
-        for (peer, (at, position)) in self.answers.iter().filter(|(id, _)| voters.contains(id)) {
+        for (peer, (at, position)) in self.responses.iter().filter(|(id, _)| voters.contains(id)) {
             let recent = now < *at + self.grace && now < self.grace * LONGEST_LOG_GRACES;
             if position.last > last && (self.repairing || recent) {
                 return Err(Blocked::Behind(*peer));
@@ -116,14 +116,14 @@ impl Gate {
         } else {
             voters
         };
-        match needed.into_iter().find(|id| !self.answers.contains_key(id)) {
-            Some(peer) if self.repairing || now < self.grace => Err(Blocked::NoAnswerFrom(peer)),
+        match needed.into_iter().find(|id| !self.responses.contains_key(id)) {
+            Some(peer) if self.repairing || now < self.grace => Err(Blocked::NoResponseFrom(peer)),
             _ => Ok(()),
         }
     }
 
     /// Whether this member has all that the current leader has committed. The gate then ends.
-    pub fn caught_up(&self, mine: &Position) -> bool {
+    pub fn caught_up(&self, mine: &PeerStatus) -> bool {
         mine.committed.is_some_and(|committed| {
             committed.leader_id.term == mine.vote.leader_id.term
                 && (mine.leads || self.leader_commit.is_some_and(|(_, c)| c <= committed))
@@ -135,7 +135,7 @@ impl Gate {
     }
 
     fn commits(&self) -> impl Iterator<Item = (u64, LogId)> {
-        let answered = self.answers.iter().filter_map(|(id, (_, p))| Some((*id, p.committed?)));
+        let answered = self.responses.iter().filter_map(|(id, (_, p))| Some((*id, p.committed?)));
         answered.chain(self.leader_commit)
     }
 }

@@ -11,7 +11,7 @@
 //! [`codec`]: super::codec
 
 use super::codec::{Malformed, Read, Reader, Writer};
-use super::types::{Entry, LogId, SnapshotMeta, Stored, Types, Vote, one_log};
+use super::types::{Entry, LogId, SnapshotMeta, StoredMembership, Types, Vote, fit_one_log};
 use bytes::Bytes;
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest,
@@ -26,7 +26,7 @@ use wellhead_base::limits::{
 /// by [`Answer::Refused`], which every version can read.
 pub const VERSION: u8 = 1;
 /// Bytes of a snapshot that one message carries.
-pub(crate) const PIECE_BYTES: usize = 1024 * 1024;
+pub(crate) const CHUNK_BYTES: usize = 1024 * 1024;
 /// The number of recent terms that a [`Position`] has a fingerprint of.
 pub(crate) const FINGERPRINTS_MAX: usize = 32;
 
@@ -35,31 +35,31 @@ pub(crate) const FINGERPRINTS_MAX: usize = 32;
 pub(crate) struct Request {
     pub from: u64,
     pub to: u64,
-    pub body: Ask,
+    pub body: RequestBody,
 }
 
 #[derive(Debug, Clone)]
-pub(crate) enum Ask {
+pub(crate) enum RequestBody {
     Append(AppendEntriesRequest<Types>),
     Vote(VoteRequest<Types>),
     PreVote(VoteRequest<Types>),
-    Piece(Piece),
+    SnapshotChunk(SnapshotChunk),
     TransferLeader(TransferLeaderRequest<Types>),
     /// The sender's membership. Sent only in reply to [`Refusal::NeedsMembers`].
-    Members(Vote, Stored),
+    Members(Vote, StoredMembership),
 }
-impl PartialEq for Ask {
+impl PartialEq for RequestBody {
     fn eq(&self, other: &Self) -> bool {
         let mut bytes = [Writer::default(), Writer::default()];
-        write_ask(&mut bytes[0], self);
-        write_ask(&mut bytes[1], other);
+        write_body(&mut bytes[0], self);
+        write_body(&mut bytes[1], other);
         bytes[0].out == bytes[1].out
     }
 }
 
 /// A part of a snapshot, the first one at position 0; the last one makes it whole and installs it.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Piece {
+pub(crate) struct SnapshotChunk {
     pub vote: Vote,
     pub meta: SnapshotMeta,
     /// Where the snapshot ends in the metadata log, and the epoch of its last record.
@@ -73,21 +73,21 @@ pub(crate) struct Piece {
 
 /// A member's answer to a probe (`monitor`).
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Position {
+pub(crate) struct PeerStatus {
     pub vote: Vote,
     pub last: Option<LogId>,
     pub committed: Option<LogId>,
     /// It is the leader, and a majority has answered it lately.
     pub leads: bool,
-    pub members: Stored,
+    pub members: StoredMembership,
     /// The checksum of each term's first committed batch. After a forgotten vote a term can have
     /// had two leaders, whose different entries have equal log ids.
     pub fingerprints: BTreeMap<u64, u32>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Answer {
-    Position(Position),
+pub(crate) enum Response {
+    PeerStatus(PeerStatus),
     Append(AppendEntriesResponse<Types>),
     Vote(VoteResponse<Types>),
     /// The snapshot is installed, or is not needed, or the sender leads no more: the receiver's
@@ -97,14 +97,14 @@ pub(crate) enum Answer {
     Next(u64),
     TransferLeader(TransferLeaderResponse<Types>),
     /// Nothing was done with the request.
-    Refused(Refusal),
+    Rejected(Rejection),
 }
 
 /// Why a request was not looked at.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Refusal {
+pub(crate) enum Rejection {
     /// It is not for this voter.
-    Stranger,
+    WrongRecipient,
     /// The receiver knows frames up to this version.
     Version(u8),
     Malformed,
@@ -118,47 +118,47 @@ impl Request {
     pub fn encode(&self) -> Bytes {
         let mut w = Writer::default();
         let kind = match self.body {
-            Ask::Append(_) => 0,
-            Ask::Vote(_) => 1,
-            Ask::PreVote(_) => 2,
-            Ask::Piece(_) => 3,
-            Ask::TransferLeader(_) => 4,
-            Ask::Members(..) => 5,
+            RequestBody::Append(_) => 0,
+            RequestBody::Vote(_) => 1,
+            RequestBody::PreVote(_) => 2,
+            RequestBody::SnapshotChunk(_) => 3,
+            RequestBody::TransferLeader(_) => 4,
+            RequestBody::Members(..) => 5,
         };
         w.u8(VERSION).u8(kind).u64(self.from).u64(self.to);
-        write_ask(&mut w, &self.body);
+        write_body(&mut w, &self.body);
         w.out.into()
     }
 
     /// Err: what to answer with.
-    pub fn decode(bytes: Bytes) -> Result<Self, Refusal> {
+    pub fn decode(bytes: Bytes) -> Result<Self, Rejection> {
         if bytes.len() > QUORUM_MESSAGE_BYTES_MAX {
-            return Err(Refusal::Malformed);
+            return Err(Rejection::Malformed);
         }
         match bytes.first() {
             Some(&VERSION) => {}
-            Some(_) => return Err(Refusal::Version(VERSION)),
-            None => return Err(Refusal::Malformed),
+            Some(_) => return Err(Rejection::Version(VERSION)),
+            None => return Err(Rejection::Malformed),
         }
         Self::read(&mut Reader::new(bytes.slice(1..))).map_err(|why| {
             tracing::warn!("a message of another voter is malformed: {why}");
-            Refusal::Malformed
+            Rejection::Malformed
         })
     }
 
     fn read(r: &mut Reader) -> Read<Self> {
         let (kind, from, to) = (r.u8()?, r.u64()?, r.u64()?);
-        let body: Ask = match kind {
-            0 => Ask::Append(read_append(r)?),
-            1 => Ask::Vote(read_vote_request(r)?),
-            2 => Ask::PreVote(read_vote_request(r)?),
-            3 => Ask::Piece(read_piece(r)?),
-            4 => Ask::TransferLeader(TransferLeaderRequest::new(
+        let body: RequestBody = match kind {
+            0 => RequestBody::Append(read_append(r)?),
+            1 => RequestBody::Vote(read_vote_request(r)?),
+            2 => RequestBody::PreVote(read_vote_request(r)?),
+            3 => RequestBody::SnapshotChunk(read_chunk(r)?),
+            4 => RequestBody::TransferLeader(TransferLeaderRequest::new(
                 leader(r.vote()?)?,
                 r.u64()?,
                 r.option(Reader::log_id)?,
             )),
-            5 => Ask::Members(r.vote()?, r.stored()?),
+            5 => RequestBody::Members(r.vote()?, r.stored()?),
             _ => return Err(Malformed("a request is of a kind that this version does not know")),
         };
         r.end()?;
@@ -170,30 +170,30 @@ impl Request {
     }
 }
 
-impl Ask {
+impl RequestBody {
     /// The vote in whose name it is sent.
     pub fn vote(&self) -> Vote {
         match self {
             Self::Append(a) => a.vote,
             Self::Vote(v) | Self::PreVote(v) => v.vote,
-            Self::Piece(p) => p.vote,
+            Self::SnapshotChunk(p) => p.vote,
             Self::TransferLeader(t) => *t.from_leader(),
             Self::Members(vote, _) => *vote,
         }
     }
     /// Whether the answer waits for the other side's disk.
-    pub fn waits(&self) -> bool {
+    pub fn waits_for_disk(&self) -> bool {
         match self {
             Self::Append(a) => !a.entries.is_empty(),
-            Self::Piece(_) => true,
+            Self::SnapshotChunk(_) => true,
             Self::Vote(_) | Self::PreVote(_) | Self::TransferLeader(_) | Self::Members(..) => false,
         }
     }
 }
 
-fn write_ask(w: &mut Writer, ask: &Ask) {
-    match ask {
-        Ask::Append(a) => {
+fn write_body(w: &mut Writer, body: &RequestBody) {
+    match body {
+        RequestBody::Append(a) => {
             w.vote(&a.vote)
                 .maybe_log_id(a.prev_log_id.as_ref())
                 .maybe_log_id(a.leader_commit.as_ref());
@@ -202,19 +202,19 @@ fn write_ask(w: &mut Writer, ask: &Ask) {
                 w.log_id(&e.log_id).payload(&e.payload);
             }
         }
-        Ask::Vote(v) | Ask::PreVote(v) => {
+        RequestBody::Vote(v) | RequestBody::PreVote(v) => {
             w.vote(&v.vote).maybe_log_id(v.last_log_id.as_ref()).flag(v.leadership_transfer);
         }
-        Ask::Piece(p) => {
+        RequestBody::SnapshotChunk(p) => {
             w.vote(&p.vote)
                 .maybe_log_id(p.meta.last_log_id.as_ref())
                 .stored(&p.meta.last_membership);
             w.offset(p.offset).i32(p.epoch).u64(p.total).u64(p.position).bytes(&p.bytes);
         }
-        Ask::Members(vote, members) => {
+        RequestBody::Members(vote, members) => {
             w.vote(vote).stored(members);
         }
-        Ask::TransferLeader(t) => {
+        RequestBody::TransferLeader(t) => {
             w.vote(t.from_leader()).u64(*t.to_node_id()).maybe_log_id(t.last_log_id());
         }
     }
@@ -254,7 +254,7 @@ fn read_append(r: &mut Reader) -> Read<AppendEntriesRequest<Types>> {
         return Err(Malformed("a leader has an entry of a later term"));
     }
     let ids = prev_log_id.into_iter().chain(entries.iter().map(|e| e.log_id));
-    if leader_commit.is_some_and(|commit| ids.into_iter().any(|id| !one_log(&commit, &id))) {
+    if leader_commit.is_some_and(|commit| ids.into_iter().any(|id| !fit_one_log(&commit, &id))) {
         return Err(Malformed("what is committed is not in the leader's log"));
     }
     Ok(AppendEntriesRequest { vote, prev_log_id, entries, leader_commit })
@@ -272,19 +272,19 @@ fn read_vote_request(r: &mut Reader) -> Read<VoteRequest<Types>> {
     Ok(VoteRequest { vote, last_log_id, leadership_transfer })
 }
 
-fn read_piece(r: &mut Reader) -> Read<Piece> {
+fn read_chunk(r: &mut Reader) -> Read<SnapshotChunk> {
     let vote = leader(r.vote()?)?;
     let meta =
         SnapshotMeta { last_log_id: r.option(Reader::log_id)?, last_membership: r.stored()? };
     let (offset, epoch, total, position) = (r.offset()?, r.epoch()?, r.u64()?, r.u64()?);
-    let bytes = r.bytes(PIECE_BYTES)?;
+    let bytes = r.bytes(CHUNK_BYTES)?;
     if meta.last_log_id.is_none_or(|l| l.leader_id.term > vote.leader_id.term) {
         return Err(Malformed("a snapshot is of a later term than its sender"));
     }
     if meta
         .last_membership
         .log_id()
-        .is_some_and(|m| meta.last_log_id.is_none_or(|l| m.index > l.index || !one_log(&m, &l)))
+        .is_some_and(|m| meta.last_log_id.is_none_or(|l| m.index > l.index || !fit_one_log(&m, &l)))
     {
         return Err(Malformed("a snapshot has members of a time after it"));
     }
@@ -293,10 +293,10 @@ fn read_piece(r: &mut Reader) -> Read<Piece> {
     if !fits || (bytes.is_empty() && total > 0) {
         return Err(Malformed("a piece of a snapshot does not fit the whole"));
     }
-    Ok(Piece { vote, meta, offset, epoch, total, position, bytes })
+    Ok(SnapshotChunk { vote, meta, offset, epoch, total, position, bytes })
 }
 
-impl Answer {
+impl Response {
     pub fn encode(&self) -> Bytes {
         let mut w = Writer::default();
         w.u8(VERSION);
@@ -319,17 +319,17 @@ impl Answer {
             Self::TransferLeader(Err(TransferLeaderError::LogNotFlushed { expected, actual })) => {
                 w.u8(9).maybe_log_id(expected.as_ref()).maybe_log_id(actual.as_ref())
             }
-            Self::Position(p) => {
+            Self::PeerStatus(p) => {
                 w.u8(10).vote(&p.vote).maybe_log_id(p.last.as_ref());
                 w.maybe_log_id(p.committed.as_ref()).flag(p.leads).stored(&p.members);
                 w.u32(p.fingerprints.len() as u32);
                 p.fingerprints.iter().fold(&mut w, |w, (term, sum)| w.u64(*term).u32(*sum))
             }
-            Self::Refused(Refusal::Stranger) => w.u8(255).u8(0),
-            Self::Refused(Refusal::Version(v)) => w.u8(255).u8(1).u8(*v),
-            Self::Refused(Refusal::Malformed) => w.u8(255).u8(2),
-            Self::Refused(Refusal::Stopped) => w.u8(255).u8(3),
-            Self::Refused(Refusal::NeedsMembers) => w.u8(255).u8(4),
+            Self::Rejected(Rejection::WrongRecipient) => w.u8(255).u8(0),
+            Self::Rejected(Rejection::Version(v)) => w.u8(255).u8(1).u8(*v),
+            Self::Rejected(Rejection::Malformed) => w.u8(255).u8(2),
+            Self::Rejected(Rejection::Stopped) => w.u8(255).u8(3),
+            Self::Rejected(Rejection::NeedsMembers) => w.u8(255).u8(4),
         };
         w.out.into()
     }
@@ -344,7 +344,7 @@ impl Answer {
         if version != VERSION && kind != 255 {
             return Err(Malformed("an answer has a version that is not known here"));
         }
-        let answer = match kind {
+        let response = match kind {
             0 => Self::Append(AppendEntriesResponse::Success),
             1 => Self::Append(AppendEntriesResponse::PartialSuccess(r.option(Reader::log_id)?)),
             2 => Self::Append(AppendEntriesResponse::Conflict),
@@ -365,7 +365,7 @@ impl Answer {
                 let (expected, actual) = (r.option(Reader::log_id)?, r.option(Reader::log_id)?);
                 Self::TransferLeader(Err(TransferLeaderError::LogNotFlushed { expected, actual }))
             }
-            10 => Self::Position(Position {
+            10 => Self::PeerStatus(PeerStatus {
                 vote: r.vote()?,
                 last: r.option(Reader::log_id)?,
                 committed: r.option(Reader::log_id)?,
@@ -375,19 +375,19 @@ impl Answer {
                     .map(|_| Ok((r.u64()?, r.u32()?)))
                     .collect::<Read<_>>()?,
             }),
-            255 => Self::Refused(match r.u8()? {
-                0 => Refusal::Stranger,
-                1 => Refusal::Version(r.u8()?),
-                2 => Refusal::Malformed,
-                4 => Refusal::NeedsMembers,
+            255 => Self::Rejected(match r.u8()? {
+                0 => Rejection::WrongRecipient,
+                1 => Rejection::Version(r.u8()?),
+                2 => Rejection::Malformed,
+                4 => Rejection::NeedsMembers,
                 // Also what a later version calls otherwise.
-                _ => Refusal::Stopped,
+                _ => Rejection::Stopped,
             }),
             _ => return Err(Malformed("an answer is of a kind that this version does not know")),
         };
         if version == VERSION {
             r.end()?;
         }
-        Ok(answer)
+        Ok(response)
     }
 }

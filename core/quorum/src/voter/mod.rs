@@ -3,20 +3,20 @@
 mod apply;
 mod checkpoint;
 mod codec;
-mod entries;
+mod raft_log;
 mod gate;
-mod keep;
-mod lead;
-mod links;
+mod state_file;
+mod leadership;
+mod network;
 mod message;
 mod monitor;
 mod quorum;
 mod receiver;
 mod repair;
-mod room;
+mod reserve;
 mod runtime;
 mod scrub;
-mod trust;
+mod validate;
 mod types;
 
 pub use message::VERSION;

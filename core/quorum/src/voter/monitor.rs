@@ -8,14 +8,14 @@
 //! their vote and last log id, and send no probes.
 
 use super::apply::{Applier, Progress};
-use super::gate::{Blocked, Gate};
-use super::keep::{Keeper, replace};
-use super::lead::Lead;
-use super::message::{Answer, Ask, Position, Refusal, Request};
-use super::trust;
-use super::types::{Metrics, Stored, Types, Vote};
+use super::gate::{Blocked, ElectionGate};
+use super::state_file::{StateFile, replace};
+use super::leadership::Leadership;
+use super::message::{Response, RequestBody, PeerStatus, Rejection, Request};
+use super::validate;
+use super::types::{Metrics, StoredMembership, Types, Vote};
 use crate::damage::{REPAIR_MARKER, RESET_MARKER, under_repair};
-use crate::{Blocking, Member, Options, Peers, Times};
+use crate::{Blocking, Member, QuorumOptions, Peers, QuorumTiming};
 use openraft::async_runtime::WatchReceiver;
 use openraft::raft::{AppendEntriesRequest, VoteRequest, VoteResponse};
 use openraft::{Instant as _, Raft};
@@ -36,13 +36,13 @@ const WARN_INTERVAL: Duration = Duration::from_secs(30);
 pub(crate) struct Monitor {
     me: u64,
     raft: Raft<Types, Applier>,
-    keeper: Arc<Keeper>,
+    state_file: Arc<StateFile>,
     progress: Arc<Mutex<Progress>>,
     peers: Arc<dyn Peers>,
     disk: Arc<dyn Disk>,
     dir: PathBuf,
     blocking: Blocking,
-    times: Times,
+    times: QuorumTiming,
     started: Instant,
     state: Mutex<State>,
 }
@@ -50,7 +50,7 @@ pub(crate) struct Monitor {
 #[derive(Default)]
 struct State {
     /// None once this member has caught up with a leader.
-    gate: Option<Gate>,
+    gate: Option<ElectionGate>,
     /// When each peer is probed next; None while a probe is in flight.
     next_probe: BTreeMap<u64, Option<Instant>>,
     /// When each peer last sent a request.
@@ -83,17 +83,17 @@ impl WarnLimit {
 
 impl Monitor {
     pub fn new(
-        o: &Options,
+        o: &QuorumOptions,
         raft: Raft<Types, Applier>,
-        keeper: Arc<Keeper>,
+        state_file: Arc<StateFile>,
         progress: Arc<Mutex<Progress>>,
     ) -> Self {
         let grace = Duration::from_millis(2 * o.times.election_ms_max);
-        let gate = Gate::new(o.me.number(), grace, under_repair(&*o.disk, o.dir.path()));
+        let gate = ElectionGate::new(o.me.number(), grace, under_repair(&*o.disk, o.dir.path()));
         Self {
             me: o.me.number(),
             raft,
-            keeper,
+            state_file,
             progress,
             peers: o.peers.clone(),
             disk: o.disk.clone(),
@@ -106,7 +106,7 @@ impl Monitor {
     }
 
     /// Runs as long as the member does.
-    pub async fn run(self: Arc<Self>, lead: Arc<Lead>) {
+    pub async fn run(self: Arc<Self>, lead: Arc<Leadership>) {
         let (mut probes, warnings) = (JoinSet::new(), WarnLimit::default());
         let mut marked = self.repairing();
         loop {
@@ -124,7 +124,7 @@ impl Monitor {
                     "a majority of the voters cannot connect to this node, although it reaches \
                      them: it resigns as the controller. Check its firewall and advertised address"
                 );
-                let _ = lead.hand_over().await;
+                let _ = lead.transfer_leadership().await;
             }
             if self.progress.lock().bytes_since_snapshot >= self.times.snapshot_bytes {
                 let _ = self.raft.trigger().snapshot().await;
@@ -180,30 +180,30 @@ impl Monitor {
     }
 
     /// Answers a request that must not reach openraft.
-    pub async fn intercept(&self, request: &Request) -> Option<Answer> {
+    pub async fn intercept(&self, request: &Request) -> Option<Response> {
         {
             let mut state = self.state.lock();
             state.inbound.insert(request.from, Instant::now());
             state.resigned = false;
             if state.diverged.is_some() {
-                return Some(Answer::Refused(Refusal::Stopped));
+                return Some(Response::Rejected(Rejection::Stopped));
             }
         }
         let may_campaign = self.may_campaign();
         match &request.body {
-            Ask::PreVote(probe) if probe.vote.leader_id.term == 0 => {
+            RequestBody::PreVote(probe) if probe.vote.leader_id.term == 0 => {
                 self.state.lock().probing.insert(request.from);
-                Some(Answer::Position(self.position()))
+                Some(Response::PeerStatus(self.position()))
             }
-            Ask::Members(_, members) => {
+            RequestBody::Members(_, members) => {
                 self.state.lock().gate.as_mut()?.learn_members(members);
                 None
             }
-            Ask::PreVote(ballot) => self.deny_vote(ballot, false),
-            Ask::Vote(ballot) => self.deny_vote(ballot, true),
-            Ask::TransferLeader(transfer) => (*transfer.to_node_id() == self.me && !may_campaign)
-                .then_some(Answer::Refused(Refusal::Stopped)),
-            Ask::Append(_) | Ask::Piece(_) => self.deny_leader(request).await.map(Answer::Refused),
+            RequestBody::PreVote(ballot) => self.deny_vote(ballot, false),
+            RequestBody::Vote(ballot) => self.deny_vote(ballot, true),
+            RequestBody::TransferLeader(transfer) => (*transfer.to_node_id() == self.me && !may_campaign)
+                .then_some(Response::Rejected(Rejection::Stopped)),
+            RequestBody::Append(_) | RequestBody::SnapshotChunk(_) => self.deny_leader(request).await.map(Response::Rejected),
         }
     }
 
@@ -224,11 +224,11 @@ impl Monitor {
         m.state.is_leader() && (alone || acked)
     }
 
-    pub fn position(&self) -> Position {
+    pub fn position(&self) -> PeerStatus {
         let fingerprints = self.progress.lock().fingerprints.clone();
         let metrics = self.raft.metrics();
         let m = metrics.borrow_watched();
-        Position {
+        PeerStatus {
             vote: m.vote,
             last: self.raft.data_metrics().borrow_watched().last_log,
             committed: m.last_applied,
@@ -238,48 +238,48 @@ impl Monitor {
         }
     }
 
-    fn deny_vote(&self, ballot: &VoteRequest<Types>, binding: bool) -> Option<Answer> {
+    fn deny_vote(&self, ballot: &VoteRequest<Types>, binding: bool) -> Option<Response> {
         let (mine, mut state) = (self.position(), self.state.lock());
         let gate = state.gate.as_mut()?;
         // A member becomes a voter only after it has the log.
         gate.repairing |= mine.last.is_none();
         match gate.admits(ballot.last_log_id, self.started.elapsed()) {
             Ok(()) if !(binding && gate.may_have_voted(&ballot.vote)) => None,
-            Err(Blocked::MembersUnknown | Blocked::NoAnswerFrom(_)) => {
-                Some(Answer::Refused(Refusal::NeedsMembers))
+            Err(Blocked::MembersUnknown | Blocked::NoResponseFrom(_)) => {
+                Some(Response::Rejected(Rejection::NeedsMembers))
             }
-            _ => Some(Answer::Vote(VoteResponse::new(mine.vote, mine.last, false))),
+            _ => Some(Response::Vote(VoteResponse::new(mine.vote, mine.last, false))),
         }
     }
 
-    async fn deny_leader(&self, request: &Request) -> Option<Refusal> {
+    async fn deny_leader(&self, request: &Request) -> Option<Rejection> {
         loop {
             {
                 let mut state = self.state.lock();
                 let gate = state.gate.as_mut()?;
                 if gate.is_deposed(&request.body.vote()) {
-                    return Some(Refusal::Stopped);
+                    return Some(Rejection::Stopped);
                 }
                 if gate.may_follow(self.started.elapsed()) {
-                    if let Ask::Append(append) = &request.body {
+                    if let RequestBody::Append(append) = &request.body {
                         gate.on_append(request.from, append.leader_commit);
                     }
                     break;
                 }
                 if gate.members.log_id().is_none() {
-                    return Some(Refusal::NeedsMembers);
+                    return Some(Rejection::NeedsMembers);
                 }
             }
             sleep(self.election_timeout() / 150).await;
         }
         // Old entries may name this member as the sole voter, which would elect itself at once.
         self.may_campaign();
-        self.diverged().map(|_| Refusal::Stopped)
+        self.diverged().map(|_| Rejection::Stopped)
     }
 
     /// A follower probes its leader, and a leader the voters that are silent. Without a working
     /// leader, and while the gate is closed, a member probes everybody.
-    fn due_probes(&self, mine: &Position) -> Vec<Member> {
+    fn due_probes(&self, mine: &PeerStatus) -> Vec<Member> {
         let State { gate, next_probe, inbound, .. } = &mut *self.state.lock();
         let members = gate.as_ref().map_or(&mine.members, |gate| &gate.members).membership();
         let leader = mine.vote.leader_id.voted_for;
@@ -302,27 +302,27 @@ impl Monitor {
 
     async fn probe(self: Arc<Self>, peer: Member) {
         let (id, before) = (peer.number(), self.position());
-        let body = Ask::PreVote(VoteRequest::new(Vote::new(0, self.me), None));
+        let body = RequestBody::PreVote(VoteRequest::new(Vote::new(0, self.me), None));
         let request = Request { from: self.me, to: id, body }.encode();
-        let answer = self.peers.ask(&peer, request, false, self.election_timeout() * 2 / 3).await;
-        if answer.as_ref().is_err_and(|e| e.kind() == io::ErrorKind::NotConnected) {
+        let response = self.peers.send(&peer, request, false, self.election_timeout() * 2 / 3).await;
+        if response.as_ref().is_err_and(|e| e.kind() == io::ErrorKind::NotConnected) {
             // This node's own links are not up yet.
             self.state.lock().next_probe.remove(&id);
             return;
         }
-        let theirs = match answer.ok().and_then(|bytes| Answer::decode(bytes).ok()) {
-            Some(Answer::Position(position)) => {
+        let theirs = match response.ok().and_then(|bytes| Response::decode(bytes).ok()) {
+            Some(Response::PeerStatus(position)) => {
                 self.state.lock().probing.insert(id);
                 Some(position)
             }
-            Some(Answer::Vote(answer)) => {
+            Some(Response::Vote(response)) => {
                 self.state.lock().probing.remove(&id);
-                Some(Position {
-                    vote: answer.vote,
-                    last: answer.last_log_id,
+                Some(PeerStatus {
+                    vote: response.vote,
+                    last: response.last_log_id,
                     committed: None,
                     leads: false,
-                    members: Stored::default(),
+                    members: StoredMembership::default(),
                     fingerprints: BTreeMap::new(),
                 })
             }
@@ -343,9 +343,9 @@ impl Monitor {
     }
 
     /// Looks for evidence that this member's disk went back in time, or that the leader's did.
-    async fn compare(&self, peer: &Member, mine: &Position, theirs: &Position) {
+    async fn compare(&self, peer: &Member, mine: &PeerStatus, theirs: &PeerStatus) {
         let contradicted = self.state.lock().contradicted_by == Some(theirs.vote);
-        if trust::diverged(mine, theirs, contradicted) {
+        if validate::diverged(mine, theirs, contradicted) {
             self.mark(RESET_MARKER, true).await;
             self.state.lock().diverged = Some(format!(
                 "its history has diverged from that of the controller, {peer}: voters that were \
@@ -357,7 +357,7 @@ impl Monitor {
         let vote = &theirs.vote.leader_id;
         if vote.voted_for == self.me
             && self.state.lock().gate.is_some()
-            && self.keeper.vote().is_none_or(|own| own.leader_id.term < vote.term)
+            && self.state_file.vote().is_none_or(|own| own.leader_id.term < vote.term)
             && let Some(gate) = &mut self.state.lock().gate
             && !std::mem::replace(&mut gate.repairing, true)
         {
@@ -371,10 +371,10 @@ impl Monitor {
 
     /// No heartbeat of its successor reaches a leader that has resigned, so the answer to a probe
     /// stands in for one.
-    async fn yield_to(&self, peer: &Position) {
+    async fn yield_to(&self, peer: &PeerStatus) {
         let resigned = self.state.lock().resigned;
         let term = self.raft.metrics().borrow_watched().current_term;
-        let Position { vote, leads, .. } = *peer;
+        let PeerStatus { vote, leads, .. } = *peer;
         if resigned && leads && vote.committed && vote.leader_id.term > term {
             let heartbeat = AppendEntriesRequest {
                 vote,
@@ -386,7 +386,7 @@ impl Monitor {
         }
     }
 
-    fn must_resign(&self, mine: &Position) -> bool {
+    fn must_resign(&self, mine: &PeerStatus) -> bool {
         let term = mine.vote.leader_id.term;
         {
             let leading = &mut self.state.lock().leading;
@@ -414,7 +414,7 @@ impl Monitor {
     }
 
     /// Why the gate is closed, for the log.
-    fn blocked(&self, mine: &Position) -> Option<String> {
+    fn blocked(&self, mine: &PeerStatus) -> Option<String> {
         let state = self.state.lock();
         let gate = state.gate.as_ref()?;
         let peer = |id| gate.members.membership().get_node(&id);
@@ -422,7 +422,7 @@ impl Monitor {
             Blocked::MembersUnknown => gate
                 .repairing
                 .then(|| "it has no metadata, and no voter has contacted it".to_owned())?,
-            Blocked::NoAnswerFrom(id) => {
+            Blocked::NoResponseFrom(id) => {
                 format!("it has lost metadata, and {} does not answer", peer(id)?)
             }
             Blocked::Behind(id) => format!("its metadata is older than that of {}", peer(id)?),

@@ -4,19 +4,19 @@
 use super::apply::Applier;
 use super::checkpoint::Checkpoints;
 use super::codec::check_member;
-use super::entries::{Entries, io};
-use super::keep::{Base, Keeper};
-use super::lead::Lead;
-use super::links::Links;
+use super::raft_log::{RaftLog, io};
+use super::state_file::{SnapshotBase, StateFile};
+use super::leadership::Leadership;
+use super::network::NetworkFactory;
 use super::monitor::Monitor;
 use super::receiver::Receiver;
-use super::room::Room;
+use super::reserve::DiskReserve;
 use super::scrub::Scrubber;
-use super::types::{Membership, Metrics, Seeded, Stored, Types, Vote, Watched, log_id, refused};
+use super::types::{Membership, Metrics, Seeded, StoredMembership, Types, Vote, MetricsReceiver, log_id, to_quorum_error};
 use crate::damage::REPAIR_MARKER;
 use crate::members::Member;
-use crate::status::Status;
-use crate::{Batch, Checkpoint, Committed, Options, Propose, Refused, Times};
+use crate::status::QuorumStatus;
+use crate::{MetadataBatch, Checkpoint, CommittedBatch, QuorumOptions, Propose, QuorumError, QuorumTiming};
 use bytes::Bytes;
 use futures_core::future::BoxFuture;
 use openraft::async_runtime::WatchReceiver;
@@ -37,36 +37,36 @@ pub struct Quorum {
     me: Member,
     raft: Raft<Types, Applier>,
     receiver: Receiver,
-    lead: Arc<Lead>,
+    leadership: Arc<Leadership>,
     monitor: Arc<Monitor>,
     tasks: [JoinHandle<()>; 2],
-    room: Arc<Room>,
+    reserve: Arc<DiskReserve>,
     scrubber: Scrubber,
-    times: Times,
+    times: QuorumTiming,
 }
 
 impl Drop for Quorum {
     fn drop(&mut self) {
-        self.room.close();
+        self.reserve.close();
         self.tasks.iter().for_each(JoinHandle::abort);
     }
 }
 
-fn checkpoints(o: &Options, keeper: &Arc<Keeper>) -> Arc<Checkpoints> {
+fn checkpoints(o: &QuorumOptions, state_file: &Arc<StateFile>) -> Arc<Checkpoints> {
     Arc::new(Checkpoints {
         disk: o.disk.clone(),
         clock: o.clock.clone(),
-        keeper: keeper.clone(),
+        state_file: state_file.clone(),
         log: o.metadata.clone(),
         dir: o.dir.path().to_owned(),
-        placing: parking_lot::Mutex::default(),
+        install_lock: parking_lot::Mutex::default(),
         damaged: false.into(),
     })
 }
 
 impl Quorum {
     /// Whether this program can have a voter; if not, why.
-    pub fn possible() -> io::Result<()> {
+    pub fn check_supported() -> io::Result<()> {
         Ok(())
     }
 
@@ -74,29 +74,29 @@ impl Quorum {
     /// `image` has replayed them. The first leader epoch follows the log's latest. Where others
     /// kept the metadata until now, `from` is the offset of their next record and their last epoch.
     /// Does nothing where that was done already. Blocks on the disk.
-    pub fn begin(o: &Options, from: Option<(i64, i32)>) -> io::Result<()> {
-        let keeper = Arc::new(Keeper::open(o.disk.clone(), o.dir.path())?);
-        let kept = keeper.kept();
-        if kept.base.is_some() {
+    pub fn begin(o: &QuorumOptions, from: Option<(i64, i32)>) -> io::Result<()> {
+        let state_file = Arc::new(StateFile::open(o.disk.clone(), o.dir.path())?);
+        let persisted = state_file.get();
+        if persisted.base.is_some() {
             return Ok(());
         }
-        if kept.vote.is_some() && kept.purged.is_none() {
+        if persisted.vote.is_some() && persisted.purged.is_none() {
             return Err(io::Error::other("this node is joining a cluster and cannot begin one"));
         }
-        Self::bootstrap(o, &keeper, from, &o.image.snapshot().map_err(io::Error::other)?)
+        Self::bootstrap(o, &state_file, from, &o.image.snapshot().map_err(io::Error::other)?)
     }
 
     /// Begins a new quorum from a snapshot, after [`Self::set_aside`]. Blocks on the disk.
-    pub fn begin_recovered(o: &Options, from: (i64, i32), snapshot: &[u8]) -> io::Result<()> {
-        let keeper = Arc::new(Keeper::open(o.disk.clone(), o.dir.path())?);
-        Self::bootstrap(o, &keeper, Some(from), snapshot)?;
+    pub fn begin_recovered(o: &QuorumOptions, from: (i64, i32), snapshot: &[u8]) -> io::Result<()> {
+        let state_file = Arc::new(StateFile::open(o.disk.clone(), o.dir.path())?);
+        Self::bootstrap(o, &state_file, Some(from), snapshot)?;
         o.disk.remove_file(&o.dir.path().join(REPAIR_MARKER))?;
         o.disk.sync_dir(o.dir.path())
     }
 
     fn bootstrap(
-        o: &Options,
-        keeper: &Arc<Keeper>,
+        o: &QuorumOptions,
+        state_file: &Arc<StateFile>,
         from: Option<(i64, i32)>,
         snapshot: &[u8],
     ) -> io::Result<()> {
@@ -114,59 +114,59 @@ impl Quorum {
             .map_or_else(|| o.metadata.offsets().map(|l| l.log_end), |f| Ok(f.0))
             .map_err(io)?;
         let base =
-            Base { last: first, membership: Stored::new(Some(first), members), offset, epoch };
+            SnapshotBase { last: first, membership: StoredMembership::new(Some(first), members), offset, epoch };
         // There is no entry 0 in the log, so that whoever joins gets the snapshot first.
-        checkpoints(o, keeper).place_with(base, snapshot, |k| {
+        checkpoints(o, state_file).install_with(base, snapshot, |k| {
             (k.purged, k.vote) = (Some(first), Some(Vote::new(epoch as u64, number)));
         })
     }
 
     /// Starts the voter on what its directory says: a voter of before, the only one after
     /// [`Self::begin`], or one that waits until a leader admits it ([`Self::add`]).
-    pub async fn open(o: Options) -> io::Result<Self> {
+    pub async fn open(o: QuorumOptions) -> io::Result<Self> {
         let me = o.me.number();
-        let keeper = Arc::new(Keeper::open(o.disk.clone(), o.dir.path())?);
-        if keeper.kept().base.is_none() && o.metadata.offsets().map_err(io)?.log_end > 0 {
+        let state_file = Arc::new(StateFile::open(o.disk.clone(), o.dir.path())?);
+        if state_file.get().base.is_none() && o.metadata.offsets().map_err(io)?.log_end > 0 {
             return Err(io::Error::other(format!(
                 "{} has metadata of its own: join with an empty directory, or begin a cluster with \
                  this one",
                 o.dir.path().display()
             )));
         }
-        let checkpoints = checkpoints(&o, &keeper);
+        let checkpoints = checkpoints(&o, &state_file);
         let (dir, disk, clock, image, blocking) =
             (o.dir.clone(), o.disk.clone(), o.clock.clone(), o.image.clone(), o.blocking);
-        let (votes, snapshots) = (keeper.clone(), checkpoints.clone());
+        let (votes, snapshots) = (state_file.clone(), checkpoints.clone());
         let work = move || {
-            let room = Room::open(disk, &dir, blocking);
-            let entries = Entries::open(&dir, keeper, clock, blocking, room.clone())?;
-            let applier = Applier::open(checkpoints, &entries, image, blocking, room.clone())?;
-            Ok((entries, applier, room))
+            let reserve = DiskReserve::open(disk, &dir, blocking);
+            let entries = RaftLog::open(&dir, state_file, clock, blocking, reserve.clone())?;
+            let applier = Applier::open(checkpoints, &entries, image, blocking, reserve.clone())?;
+            Ok((entries, applier, reserve))
         };
-        let (entries, applier, room) = blocking.run(work).await?;
+        let (entries, applier, reserve) = blocking.run(work).await?;
         let config = config(&o.times)?;
-        let (heard, patience) = (
+        let (contact_timeout, append_timeout) = (
             Duration::from_millis(o.times.election_ms_max),
             Duration::from_millis(o.times.disk_ms),
         );
         let mine = Arc::new(OnceLock::new());
-        let links = Links { me, peers: o.peers.clone(), patience, mine: mine.clone() };
+        let links = NetworkFactory { me, peers: o.peers.clone(), append_timeout, metrics: mine.clone() };
         let progress = applier.progress.clone();
         let started = Raft::new(me, Arc::new(config), links, entries.clone(), applier);
         let raft = Seeded::scope(o.seed, started).await.map_err(io::Error::other)?;
         // The first metrics are empty, which the monitor would take for a lost log.
         raft.with_raft_state(|_| ()).await.map_err(io::Error::other)?;
         let _ = mine.set(raft.metrics());
-        let lead = Arc::new(Lead {
+        let leadership = Arc::new(Leadership {
             raft: raft.clone(),
-            heard,
-            patience,
-            one: tokio::sync::Mutex::default(),
+            contact_timeout,
+            sync_timeout: append_timeout,
+            change_lock: tokio::sync::Mutex::default(),
         });
         let monitor = Arc::new(Monitor::new(&o, raft.clone(), votes, progress));
         let tasks = [
-            tokio::spawn(lead.clone().care(entries.clone(), o.clock)),
-            tokio::spawn(monitor.clone().run(lead.clone())),
+            tokio::spawn(leadership.clone().run(entries.clone(), o.clock)),
+            tokio::spawn(monitor.clone().run(leadership.clone())),
         ];
         Ok(Self {
             me: o.me,
@@ -179,10 +179,10 @@ impl Quorum {
             },
             receiver: Receiver::new(me, raft.clone(), entries, monitor.clone()),
             raft,
-            lead,
+            leadership,
             monitor,
             tasks,
-            room,
+            reserve,
             times: o.times,
         })
     }
@@ -197,13 +197,13 @@ impl Quorum {
         &self.me
     }
 
-    pub fn status(&self) -> Status {
+    pub fn status(&self) -> QuorumStatus {
         self.status_of(&mut self.raft.metrics())
     }
 
     /// Returns when something that [`Self::status`] tells is not as it was `seen`; Err when the
     /// voter has ended.
-    pub async fn changed(&self, seen: &Status) -> Result<Status, Refused> {
+    pub async fn changed(&self, seen: &QuorumStatus) -> Result<QuorumStatus, QuorumError> {
         let mut metrics = self.raft.metrics();
         loop {
             let now = self.status_of(&mut metrics);
@@ -224,7 +224,7 @@ impl Quorum {
     /// The term in which this voter leads, from when on the [`Image`] here has everything that was
     /// committed before. Who decides on the image asks this first and has the decision committed by
     /// [`Self::propose_in`], one after the other.
-    pub fn leads(&self) -> Option<u64> {
+    pub fn leader_term(&self) -> Option<u64> {
         let metrics = self.raft.metrics();
         let m = metrics.borrow_watched();
         // A leader begins with an entry of its own, behind all that was committed.
@@ -235,11 +235,11 @@ impl Quorum {
 
     /// Returns when [`Self::leads`] gives something else than `seen`, with that; Err when the voter
     /// has ended.
-    pub async fn lead_changed(&self, seen: Option<u64>) -> Result<Option<u64>, Refused> {
+    pub async fn leader_term_changed(&self, seen: Option<u64>) -> Result<Option<u64>, QuorumError> {
         let mut metrics = self.raft.metrics();
         loop {
             metrics.borrow_and_update();
-            let now = self.leads();
+            let now = self.leader_term();
             if now != seen {
                 return Ok(now);
             }
@@ -250,20 +250,20 @@ impl Quorum {
     /// As [`Propose::propose`], but only as the leader of this term. [`Refused::NotLeader`] when it
     /// is over, also where this voter leads again: what was decided in it is of no use any more.
     /// Who stops waiting takes nothing back, and must not decide again before it is in the image.
-    pub async fn propose_in(&self, term: u64, batch: Batch) -> Result<Committed, Refused> {
+    pub async fn propose_in(&self, term: u64, batch: MetadataBatch) -> Result<CommittedBatch, QuorumError> {
         self.write(batch, Some(term)).await
     }
 
-    async fn write(&self, batch: Batch, term: Option<u64>) -> Result<Committed, Refused> {
+    async fn write(&self, batch: MetadataBatch, term: Option<u64>) -> Result<CommittedBatch, QuorumError> {
         let patience = Instant::now() + Duration::from_millis(2 * self.times.election_ms_max);
         loop {
-            let (responder, answer) = ProgressResponder::complete_only();
+            let (responder, response) = ProgressResponder::complete_only();
             let mut request = self.raft.write(batch.clone()).responder(responder);
             if let Some(term) = term.filter(|_| !bugs::on(Bug::LeadsTooEarly)) {
                 request = request.with_leader(term);
             }
-            request.await.map_err(|e| Refused::Stopped(e.to_string()))?;
-            match answer.await.map_err(|_| ended())? {
+            request.await.map_err(|e| QuorumError::Stopped(e.to_string()))?;
+            match response.await.map_err(|_| ended())? {
                 Ok(written) => return Ok(written.data),
                 // Nothing was done, and most often a majority is heard again in a moment.
                 Err(ClientWriteError::ForwardToLeader(f))
@@ -271,7 +271,7 @@ impl Quorum {
                 {
                     tokio::time::sleep(Duration::from_millis(self.times.heartbeat_ms)).await;
                 }
-                Err(e) => return Err(refused(RaftError::APIError(e))),
+                Err(e) => return Err(to_quorum_error(RaftError::APIError(e))),
             }
         }
     }
@@ -280,42 +280,42 @@ impl Quorum {
     /// and the learner that it was with another directory goes; one that is known keeps its part.
     /// Returns when it is committed. To be asked of the leader, like the other changes of members;
     /// each may be asked again.
-    pub async fn add(&self, member: Member) -> Result<(), Refused> {
-        self.lead.add(member).await
+    pub async fn add(&self, member: Member) -> Result<(), QuorumError> {
+        self.leadership.add(member).await
     }
 
     /// Makes these members the voters, all at once by a joint change, and the others learners.
     /// Waits until newcomers have the log. A member whose node votes with another directory now is
     /// removed.
-    pub async fn change(&self, voters: Vec<Member>) -> Result<(), Refused> {
-        self.lead.change(&voters).await
+    pub async fn set_voters(&self, voters: Vec<Member>) -> Result<(), QuorumError> {
+        self.leadership.change(&voters).await
     }
 
     /// Removes this member, whose directory it is by, from the cluster. It is told nothing: it
     /// hears no more of the others.
-    pub async fn remove(&self, member: &Member) -> Result<(), Refused> {
-        self.lead.remove(member.number()).await
+    pub async fn remove(&self, member: &Member) -> Result<(), QuorumError> {
+        self.leadership.remove(member.number()).await
     }
 
     /// Gives the lead to the voter that has most of the log, if there is another one. For an
     /// orderly stop.
-    pub async fn hand_over(&self) -> Result<(), Refused> {
-        self.lead.hand_over().await
+    pub async fn transfer_leadership(&self) -> Result<(), QuorumError> {
+        self.leadership.transfer_leadership().await
     }
 
     /// To be told where it is certain that the process of this leader has ended, as its port
     /// refuses connections: the others elect now and not when they miss it. If it was wrong, that
     /// costs an election.
-    pub async fn gone(&self, leader: &Member) -> Result<(), Refused> {
+    pub async fn on_leader_exit(&self, leader: &Member) -> Result<(), QuorumError> {
         if !self.monitor.may_campaign() {
             return Ok(());
         }
-        self.lead.gone(leader.number()).await
+        self.leadership.on_leader_exit(leader.number()).await
     }
 
     /// Whether this leader can decide anything: a majority has lately answered it and reached it,
     /// or it needs nobody. One that is cut off goes on leading as far as it knows.
-    pub fn followed(&self) -> bool {
+    pub fn has_quorum(&self) -> bool {
         let leased = self.monitor.has_lease(&self.raft.metrics().borrow_watched());
         leased && self.monitor.reachable()
     }
@@ -335,15 +335,15 @@ impl Quorum {
         self.receiver.leader_messages.load(Ordering::Relaxed)
     }
 
-    fn status_of(&self, metrics: &mut Watched) -> Status {
+    fn status_of(&self, metrics: &mut MetricsReceiver) -> QuorumStatus {
         // Marked as seen with the look itself, so that no change falls between the two.
         let status = status(&metrics.borrow_and_update());
-        Status { failed: self.monitor.diverged().or(status.failed), ..status }
+        QuorumStatus { failed: self.monitor.diverged().or(status.failed), ..status }
     }
 
     /// The newest snapshot of the metadata, read from the disk; None before the first.
-    pub async fn newest_snapshot(&self) -> Result<Option<Checkpoint>, Refused> {
-        let newest = self.raft.get_snapshot().await.map_err(|e| Refused::Stopped(e.to_string()))?;
+    pub async fn newest_snapshot(&self) -> Result<Option<Checkpoint>, QuorumError> {
+        let newest = self.raft.get_snapshot().await.map_err(|e| QuorumError::Stopped(e.to_string()))?;
         Ok(newest.map(|s| s.snapshot))
     }
 
@@ -356,13 +356,13 @@ impl Quorum {
     }
 
     /// Takes a snapshot now, whatever the policy says.
-    pub async fn snapshot(&self) -> Result<(), Refused> {
-        self.raft.trigger().snapshot().await.map_err(|e| Refused::Stopped(e.to_string()))
+    pub async fn snapshot(&self) -> Result<(), QuorumError> {
+        self.raft.trigger().snapshot().await.map_err(|e| QuorumError::Stopped(e.to_string()))
     }
 
     /// Ends the voter; what it was asked and has not answered is refused.
     pub async fn close(&self) {
-        self.room.close();
+        self.reserve.close();
         self.tasks.iter().for_each(JoinHandle::abort);
         if let Err(e) = self.raft.shutdown().await {
             tracing::warn!("the voter did not end as it should: {e}");
@@ -371,24 +371,24 @@ impl Quorum {
 }
 
 impl Propose for Quorum {
-    fn propose(&self, batch: Batch) -> BoxFuture<'_, Result<Committed, Refused>> {
+    fn propose(&self, batch: MetadataBatch) -> BoxFuture<'_, Result<CommittedBatch, QuorumError>> {
         Box::pin(self.write(batch, None))
     }
 }
 
-fn status(m: &Metrics) -> Status {
+fn status(m: &Metrics) -> QuorumStatus {
     let members = m.membership_config.membership();
     let of = |ids: &mut dyn Iterator<Item = u64>| {
         ids.filter_map(|id| members.get_node(&id).cloned()).collect::<Vec<_>>()
     };
     // Of a joint configuration the first half is the old one.
     let settled = m.committed_membership_config.membership().get_joint_config().first();
-    Status {
+    QuorumStatus {
         term: m.current_term,
         leader: m.current_leader.and_then(|id| members.get_node(&id).cloned()),
-        leads: m.state.is_leader(),
+        is_leader: m.state.is_leader(),
         voters: of(&mut members.voter_ids()),
-        becoming: of(&mut members
+        pending_voters: of(&mut members
             .voter_ids()
             .filter(|id| settled.is_some_and(|s| !s.contains(id)))),
         learners: of(&mut members.learner_ids()),
@@ -401,7 +401,7 @@ fn status(m: &Metrics) -> Status {
     }
 }
 
-fn config(times: &Times) -> io::Result<Config> {
+fn config(times: &QuorumTiming) -> io::Result<Config> {
     let config = Config {
         cluster_name: "wellhead".into(),
         heartbeat_interval: times.heartbeat_ms,
@@ -425,6 +425,6 @@ fn config(times: &Times) -> io::Result<Config> {
     config.validate().map_err(io::Error::other)
 }
 
-fn ended() -> Refused {
-    Refused::Stopped("the voter has ended".into())
+fn ended() -> QuorumError {
+    QuorumError::Stopped("the voter has ended".into())
 }

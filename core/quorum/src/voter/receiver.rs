@@ -2,10 +2,10 @@
 //! the pieces of a snapshot until it is whole.
 
 use super::apply::Applier;
-use super::entries::Entries;
-use super::message::{Answer, Ask, Piece, Refusal, Request};
+use super::raft_log::RaftLog;
+use super::message::{Response, RequestBody, SnapshotChunk, Rejection, Request};
 use super::monitor::{Monitor, WarnLimit};
-use super::trust;
+use super::validate;
 use super::types::{SnapshotMeta, Types, Vote};
 use crate::image::Checkpoint;
 use bytes::{Bytes, BytesMut};
@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// A snapshot that is being received.
-struct Incoming {
+struct IncomingSnapshot {
     from: u64,
     vote: Vote,
     meta: SnapshotMeta,
@@ -28,12 +28,12 @@ struct Incoming {
 pub(crate) struct Receiver {
     me: u64,
     raft: Raft<Types, Applier>,
-    entries: Entries,
+    entries: RaftLog,
     monitor: Arc<Monitor>,
     warnings: WarnLimit,
     /// See [`crate::Quorum::leader_messages`].
     pub leader_messages: AtomicU64,
-    incoming: Mutex<Option<Incoming>>,
+    incoming: Mutex<Option<IncomingSnapshot>>,
     /// Entries share it, and a snapshot has it alone: openraft stumbles over one that it does not
     /// need.
     order: tokio::sync::RwLock<()>,
@@ -43,7 +43,7 @@ impl Receiver {
     pub fn new(
         me: u64,
         raft: Raft<Types, Applier>,
-        entries: Entries,
+        entries: RaftLog,
         monitor: Arc<Monitor>,
     ) -> Self {
         Self {
@@ -59,31 +59,31 @@ impl Receiver {
     }
 
     pub async fn receive(&self, request: Bytes) -> Bytes {
-        let answer = match self.look(request) {
-            Ok(request) => self.answer(request).await.unwrap_or(Answer::Refused(Refusal::Stopped)),
-            Err(refusal) => Answer::Refused(refusal),
+        let response = match self.decode(request) {
+            Ok(request) => self.handle(request).await.unwrap_or(Response::Rejected(Rejection::Stopped)),
+            Err(refusal) => Response::Rejected(refusal),
         };
-        if matches!(answer, Answer::Append(_) | Answer::Next(_) | Answer::Installed(_)) {
+        if matches!(response, Response::Append(_) | Response::Next(_) | Response::Installed(_)) {
             self.leader_messages.fetch_add(1, Ordering::Relaxed);
         }
-        answer.encode()
+        response.encode()
     }
 
     /// Decodes a request that is meant for this member.
-    fn look(&self, request: Bytes) -> Result<Request, Refusal> {
+    fn decode(&self, request: Bytes) -> Result<Request, Rejection> {
         let request = Request::decode(request)?;
         if request.to != self.me || request.from == self.me {
-            return Err(Refusal::Stranger);
+            return Err(Rejection::WrongRecipient);
         }
         Ok(request)
     }
 
     /// None: openraft has stopped.
-    async fn answer(&self, request: Request) -> Option<Answer> {
-        if let Some(answer) = self.monitor.intercept(&request).await {
-            return Some(answer);
+    async fn handle(&self, request: Request) -> Option<Response> {
+        if let Some(response) = self.monitor.intercept(&request).await {
+            return Some(response);
         }
-        let checked = trust::may_ask(&request.body, &self.raft.metrics().borrow_watched());
+        let checked = validate::check_request(&request.body, &self.raft.metrics().borrow_watched());
         if let Err(why) = checked {
             self.monitor.on_contradiction(request.body.vote());
             if self.warnings.due() {
@@ -92,41 +92,41 @@ impl Receiver {
                     request.from
                 );
             }
-            return Some(Answer::Refused(Refusal::Malformed));
+            return Some(Response::Rejected(Rejection::Malformed));
         }
         Some(match request.body {
-            Ask::Append(a) => {
+            RequestBody::Append(a) => {
                 // A heartbeat waits for nothing.
                 let _order =
                     if a.entries.is_empty() { None } else { Some(self.order.read().await) };
-                Answer::Append(self.raft.append_entries(a).await.ok()?)
+                Response::Append(self.raft.append_entries(a).await.ok()?)
             }
-            Ask::Members(..) => Answer::Position(self.monitor.position()),
-            Ask::Vote(v) => Answer::Vote(self.raft.vote(v).await.ok()?),
-            Ask::PreVote(v) => Answer::Vote(self.raft.pre_vote(v).await.ok()?),
-            Ask::TransferLeader(t) => {
-                Answer::TransferLeader(self.raft.handle_transfer_leader(t).await.ok()?)
+            RequestBody::Members(..) => Response::PeerStatus(self.monitor.position()),
+            RequestBody::Vote(v) => Response::Vote(self.raft.vote(v).await.ok()?),
+            RequestBody::PreVote(v) => Response::Vote(self.raft.pre_vote(v).await.ok()?),
+            RequestBody::TransferLeader(t) => {
+                Response::TransferLeader(self.raft.handle_transfer_leader(t).await.ok()?)
             }
-            Ask::Piece(p) => {
+            RequestBody::SnapshotChunk(p) => {
                 let mine = self.raft.metrics().borrow_watched().vote;
                 if p.vote.partial_cmp(&mine).is_none_or(std::cmp::Ordering::is_lt) {
-                    return Some(Answer::Installed(mine));
+                    return Some(Response::Installed(mine));
                 }
                 let (offset, epoch, vote) = (p.offset, p.epoch, p.vote);
-                match self.gather(request.from, p) {
-                    Err(next) => Answer::Next(next),
+                match self.add_chunk(request.from, p) {
+                    Err(next) => Response::Next(next),
                     Ok((meta, bytes)) => {
                         let _order = self.order.write().await;
                         if let Some(last) = meta.last_log_id
                             && self.entries.holds(last, vote).await.ok()?
                         {
-                            return Some(Answer::Installed(vote));
+                            return Some(Response::Installed(vote));
                         }
                         let snapshot = SnapshotOf::<Types, Checkpoint> {
                             meta,
                             snapshot: Checkpoint { offset, epoch, bytes },
                         };
-                        Answer::Installed(
+                        Response::Installed(
                             self.raft.install_full_snapshot(vote, snapshot).await.ok()?.vote,
                         )
                     }
@@ -137,27 +137,27 @@ impl Receiver {
 
     /// Puts a piece behind those that are here. Err: the position that is wanted next. Memory is
     /// taken for what has come, not for what was announced.
-    fn gather(&self, from: u64, piece: Piece) -> Result<(SnapshotMeta, Bytes), u64> {
+    fn add_chunk(&self, from: u64, chunk: SnapshotChunk) -> Result<(SnapshotMeta, Bytes), u64> {
         let mut incoming = self.incoming.lock();
-        if piece.position == 0 {
-            *incoming = Some(Incoming {
+        if chunk.position == 0 {
+            *incoming = Some(IncomingSnapshot {
                 from,
-                vote: piece.vote,
-                meta: piece.meta.clone(),
+                vote: chunk.vote,
+                meta: chunk.meta.clone(),
                 bytes: BytesMut::new(),
             });
         }
         let Some(i) = incoming
             .as_mut()
-            .filter(|i| i.from == from && i.vote == piece.vote && i.meta == piece.meta)
+            .filter(|i| i.from == from && i.vote == chunk.vote && i.meta == chunk.meta)
         else {
             return Err(0);
         };
-        if piece.position != i.bytes.len() as u64 {
+        if chunk.position != i.bytes.len() as u64 {
             return Err(i.bytes.len() as u64);
         }
-        i.bytes.extend_from_slice(&piece.bytes);
-        if (i.bytes.len() as u64) < piece.total {
+        i.bytes.extend_from_slice(&chunk.bytes);
+        if (i.bytes.len() as u64) < chunk.total {
             return Err(i.bytes.len() as u64);
         }
         let whole = incoming.take().expect("it was looked at");

@@ -4,12 +4,12 @@
 
 use super::checkpoint::{name, read_snapshot};
 use super::codec::Payload;
-use super::entries::{decode, io, open_log};
-use super::keep::{Base, Keeper, replace};
+use super::raft_log::{decode, io, open_log};
+use super::state_file::{SnapshotBase, StateFile, replace};
 use super::quorum::Quorum;
 use super::types::Vote;
 use crate::QUORUM_TOPIC;
-use crate::damage::{Damage, REPAIR_MARKER, RESET_MARKER};
+use crate::damage::{QuorumDamage, REPAIR_MARKER, RESET_MARKER};
 use crate::options::FILE;
 use bytes::Bytes;
 use std::io::{self, ErrorKind};
@@ -28,25 +28,25 @@ impl Quorum {
         dir: &LogDir,
         metadata: &PartitionLog,
         verify: &dyn Fn(&[u8]) -> Result<(), String>,
-    ) -> io::Result<Option<Damage>> {
+    ) -> io::Result<Option<QuorumDamage>> {
         match check_quorum(disk, dir, metadata, verify) {
-            Err(e) => as_damage(e, Damage::Quorum),
+            Err(e) => as_damage(e, QuorumDamage::Quorum),
             Ok(offset) => scan(metadata, offset, |_, _| Ok(()))
-                .map_or_else(|e| as_damage(e, Damage::MetadataLog), |()| Ok(None)),
+                .map_or_else(|e| as_damage(e, QuorumDamage::MetadataLog), |()| Ok(None)),
         }
     }
 
     /// Sets the damaged files aside. `metadata` must be reopened afterwards. Blocks on the disk.
-    pub fn set_aside(
+    pub fn quarantine(
         disk: &Arc<dyn Disk>,
         dir: &LogDir,
         metadata: &PartitionLog,
-        damage: &Damage,
+        damage: &QuorumDamage,
     ) -> io::Result<()> {
         let (root, metadata_log) = (dir.path(), (metadata.topic().to_owned(), 0));
-        let Damage::Quorum(why) = damage else {
+        let QuorumDamage::Quorum(why) = damage else {
             // The snapshot waits in the data directory until the log has a new folder.
-            if let Some(base) = Keeper::open(disk.clone(), root)?.kept().base
+            if let Some(base) = StateFile::open(disk.clone(), root)?.get().base
                 && base.offset > 0
             {
                 let bytes = snapshot(&**disk, dir, metadata, &base)?;
@@ -56,23 +56,23 @@ impl Quorum {
         };
         replace(&**disk, root, RESET_MARKER, why.as_bytes())?;
         dir.clear(&[metadata_log, (QUORUM_TOPIC.to_owned(), 0)]).map_err(io)?;
-        let vote = Keeper::open(disk.clone(), root).ok().and_then(|keeper| keeper.vote());
+        let vote = StateFile::open(disk.clone(), root).ok().and_then(|state_file| state_file.vote());
         if disk.exists(&root.join(FILE)) {
             let mut names = (1..u32::MAX).map(|n| root.join(format!("{FILE}.stray-{n}")));
-            let aside = names.find(|path| !disk.exists(path)).expect("some number is free");
-            disk.rename(&root.join(FILE), &aside)?;
+            let stray = names.find(|path| !disk.exists(path)).expect("some number is free");
+            disk.rename(&root.join(FILE), &stray)?;
             disk.sync_dir(root)?;
         }
         // A readable vote still binds this voter, but it must not resume as the leader.
         let vote = vote.map(|v| Vote::new(v.leader_id.term, v.leader_id.voted_for));
-        Keeper::open(disk.clone(), root)?.change(|k| k.vote = vote)?;
+        StateFile::open(disk.clone(), root)?.change(|k| k.vote = vote)?;
         disk.rename(&root.join(RESET_MARKER), &root.join(REPAIR_MARKER))?;
         disk.sync_dir(root)
     }
 
     /// Whether the state file names a snapshot, which is the commit point of [`Self::begin`].
     pub fn has_snapshot(disk: &Arc<dyn Disk>, dir: &LogDir) -> io::Result<bool> {
-        Ok(Keeper::open(disk.clone(), dir.path())?.kept().base.is_some())
+        Ok(StateFile::open(disk.clone(), dir.path())?.get().base.is_some())
     }
 
     /// The metadata batches that follow the snapshot in the quorum log, committed or not, up to
@@ -80,21 +80,21 @@ impl Quorum {
     pub fn salvage(disk: &Arc<dyn Disk>, dir: &LogDir) -> io::Result<Vec<u8>> {
         let mut batches = Vec::new();
         let mut read = || {
-            let Some(base) = Keeper::open(disk.clone(), dir.path())?.kept().base else {
+            let Some(base) = StateFile::open(disk.clone(), dir.path())?.get().base else {
                 return Ok(());
             };
             let mut offset = base.offset;
             scan(&*open_log(dir)?, base.last.index as i64 + 1, |batch, bytes| {
                 let entry = decode(batch, bytes)?;
                 if let Payload::Normal(batch) = &entry.payload {
-                    batches.extend(super::apply::placed(batch, &entry, offset));
+                    batches.extend(super::apply::with_offset_and_epoch(batch, &entry, offset));
                     offset += batch.records();
                 }
                 Ok(())
             })
         };
         if let Err(e) = read() {
-            as_damage(e, Damage::Quorum)?;
+            as_damage(e, QuorumDamage::Quorum)?;
         }
         Ok(batches)
     }
@@ -110,9 +110,9 @@ fn check_quorum(
     if disk.exists(&dir.path().join(RESET_MARKER)) {
         return Err(invalid("the previous run marked it as unusable"));
     }
-    let kept = Keeper::open(disk.clone(), dir.path())?.kept();
+    let persisted = StateFile::open(disk.clone(), dir.path())?.get();
     let log = open_log(dir)?;
-    let Some(base) = kept.base else {
+    let Some(base) = persisted.base else {
         let empty = log.log_end_offset() == 0 && metadata.offsets().map_err(io)?.log_end == 0;
         return if empty { Ok(0) } else { Err(invalid(format!("{FILE} is missing or outdated"))) };
     };
@@ -123,8 +123,8 @@ fn check_quorum(
     if log.log_end_offset() == 0 && metadata.offsets().is_ok_and(|o| o.log_end > base.offset) {
         return Err(invalid(format!("{QUORUM_TOPIC}-0 is missing")));
     }
-    let term = kept.vote.map_or(0, |v| v.leader_id.term);
-    scan(&log, kept.purged.map_or(0, |p| p.index as i64 + 1), |batch, bytes| {
+    let term = persisted.vote.map_or(0, |v| v.leader_id.term);
+    scan(&log, persisted.purged.map_or(0, |p| p.index as i64 + 1), |batch, bytes| {
         if decode(batch, bytes)?.log_id.leader_id.term > term {
             return Err(invalid(format!("it has entries of a later term than {FILE}")));
         }
@@ -137,7 +137,7 @@ fn snapshot(
     disk: &dyn Disk,
     dir: &LogDir,
     metadata: &PartitionLog,
-    base: &Base,
+    base: &SnapshotBase,
 ) -> io::Result<Bytes> {
     let name = name(base.offset, base.epoch);
     let (placed, waiting) = (metadata.path().join(&name), dir.path().join(&name));
@@ -183,7 +183,7 @@ fn invalid(why: impl Into<String>) -> io::Error {
 }
 
 /// Separates bad contents from a failing disk or a missing permission.
-fn as_damage(e: io::Error, damage: fn(String) -> Damage) -> io::Result<Option<Damage>> {
+fn as_damage(e: io::Error, damage: fn(String) -> QuorumDamage) -> io::Result<Option<QuorumDamage>> {
     let kind = match e.get_ref().and_then(|inner| inner.downcast_ref::<LogError>()) {
         Some(LogError::Corrupt { .. } | LogError::OutOfRange { .. }) => ErrorKind::InvalidData,
         Some(LogError::Io { source, .. }) => source.kind(),

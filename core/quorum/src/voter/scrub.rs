@@ -4,10 +4,10 @@
 
 use super::apply::Applier;
 use super::checkpoint::Checkpoints;
-use super::entries::{io, open_log};
+use super::raft_log::{io, open_log};
 use super::quorum::Quorum;
 use super::types::{Metrics, Types};
-use crate::{Blocking, Damage, Image};
+use crate::{Blocking, QuorumDamage, ReplicatedState};
 use openraft::Raft;
 use openraft::async_runtime::WatchReceiver;
 use std::io;
@@ -26,7 +26,7 @@ pub(crate) struct Scrubber {
     pub raft: Raft<Types, Applier>,
     pub checkpoints: Arc<Checkpoints>,
     pub dir: LogDir,
-    pub image: Arc<dyn Image>,
+    pub image: Arc<dyn ReplicatedState>,
     pub blocking: Blocking,
 }
 
@@ -51,13 +51,13 @@ impl Scrubber {
             Quorum::check(&checkpoints.disk, &dir, &checkpoints.log, &|bytes| image.verify(bytes))
         };
         let damage = self.blocking.run(check).await?;
-        Ok(damage.map(|(Damage::MetadataLog(why) | Damage::Quorum(why))| why))
+        Ok(damage.map(|(QuorumDamage::MetadataLog(why) | QuorumDamage::Quorum(why))| why))
     }
 
     async fn rewrite(&self) -> io::Result<()> {
         let Self { checkpoints, dir, .. } = self.clone();
         let roll = move || {
-            checkpoints.keeper.rewrite()?;
+            checkpoints.state_file.rewrite()?;
             checkpoints.log.roll_past_damage().map_err(io)?;
             let entries = open_log(&dir)?;
             entries.roll_past_damage().map_err(io)?;

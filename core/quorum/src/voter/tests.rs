@@ -1,8 +1,8 @@
 //! The messages under bytes of all kinds, and one voter on the disk and the threads of the
 //! operating system. Several voters, and disks and networks that fail, are in tests/quorum.
 
-use super::message::{Answer, Ask, Piece, Position, Refusal, Request};
-use super::types::{Entry, LogId, Membership, SnapshotMeta, Stored, Types, Vote, log_id, one_log};
+use super::message::{Response, RequestBody, SnapshotChunk, PeerStatus, Rejection, Request};
+use super::types::{Entry, LogId, Membership, SnapshotMeta, StoredMembership, Types, Vote, log_id, fit_one_log};
 use crate::*;
 use bytes::Bytes;
 use openraft::EntryPayload;
@@ -23,12 +23,12 @@ use wellhead_base::env::SystemClock;
 use wellhead_log::{AppendInfo, LogConfig, LogDir, LogDirOptions, AppendOrigin, real_disk};
 use wellhead_record::{BatchBuilder, BatchRef, BuilderOptions, NO_HEADERS};
 
-fn batch(values: &[&str]) -> Batch {
+fn batch(values: &[&str]) -> MetadataBatch {
     let mut builder = BatchBuilder::new(BuilderOptions::default());
     for v in values {
         builder.append(1_000, None, Some(v.as_bytes()), NO_HEADERS).unwrap();
     }
-    Batch::new(builder.finish().unwrap().into()).unwrap()
+    MetadataBatch::new(builder.finish().unwrap().into()).unwrap()
 }
 
 fn member(n: u8) -> Member {
@@ -57,7 +57,7 @@ fn memberships() -> impl Strategy<Value = Membership> {
         Membership::new(vec![voters], nodes).unwrap()
     })
 }
-fn payloads() -> impl Strategy<Value = EntryPayload<Batch, u64, Member>> {
+fn payloads() -> impl Strategy<Value = EntryPayload<MetadataBatch, u64, Member>> {
     prop_oneof![
         Just(EntryPayload::Blank),
         vec("[a-z]{0,20}", 1..4).prop_map(|v| EntryPayload::Normal(batch(
@@ -79,7 +79,7 @@ fn elections() -> impl Strategy<Value = VoteRequest<Types>> {
     })
 }
 
-fn asks() -> impl Strategy<Value = Ask> {
+fn asks() -> impl Strategy<Value = RequestBody> {
     let appends = (leaders(), of(ids()), of(ids()), vec(payloads(), 0..5)).prop_map(
         |(vote, prev_log_id, leader_commit, payloads)| {
             let (term, first) = prev_log_id.map_or((0, 0), |p| (p.leader_id.term, p.index + 1));
@@ -87,17 +87,17 @@ fn asks() -> impl Strategy<Value = Ask> {
             let entries: Vec<Entry> = payloads.into_iter().enumerate().map(entry).collect();
             let ids: Vec<LogId> =
                 prev_log_id.into_iter().chain(entries.iter().map(|e| e.log_id)).collect();
-            let leader_commit = leader_commit.filter(|c| ids.iter().all(|id| one_log(id, c)));
-            Ask::Append(AppendEntriesRequest { vote, prev_log_id, entries, leader_commit })
+            let leader_commit = leader_commit.filter(|c| ids.iter().all(|id| fit_one_log(id, c)));
+            RequestBody::Append(AppendEntriesRequest { vote, prev_log_id, entries, leader_commit })
         },
     );
     let pieces = (leaders(), ids(), memberships(), vec(any::<u8>(), 1..50), 0..100u64).prop_map(
         |(vote, last, members, bytes, position)| {
             let meta = SnapshotMeta {
                 last_log_id: Some(last),
-                last_membership: Stored::new(Some(last), members),
+                last_membership: StoredMembership::new(Some(last), members),
             };
-            Ask::Piece(Piece {
+            RequestBody::SnapshotChunk(SnapshotChunk {
                 vote,
                 meta,
                 offset: 7,
@@ -110,35 +110,35 @@ fn asks() -> impl Strategy<Value = Ask> {
     );
     prop_oneof![
         appends,
-        elections().prop_map(Ask::Vote),
-        elections().prop_map(Ask::PreVote),
+        elections().prop_map(RequestBody::Vote),
+        elections().prop_map(RequestBody::PreVote),
         pieces,
         (votes(), of(ids()), memberships())
-            .prop_map(|(v, at, m)| Ask::Members(v, Stored::new(at, m))),
+            .prop_map(|(v, at, m)| RequestBody::Members(v, StoredMembership::new(at, m))),
         (leaders(), any::<u64>(), of(ids()))
-            .prop_map(|(v, to, last)| Ask::TransferLeader(TransferLeaderRequest::new(v, to, last))),
+            .prop_map(|(v, to, last)| RequestBody::TransferLeader(TransferLeaderRequest::new(v, to, last))),
     ]
 }
 
-fn answers() -> impl Strategy<Value = Answer> {
+fn answers() -> impl Strategy<Value = Response> {
     prop_oneof![
-        Just(Answer::Append(AppendEntriesResponse::Success)),
-        Just(Answer::Append(AppendEntriesResponse::Conflict)),
-        of(ids()).prop_map(|id| Answer::Append(AppendEntriesResponse::PartialSuccess(id))),
-        votes().prop_map(|v| Answer::Append(AppendEntriesResponse::HigherVote(v))),
+        Just(Response::Append(AppendEntriesResponse::Success)),
+        Just(Response::Append(AppendEntriesResponse::Conflict)),
+        of(ids()).prop_map(|id| Response::Append(AppendEntriesResponse::PartialSuccess(id))),
+        votes().prop_map(|v| Response::Append(AppendEntriesResponse::HigherVote(v))),
         (votes(), any::<bool>(), of(ids())).prop_map(|(vote, vote_granted, last_log_id)| {
-            Answer::Vote(VoteResponse { vote, vote_granted, last_log_id })
+            Response::Vote(VoteResponse { vote, vote_granted, last_log_id })
         }),
-        votes().prop_map(Answer::Installed),
-        any::<u64>().prop_map(Answer::Next),
-        Just(Answer::TransferLeader(Ok(()))),
+        votes().prop_map(Response::Installed),
+        any::<u64>().prop_map(Response::Next),
+        Just(Response::TransferLeader(Ok(()))),
         (votes(), of(ids()), of(ids()), memberships()).prop_map(|(vote, last, committed, m)| {
-            let (members, fingerprints) = (Stored::new(last, m), [(3, 7), (4, 9)].into());
-            Answer::Position(Position { vote, last, committed, leads: true, members, fingerprints })
+            let (members, fingerprints) = (StoredMembership::new(last, m), [(3, 7), (4, 9)].into());
+            Response::PeerStatus(PeerStatus { vote, last, committed, leads: true, members, fingerprints })
         }),
-        Just(Answer::Refused(Refusal::NeedsMembers)),
-        Just(Answer::Refused(Refusal::Stranger)),
-        Just(Answer::Refused(Refusal::Version(7))),
+        Just(Response::Rejected(Rejection::NeedsMembers)),
+        Just(Response::Rejected(Rejection::WrongRecipient)),
+        Just(Response::Rejected(Rejection::Version(7))),
     ]
 }
 
@@ -151,7 +151,7 @@ proptest! {
     ) {
         let request = Request { from: body.vote().leader_id.voted_for, to, body };
         prop_assert_eq!(Request::decode(request.encode()).unwrap(), request);
-        prop_assert_eq!(Answer::decode(answer.encode()).unwrap(), answer);
+        prop_assert_eq!(Response::decode(answer.encode()).unwrap(), answer);
     }
 
     /// Whatever becomes of a message, it is refused or it is one that openraft can be given.
@@ -167,7 +167,7 @@ proptest! {
         let mut bytes = whole.to_vec();
         let at = at.index(bytes.len());
         bytes[at] = byte;
-        if let Ok(Request { body: Ask::Append(a), .. }) = Request::decode(bytes.into()) {
+        if let Ok(Request { body: RequestBody::Append(a), .. }) = Request::decode(bytes.into()) {
             let first = a.prev_log_id.map_or(0, |p| p.index + 1);
             for (next, e) in (first..).zip(&a.entries) {
                 prop_assert_eq!(e.log_id.index, next);
@@ -178,7 +178,7 @@ proptest! {
 
     #[test]
     fn random_bytes_are_refused(bytes in vec(any::<u8>(), 0..200)) {
-        let _ = Answer::decode(bytes.clone().into());
+        let _ = Response::decode(bytes.clone().into());
         let mut known = bytes;
         known.insert(0, VERSION);
         let _ = Request::decode(known.into());
@@ -206,7 +206,7 @@ fn a_request_for_votes_in_bytes() {
         &[0],
     ]
     .concat();
-    assert_eq!(Request { from: 1, to: 2, body: Ask::Vote(ask) }.encode(), expected);
+    assert_eq!(Request { from: 1, to: 2, body: RequestBody::Vote(ask) }.encode(), expected);
 }
 
 #[test]
@@ -214,21 +214,21 @@ fn lengths_are_not_trusted() {
     let vote = Vote::new_committed(5, 1);
     let empty =
         AppendEntriesRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
-    let mut bytes = Request { from: 1, to: 2, body: Ask::Append(empty) }.encode().to_vec();
+    let mut bytes = Request { from: 1, to: 2, body: RequestBody::Append(empty) }.encode().to_vec();
     let n = bytes.len();
     for count in [1, 4_000, 4_097, u32::MAX] {
         bytes[n - 4..].copy_from_slice(&count.to_be_bytes());
         assert_eq!(
             Request::decode(bytes.clone().into()),
-            Err(Refusal::Malformed),
+            Err(Rejection::Malformed),
             "{count} entries"
         );
     }
-    assert_eq!(Request::decode(Bytes::from_static(&[9, 0, 0])), Err(Refusal::Version(VERSION)));
+    assert_eq!(Request::decode(Bytes::from_static(&[9, 0, 0])), Err(Rejection::Version(VERSION)));
     // What a later version answers can be read as far as it must be.
     assert_eq!(
-        Answer::decode(Bytes::from_static(&[9, 255, 1, 3, 77])),
-        Ok(Answer::Refused(Refusal::Version(3)))
+        Response::decode(Bytes::from_static(&[9, 255, 1, 3, 77])),
+        Ok(Response::Rejected(Rejection::Version(3)))
     );
 }
 
@@ -240,7 +240,7 @@ fn a_batch_is_one_whole_batch() {
     let mut damaged = good.bytes().to_vec();
     *damaged.last_mut().unwrap() ^= 1;
     for bad in [twice, damaged, Vec::new(), good.bytes()[..30].to_vec()] {
-        assert!(Batch::new(bad.into()).is_err());
+        assert!(MetadataBatch::new(bad.into()).is_err());
     }
 }
 
@@ -250,7 +250,7 @@ fn a_batch_is_one_whole_batch() {
 #[derive(Default)]
 struct Values(Mutex<Vec<(i64, String)>>);
 
-impl Image for Values {
+impl ReplicatedState for Values {
     fn restore(&self, _offset: i64, snapshot: &[u8]) -> Result<(), String> {
         let text = String::from_utf8(snapshot.to_vec()).map_err(|e| e.to_string())?;
         let lines = text.lines().filter_map(|l| {
@@ -277,7 +277,7 @@ impl Image for Values {
 
 struct Nobody;
 impl Peers for Nobody {
-    fn ask(
+    fn send(
         &self,
         _: &Member,
         _: Bytes,
@@ -288,16 +288,16 @@ impl Peers for Nobody {
     }
 }
 
-fn options(path: &Path, me: Member) -> (Options, Arc<Values>) {
+fn options(path: &Path, me: Member) -> (QuorumOptions, Arc<Values>) {
     let clock = Arc::new(SystemClock::default());
     let dir = LogDir::open(path, real_disk(), clock.clone(), LogDirOptions::default()).unwrap();
     let metadata =
         dir.partition("__cluster_metadata", 0, TopicId::METADATA, LogConfig::default()).unwrap();
     let image = Arc::new(Values::default());
     let (disk, peers, times) =
-        (real_disk(), Arc::new(Nobody), Times { snapshot_entries: 5, ..Times::default() });
+        (real_disk(), Arc::new(Nobody), QuorumTiming { snapshot_entries: 5, ..QuorumTiming::default() });
     (
-        Options {
+        QuorumOptions {
             me,
             disk,
             clock,
@@ -315,7 +315,7 @@ fn options(path: &Path, me: Member) -> (Options, Arc<Values>) {
 
 async fn leads(quorum: &Quorum) {
     let mut status = quorum.status();
-    while !status.leads {
+    while !status.is_leader {
         status = quorum.changed(&status).await.unwrap();
     }
 }
@@ -364,7 +364,7 @@ async fn a_node_alone_becomes_the_first_voter() {
         let status = quorum.status();
         assert_eq!((status.leader, status.voters), (Some(member(1)), vec![member(1)]));
         quorum.close().await;
-        assert!(matches!(quorum.propose(batch(&["late"])).await, Err(Refused::Stopped(_))));
+        assert!(matches!(quorum.propose(batch(&["late"])).await, Err(QuorumError::Stopped(_))));
         drop(quorum);
         log_dir.close().unwrap();
     }
@@ -380,18 +380,18 @@ async fn a_decision_belongs_to_its_term() {
         Quorum::begin(&o, None).unwrap();
         let log_dir = o.dir.clone();
         let quorum = Quorum::open(o).await.unwrap();
-        let term = quorum.lead_changed(None).await.unwrap().unwrap();
+        let term = quorum.leader_term_changed(None).await.unwrap().unwrap();
         assert_eq!(image.0.lock().len(), life, "all that was committed is here");
         if let Some(before) = before {
             assert!(before < term);
             let refused = quorum.propose_in(before, batch(&["old"])).await;
-            assert_eq!(refused, Err(Refused::NotLeader(Some(member(1)))));
+            assert_eq!(refused, Err(QuorumError::NotLeader(Some(member(1)))));
         }
         assert!(quorum.propose_in(term + 1, batch(&["early"])).await.is_err());
         assert_eq!(quorum.propose_in(term, batch(&["new"])).await.unwrap().offset, life as i64);
         before = Some(term);
         quorum.close().await;
-        assert_eq!(quorum.leads(), None);
+        assert_eq!(quorum.leader_term(), None);
         drop(quorum);
         log_dir.close().unwrap();
     }
@@ -433,8 +433,8 @@ async fn members_come_change_and_go() {
     quorum.add(anew.clone()).await.unwrap();
     assert_eq!(quorum.status().learners, std::slice::from_ref(&anew));
     for (refused, expected) in [
-        (quorum.change(Vec::new()).await, "needs a voter"),
-        (quorum.change(vec![member(5)]).await, "is not in this cluster yet"),
+        (quorum.set_voters(Vec::new()).await, "needs a voter"),
+        (quorum.set_voters(vec![member(5)]).await, "is not in this cluster yet"),
         (quorum.remove(&member(1)).await, "the only voter cannot leave"),
     ] {
         let refused = refused.unwrap_err().to_string();
@@ -458,7 +458,7 @@ fn speakers() -> impl Strategy<Value = u64> {
 }
 
 /// Requests of every kind that contradict the log that they meet, or each other.
-fn odd_asks() -> impl Strategy<Value = Ask> {
+fn odd_asks() -> impl Strategy<Value = RequestBody> {
     let leader = || (0..6u64, speakers()).prop_map(|(t, n)| Vote::new_committed(t, n));
     let entries = vec((near(), payloads()), 0..4).prop_map(|all| {
         all.into_iter().map(|(log_id, payload)| Entry { log_id, payload }).collect()
@@ -473,16 +473,16 @@ fn odd_asks() -> impl Strategy<Value = Ask> {
                 });
                 entries.sort_by_key(|e| e.log_id.index);
             }
-            Ask::Append(AppendEntriesRequest { vote, prev_log_id, entries, leader_commit })
+            RequestBody::Append(AppendEntriesRequest { vote, prev_log_id, entries, leader_commit })
         },
     );
     let pieces = (leader(), of(near()), of(near()), memberships()).prop_map(
         |(vote, last_log_id, members_at, members)| {
             let meta =
-                SnapshotMeta { last_log_id, last_membership: Stored::new(members_at, members) };
+                SnapshotMeta { last_log_id, last_membership: StoredMembership::new(members_at, members) };
             let (offset, epoch) =
                 last_log_id.map_or((0, 0), |l| (l.index as i64, l.leader_id.term as i32));
-            Ask::Piece(Piece {
+            RequestBody::SnapshotChunk(SnapshotChunk {
                 vote,
                 meta,
                 offset,
@@ -496,11 +496,11 @@ fn odd_asks() -> impl Strategy<Value = Ask> {
     let votes = (0..6u64, speakers(), of(near()), any::<[bool; 2]>()).prop_map(
         |(t, n, last_log_id, [leadership_transfer, pre])| {
             let request = VoteRequest { vote: Vote::new(t, n), last_log_id, leadership_transfer };
-            if pre { Ask::PreVote(request) } else { Ask::Vote(request) }
+            if pre { RequestBody::PreVote(request) } else { RequestBody::Vote(request) }
         },
     );
     let transfers = (leader(), 1..9u64, of(near()))
-        .prop_map(|(v, to, last)| Ask::TransferLeader(TransferLeaderRequest::new(v, to, last)));
+        .prop_map(|(v, to, last)| RequestBody::TransferLeader(TransferLeaderRequest::new(v, to, last)));
     prop_oneof![
         6 => appends,
         2 => pieces,
@@ -520,7 +520,7 @@ fn nothing_that_others_say_ends_a_voter() {
             let (o, _) = options(dir.path(), member(1));
             Quorum::begin(&o, None).unwrap();
             let log_dir = o.dir.clone();
-            let quorum = Quorum::open(Options { blocking: Blocking::Inline, ..o }).await.unwrap();
+            let quorum = Quorum::open(QuorumOptions { blocking: Blocking::Inline, ..o }).await.unwrap();
             leads(&quorum).await;
             for value in ["a", "b", "c"] {
                 quorum.propose(batch(&[value])).await.unwrap();

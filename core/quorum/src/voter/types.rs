@@ -3,8 +3,8 @@
 //! so that a simulated cluster repeats and no room but the rim asks the operating system for any.
 
 use super::runtime::Tokio;
-use crate::Refused;
-use crate::batch::{Batch, Committed};
+use crate::QuorumError;
+use crate::batch::{MetadataBatch, CommittedBatch};
 use crate::members::Member;
 use openraft::errors::{ClientWriteError, RaftError};
 use openraft::type_config::alias::{
@@ -20,8 +20,8 @@ pub(crate) type Seeded = DeterministicRng<Tokio>;
 openraft::declare_raft_types!(
     /// openraft with our types: one leader in a term, so that a term is a leader epoch.
     pub Types:
-        D = Batch,
-        R = Committed,
+        D = MetadataBatch,
+        R = CommittedBatch,
         NodeId = u64,
         Node = Member,
         Term = u64,
@@ -33,18 +33,18 @@ pub(crate) type LogId = LogIdOf<Types>;
 pub(crate) type Vote = VoteOf<Types>;
 pub(crate) type Entry = EntryOf<Types>;
 pub(crate) type Membership = openraft::Membership<u64, Member>;
-pub(crate) type Stored = StoredMembershipOf<Types>;
+pub(crate) type StoredMembership = StoredMembershipOf<Types>;
 pub(crate) type SnapshotMeta = SnapshotMetaOf<Types>;
 /// What openraft tells of itself, and how it is watched.
 pub(crate) type Metrics = openraft::RaftMetrics<Types>;
-pub(crate) type Watched = WatchReceiverOf<Types, Metrics>;
+pub(crate) type MetricsReceiver = WatchReceiverOf<Types, Metrics>;
 
 pub(crate) fn log_id(term: u64, index: u64) -> LogId {
     LogId::new(CommittedLeaderIdOf::<Types>::new(term), index)
 }
 
 /// Whether one log can have both entries.
-pub(crate) fn one_log(a: &LogId, b: &LogId) -> bool {
+pub(crate) fn fit_one_log(a: &LogId, b: &LogId) -> bool {
     match a.index.cmp(&b.index) {
         Ordering::Less => a.leader_id <= b.leader_id,
         Ordering::Equal => a.leader_id == b.leader_id,
@@ -53,15 +53,15 @@ pub(crate) fn one_log(a: &LogId, b: &LogId) -> bool {
 }
 
 /// What a caller is told when openraft does not take what he proposes.
-pub(crate) fn refused(e: RaftError<Types, ClientWriteError<Types>>) -> Refused {
+pub(crate) fn to_quorum_error(e: RaftError<Types, ClientWriteError<Types>>) -> QuorumError {
     match e {
-        RaftError::Fatal(e) => Refused::Stopped(e.to_string()),
+        RaftError::Fatal(e) => QuorumError::Stopped(e.to_string()),
         RaftError::APIError(ClientWriteError::ForwardToLeader(f)) => {
-            Refused::NotLeader(f.leader_node)
+            QuorumError::NotLeader(f.leader_node)
         }
         RaftError::APIError(ClientWriteError::LogEntryDiscarded(f)) => {
-            Refused::Unknown(f.leader_node)
+            QuorumError::Unknown(f.leader_node)
         }
-        RaftError::APIError(e) => Refused::Invalid(e.to_string()),
+        RaftError::APIError(e) => QuorumError::Invalid(e.to_string()),
     }
 }

@@ -5,7 +5,7 @@ use crate::inter_broker::quorum::MetadataQuorum;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio::task::JoinHandle;
-use wellhead_quorum::{Member, Status};
+use wellhead_quorum::{Member, QuorumStatus};
 
 /// Runs one change of the quorum at a time.
 #[derive(Default)]
@@ -44,7 +44,7 @@ impl VoterRetirement {
 /// The next voters, if a leaving node votes and enough others can. A leaving leader keeps its vote
 /// until it has handed over; the next leader removes it.
 fn successors(
-    status: &Status,
+    status: &QuorumStatus,
     leaving: &[i32],
     active: &BTreeSet<i32>,
     voters_max: usize,

@@ -41,7 +41,7 @@ pub(crate) async fn request_admission(local: &LocalNode, cluster: &Cluster) -> R
     targets.extend(others().flat_map(|m| NodeAddress::of_member(m).addresses));
     targets.extend(local.config.seeds.iter().cloned());
     let mut endpoints = local.endpoints();
-    if status.leads {
+    if status.is_leader {
         if endpoints.iter().any(|s| s.host.is_none()) {
             let host = own_host(local, recorded, &targets).await;
             endpoints.iter_mut().filter(|s| s.host.is_none()).for_each(|s| s.host.clone_from(&host));

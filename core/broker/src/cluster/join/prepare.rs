@@ -20,7 +20,7 @@ use wellhead_base::env::Rng;
 use wellhead_base::{Code, Error, Result, TopicId};
 use wellhead_log::real_disk;
 use wellhead_net::Address;
-use wellhead_quorum::begun;
+use wellhead_quorum::is_initialized;
 
 /// Marks a directory that was created at the address of a cluster's member (`node::conflict`).
 pub(crate) const CONFLICT_FILE: &str = "cluster.conflict";
@@ -46,7 +46,7 @@ pub(crate) fn prepare(dir: &Path, config: &mut Config, runtime: &Handle) -> Resu
     }
     let token = configured_token(config)?.map(|t| reconcile(&metadata_dir, &meta, t)).transpose()?;
     // Opening the directory explains that it has lost its identity.
-    if meta.is_empty() && begun(&*disk, &metadata_dir) {
+    if meta.is_empty() && is_initialized(&*disk, &metadata_dir) {
         return Ok(());
     }
     if data_format(&metadata_dir, &meta)? == MEMBER_FORMAT {
@@ -111,7 +111,7 @@ pub(crate) fn token(dir: &Path) -> Result<String> {
         )));
     };
     // A new secret would lock the member out of its cluster.
-    if begun(&*real_disk(), dir) && secret_file::read(&*real_disk(), dir)?.is_none() {
+    if is_initialized(&*real_disk(), dir) && secret_file::read(&*real_disk(), dir)?.is_none() {
         return Err(secret_file::missing(dir));
     }
     secret_file::token(dir, cluster).map(|t| t.to_string())

@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep};
 use wellhead_base::limits::METADATA_SNAPSHOT_BYTES_MAX;
 use wellhead_base::{Code, Error, Result, TopicId};
 use wellhead_net::Address;
-use wellhead_quorum::{Address as Reach, Image as _, Member, Status};
+use wellhead_quorum::{Address as Reach, ReplicatedState as _, Member, QuorumStatus};
 use wellhead_record::{BatchRef, Batches};
 use wellhead_state::image::{METADATA_TOPIC, Record};
 use wellhead_wire::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
@@ -85,13 +85,13 @@ impl Observer {
     }
 }
 
-fn initial_status() -> Status {
-    Status {
+fn initial_status() -> QuorumStatus {
+    QuorumStatus {
         term: 0,
         leader: None,
-        leads: false,
+        is_leader: false,
         voters: Vec::new(),
-        becoming: Vec::new(),
+        pending_voters: Vec::new(),
         learners: Vec::new(),
         changing: false,
         last: None,
@@ -128,7 +128,7 @@ struct MetadataFetcher {
     controllers: Vec<Address>,
     /// Which of them is asked while no leader is known.
     next_controller: usize,
-    status: watch::Sender<Status>,
+    status: watch::Sender<QuorumStatus>,
     /// Of the next record.
     offset: i64,
     /// Of the last record before it.

@@ -23,7 +23,7 @@ use tokio::runtime::Handle;
 use wellhead_base::env::{Disk, OpenMode};
 use wellhead_base::limits::METADATA_SNAPSHOT_BYTES_MAX;
 use wellhead_base::{Code, Error, Result, TopicId};
-use wellhead_quorum::{Image as _, begun};
+use wellhead_quorum::{ReplicatedState as _, is_initialized};
 use wellhead_wire::messages::{ApiVersionsRequest, MetadataRequest};
 
 /// `kafka-OFFSET-EPOCH.checkpoint`; the quorum clears such files away when it has a snapshot of its
@@ -90,7 +90,7 @@ pub(in crate::cluster) fn prepare(
     config: &mut Config,
     runtime: &Handle,
 ) -> Result<()> {
-    if begun(disk, dir) {
+    if is_initialized(disk, dir) {
         tracing::warn!(
             "the metadata are this cluster's own already: {TAKEOVER}, {CONTROLLERS} and {PROPERTY} \
              have no effect here and can go"
@@ -156,7 +156,7 @@ fn clear_kafka_config(config: &mut Config) {
 /// A broker that was under Apache Kafka's controllers, and is opened without them and without any
 /// other cluster. Blocks on the disk.
 pub(in crate::cluster) fn check_has_cluster(dir: &Path, disk: &dyn Disk) -> Result<()> {
-    if begun(disk, dir) || disk.exists(&dir.join(secret_file::NAME)) {
+    if is_initialized(disk, dir) || disk.exists(&dir.join(secret_file::NAME)) {
         return Ok(());
     }
     Err(Error::invalid_arg(format!(

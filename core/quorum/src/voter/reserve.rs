@@ -15,11 +15,11 @@ use wellhead_log::{AppendError, LogDir, LogError};
 
 const FILE: &str = "cluster-quorum.reserve";
 const RESERVE: u64 = 1 << 20;
-const PIECE: u64 = 1 << 16;
+const CHUNK_BYTES: u64 = 1 << 16;
 /// How often a write is tried again that found no room at all.
-const LOOK: Duration = Duration::from_millis(250);
+const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
-pub(crate) struct Room {
+pub(crate) struct DiskReserve {
     disk: Arc<dyn Disk>,
     dir: LogDir,
     path: PathBuf,
@@ -44,10 +44,10 @@ fn is_full(e: &io::Error) -> bool {
         || inner.and_then(|e| e.downcast_ref::<AppendError>()).is_some_and(AppendError::is_full)
 }
 
-impl Room {
+impl DiskReserve {
     /// Blocks on the disk. A simulated one is as full as its seed says, and has no such file.
     pub fn open(disk: Arc<dyn Disk>, dir: &LogDir, blocking: Blocking) -> Arc<Self> {
-        let room = Self {
+        let reserve = Self {
             path: dir.path().join(FILE),
             disk,
             dir: dir.clone(),
@@ -56,8 +56,8 @@ impl Room {
             waits: AtomicBool::new(false),
             closed: AtomicBool::new(false),
         };
-        room.fill();
-        Arc::new(room)
+        reserve.fill();
+        Arc::new(reserve)
     }
 
     /// Keeps as much room as there shall be, or as there is. Blocks on the disk.
@@ -68,10 +68,10 @@ impl Room {
         }
         let filled = (|| -> io::Result<u64> {
             let file = self.disk.open(&self.path, OpenMode::Create)?;
-            let piece = vec![0x5a; PIECE as usize];
-            let mut at = file.len()?.min(self.wanted) / PIECE * PIECE;
+            let piece = vec![0x5a; CHUNK_BYTES as usize];
+            let mut at = file.len()?.min(self.wanted) / CHUNK_BYTES * CHUNK_BYTES;
             while at < self.wanted && file.write_all_at(&piece, at).is_ok() {
-                at += PIECE;
+                at += CHUNK_BYTES;
             }
             file.set_len(at)?;
             Ok(at)
@@ -83,32 +83,32 @@ impl Room {
     }
 
     /// Gives a piece back; false when there is none.
-    fn give(&self) -> bool {
+    fn release_chunk(&self) -> bool {
         let mut left = self.left.lock();
-        let less = left.saturating_sub(PIECE);
+        let less = left.saturating_sub(CHUNK_BYTES);
         let cut = || self.disk.open(&self.path, OpenMode::ReadWrite)?.set_len(less);
         *left > 0 && cut().is_ok_and(|()| std::mem::replace(&mut *left, less) > less)
     }
 
     /// Whether a write that failed is to be tried again: for want of room, and there may be some by
     /// now.
-    pub async fn again(&self, e: &io::Error) -> bool {
+    pub async fn should_retry(&self, e: &io::Error) -> bool {
         if !is_full(e) || self.closed.load(Ordering::Acquire) {
             return false;
         }
-        if !self.give() {
+        if !self.release_chunk() {
             if !self.waits.swap(true, Ordering::AcqRel) {
                 tracing::error!(
                     "this node's part in the cluster's metadata waits until there is room on its \
                      disk: {e}"
                 );
             }
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(RETRY_INTERVAL).await;
         }
         true
     }
     /// A write went well.
-    pub fn wrote(&self) {
+    pub fn on_write(&self) {
         if self.waits.load(Ordering::Relaxed) && self.waits.swap(false, Ordering::AcqRel) {
             tracing::info!("there is room again for the cluster's metadata");
         }
@@ -136,19 +136,19 @@ mod tests {
             LogDirOptions::default(),
         )
         .unwrap();
-        let room = Room::open(real_disk(), &log, Blocking::Threads);
+        let reserve = DiskReserve::open(real_disk(), &log, Blocking::Threads);
         let size = || std::fs::metadata(dir.path().join(FILE)).unwrap().len();
         assert_eq!(size(), RESERVE);
         let full = io::Error::from(io::ErrorKind::StorageFull);
-        for given in 1..=RESERVE / PIECE {
-            assert!(room.again(&full).await);
-            assert_eq!(size(), RESERVE - given * PIECE);
+        for given in 1..=RESERVE / CHUNK_BYTES {
+            assert!(reserve.should_retry(&full).await);
+            assert_eq!(size(), RESERVE - given * CHUNK_BYTES);
         }
-        assert!(!room.give() && !room.again(&io::Error::other("something else")).await);
-        room.fill();
+        assert!(!reserve.release_chunk() && !reserve.should_retry(&io::Error::other("something else")).await);
+        reserve.fill();
         assert_eq!(size(), RESERVE);
-        room.close();
-        assert!(!room.again(&full).await, "it is closing");
+        reserve.close();
+        assert!(!reserve.should_retry(&full).await, "it is closing");
         log.close().unwrap();
     }
 }

@@ -2,10 +2,10 @@
 //! answer fits which request, and the pieces that a snapshot is sent in. Does not own connections
 //! ([`Peers`]), nor the side that is asked (`receiver`).
 
-use super::message::{Answer, Ask, PIECE_BYTES, Piece, Refusal, Request};
+use super::message::{Response, RequestBody, CHUNK_BYTES, SnapshotChunk, Rejection, Request};
 use super::monitor::WarnLimit;
-use super::trust;
-use super::types::{SnapshotMeta, Types, Vote, Watched};
+use super::validate;
+use super::types::{SnapshotMeta, Types, Vote, MetricsReceiver};
 use crate::image::Checkpoint;
 use crate::members::Member;
 use crate::peers::Peers;
@@ -26,46 +26,46 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use wellhead_base::bugs::{self, Bug};
 
-pub(crate) struct Links {
+pub(crate) struct NetworkFactory {
     pub me: u64,
     pub peers: Arc<dyn Peers>,
     /// How long entries may be under way, the other side's sync included.
-    pub patience: Duration,
+    pub append_timeout: Duration,
     /// Empty until openraft has started.
-    pub mine: Arc<OnceLock<Watched>>,
+    pub metrics: Arc<OnceLock<MetricsReceiver>>,
 }
 
-impl RaftNetworkFactory<Types> for Links {
-    type Network = Link;
+impl RaftNetworkFactory<Types> for NetworkFactory {
+    type Network = PeerClient;
 
-    async fn new_client(&mut self, target: u64, node: &Member) -> Link {
-        let (peers, mine) = (self.peers.clone(), self.mine.clone());
-        Link {
+    async fn new_client(&mut self, target: u64, node: &Member) -> PeerClient {
+        let (peers, metrics) = (self.peers.clone(), self.metrics.clone());
+        PeerClient {
             me: self.me,
             to: target,
             member: node.clone(),
             peers,
-            patience: Some(self.patience),
-            mine,
+            append_timeout: Some(self.append_timeout),
+            metrics,
             warnings: WarnLimit::default(),
         }
     }
 
-    async fn new_heartbeat_client(&mut self, target: u64, node: &Member) -> Link {
-        Link { patience: None, ..self.new_client(target, node).await }
+    async fn new_heartbeat_client(&mut self, target: u64, node: &Member) -> PeerClient {
+        PeerClient { append_timeout: None, ..self.new_client(target, node).await }
     }
 }
 
 /// The way to one other voter.
-pub(crate) struct Link {
+pub(crate) struct PeerClient {
     me: u64,
     to: u64,
     member: Member,
     peers: Arc<dyn Peers>,
     /// openraft gives entries as long as a heartbeat: on a slower disk or line it would send the
     /// same ones for ever. None: it is for heartbeats.
-    patience: Option<Duration>,
-    mine: Arc<OnceLock<Watched>>,
+    append_timeout: Option<Duration>,
+    metrics: Arc<OnceLock<MetricsReceiver>>,
     warnings: WarnLimit,
 }
 
@@ -75,19 +75,19 @@ fn network(why: &str) -> RPCError<Types> {
     RPCError::Network(NetworkError::from_string(why))
 }
 
-impl Link {
+impl PeerClient {
     /// The other one as it is known now: openraft keeps a link when an address changes.
     fn member(&self) -> Member {
-        let known = self.mine.get().and_then(|m| {
+        let known = self.metrics.get().and_then(|m| {
             m.borrow_watched().membership_config.membership().get_node(&self.to).cloned()
         });
         known.unwrap_or_else(|| self.member.clone())
     }
 
-    async fn ask(&self, request: &Request, within: Duration) -> Rpc<Answer> {
+    async fn call(&self, request: &Request, within: Duration) -> Rpc<Response> {
         let to = self.member();
         let bytes =
-            self.peers.ask(&to, request.encode(), request.body.waits(), within).await.map_err(
+            self.peers.send(&to, request.encode(), request.body.waits_for_disk(), within).await.map_err(
                 |e| match e.kind() {
                     io::ErrorKind::ConnectionRefused | io::ErrorKind::NotConnected => {
                         RPCError::Unreachable(Unreachable::new(&e))
@@ -95,68 +95,68 @@ impl Link {
                     _ => RPCError::Network(NetworkError::new(&e)),
                 },
             )?;
-        let answer = Answer::decode(bytes)
+        let response = Response::decode(bytes)
             .map_err(|e| network(&format!("{to} answers what cannot be read: {e}")))?;
-        let told = match &answer {
-            Answer::Refused(why) => {
+        let peer_vote = match &response {
+            Response::Rejected(why) => {
                 let text = match why {
-                    Refusal::Stranger => format!("another voter is where {to} was"),
-                    Refusal::Version(v) => {
+                    Rejection::WrongRecipient => format!("another voter is where {to} was"),
+                    Rejection::Version(v) => {
                         format!("{to} speaks version {v} of the voters' messages and no later one")
                     }
-                    Refusal::Malformed => {
+                    Rejection::Malformed => {
                         format!("{to} rejects this voter's messages: see its log")
                     }
-                    Refusal::Stopped => format!("{to} has stopped"),
-                    Refusal::NeedsMembers => {
+                    Rejection::Stopped => format!("{to} has stopped"),
+                    Rejection::NeedsMembers => {
                         self.send_members(&to, request.body.vote(), within).await;
                         format!("{to} is checking its metadata")
                     }
                 };
-                if matches!(why, Refusal::Malformed | Refusal::Version(_)) && self.warnings.due() {
+                if matches!(why, Rejection::Malformed | Rejection::Version(_)) && self.warnings.due() {
                     tracing::warn!("{text}");
                 }
                 return Err(RPCError::Unreachable(Unreachable::from_string(text)));
             }
-            Answer::Installed(v) => Some(v),
+            Response::Installed(v) => Some(v),
             // openraft itself handles a vote answer with a term that this voter has forgotten.
             _ => None,
         };
-        told.map_or(Ok(()), |vote| trust::may_vote(vote, &request.body.vote()))
-            .map_err(|why| self.odd(why))?;
-        Ok(answer)
+        peer_vote.map_or(Ok(()), |vote| validate::check_vote(vote, &request.body.vote()))
+            .map_err(|why| self.invalid_response(why))?;
+        Ok(response)
     }
 
     /// Best effort: the peer asks again with its next refusal.
     async fn send_members(&self, to: &Member, vote: Vote, within: Duration) {
-        let Some(mine) = self.mine.get() else { return };
+        let Some(mine) = self.metrics.get() else { return };
         let members = (*mine.borrow_watched().membership_config).clone();
-        let request = self.request(Ask::Members(vote, members));
-        let _ = self.peers.ask(to, request.encode(), false, within).await;
+        let request = self.request(RequestBody::Members(vote, members));
+        let _ = self.peers.send(to, request.encode(), false, within).await;
     }
 
-    fn request(&self, body: Ask) -> Request {
+    fn request(&self, body: RequestBody) -> Request {
         Request { from: self.me, to: self.to, body }
     }
-    fn odd(&self, why: &str) -> RPCError<Types> {
+    fn invalid_response(&self, why: &str) -> RPCError<Types> {
         let text = format!("the metadata quorum ignores an answer of {}: {why}", self.member());
         if self.warnings.due() {
             tracing::warn!("{text}");
         }
         network(&text)
     }
-    fn other(&self) -> RPCError<Types> {
-        self.odd("it was asked something else")
+    fn unexpected_response(&self) -> RPCError<Types> {
+        self.invalid_response("it was asked something else")
     }
-    async fn ask_vote(&self, body: Ask, option: &RPCOption) -> Rpc<VoteResponse<Types>> {
-        match self.ask(&self.request(body), option.hard_ttl()).await? {
-            Answer::Vote(v) => Ok(v),
-            _ => Err(self.other()),
+    async fn request_vote(&self, body: RequestBody, option: &RPCOption) -> Rpc<VoteResponse<Types>> {
+        match self.call(&self.request(body), option.hard_ttl()).await? {
+            Response::Vote(v) => Ok(v),
+            _ => Err(self.unexpected_response()),
         }
     }
 }
 
-impl RaftNetworkV2<Types> for Link {
+impl RaftNetworkV2<Types> for PeerClient {
     type SnapshotData = Checkpoint;
 
     async fn append_entries(
@@ -164,15 +164,15 @@ impl RaftNetworkV2<Types> for Link {
         rpc: AppendEntriesRequest<Types>,
         option: RPCOption,
     ) -> Rpc<AppendEntriesResponse<Types>> {
-        let within = self.patience.unwrap_or(option.hard_ttl());
-        let request = self.request(Ask::Append(rpc));
-        let answer = self.ask(&request, within).await?;
-        let (Ask::Append(sent), Answer::Append(answer)) = (&request.body, answer) else {
-            return Err(self.other());
+        let within = self.append_timeout.unwrap_or(option.hard_ttl());
+        let request = self.request(RequestBody::Append(rpc));
+        let response = self.call(&request, within).await?;
+        let (RequestBody::Append(sent), Response::Append(response)) = (&request.body, response) else {
+            return Err(self.unexpected_response());
         };
-        trust::may_answer(sent, &answer).map_err(|why| self.odd(why))?;
-        if answer == AppendEntriesResponse::Conflict
-            && self.mine.get().is_some_and(|m| trust::reverted(sent, self.to, &m.borrow_watched()))
+        validate::check_response(sent, &response).map_err(|why| self.invalid_response(why))?;
+        if response == AppendEntriesResponse::Conflict
+            && self.metrics.get().is_some_and(|m| validate::reverted(sent, self.to, &m.borrow_watched()))
         {
             if bugs::on(Bug::RestoredVoterIgnored) {
                 return Err(network("it misses entries that it had confirmed"));
@@ -185,7 +185,7 @@ impl RaftNetworkV2<Types> for Link {
                 );
             }
         }
-        Ok(answer)
+        Ok(response)
     }
 
     async fn vote(
@@ -193,7 +193,7 @@ impl RaftNetworkV2<Types> for Link {
         rpc: VoteRequest<Types>,
         option: RPCOption,
     ) -> Rpc<VoteResponse<Types>> {
-        self.ask_vote(Ask::Vote(rpc), &option).await
+        self.request_vote(RequestBody::Vote(rpc), &option).await
     }
 
     async fn pre_vote(
@@ -201,7 +201,7 @@ impl RaftNetworkV2<Types> for Link {
         rpc: VoteRequest<Types>,
         option: RPCOption,
     ) -> Rpc<VoteResponse<Types>> {
-        self.ask_vote(Ask::PreVote(rpc), &option).await
+        self.request_vote(RequestBody::PreVote(rpc), &option).await
     }
 
     async fn full_snapshot(
@@ -212,7 +212,7 @@ impl RaftNetworkV2<Types> for Link {
         option: RPCOption,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
         let send =
-            pin!(self.send_pieces(vote, &snapshot.meta, &snapshot.snapshot, option.hard_ttl()));
+            pin!(self.send_chunks(vote, &snapshot.meta, &snapshot.snapshot, option.hard_ttl()));
         match select(pin!(cancel), send).await {
             Either::Left((closed, _)) => Err(closed.into()),
             Either::Right((sent, _)) => sent.map(SnapshotResponse::new).map_err(|e| match e {
@@ -229,15 +229,15 @@ impl RaftNetworkV2<Types> for Link {
         req: TransferLeaderRequest<Types>,
         option: RPCOption,
     ) -> Rpc<TransferLeaderResponse<Types>> {
-        match self.ask(&self.request(Ask::TransferLeader(req)), option.hard_ttl()).await? {
-            Answer::TransferLeader(answer) => Ok(answer),
-            _ => Err(self.other()),
+        match self.call(&self.request(RequestBody::TransferLeader(req)), option.hard_ttl()).await? {
+            Response::TransferLeader(response) => Ok(response),
+            _ => Err(self.unexpected_response()),
         }
     }
 }
 
-impl Link {
-    async fn send_pieces(
+impl PeerClient {
+    async fn send_chunks(
         &self,
         vote: Vote,
         meta: &SnapshotMeta,
@@ -247,9 +247,9 @@ impl Link {
         let total = snapshot.bytes.len();
         let mut position = 0;
         loop {
-            let bytes = snapshot.bytes.slice(position..total.min(position + PIECE_BYTES));
+            let bytes = snapshot.bytes.slice(position..total.min(position + CHUNK_BYTES));
             let end = position + bytes.len();
-            let piece = Piece {
+            let chunk = SnapshotChunk {
                 vote,
                 meta: meta.clone(),
                 offset: snapshot.offset,
@@ -258,14 +258,14 @@ impl Link {
                 position: position as u64,
                 bytes,
             };
-            match self.ask(&self.request(Ask::Piece(piece)), within).await? {
-                Answer::Installed(vote) => return Ok(vote),
-                Answer::Next(next) if next == end as u64 && end < total => position = end,
+            match self.call(&self.request(RequestBody::SnapshotChunk(chunk)), within).await? {
+                Response::Installed(vote) => return Ok(vote),
+                Response::Next(next) if next == end as u64 && end < total => position = end,
                 // It has lost what came before, or a piece came twice.
-                Answer::Next(_) => {
+                Response::Next(_) => {
                     return Err(network(&format!("{} lost a part of the snapshot", self.member())));
                 }
-                _ => return Err(self.other()),
+                _ => return Err(self.unexpected_response()),
             }
         }
     }

@@ -5,33 +5,33 @@
 //!
 //! Pure. What a message shows by itself `message` looks at.
 
-use super::message::{Ask, Position};
-use super::types::{LogId, Metrics, Types, Vote, one_log};
+use super::message::{RequestBody, PeerStatus};
+use super::types::{LogId, Metrics, Types, Vote, fit_one_log};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 
 type Append = AppendEntriesRequest<Types>;
 
 /// Whether openraft can be given this request. A leader of an earlier term may have what it likes:
 /// openraft refuses it by its term.
-pub(crate) fn may_ask(ask: &Ask, mine: &Metrics) -> Result<(), &'static str> {
-    if ask.vote().leader_id.term < mine.current_term {
+pub(crate) fn check_request(request: &RequestBody, mine: &Metrics) -> Result<(), &'static str> {
+    if request.vote().leader_id.term < mine.current_term {
         return Ok(());
     }
-    if two_leaders(&ask.vote(), &mine.vote) {
+    if two_leaders(&request.vote(), &mine.vote) {
         return Err("another leader was elected in the same term");
     }
     // Members are committed once there are newer ones, also when that was not said yet.
     let committed = [mine.local_committed, *mine.committed_membership_config.log_id()];
-    let fits = |id: &LogId| committed.iter().flatten().all(|c| one_log(id, c));
-    let all_fit = match ask {
-        Ask::Append(a) => a
+    let fits = |id: &LogId| committed.iter().flatten().all(|c| fit_one_log(id, c));
+    let all_fit = match request {
+        RequestBody::Append(a) => a
             .prev_log_id
             .iter()
             .chain(&a.leader_commit)
             .chain(a.entries.iter().map(|e| &e.log_id))
             .all(fits),
-        Ask::Piece(p) => p.meta.last_log_id.iter().all(fits),
-        Ask::Vote(_) | Ask::PreVote(_) | Ask::TransferLeader(_) | Ask::Members(..) => true,
+        RequestBody::SnapshotChunk(p) => p.meta.last_log_id.iter().all(fits),
+        RequestBody::Vote(_) | RequestBody::PreVote(_) | RequestBody::TransferLeader(_) | RequestBody::Members(..) => true,
     };
     if all_fit {
         Ok(())
@@ -46,14 +46,14 @@ fn two_leaders(a: &Vote, b: &Vote) -> bool {
 
 /// Whether a peer is the current leader although it lacks entries that were committed here before
 /// it was probed. `contradicted`: [`may_ask`] has refused its entries.
-pub(crate) fn diverged(mine: &Position, theirs: &Position, contradicted: bool) -> bool {
+pub(crate) fn diverged(mine: &PeerStatus, theirs: &PeerStatus, contradicted: bool) -> bool {
     let differs = |(term, sum)| theirs.fingerprints.get(term).is_some_and(|other| other != sum);
     let lacks = |committed: LogId| {
         // The leader's metrics may lag behind the entries of its own term.
         committed.leader_id.term < theirs.vote.leader_id.term
             && theirs
                 .last
-                .is_none_or(|last| last.index < committed.index || !one_log(&last, &committed))
+                .is_none_or(|last| last.index < committed.index || !fit_one_log(&last, &committed))
     };
     theirs.leads
         && theirs.vote.leader_id.term >= mine.vote.leader_id.term
@@ -69,11 +69,11 @@ pub(crate) fn reverted(sent: &Append, to: u64, mine: &Metrics) -> bool {
 }
 
 /// Whether openraft can be given this answer to the entries that were sent.
-pub(crate) fn may_answer(
+pub(crate) fn check_response(
     sent: &Append,
-    answer: &AppendEntriesResponse<Types>,
+    response: &AppendEntriesResponse<Types>,
 ) -> Result<(), &'static str> {
-    match answer {
+    match response {
         AppendEntriesResponse::Success => Ok(()),
         AppendEntriesResponse::PartialSuccess(upto) => {
             let there =
@@ -86,13 +86,13 @@ pub(crate) fn may_answer(
         AppendEntriesResponse::HigherVote(vote) if two_leaders(vote, &sent.vote) => {
             Err("it follows another leader of the same term")
         }
-        AppendEntriesResponse::HigherVote(vote) => may_vote(vote, &sent.vote),
+        AppendEntriesResponse::HigherVote(vote) => check_vote(vote, &sent.vote),
     }
 }
 
 /// Whether openraft can be told of this vote, which another one answers with. Votes for this voter
 /// are those that it has asked for.
-pub(crate) fn may_vote(vote: &Vote, asked: &Vote) -> Result<(), &'static str> {
+pub(crate) fn check_vote(vote: &Vote, asked: &Vote) -> Result<(), &'static str> {
     let (vote, asked) = (&vote.leader_id, &asked.leader_id);
     if vote.voted_for == asked.voted_for && vote.term > asked.term {
         Err("it votes for a term that nobody has asked for")

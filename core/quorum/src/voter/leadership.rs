@@ -3,9 +3,9 @@
 
 use super::apply::Applier;
 use super::codec::check_member;
-use super::entries::Entries;
-use super::types::{Metrics, Types, refused};
-use crate::Refused;
+use super::raft_log::RaftLog;
+use super::types::{Metrics, Types, to_quorum_error};
+use crate::QuorumError;
 use crate::members::Member;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, Fatal, RaftError};
@@ -19,23 +19,23 @@ use wellhead_base::limits::QUORUM_MEMBERS_MAX;
 
 type Change = ChangeMembers<u64, Member>;
 
-pub(crate) struct Lead {
+pub(crate) struct Leadership {
     pub raft: Raft<Types, Applier>,
     /// Who was not heard for so long is not given the lead.
-    pub heard: Duration,
+    pub contact_timeout: Duration,
     /// A leader whose disk has owed a sync for so long gives it away.
-    pub patience: Duration,
+    pub sync_timeout: Duration,
     /// Changes have several steps, and no other one may come between them.
-    pub one: tokio::sync::Mutex<()>,
+    pub change_lock: tokio::sync::Mutex<()>,
 }
 
-fn settled(m: &Metrics) -> bool {
+fn membership_committed(m: &Metrics) -> bool {
     m.membership_config.log_id() == m.committed_membership_config.log_id()
 }
 
-impl Lead {
+impl Leadership {
     /// Waits until `f` finds what it looks for.
-    async fn until<T>(&self, mut f: impl FnMut(&Metrics) -> Option<T>) -> Result<T, Refused> {
+    async fn until<T>(&self, mut f: impl FnMut(&Metrics) -> Option<T>) -> Result<T, QuorumError> {
         let mut metrics = self.raft.metrics();
         loop {
             // Marked as seen with the look itself, so that no change falls between the two.
@@ -43,7 +43,7 @@ impl Lead {
                 let m = metrics.borrow_and_update();
                 m.running_state
                     .as_ref()
-                    .map_err(|e| Refused::Stopped(e.to_string()))
+                    .map_err(|e| QuorumError::Stopped(e.to_string()))
                     .map(|()| f(&m))?
             };
             match found {
@@ -51,24 +51,24 @@ impl Lead {
                 None => metrics
                     .changed()
                     .await
-                    .map_err(|_| Refused::Stopped("the voter has ended".into()))?,
+                    .map_err(|_| QuorumError::Stopped("the voter has ended".into()))?,
             }
         }
     }
 
     /// The metrics of a leader whose members are committed; for another one, who leads.
-    async fn settled(&self) -> Result<Metrics, Refused> {
-        let m = self.until(|m| (settled(m) || !m.state.is_leader()).then(|| m.clone())).await?;
+    async fn membership_committed(&self) -> Result<Metrics, QuorumError> {
+        let m = self.until(|m| (membership_committed(m) || !m.state.is_leader()).then(|| m.clone())).await?;
         // One that has removed itself leads on for a moment, and must change nothing any more.
         if m.state.is_leader() && m.membership_config.membership().get_node(&m.id).is_some() {
             return Ok(m);
         }
         let leader =
             m.current_leader.and_then(|id| m.membership_config.membership().get_node(&id).cloned());
-        Err(Refused::NotLeader(leader))
+        Err(QuorumError::NotLeader(leader))
     }
 
-    async fn write(&self, change: Change, retain: bool) -> Result<(), Refused> {
+    async fn write(&self, change: Change, retain: bool) -> Result<(), QuorumError> {
         loop {
             match self.raft.change_membership(change.clone(), retain).await {
                 Ok(_) => return Ok(()),
@@ -76,25 +76,25 @@ impl Lead {
                 Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(
                     ChangeMembershipError::InProgress(_),
                 ))) => {
-                    self.settled().await?;
+                    self.membership_committed().await?;
                 }
-                Err(e) => return Err(refused(e)),
+                Err(e) => return Err(to_quorum_error(e)),
             }
         }
     }
 
     /// See [`crate::Quorum::add`].
-    pub async fn add(&self, member: Member) -> Result<(), Refused> {
-        check_member(&member).map_err(Refused::Invalid)?;
-        let _one = self.one.lock().await;
-        let now = self.settled().await?;
+    pub async fn add(&self, member: Member) -> Result<(), QuorumError> {
+        check_member(&member).map_err(QuorumError::Invalid)?;
+        let _one = self.change_lock.lock().await;
+        let now = self.membership_committed().await?;
         let (members, number) = (now.membership_config.membership(), member.number());
         let known = members.get_node(&number);
         if known == Some(&member) {
             return Ok(());
         }
         if known.is_none() && members.nodes().count() >= QUORUM_MEMBERS_MAX {
-            return Err(Refused::Invalid(format!(
+            return Err(QuorumError::Invalid(format!(
                 "a cluster has at most {QUORUM_MEMBERS_MAX} nodes, and {member} would be one more"
             )));
         }
@@ -110,16 +110,16 @@ impl Lead {
     }
 
     /// See [`crate::Quorum::change`].
-    pub async fn change(&self, new: &[Member]) -> Result<(), Refused> {
-        let _one = self.one.lock().await;
-        let now = self.settled().await?;
+    pub async fn change(&self, new: &[Member]) -> Result<(), QuorumError> {
+        let _one = self.change_lock.lock().await;
+        let now = self.membership_committed().await?;
         let members = now.membership_config.membership();
         if new.is_empty() {
-            return Err(Refused::Invalid("a cluster needs a voter".into()));
+            return Err(QuorumError::Invalid("a cluster needs a voter".into()));
         }
-        if let Some(stranger) = new.iter().find(|m| members.get_node(&m.number()).is_none()) {
-            return Err(Refused::Invalid(format!(
-                "{stranger} is not in this cluster yet, and cannot vote"
+        if let Some(unknown) = new.iter().find(|m| members.get_node(&m.number()).is_none()) {
+            return Err(QuorumError::Invalid(format!(
+                "{unknown} is not in this cluster yet, and cannot vote"
             )));
         }
         let voters: BTreeSet<u64> = new.iter().map(Member::number).collect();
@@ -139,7 +139,7 @@ impl Lead {
             self.write(Change::ReplaceAllVoters(voters.clone()), true).await?;
         }
         // The old directories of nodes that vote with a new one.
-        let now = self.settled().await?;
+        let now = self.membership_committed().await?;
         let members = now.membership_config.membership();
         let votes = |old: &Member| new.iter().any(|m| m.node_id == old.node_id);
         let replaced: BTreeSet<u64> =
@@ -151,9 +151,9 @@ impl Lead {
     }
 
     /// See [`crate::Quorum::remove`].
-    pub async fn remove(&self, number: u64) -> Result<(), Refused> {
-        let _one = self.one.lock().await;
-        let now = self.settled().await?;
+    pub async fn remove(&self, number: u64) -> Result<(), QuorumError> {
+        let _one = self.change_lock.lock().await;
+        let now = self.membership_committed().await?;
         let members = now.membership_config.membership();
         if members.get_node(&number).is_none() {
             return Ok(());
@@ -161,13 +161,13 @@ impl Lead {
         if members.voter_ids().all(|v| v != number) {
             if number == now.id {
                 // A leader that does not vote gives the lead away; it is removed by the next one.
-                self.hand_over().await?;
-                return Err(Refused::NotLeader(None));
+                self.transfer_leadership().await?;
+                return Err(QuorumError::NotLeader(None));
             }
             return self.write(Change::RemoveNodes(BTreeSet::from([number])), true).await;
         }
         if members.voter_ids().all(|v| v == number) {
-            return Err(Refused::Invalid(
+            return Err(QuorumError::Invalid(
                 "the only voter cannot leave: let another node vote first".into(),
             ));
         }
@@ -180,13 +180,13 @@ impl Lead {
     }
 
     /// See [`crate::Quorum::hand_over`].
-    pub async fn hand_over(&self) -> Result<(), Refused> {
+    pub async fn transfer_leadership(&self) -> Result<(), QuorumError> {
         let m = self.raft.metrics().borrow_watched().clone();
         let heard = |id: &u64| {
             m.heartbeat
                 .as_ref()
                 .and_then(|h| *h.get(id)?)
-                .is_some_and(|at| at.elapsed() < self.heard)
+                .is_some_and(|at| at.elapsed() < self.contact_timeout)
         };
         let voters: BTreeSet<u64> = m
             .membership_config
@@ -201,13 +201,13 @@ impl Lead {
                 .trigger()
                 .transfer_leader(*best)
                 .await
-                .map_err(|e: Fatal<Types>| Refused::Stopped(e.to_string())),
+                .map_err(|e: Fatal<Types>| QuorumError::Stopped(e.to_string())),
             None => Ok(()),
         }
     }
 
     /// See [`crate::Quorum::gone`].
-    pub async fn gone(&self, leader: u64) -> Result<(), Refused> {
+    pub async fn on_leader_exit(&self, leader: u64) -> Result<(), QuorumError> {
         let follows = || {
             let metrics = self.raft.metrics();
             let m = metrics.borrow_watched();
@@ -217,7 +217,7 @@ impl Lead {
         };
         // Two at once would take each other's votes.
         let Some((turn, ..)) = follows() else { return Ok(()) };
-        tokio::time::sleep(turn * self.heard / 3).await;
+        tokio::time::sleep(turn * self.contact_timeout / 3).await;
         let Some((_, vote, me)) = follows() else { return Ok(()) };
         // As if the leader had named this voter as the next one: the others do not wait until they
         // miss it themselves.
@@ -226,27 +226,27 @@ impl Lead {
             .handle_transfer_leader(named)
             .await
             .map(drop)
-            .map_err(|e| Refused::Stopped(e.to_string()))
+            .map_err(|e| QuorumError::Stopped(e.to_string()))
     }
 
     /// Runs as long as the voter does.
-    pub async fn care(self: Arc<Self>, entries: Entries, clock: Arc<dyn Clock>) {
-        let patience = self.patience.as_millis() as i64;
-        let mut gave_away_at = i64::MIN / 2;
+    pub async fn run(self: Arc<Self>, entries: RaftLog, clock: Arc<dyn Clock>) {
+        let timeout_ms = self.sync_timeout.as_millis() as i64;
+        let mut transferred_at = i64::MIN / 2;
         loop {
-            tokio::time::sleep(self.heard / 2).await;
+            tokio::time::sleep(self.contact_timeout / 2).await;
             if !self.raft.is_leader() {
                 continue;
             }
             // Its heartbeats need no disk, so that it would go on for ever.
             // Where all disks are slow a change of the lead helps nobody: not again and again.
             let now = clock.mono_ms();
-            let stuck = entries.waits_since().is_some_and(|since| now - since > patience)
-                && now - gave_away_at > 4 * patience;
+            let stuck = entries.oldest_unflushed_ms().is_some_and(|since| now - since > timeout_ms)
+                && now - transferred_at > 4 * timeout_ms;
             if stuck {
-                gave_away_at = now;
+                transferred_at = now;
                 tracing::warn!(
-                    "the disk has not synced for {patience} ms: this node hands over the lead of \
+                    "the disk has not synced for {timeout_ms} ms: this node hands over the lead of \
                      the cluster's metadata"
                 );
             }
@@ -256,19 +256,19 @@ impl Lead {
                 let members = m.committed_membership_config.membership();
                 (
                     members.voter_ids().any(|v| v == m.id),
-                    settled(&m) && members.get_joint_config().len() > 1,
+                    membership_committed(&m) && members.get_joint_config().len() > 1,
                 )
             };
             let done = if stuck || !votes {
-                self.hand_over().await
-            } else if joint && let Ok(_one) = self.one.try_lock() {
+                self.transfer_leadership().await
+            } else if joint && let Ok(_one) = self.change_lock.try_lock() {
                 // The leader that began this change of voters is gone.
                 self.write(Change::AddVoterIds(BTreeSet::new()), true).await
             } else {
                 Ok(())
             };
             match done {
-                Err(Refused::Stopped(_)) => return,
+                Err(QuorumError::Stopped(_)) => return,
                 Err(e) => tracing::debug!("a leader's care: {e}"),
                 Ok(()) => {}
             }

@@ -5,7 +5,7 @@
 //! the old one or the new one, and a voter that does not know what it promised must not go on.
 
 use super::codec::{Malformed, Reader, Writer};
-use super::types::{LogId, Stored, Vote};
+use super::types::{LogId, StoredMembership, Vote};
 use crate::options::FILE;
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -22,34 +22,34 @@ const BYTES_MAX: u64 = 1 << 20;
 
 /// What the file says.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub(crate) struct Kept {
+pub(crate) struct PersistentState {
     pub vote: Option<Vote>,
     /// The last entry that is not in the log any more.
     pub purged: Option<LogId>,
-    pub base: Option<Base>,
+    pub base: Option<SnapshotBase>,
 }
 
 /// The newest snapshot, and with it the place from which indexes and metadata offsets are counted.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Base {
+pub(crate) struct SnapshotBase {
     /// The last entry in it.
     pub last: LogId,
-    pub membership: Stored,
+    pub membership: StoredMembership,
     /// The metadata offset behind its last record, and that record's epoch.
     pub offset: i64,
     pub epoch: i32,
 }
 
-pub(crate) struct Keeper {
+pub(crate) struct StateFile {
     disk: Arc<dyn Disk>,
     dir: PathBuf,
-    state: Mutex<(Kept, bool)>,
+    state: Mutex<(PersistentState, bool)>,
 }
 
-impl Keeper {
+impl StateFile {
     pub fn open(disk: Arc<dyn Disk>, dir: &Path) -> io::Result<Self> {
         let path = dir.join(FILE);
-        let kept = if disk.exists(&path) {
+        let persisted = if disk.exists(&path) {
             let file = disk.open(&path, OpenMode::Read)?;
             let n = file.len()?;
             if n > BYTES_MAX {
@@ -59,12 +59,12 @@ impl Keeper {
             file.read_exact_at(&mut bytes, 0)?;
             decode(bytes.into()).map_err(|e| damaged(&path, e.0))?
         } else {
-            Kept::default()
+            PersistentState::default()
         };
-        Ok(Self { disk, dir: dir.to_owned(), state: Mutex::new((kept, false)) })
+        Ok(Self { disk, dir: dir.to_owned(), state: Mutex::new((persisted, false)) })
     }
 
-    pub fn kept(&self) -> Kept {
+    pub fn get(&self) -> PersistentState {
         self.state.lock().0.clone()
     }
     pub fn vote(&self) -> Option<Vote> {
@@ -81,7 +81,7 @@ impl Keeper {
     }
 
     /// Changes the file, durably on return. Blocks on the disk.
-    pub fn change(&self, f: impl FnOnce(&mut Kept)) -> io::Result<()> {
+    pub fn change(&self, f: impl FnOnce(&mut PersistentState)) -> io::Result<()> {
         let mut state = self.state.lock();
         if state.1 {
             return Err(io::Error::other("an earlier change of the voter's state failed"));
@@ -96,7 +96,7 @@ impl Keeper {
             // Nothing has changed as long as the new file has no name.
             let part = write_part(&*self.disk, &self.dir, FILE, &encode(&new))?;
             state.1 = true;
-            place_part(&*self.disk, &self.dir, FILE, &part)?;
+            commit_part(&*self.disk, &self.dir, FILE, &part)?;
             state.1 = false;
         }
         state.0 = new;
@@ -112,7 +112,7 @@ fn damaged(path: &Path, what: &str) -> io::Error {
 /// Writes a file beside its place, syncs it, gives it its name, and makes that durable.
 pub(crate) fn replace(disk: &dyn Disk, dir: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
     let part = write_part(disk, dir, name, bytes)?;
-    place_part(disk, dir, name, &part)
+    commit_part(disk, dir, name, &part)
 }
 
 fn write_part(disk: &dyn Disk, dir: &Path, name: &str, bytes: &[u8]) -> io::Result<PathBuf> {
@@ -124,20 +124,20 @@ fn write_part(disk: &dyn Disk, dir: &Path, name: &str, bytes: &[u8]) -> io::Resu
     Ok(part)
 }
 
-fn place_part(disk: &dyn Disk, dir: &Path, name: &str, part: &Path) -> io::Result<()> {
+fn commit_part(disk: &dyn Disk, dir: &Path, name: &str, part: &Path) -> io::Result<()> {
     disk.rename(part, &dir.join(name))?;
     disk.sync_dir(dir)
 }
 
-fn encode(kept: &Kept) -> Vec<u8> {
+fn encode(persisted: &PersistentState) -> Vec<u8> {
     let mut w = Writer::default();
     w.out.extend_from_slice(MAGIC);
     w.u32(0);
-    w.option(kept.vote.as_ref(), |w, v| {
+    w.option(persisted.vote.as_ref(), |w, v| {
         w.vote(v);
     });
-    w.maybe_log_id(kept.purged.as_ref());
-    w.option(kept.base.as_ref(), |w, b| {
+    w.maybe_log_id(persisted.purged.as_ref());
+    w.option(persisted.base.as_ref(), |w, b| {
         w.log_id(&b.last).stored(&b.membership).offset(b.offset).i32(b.epoch);
     });
     let sum = crc32c(&w.out[8..]);
@@ -145,7 +145,7 @@ fn encode(kept: &Kept) -> Vec<u8> {
     w.out
 }
 
-fn decode(bytes: Bytes) -> Result<Kept, Malformed> {
+fn decode(bytes: Bytes) -> Result<PersistentState, Malformed> {
     let r = &mut Reader::new(bytes.clone());
     if r.take(4)? != MAGIC[..] {
         return Err(Malformed("it is of another kind or version"));
@@ -155,7 +155,7 @@ fn decode(bytes: Bytes) -> Result<Kept, Malformed> {
     }
     let (vote, purged) = (r.option(Reader::vote)?, r.option(Reader::log_id)?);
     let base = r.option(|r| {
-        Ok(Base {
+        Ok(SnapshotBase {
             last: r.log_id()?,
             membership: r.stored()?,
             offset: r.offset()?,
@@ -163,7 +163,7 @@ fn decode(bytes: Bytes) -> Result<Kept, Malformed> {
         })
     })?;
     r.end()?;
-    Ok(Kept { vote, purged, base })
+    Ok(PersistentState { vote, purged, base })
 }
 
 #[cfg(test)]
@@ -172,9 +172,9 @@ mod tests {
     use super::*;
     use wellhead_log::real_disk;
 
-    fn kept(term: u64) -> Kept {
-        let base = Base { last: log_id(1, 7), membership: Stored::default(), offset: 12, epoch: 1 };
-        Kept { vote: Some(Vote::new(term, 9)), purged: Some(log_id(1, 3)), base: Some(base) }
+    fn kept(term: u64) -> PersistentState {
+        let base = SnapshotBase { last: log_id(1, 7), membership: StoredMembership::default(), offset: 12, epoch: 1 };
+        PersistentState { vote: Some(Vote::new(term, 9)), purged: Some(log_id(1, 3)), base: Some(base) }
     }
 
     #[test]
@@ -188,12 +188,12 @@ mod tests {
             assert!(decode(whole[..at].to_vec().into()).is_err(), "the first {at} bytes");
         }
         let dir = tempfile::tempdir().unwrap();
-        let keeper = Keeper::open(real_disk(), dir.path()).unwrap();
-        assert_eq!(keeper.kept(), Kept::default());
+        let keeper = StateFile::open(real_disk(), dir.path()).unwrap();
+        assert_eq!(keeper.get(), PersistentState::default());
         keeper.change(|k| *k = kept(3)).unwrap();
-        assert_eq!(Keeper::open(real_disk(), dir.path()).unwrap().kept(), kept(3));
+        assert_eq!(StateFile::open(real_disk(), dir.path()).unwrap().get(), kept(3));
         replace(&*real_disk(), dir.path(), FILE, b"nonsense").unwrap();
-        let e = Keeper::open(real_disk(), dir.path()).err().unwrap().to_string();
+        let e = StateFile::open(real_disk(), dir.path()).err().unwrap().to_string();
         assert!(e.contains("cluster-quorum.state") && e.contains("is damaged"), "{e}");
     }
 }

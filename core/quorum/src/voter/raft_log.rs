@@ -7,8 +7,8 @@
 //! openraft makes one change at a time, so that nothing here is written by two.
 
 use super::codec::{Payload, Reader, TERM_MAX, Writer};
-use super::keep::Keeper;
-use super::room::Room;
+use super::state_file::StateFile;
+use super::reserve::DiskReserve;
 use super::types::{Entry, LogId, Types, Vote, log_id};
 use crate::QUORUM_TOPIC;
 use crate::blocking::Blocking;
@@ -38,16 +38,16 @@ const SEGMENT_BYTES: u64 = 64 * 1024 * 1024;
 
 /// The log; clones are the same one.
 #[derive(Clone)]
-pub(crate) struct Entries {
+pub(crate) struct RaftLog {
     shared: Arc<Shared>,
 }
 
 struct Shared {
     log: Arc<PartitionLog>,
-    keeper: Arc<Keeper>,
+    state_file: Arc<StateFile>,
     clock: Arc<dyn Clock>,
     blocking: Blocking,
-    room: Arc<Room>,
+    reserve: Arc<DiskReserve>,
     /// Appends that are not durable: their ends, since when (monotonic milliseconds), whom to tell.
     waiting: Mutex<VecDeque<(i64, i64, IOFlushed<Types>)>>,
 }
@@ -70,32 +70,32 @@ pub(crate) fn open_log(dir: &LogDir) -> io::Result<Arc<PartitionLog>> {
     Ok(log)
 }
 
-impl Entries {
+impl RaftLog {
     /// Blocks on the disk.
     pub fn open(
         dir: &LogDir,
-        keeper: Arc<Keeper>,
+        state_file: Arc<StateFile>,
         clock: Arc<dyn Clock>,
         blocking: Blocking,
-        room: Arc<Room>,
+        reserve: Arc<DiskReserve>,
     ) -> io::Result<Self> {
         let log = open_log(dir)?;
         let shared =
-            Arc::new(Shared { log, keeper, clock, blocking, room, waiting: Mutex::default() });
-        if let Some(purged) = shared.keeper.kept().purged {
+            Arc::new(Shared { log, state_file, clock, blocking, reserve, waiting: Mutex::default() });
+        if let Some(purged) = shared.state_file.get().purged {
             shared.drop_below(&purged)?;
         }
         let hook: Weak<Shared> = Arc::downgrade(&shared);
         shared.log.set_on_advance(Arc::new(move || {
             if let Some(shared) = hook.upgrade() {
-                shared.tell();
+                shared.complete_flushes();
             }
         }));
         Ok(Self { shared })
     }
 
     /// Since when the disk has owed a sync, in monotonic milliseconds.
-    pub fn waits_since(&self) -> Option<i64> {
+    pub fn oldest_unflushed_ms(&self) -> Option<i64> {
         self.shared.waiting.lock().front().map(|w| w.1)
     }
 
@@ -111,7 +111,7 @@ impl Entries {
         self.run(move |s| {
             let there =
                 s.read(id.index, id.index + 1, usize::MAX)?.pop().is_some_and(|e| e.log_id == id);
-            Ok(there && s.keeper.vote() == Some(vote) && s.log.high_watermark() > id.index as i64)
+            Ok(there && s.state_file.vote() == Some(vote) && s.log.high_watermark() > id.index as i64)
         })
         .await
     }
@@ -130,9 +130,9 @@ impl Entries {
     ) -> io::Result<T> {
         loop {
             match self.run(f.clone()).await {
-                Err(e) if self.shared.room.again(&e).await => {}
+                Err(e) if self.shared.reserve.should_retry(&e).await => {}
                 done => {
-                    self.shared.room.wrote();
+                    self.shared.reserve.on_write();
                     return done;
                 }
             }
@@ -142,7 +142,7 @@ impl Entries {
 
 impl Shared {
     /// Tells openraft of what has become durable, or that nothing will any more.
-    fn tell(&self) {
+    fn complete_flushes(&self) {
         let failed = self.log.failed();
         let durable = self.log.high_watermark();
         let mut waiting = self.waiting.lock();
@@ -159,7 +159,7 @@ impl Shared {
 
     /// The index that the first entry has, if there is one.
     fn first(&self) -> u64 {
-        self.keeper.kept().purged.map_or(0, |p| p.index + 1)
+        self.state_file.get().purged.map_or(0, |p| p.index + 1)
     }
 
     fn read(&self, from: u64, to: u64, bytes_max: usize) -> io::Result<Vec<Entry>> {
@@ -219,18 +219,18 @@ impl Shared {
         }
         let info = AppendInfo { leader_epoch: epoch, origin: AppendOrigin::Replication, now_ms: now };
         let appended = self.log.append(&mut bytes, info).map_err(io::Error::other)?;
-        self.room.fill();
+        self.reserve.fill();
         Ok(appended.last_offset + 1)
     }
 
     /// To be told when all before `end` is durable.
-    fn owe(&self, end: i64, flushed: IOFlushed<Types>) {
+    fn await_flush(&self, end: i64, flushed: IOFlushed<Types>) {
         if bugs::on(Bug::EntryBeforeDurable) {
             return flushed.io_completed(Ok(()));
         }
         self.waiting.lock().push_back((end, self.clock.mono_ms(), flushed));
         // It may have become durable before it stood in the queue.
-        self.tell();
+        self.complete_flushes();
     }
 }
 
@@ -293,7 +293,7 @@ pub(crate) fn decode(batch: &BatchRef<'_>, bytes: &Bytes) -> io::Result<Entry> {
     Ok(Entry { log_id: log_id(batch.leader_epoch() as u64, batch.base_offset() as u64), payload })
 }
 
-impl RaftLogReader<Types> for Entries {
+impl RaftLogReader<Types> for RaftLog {
     async fn try_get_log_entries<R: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: R,
@@ -317,16 +317,16 @@ impl RaftLogReader<Types> for Entries {
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
-        Ok(self.shared.keeper.vote())
+        Ok(self.shared.state_file.vote())
     }
 }
 
-impl RaftLogStorage<Types> for Entries {
+impl RaftLogStorage<Types> for RaftLog {
     type LogReader = Self;
 
     async fn get_log_state(&mut self) -> io::Result<LogState<Types>> {
         self.run(|s| {
-            let last_purged_log_id = s.keeper.kept().purged;
+            let last_purged_log_id = s.state_file.get().purged;
             let end = s.log.offsets().map_err(io)?.log_end as u64;
             let last = if end > s.first() {
                 s.read(end - 1, end, usize::MAX)?.pop().map(|e| e.log_id)
@@ -344,7 +344,7 @@ impl RaftLogStorage<Types> for Entries {
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         let vote = *vote;
-        self.write(move |s| s.keeper.change(|k| k.vote = Some(vote))).await
+        self.write(move |s| s.state_file.change(|k| k.vote = Some(vote))).await
     }
 
     async fn append<I>(&mut self, entries: I, callback: IOFlushed<Types>) -> io::Result<()>
@@ -354,7 +354,7 @@ impl RaftLogStorage<Types> for Entries {
     {
         let entries: Arc<[Entry]> = entries.into_iter().collect();
         let end = self.write(move |s| s.append(&entries)).await?;
-        self.shared.owe(end, callback);
+        self.shared.await_flush(end, callback);
         Ok(())
     }
 
@@ -362,7 +362,7 @@ impl RaftLogStorage<Types> for Entries {
         self.run(move |s| {
             // Whoever waits for what goes is told the truth first: it was durable for a moment.
             s.log.flush().map_err(io)?;
-            s.tell();
+            s.complete_flushes();
             s.log.truncate_to(last_log_id.map_or(0, |l| l.index as i64 + 1)).map_err(io)
         })
         .await
@@ -370,7 +370,7 @@ impl RaftLogStorage<Types> for Entries {
 
     async fn purge(&mut self, log_id: LogId) -> io::Result<()> {
         self.run(move |s| {
-            let kept = s.keeper.kept();
+            let kept = s.state_file.get();
             if kept.base.is_none_or(|b| b.last.index < log_id.index) {
                 return Err(io::Error::other(format!(
                     "entries up to {log_id} are in no snapshot and cannot go"
@@ -379,7 +379,7 @@ impl RaftLogStorage<Types> for Entries {
             if kept.purged.is_none_or(|p| p.index < log_id.index) {
                 // First what the file says: entries that it calls purged may still be there, and
                 // not the other way.
-                s.keeper.change(|k| k.purged = Some(log_id))?;
+                s.state_file.change(|k| k.purged = Some(log_id))?;
             }
             s.drop_below(&log_id)
         })
