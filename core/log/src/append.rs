@@ -12,7 +12,7 @@ use crate::error::{AppendError, RecordError};
 use wellhead_base::Code;
 use wellhead_base::limits::{DECOMPRESSED_BATCH_BYTES_MAX, produced_batch_bytes_max};
 use wellhead_record::{
-    BatchError, BatchRef, Blame, BuilderOptions, Codec, LEVEL_DEFAULT, Produced, ProducedRules,
+    BatchError, BatchRef, RecordViolation, BuilderOptions, Codec, LEVEL_DEFAULT, ValidatedBatch, ValidationRules,
     TimestampType,
 };
 use wellhead_record::{HEADER_LEN, set_base_offset, set_leader_epoch, set_max_timestamp};
@@ -220,7 +220,7 @@ fn check_produced(
         ));
     }
     let bounded = !config.log_append_time;
-    let rules = ProducedRules {
+    let rules = ValidationRules {
         keys_required: config.cleanup.compact,
         timestamp_min: if bounded {
             info.now_ms.saturating_sub(config.timestamp_before_max_ms)
@@ -234,7 +234,7 @@ fn check_produced(
         },
         bytes_max: DECOMPRESSED_BATCH_BYTES_MAX,
     };
-    let validated = batch.open_produced(&rules).map_err(|(e, record)| {
+    let validated = batch.validate_produced(&rules).map_err(|(e, record)| {
         let mut error = batch_error(e);
         if let Some(i) = record {
             let what =
@@ -243,7 +243,7 @@ fn check_produced(
         }
         error
     })?;
-    if !validated.blamed.is_empty() {
+    if !validated.violations.is_empty() {
         return Err(record_errors(&validated, &rules));
     }
     let has_append_time = batch.timestamp_type() == TimestampType::LogAppendTime;
@@ -267,7 +267,7 @@ fn check_produced(
             config,
         )?;
     }
-    Ok(if validated.odd || codec != batch.codec() {
+    Ok(if validated.needs_rewrite || codec != batch.codec() {
         BatchFixup::Rewrite
     } else if has_append_time || validated.max_timestamp != batch.max_timestamp() {
         BatchFixup::MaxTimestamp(validated.max_timestamp)
@@ -290,14 +290,14 @@ fn check_size(has: &str, len: usize, config: &LogConfig) -> Result<(), AppendErr
 /// Names the records that a topic does not take. One that is untimely decides the code, as in
 /// Kafka.
 #[cold]
-fn record_errors(validated: &Produced, rules: &ProducedRules) -> AppendError {
-    let bad_timestamp = validated.blamed.iter().any(|b| matches!(b.1, Blame::Timestamp(_)));
+fn record_errors(validated: &ValidatedBatch, rules: &ValidationRules) -> AppendError {
+    let bad_timestamp = validated.violations.iter().any(|b| matches!(b.1, RecordViolation::Timestamp(_)));
     let record_errors =
-        validated.blamed.iter().take(RECORD_ERRORS_MAX).map(|(index, what)| RecordError {
+        validated.violations.iter().take(RECORD_ERRORS_MAX).map(|(index, what)| RecordError {
             batch_index: *index as i32,
             message: match what {
-                Blame::NoKey => "Compacted topic cannot accept message without key".into(),
-                Blame::Timestamp(t) => {
+                RecordViolation::NoKey => "Compacted topic cannot accept message without key".into(),
+                RecordViolation::Timestamp(t) => {
                     format!(
                         "Timestamp {t} is out of range: it should be within [{}, {}]",
                         rules.timestamp_min, rules.timestamp_max

@@ -59,8 +59,8 @@ const XERIAL_BLOCK: usize = 32 * 1024;
 const SNAPPY_RATIO_MAX: usize = 32;
 /// zstd claims beyond this are not believed in advance: such a frame is decompressed piece by
 /// piece.
-const ZSTD_RATIO_BELIEVED: usize = 64;
-const PIECE: usize = 64 * 1024;
+const ZSTD_PREALLOCATE_RATIO_MAX: usize = 64;
+const CHUNK_BYTES: usize = 64 * 1024;
 
 thread_local! {
     // Contexts are some hundred kB and cost more to make than a small batch to compress.
@@ -334,7 +334,7 @@ fn decompress_zstd_with(
     let single = zstd_safe::find_frame_compressed_size(input).is_ok_and(|n| n == input.len());
     if let Some(n) = claimed
         && single
-        && n <= input.len().saturating_mul(ZSTD_RATIO_BELIEVED)
+        && n <= input.len().saturating_mul(ZSTD_PREALLOCATE_RATIO_MAX)
     {
         out.reserve_exact(n);
         ctx.decompress(out, input).map_err(|_| BAD)?;
@@ -342,8 +342,8 @@ fn decompress_zstd_with(
     }
     let mut src = zstd_safe::InBuffer::around(input);
     loop {
-        if out.capacity() - out.len() < PIECE {
-            out.reserve(PIECE);
+        if out.capacity() - out.len() < CHUNK_BYTES {
+            out.reserve(CHUNK_BYTES);
         }
         let at = out.len();
         let mut dst = zstd_safe::OutBuffer::around_pos(out, at);

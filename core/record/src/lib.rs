@@ -19,7 +19,7 @@ pub mod control;
 mod crc;
 mod error;
 pub mod layout;
-mod old;
+mod legacy;
 pub mod partitioner;
 pub mod patch;
 mod records;
@@ -36,10 +36,10 @@ pub use error::BatchError;
 pub use layout::{
     HEADER_LEN, LOG_OVERHEAD, MAGIC, NO_EPOCH, NO_PRODUCER_ID, NO_SEQUENCE, NO_TIMESTAMP,
 };
-pub use old::{OldMessage, Stored, StoredBatches};
+pub use legacy::{LegacyMessage, StoredBatch, StoredBatches};
 pub use patch::{set_base_offset, set_leader_epoch, set_max_timestamp, set_producer};
 pub use records::{BatchMeta, Headers, RecordRef, Records, TimestampType, header_key_str};
-pub use validate::{Blame, Produced, ProducedRules};
+pub use validate::{RecordViolation, ValidatedBatch, ValidationRules};
 
 #[cfg(test)]
 mod tests;

@@ -122,7 +122,7 @@ impl<'a> Records<'a> {
     }
 
     /// The same records with the offsets that their places give them, whatever they say themselves.
-    pub(crate) fn by_place(mut self) -> impl Iterator<Item = Result<RecordRef<'a>, BatchError>> {
+    pub(crate) fn renumbered(mut self) -> impl Iterator<Item = Result<RecordRef<'a>, BatchError>> {
         std::iter::from_fn(move || self.step::<true>())
     }
 

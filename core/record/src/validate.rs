@@ -7,7 +7,7 @@
 
 use crate::codec::{self, Codec};
 use crate::layout::*;
-use crate::walk::{Glimpse, Pieces, Slice, Source, Walk};
+use crate::walk::{RecordSummary, StreamSource, SliceSource, Source, RecordWalker};
 use crate::{BatchError, BatchMeta, BatchRef, Crc32c, TimestampType};
 use std::cell::RefCell;
 use wellhead_base::limits::{
@@ -16,7 +16,7 @@ use wellhead_base::limits::{
 
 /// What a topic asks of the records, beyond being well formed.
 #[derive(Clone, Copy, Debug)]
-pub struct ProducedRules {
+pub struct ValidationRules {
     /// Every record has a key: the topic compacts.
     pub keys_required: bool,
     /// The least and the greatest time a record may have, in ms; one without a time (-1) always
@@ -29,14 +29,14 @@ pub struct ProducedRules {
 
 /// What is wrong with a record that can be read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Blame {
+pub enum RecordViolation {
     NoKey,
     Timestamp(i64),
 }
 
 /// What the records of a produced batch are together.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Produced {
+pub struct ValidatedBatch {
     /// The greatest of the records' own times; -1 where none is above it. The header may say
     /// otherwise.
     pub max_timestamp: i64,
@@ -44,16 +44,16 @@ pub struct Produced {
     pub plain_bytes: u64,
     /// The batch can be read but has to be written anew, by [`BatchRef::rewritten`]: offsets that
     /// are not 0, 1, 2..., nulls or flags that some reader would stumble over.
-    pub odd: bool,
+    pub needs_rewrite: bool,
     /// Records that break a rule, by their places in the batch; the first of them.
-    pub blamed: Vec<(u32, Blame)>,
+    pub violations: Vec<(u32, RecordViolation)>,
 }
 
 /// No more records of a batch are named than this.
-const BLAMED_MAX: usize = 100;
+const VIOLATIONS_MAX: usize = 100;
 /// The checksum goes ahead of the walk by so much, so that the walk finds the bytes in a near
 /// cache.
-const PIECE: usize = 128 * 1024;
+const CHUNK_BYTES: usize = 128 * 1024;
 
 thread_local! {
     /// Where compressed records are opened.
@@ -90,31 +90,31 @@ impl BatchRef<'_> {
 
     /// Checks the CRC and every record. An error comes with the place of the record that it is
     /// about, where it is about one.
-    pub fn open_produced(
+    pub fn validate_produced(
         &self,
-        rules: &ProducedRules,
-    ) -> Result<Produced, (BatchError, Option<u32>)> {
-        let mut sum = Produced {
+        rules: &ValidationRules,
+    ) -> Result<ValidatedBatch, (BatchError, Option<u32>)> {
+        let mut sum = ValidatedBatch {
             max_timestamp: NO_TIMESTAMP,
             plain_bytes: 0,
-            odd: self.has_delete_horizon(),
-            blamed: Vec::new(),
+            needs_rewrite: self.has_delete_horizon(),
+            violations: Vec::new(),
         };
-        let mut each = |r: Glimpse| {
+        let mut each = |r: RecordSummary| {
             sum.max_timestamp = sum.max_timestamp.max(r.timestamp);
-            sum.odd |= r.odd;
-            let untimely = (r.timestamp > rules.timestamp_max || r.timestamp < rules.timestamp_min)
+            sum.needs_rewrite |= r.needs_rewrite;
+            let bad_timestamp = (r.timestamp > rules.timestamp_max || r.timestamp < rules.timestamp_min)
                 && r.timestamp != NO_TIMESTAMP;
-            if (r.keyless && rules.keys_required) || untimely {
-                blame(&mut sum.blamed, r, rules.keys_required);
+            if (r.keyless && rules.keys_required) || bad_timestamp {
+                add_violation(&mut sum.violations, r, rules.keys_required);
             }
         };
-        let mut walk = Walk::new(&self.meta());
+        let mut walk = RecordWalker::new(&self.meta());
         let done = match self.codec() {
-            Codec::None => self.open_plain(&mut walk, &mut each),
+            Codec::None => self.validate_plain(&mut walk, &mut each),
             codec => self
                 .verify_crc()
-                .and_then(|()| self.open_compressed(codec, rules.bytes_max, &mut walk, &mut each)),
+                .and_then(|()| self.validate_compressed(codec, rules.bytes_max, &mut walk, &mut each)),
         };
         match done {
             Ok(plain_bytes) => {
@@ -128,24 +128,24 @@ impl BatchRef<'_> {
 
     /// The checksum and the walk in turns, a piece at a time. What is damaged is called that,
     /// whatever the walk made of it.
-    fn open_plain(
+    fn validate_plain(
         &self,
-        walk: &mut Walk,
-        mut each: impl FnMut(Glimpse),
+        walk: &mut RecordWalker,
+        mut each: impl FnMut(RecordSummary),
     ) -> Result<u64, BatchError> {
-        let (body, mut source) = (self.body(), Slice::new(self.body()));
-        if self.len() <= 2 * PIECE {
+        let (body, mut source) = (self.body(), SliceSource::new(self.body()));
+        if self.len() <= 2 * CHUNK_BYTES {
             self.verify_crc()?;
-            walk.go(&mut source, u64::MAX, each)?;
+            walk.advance(&mut source, u64::MAX, each)?;
         } else {
             let mut crc = Crc32c::new();
             crc.update(&self.bytes()[AT_ATTRIBUTES..HEADER_LEN]);
             let (mut summed, mut walked) = (0, Ok(()));
-            for piece in body.chunks(PIECE) {
+            for piece in body.chunks(CHUNK_BYTES) {
                 crc.update(piece);
                 summed += piece.len() as u64;
                 if walked.is_ok() {
-                    walked = walk.go(&mut source, summed, &mut each);
+                    walked = walk.advance(&mut source, summed, &mut each);
                 }
             }
             let (stored, computed) = (self.crc(), crc.finish());
@@ -158,41 +158,41 @@ impl BatchRef<'_> {
         Ok(body.len() as u64)
     }
 
-    fn open_compressed(
+    fn validate_compressed(
         &self,
         codec: Codec,
         bytes_max: usize,
-        walk: &mut Walk,
-        mut each: impl FnMut(Glimpse),
+        walk: &mut RecordWalker,
+        mut each: impl FnMut(RecordSummary),
     ) -> Result<u64, BatchError> {
         if codec == Codec::Lz4 && !codec::lz4_ends(self.body()) {
             return Err(BatchError::BadCompression(codec.name()));
         }
-        match self.open_whole(codec, bytes_max.min(BUFFERED_VALIDATION_BYTES_MAX), walk, &mut each) {
+        match self.validate_buffered(codec, bytes_max.min(BUFFERED_VALIDATION_BYTES_MAX), walk, &mut each) {
             Err(BatchError::TooLarge { .. }) if bytes_max > BUFFERED_VALIDATION_BYTES_MAX => {}
             done => return done,
         }
         // Seldom: most batches are small, and are opened faster in one piece.
         let Some(reader) = codec::reader(codec, self.body())? else {
-            return self.open_whole(codec, bytes_max, walk, &mut each);
+            return self.validate_buffered(codec, bytes_max, walk, &mut each);
         };
-        let mut source = Pieces::new(reader, codec.name(), bytes_max);
-        walk.go(&mut source, u64::MAX, each)?;
+        let mut source = StreamSource::new(reader, codec.name(), bytes_max);
+        walk.advance(&mut source, u64::MAX, each)?;
         walk.finish(&mut source)?;
         Ok(source.position())
     }
 
-    fn open_whole(
+    fn validate_buffered(
         &self,
         codec: Codec,
         bytes_max: usize,
-        walk: &mut Walk,
-        each: &mut impl FnMut(Glimpse),
+        walk: &mut RecordWalker,
+        each: &mut impl FnMut(RecordSummary),
     ) -> Result<u64, BatchError> {
         SCRATCH.with_borrow_mut(|scratch| {
             let done = codec::decompress(codec, self.body(), scratch, bytes_max).and_then(|()| {
-                let mut source = Slice::new(scratch);
-                walk.go(&mut source, u64::MAX, each)?;
+                let mut source = SliceSource::new(scratch);
+                walk.advance(&mut source, u64::MAX, each)?;
                 walk.finish(&mut source)?;
                 Ok(scratch.len() as u64)
             });
@@ -233,7 +233,7 @@ impl BatchRef<'_> {
             transactional: self.is_transactional(),
             ..crate::BuilderOptions::default()
         });
-        for r in crate::Records::new(&meta, body)?.by_place() {
+        for r in crate::Records::new(&meta, body)?.renumbered() {
             let r = r?;
             b.append(r.timestamp, r.key, r.value, r.headers())?;
         }
@@ -242,11 +242,11 @@ impl BatchRef<'_> {
 }
 
 #[cold]
-fn blame(list: &mut Vec<(u32, Blame)>, r: Glimpse, keys_required: bool) {
-    if list.len() < BLAMED_MAX {
+fn add_violation(list: &mut Vec<(u32, RecordViolation)>, r: RecordSummary, keys_required: bool) {
+    if list.len() < VIOLATIONS_MAX {
         list.push((
             r.index,
-            if r.keyless && keys_required { Blame::NoKey } else { Blame::Timestamp(r.timestamp) },
+            if r.keyless && keys_required { RecordViolation::NoKey } else { RecordViolation::Timestamp(r.timestamp) },
         ));
     }
 }

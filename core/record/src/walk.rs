@@ -11,7 +11,7 @@ use crate::varint;
 use crate::{BatchError, BatchMeta};
 use std::io::Read;
 
-const CUT: BatchError = BatchError::BadRecord("it is cut off");
+const TRUNCATED: BatchError = BatchError::BadRecord("it is cut off");
 
 /// Where the bytes of records come from.
 pub(crate) trait Source {
@@ -25,7 +25,7 @@ pub(crate) trait Source {
     /// Gives its timestamp delta and whether it has no key. None takes nothing, and the long way
     /// finds out what there is.
     #[inline(always)]
-    fn take_usual(&mut self, _place: u32) -> Option<(i64, bool)> {
+    fn take_fast(&mut self, _place: u32) -> Option<(i64, bool)> {
         None
     }
 }
@@ -43,31 +43,31 @@ fn short<const N: usize>(bytes: &[u8; N], at: usize) -> Option<(u32, usize)> {
     (second < 0x80).then(|| (u32::from(first & 0x7f) | u32::from(second) << 7, at + 2))
 }
 
-pub(crate) struct Slice<'a> {
+pub(crate) struct SliceSource<'a> {
     rest: &'a [u8],
     len: usize,
 }
-impl<'a> Slice<'a> {
+impl<'a> SliceSource<'a> {
     pub(crate) fn new(bytes: &'a [u8]) -> Self {
         Self { rest: bytes, len: bytes.len() }
     }
 }
-impl Source for Slice<'_> {
+impl Source for SliceSource<'_> {
     #[inline(always)]
     fn position(&self) -> u64 {
         (self.len - self.rest.len()) as u64
     }
     #[inline(always)]
     fn take_i32(&mut self) -> Result<i32, BatchError> {
-        varint::take_i32(&mut self.rest).ok_or(CUT)
+        varint::take_i32(&mut self.rest).ok_or(TRUNCATED)
     }
     #[inline(always)]
     fn take_i64(&mut self) -> Result<i64, BatchError> {
-        varint::take_i64(&mut self.rest).ok_or(CUT)
+        varint::take_i64(&mut self.rest).ok_or(TRUNCATED)
     }
     #[inline(always)]
     fn skip(&mut self, n: usize) -> Result<(), BatchError> {
-        self.rest = self.rest.get(n..).ok_or(CUT)?;
+        self.rest = self.rest.get(n..).ok_or(TRUNCATED)?;
         Ok(())
     }
     #[inline(always)]
@@ -75,7 +75,7 @@ impl Source for Slice<'_> {
         Ok(self.rest.is_empty())
     }
     #[inline(always)]
-    fn take_usual(&mut self, place: u32) -> Option<(i64, bool)> {
+    fn take_fast(&mut self, index: u32) -> Option<(i64, bool)> {
         // Length, attributes, timestamp and offset delta and the key's length are 9 bytes at most
         // here.
         let head = self.rest.first_chunk::<16>()?;
@@ -91,7 +91,7 @@ impl Source for Slice<'_> {
         let last = at + taken + (value >> 1) as usize;
         let usual = (len | value) & 1 == 0
             && (key & 1 == 0 || keyless)
-            && offset == place << 1
+            && offset == index << 1
             && last + 1 == end;
         if !usual || *self.rest.get(last)? != 0 {
             return None;
@@ -102,18 +102,18 @@ impl Source for Slice<'_> {
 }
 
 /// Bytes that a codec gives, a piece of them in memory at a time.
-pub(crate) struct Pieces<R> {
+pub(crate) struct StreamSource<R> {
     from: R,
     codec: &'static str,
     bytes_max: u64,
     buf: Vec<u8>,
     at: usize,
     /// Bytes given by the codec so far.
-    given: u64,
+    bytes_read: u64,
     /// The codec has no more.
-    dry: bool,
+    eof: bool,
 }
-impl<R: Read> Pieces<R> {
+impl<R: Read> StreamSource<R> {
     /// Small enough for the processor's nearest caches, the codec's own tables beside it.
     const BYTES: usize = 64 * 1024;
     const VARINT_MAX: usize = 10;
@@ -125,19 +125,19 @@ impl<R: Read> Pieces<R> {
             bytes_max: bytes_max as u64,
             buf: Vec::with_capacity(Self::BYTES),
             at: 0,
-            given: 0,
-            dry: false,
+            bytes_read: 0,
+            eof: false,
         }
     }
 
     /// Reads on until there are `want` bytes in memory, or no more to come.
     fn fill(&mut self, want: usize) -> Result<(), BatchError> {
-        if self.dry || self.buf.len() - self.at >= want {
+        if self.eof || self.buf.len() - self.at >= want {
             return Ok(());
         }
         self.buf.drain(..self.at);
         self.at = 0;
-        while self.buf.len() < want && !self.dry {
+        while self.buf.len() < want && !self.eof {
             let have = self.buf.len();
             self.buf.resize(Self::BYTES, 0);
             let n = self
@@ -145,9 +145,9 @@ impl<R: Read> Pieces<R> {
                 .read(&mut self.buf[have..])
                 .map_err(|_| BatchError::BadCompression(self.codec))?;
             self.buf.truncate(have + n);
-            self.given += n as u64;
-            self.dry = n == 0;
-            if self.given > self.bytes_max {
+            self.bytes_read += n as u64;
+            self.eof = n == 0;
+            if self.bytes_read > self.bytes_max {
                 return Err(BatchError::TooLarge { max: self.bytes_max as usize });
             }
         }
@@ -156,14 +156,14 @@ impl<R: Read> Pieces<R> {
     fn varint<T>(&mut self, take: fn(&mut &[u8]) -> Option<T>) -> Result<T, BatchError> {
         self.fill(Self::VARINT_MAX)?;
         let mut rest = &self.buf[self.at..];
-        let v = take(&mut rest).ok_or(CUT)?;
+        let v = take(&mut rest).ok_or(TRUNCATED)?;
         self.at = self.buf.len() - rest.len();
         Ok(v)
     }
 }
-impl<R: Read> Source for Pieces<R> {
+impl<R: Read> Source for StreamSource<R> {
     fn position(&self) -> u64 {
-        self.given - (self.buf.len() - self.at) as u64
+        self.bytes_read - (self.buf.len() - self.at) as u64
     }
     fn take_i32(&mut self) -> Result<i32, BatchError> {
         self.varint(varint::take_i32)
@@ -180,8 +180,8 @@ impl<R: Read> Source for Pieces<R> {
                 return Ok(());
             }
             self.fill(1)?;
-            if self.dry && self.at == self.buf.len() {
-                return Err(CUT);
+            if self.eof && self.at == self.buf.len() {
+                return Err(TRUNCATED);
             }
         }
     }
@@ -193,7 +193,7 @@ impl<R: Read> Source for Pieces<R> {
 
 /// What a walk saw of one record.
 #[derive(Clone, Copy)]
-pub(crate) struct Glimpse {
+pub(crate) struct RecordSummary {
     /// Its place in the batch, from 0.
     pub index: u32,
     /// The record's own time, whatever type the batch says.
@@ -201,17 +201,17 @@ pub(crate) struct Glimpse {
     pub keyless: bool,
     /// It can be read, but not by every client: its offset is not its place, or a null is written
     /// as another length than -1.
-    pub odd: bool,
+    pub needs_rewrite: bool,
 }
 
 /// A walk that can stop between two records and go on.
-pub(crate) struct Walk {
+pub(crate) struct RecordWalker {
     count: u32,
     /// Records seen, the one that is wrong not counted: its place when a step failed.
     pub seen: u32,
     base_timestamp: i64,
 }
-impl Walk {
+impl RecordWalker {
     /// `meta.record_count` was found to be above 0.
     pub(crate) fn new(meta: &BatchMeta) -> Self {
         Self {
@@ -223,19 +223,19 @@ impl Walk {
 
     /// Walks the records that begin before `until`, a position in the source.
     #[inline(always)]
-    pub(crate) fn go<S: Source>(
+    pub(crate) fn advance<S: Source>(
         &mut self,
         s: &mut S,
         until: u64,
-        mut each: impl FnMut(Glimpse),
+        mut each: impl FnMut(RecordSummary),
     ) -> Result<(), BatchError> {
         while self.seen < self.count && s.position() < until {
-            if let Some((delta, keyless)) = s.take_usual(self.seen) {
-                each(Glimpse {
+            if let Some((delta, keyless)) = s.take_fast(self.seen) {
+                each(RecordSummary {
                     index: self.seen,
                     timestamp: self.base_timestamp.wrapping_add(delta),
                     keyless,
-                    odd: false,
+                    needs_rewrite: false,
                 });
                 self.seen += 1;
                 continue;
@@ -253,14 +253,14 @@ impl Walk {
             let value = s.take_i32()?;
             s.skip(value.max(0) as usize)?;
             let headers = s.take_i32()?;
-            let mut odd = offset_delta != self.seen as i32 || key < -1 || value < -1;
+            let mut needs_rewrite = offset_delta != self.seen as i32 || key < -1 || value < -1;
             if headers != 0 {
-                odd |= walk_headers(s, headers)?;
+                needs_rewrite |= walk_headers(s, headers)?;
             }
             if s.position() != end {
                 return Err(BatchError::BadRecord("its length is not that of its parts"));
             }
-            each(Glimpse { index: self.seen, timestamp, keyless: key < 0, odd });
+            each(RecordSummary { index: self.seen, timestamp, keyless: key < 0, needs_rewrite });
             self.seen += 1;
         }
         Ok(())
@@ -286,14 +286,14 @@ fn walk_headers<S: Source>(s: &mut S, count: i32) -> Result<bool, BatchError> {
     if count < 0 {
         return Err(BatchError::BadRecord("its header count is negative"));
     }
-    let mut odd = false;
+    let mut needs_rewrite = false;
     for _ in 0..count {
         let name = usize::try_from(s.take_i32()?)
             .map_err(|_| BatchError::BadRecord("a header has no name"))?;
         s.skip(name)?;
         let value = s.take_i32()?;
         s.skip(value.max(0) as usize)?;
-        odd |= value < -1;
+        needs_rewrite |= value < -1;
     }
-    Ok(odd)
+    Ok(needs_rewrite)
 }

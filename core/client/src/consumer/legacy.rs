@@ -8,7 +8,7 @@ use super::records::{Decoder, HeaderSpan, Rows, Span, convert_timestamp_type};
 use crate::types::TimestampType;
 use bytes::Bytes;
 use wellhead_base::limits::{DECOMPRESSED_BATCH_BYTES_MAX, RECORDS_PER_BATCH_MAX};
-use wellhead_record::{BatchError, Codec, OldMessage};
+use wellhead_record::{BatchError, Codec, LegacyMessage};
 
 /// Wrappers within each other.
 const WRAPPERS_MAX: usize = 4;
@@ -22,7 +22,7 @@ struct DecompressedTotals {
 }
 
 impl Decoder<'_> {
-    pub(super) fn message(&mut self, m: &OldMessage<'_>) -> Result<(), BatchError> {
+    pub(super) fn message(&mut self, m: &LegacyMessage<'_>) -> Result<(), BatchError> {
         if self.fetched.check_crcs {
             m.verify_crc()?;
         }
@@ -39,7 +39,7 @@ impl Decoder<'_> {
         self.decompress_wrapper(m, &mut DecompressedTotals::default())
     }
 
-    fn decompress_wrapper(&mut self, wrapper: &OldMessage<'_>, opened: &mut DecompressedTotals) -> Result<(), BatchError> {
+    fn decompress_wrapper(&mut self, wrapper: &LegacyMessage<'_>, opened: &mut DecompressedTotals) -> Result<(), BatchError> {
         if opened.wrappers == WRAPPERS_MAX {
             return Err(BatchError::BadRecord("it is compressed again and again"));
         }
@@ -86,7 +86,7 @@ impl Decoder<'_> {
 }
 
 /// Adds a message that lies in `base`.
-fn add(m: &OldMessage<'_>, base: &[u8], rows: &mut Rows) {
+fn add(m: &LegacyMessage<'_>, base: &[u8], rows: &mut Rows) {
     let start = base.as_ptr() as usize;
     let part = |p: Option<&[u8]>| {
         p.map_or((0, -1), |p| ((p.as_ptr() as usize - start) as u32, p.len() as i32))

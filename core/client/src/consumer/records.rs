@@ -12,7 +12,7 @@ use wellhead_base::limits::{
     DECOMPRESSED_BATCH_BYTES_MAX, FETCH_DECOMPRESSED_BYTES, RECORDS_PER_BATCH_MAX,
 };
 use wellhead_base::{Code, Error, Result};
-use wellhead_record::{BatchError, BatchRef, Codec, EndTxnMarker, Stored, StoredBatches};
+use wellhead_record::{BatchError, BatchRef, Codec, EndTxnMarker, StoredBatch, StoredBatches};
 
 /// Where a record's key and value are in its set's buffer. Lengths below 0 are null.
 #[derive(Clone, Copy, Debug)]
@@ -375,8 +375,8 @@ impl FetchedBatches {
                 .as_ref()
                 .map_or((next, None), |b| (b.base_offset(), Some(b.last_offset() + 1)));
             let outcome = batch.and_then(|b| match b {
-                Stored::Batch(b) => out.batch(&b),
-                Stored::Message(m) => out.message(&m),
+                StoredBatch::Batch(b) => out.batch(&b),
+                StoredBatch::Message(m) => out.message(&m),
             });
             if let Err(e) = outcome {
                 broken = Some((at, resume_offset, e));

@@ -5,7 +5,7 @@ use super::{Owned, build, read};
 use crate::*;
 
 /// No more is asked of records than that they can be read.
-pub(super) const ANY: ProducedRules = ProducedRules {
+pub(super) const ANY: ValidationRules = ValidationRules {
     keys_required: false,
     timestamp_min: i64::MIN,
     timestamp_max: i64::MAX,
@@ -109,14 +109,14 @@ fn random_bodies_never_panic() {
         let _ = read(&batch).map(|r| assert!(r.len() <= 1_000, "seed 0x5eed, round {round}"));
         if let Ok(b) = BatchRef::parse(&batch) {
             // What a broker takes its consumers can read, and the other way round.
-            let opened = b.open_produced(&ANY);
+            let opened = b.validate_produced(&ANY);
             let there = read(&batch);
             if matches!(opened, Err((BatchError::BadCompression("lz4"), _))) {
                 // A frame that has lost its end mark is refused, and still read where it lies.
                 continue;
             }
             assert_eq!(
-                opened.as_ref().is_ok_and(|o| !o.odd || there.is_ok()),
+                opened.as_ref().is_ok_and(|o| !o.needs_rewrite || there.is_ok()),
                 there.is_ok(),
                 "seed 0x5eed, round {round}: {opened:?} {there:?}"
             );
@@ -319,7 +319,7 @@ fn a_brokers_rules_for_producers() {
     let mut damaged = ok.clone();
     *damaged.last_mut().unwrap() ^= 1;
     assert_eq!(
-        BatchRef::parse(&damaged).unwrap().open_produced(&ANY).unwrap_err().0.code().bare_name(),
+        BatchRef::parse(&damaged).unwrap().validate_produced(&ANY).unwrap_err().0.code().bare_name(),
         "INVALID_MSG"
     );
 
@@ -331,10 +331,10 @@ fn a_brokers_rules_for_producers() {
     assert!(b.append_at(5, 30, None, None, NO_HEADERS).is_err(), "offsets only go up");
     let gaps = b.finish().unwrap();
     let g = BatchRef::parse(&gaps).unwrap();
-    let sum = g.open_produced(&ANY).unwrap();
-    assert_eq!((sum.max_timestamp, sum.odd, sum.blamed), (30, true, vec![]));
+    let sum = g.validate_produced(&ANY).unwrap();
+    assert_eq!((sum.max_timestamp, sum.needs_rewrite, sum.violations), (30, true, vec![]));
     let sum = g
-        .open_produced(&ProducedRules {
+        .validate_produced(&ValidationRules {
             keys_required: true,
             timestamp_min: 10,
             timestamp_max: 29,
@@ -342,8 +342,8 @@ fn a_brokers_rules_for_producers() {
         })
         .unwrap();
     assert_eq!(
-        sum.blamed,
-        [(0, Blame::Timestamp(30)), (1, Blame::NoKey), (2, Blame::Timestamp(30))]
+        sum.violations,
+        [(0, RecordViolation::Timestamp(30)), (1, RecordViolation::NoKey), (2, RecordViolation::Timestamp(30))]
     );
     assert!(matches!(g.check_produced_header(), Err(BatchError::BadCount { .. })));
 }

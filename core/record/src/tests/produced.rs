@@ -25,17 +25,17 @@ fn a_batch_of_much_content_is_opened_in_pieces() {
     for codec in Codec::ALL {
         let batch = large(codec, BUFFERED_VALIDATION_BYTES_MAX + 100_000);
         let b = BatchRef::parse(&batch).unwrap();
-        let sum = b.open_produced(&ANY).unwrap();
+        let sum = b.validate_produced(&ANY).unwrap();
         assert_eq!(sum.max_timestamp, 999 + i64::from(b.record_count()), "{codec:?}");
         assert!(
-            sum.plain_bytes > BUFFERED_VALIDATION_BYTES_MAX as u64 && !sum.odd && sum.blamed.is_empty(),
+            sum.plain_bytes > BUFFERED_VALIDATION_BYTES_MAX as u64 && !sum.needs_rewrite && sum.violations.is_empty(),
             "{codec:?}"
         );
         if codec == Codec::None {
             continue;
         }
-        let small = ProducedRules { bytes_max: BUFFERED_VALIDATION_BYTES_MAX + 50_000, ..ANY };
-        let opened = b.open_produced(&small);
+        let small = ValidationRules { bytes_max: BUFFERED_VALIDATION_BYTES_MAX + 50_000, ..ANY };
+        let opened = b.validate_produced(&small);
         assert!(
             matches!(opened, Err((BatchError::TooLarge { max }, None)) if max == small.bytes_max),
             "{codec:?}"
@@ -46,7 +46,7 @@ fn a_batch_of_much_content_is_opened_in_pieces() {
         more[23..27].copy_from_slice(&(count - 1).to_be_bytes());
         more[57..61].copy_from_slice(&count.to_be_bytes());
         patch::set_crc(&mut more);
-        let e = BatchRef::parse(&more).unwrap().open_produced(&ANY).unwrap_err();
+        let e = BatchRef::parse(&more).unwrap().validate_produced(&ANY).unwrap_err();
         assert_eq!(
             (e.0.code().bare_name(), e.1),
             ("INVALID_RECORD", Some(count as u32 - 1)),
@@ -87,7 +87,7 @@ fn records_of_every_length_are_walked() {
     }
     let batch = b.finish().unwrap();
     let b = BatchRef::parse(&batch).unwrap();
-    let sum = b.open_produced(&ProducedRules { keys_required: true, ..ANY }).unwrap();
+    let sum = b.validate_produced(&ValidationRules { keys_required: true, ..ANY }).unwrap();
     let keyless: Vec<u32> = read(&batch)
         .unwrap()
         .iter()
@@ -96,7 +96,7 @@ fn records_of_every_length_are_walked() {
         .take(100)
         .collect();
     assert_eq!(
-        (sum.max_timestamp, sum.odd, sum.blamed.iter().map(|b| b.0).collect::<Vec<_>>()),
+        (sum.max_timestamp, sum.needs_rewrite, sum.violations.iter().map(|b| b.0).collect::<Vec<_>>()),
         (1_000_000, false, keyless)
     );
 }
@@ -108,7 +108,7 @@ fn an_uncompressed_batch_is_summed_while_it_is_walked() {
     // A length within the first piece, and a value's byte in the last one.
     for at in [HEADER_LEN, batch.len() - 20] {
         damaged[at] ^= 0x10;
-        let e = BatchRef::parse(&damaged).unwrap().open_produced(&ANY).unwrap_err();
+        let e = BatchRef::parse(&damaged).unwrap().validate_produced(&ANY).unwrap_err();
         assert!(matches!(e, (BatchError::BadCrc { .. }, None)), "byte {at}: {e:?}");
         damaged[at] ^= 0x10;
     }
@@ -116,7 +116,7 @@ fn an_uncompressed_batch_is_summed_while_it_is_walked() {
     damaged[HEADER_LEN] ^= 0x10;
     patch::set_crc(&mut damaged);
     assert!(matches!(
-        BatchRef::parse(&damaged).unwrap().open_produced(&ANY),
+        BatchRef::parse(&damaged).unwrap().validate_produced(&ANY),
         Err((BatchError::BadRecord(_), Some(0)))
     ));
 }
@@ -143,9 +143,9 @@ fn what_a_reader_would_stumble_over_is_written_anew() {
         packed[8..12].copy_from_slice(&length.to_be_bytes());
         patch::set_crc(&mut packed);
         let b = BatchRef::parse(&packed).unwrap();
-        assert!(b.open_produced(&ANY).unwrap().odd && read(&packed).is_err(), "{codec:?}");
+        assert!(b.validate_produced(&ANY).unwrap().needs_rewrite && read(&packed).is_err(), "{codec:?}");
         let new = b.rewritten(codec, LEVEL_DEFAULT, 1 << 20).unwrap();
-        assert!(!BatchRef::parse(&new).unwrap().open_produced(&ANY).unwrap().odd);
+        assert!(!BatchRef::parse(&new).unwrap().validate_produced(&ANY).unwrap().needs_rewrite);
         let want: Vec<_> =
             records.iter().cloned().enumerate().map(|(i, r)| (i as i64, r)).collect();
         assert_eq!(read(&new).unwrap(), want, "{codec:?}");
@@ -159,13 +159,13 @@ fn an_lz4_frame_without_its_end_is_refused() {
         BuilderOptions { codec: Codec::Lz4, ..BuilderOptions::default() },
         &[Owned::value(&vec![7; 200_000])],
     );
-    BatchRef::parse(&good).unwrap().open_produced(&ANY).unwrap();
+    BatchRef::parse(&good).unwrap().validate_produced(&ANY).unwrap();
     let mut cut = good[..good.len() - 4].to_vec();
     let length = (cut.len() - LOG_OVERHEAD) as i32;
     cut[8..12].copy_from_slice(&length.to_be_bytes());
     patch::set_crc(&mut cut);
     assert_eq!(
-        BatchRef::parse(&cut).unwrap().open_produced(&ANY),
+        BatchRef::parse(&cut).unwrap().validate_produced(&ANY),
         Err((BatchError::BadCompression("lz4"), None))
     );
 }

@@ -19,11 +19,11 @@ const AT_REST: usize = AT_ATTRIBUTES + 1;
 /// The least a message takes behind its length, in format 0: with a key and a value that are null.
 const LENGTH_MIN: usize = AT_REST - LOG_OVERHEAD + 8;
 
-const CUT: BatchError = BatchError::BadRecord("it is cut off");
+const TRUNCATED: BatchError = BatchError::BadRecord("it is cut off");
 
 /// One message, borrowed. Its parts fit its length; its CRC has not been looked at.
 #[derive(Clone, Copy, Debug)]
-pub struct OldMessage<'a> {
+pub struct LegacyMessage<'a> {
     /// As it stands there: of a message within a wrapper it may count from the wrapper's first.
     pub offset: i64,
     /// Milliseconds since the epoch; -1 where there is none, as always in format 0.
@@ -37,7 +37,7 @@ pub struct OldMessage<'a> {
     bytes: &'a [u8],
 }
 
-impl<'a> OldMessage<'a> {
+impl<'a> LegacyMessage<'a> {
     /// Reads the message that `buf` begins with; `buf` may go on behind it.
     pub fn parse(buf: &'a [u8]) -> Result<Self, BatchError> {
         let Some(&magic) = buf.get(AT_MAGIC) else {
@@ -101,12 +101,12 @@ impl<'a> OldMessage<'a> {
     pub fn messages<'s>(
         &self,
         set: &'s [u8],
-    ) -> Result<impl Iterator<Item = Result<OldMessage<'s>, BatchError>> + use<'s>, BatchError>
+    ) -> Result<impl Iterator<Item = Result<LegacyMessage<'s>, BatchError>> + use<'s>, BatchError>
     {
         let mut last = None;
         let mut rest = set;
         while !rest.is_empty() {
-            let m = OldMessage::parse(rest).map_err(cut)?;
+            let m = LegacyMessage::parse(rest).map_err(cut)?;
             if last.is_some_and(|before| m.offset <= before) {
                 return Err(BatchError::BadRecord("its offset is out of order"));
             }
@@ -128,7 +128,7 @@ impl<'a> OldMessage<'a> {
             if rest.is_empty() {
                 return None;
             }
-            let m = OldMessage::parse(rest).map_err(cut);
+            let m = LegacyMessage::parse(rest).map_err(cut);
             rest = m.as_ref().map_or(&[], |m| &rest[m.len()..]);
             Some(m.map(|mut m| {
                 m.offset += base;
@@ -144,14 +144,14 @@ impl<'a> OldMessage<'a> {
 
 /// A batch of today's format, or a message of before it: both may lie in one answer.
 #[derive(Clone, Copy, Debug)]
-pub enum Stored<'a> {
+pub enum StoredBatch<'a> {
     Batch(BatchRef<'a>),
-    Message(OldMessage<'a>),
+    Message(LegacyMessage<'a>),
 }
-impl<'a> Stored<'a> {
+impl<'a> StoredBatch<'a> {
     fn parse(buf: &'a [u8]) -> Result<Self, BatchError> {
         match buf.get(AT_MAGIC) {
-            Some(0 | 1) => OldMessage::parse(buf).map(Self::Message),
+            Some(0 | 1) => LegacyMessage::parse(buf).map(Self::Message),
             _ => BatchRef::parse(buf).map(Self::Batch),
         }
     }
@@ -207,12 +207,12 @@ impl<'a> StoredBatches<'a> {
     }
 }
 impl<'a> Iterator for StoredBatches<'a> {
-    type Item = Result<Stored<'a>, BatchError>;
+    type Item = Result<StoredBatch<'a>, BatchError>;
     fn next(&mut self) -> Option<Self::Item> {
         if self.failed {
             return None;
         }
-        match Stored::parse(&self.buf[self.consumed..]) {
+        match StoredBatch::parse(&self.buf[self.consumed..]) {
             Ok(stored) => {
                 self.consumed += stored.len();
                 Some(Ok(stored))
@@ -229,11 +229,11 @@ impl std::iter::FusedIterator for StoredBatches<'_> {}
 
 /// Within a wrapper nothing may be cut off.
 fn cut(e: BatchError) -> BatchError {
-    if matches!(e, BatchError::Incomplete { .. }) { CUT } else { e }
+    if matches!(e, BatchError::Incomplete { .. }) { TRUNCATED } else { e }
 }
 
 fn take<const N: usize>(buf: &mut &[u8]) -> Result<[u8; N], BatchError> {
-    let (head, rest) = buf.split_first_chunk::<N>().ok_or(CUT)?;
+    let (head, rest) = buf.split_first_chunk::<N>().ok_or(TRUNCATED)?;
     *buf = rest;
     Ok(*head)
 }
