@@ -16,7 +16,7 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 use wellhead_auth::acl::{Kind, Operation};
 use wellhead_base::Result;
-use wellhead_registry::{Answer, TOPIC};
+use wellhead_registry::{RestResponse, TOPIC};
 
 const CONNECTIONS_MAX: usize = 512;
 /// Clients keep connections for later; one that rests for longer is closed.
@@ -46,7 +46,7 @@ pub fn listen(node: &Arc<Node>, listener: &Listener) -> Result<(SocketAddr, Join
     http::listen(&node.runtime, listener, service)
 }
 
-fn to_http_response(answer: Answer) -> Response<Full<Bytes>> {
+fn to_http_response(answer: RestResponse) -> Response<Full<Bytes>> {
     let status = StatusCode::from_u16(answer.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     response(status, answer.body, JSON)
 }

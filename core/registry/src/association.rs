@@ -2,74 +2,74 @@
 //! says it. Owns: what may be bound to what. Current clients ask for associations before their
 //! first record of a topic.
 
-use crate::answer::Answer;
-use crate::bound::{Association, Place, STRONG, WEAK};
-use crate::change::{Decision, Ways};
-use crate::json::{Json, Members};
-use crate::lookup::asked;
+use crate::response::RestResponse;
+use crate::association_record::{Association, AssociationKey, STRONG, WEAK};
+use crate::mutation::{Decision, RegisterOptions};
+use crate::json::{Json, ObjectBuilder};
+use crate::lookup::requested_version;
 use crate::model::{guid_text, text_of};
 use crate::query::Query;
 use crate::record::{Key, Record};
-use crate::refusal::{Granted, association, association_conflict, bad_request, no_association};
+use crate::error::{RegistryResult, invalid_association, association_conflict, bad_request, association_not_found};
 use crate::session::Session;
 use crate::subject;
 use md5::{Digest, Md5};
 
 const TOPIC: &str = "topic";
 /// Stands for every namespace in a question.
-const ANYWHERE: &str = "-";
+const WILDCARD: &str = "-";
 /// The most that one answer lists.
 const LISTED_MAX: usize = 1_000;
 
 impl Association {
     fn record(&self) -> Record {
-        Key::Association(self.place.clone()).with(self.members(Some("default")))
+        Key::Association(self.key.clone()).with(self.to_json(Some("default")))
     }
 }
 
 /// One association as a request has it.
-struct Wanted {
-    made: Association,
+struct AssociationRequest {
+    association: Association,
     lifecycle: Option<bool>,
     schema: Option<Json>,
     normalize: bool,
 }
 
-fn wanted(request: &Json, info: &Json, id: &str) -> Granted<Wanted> {
+fn parse_request(request: &Json, info: &Json, id: &str) -> RegistryResult<AssociationRequest> {
     let text = |json: &Json, name| text_of(json, name).filter(|t| !t.is_empty());
     let need = |name| {
-        text(request, name).ok_or_else(|| association(format!("'{name}' cannot be null or empty")))
+        text(request, name).ok_or_else(|| invalid_association(format!("'{name}' cannot be null or empty")))
     };
-    let part = text(info, "associationType").unwrap_or_else(|| "value".to_owned());
-    if !["key", "value"].contains(&&*part) {
-        return Err(association("'associationType' must be either 'key' or 'value'"));
+    let association_type = text(info, "associationType").unwrap_or_else(|| "value".to_owned());
+    if !["key", "value"].contains(&&*association_type) {
+        return Err(invalid_association("'associationType' must be either 'key' or 'value'"));
     }
-    let resource = text(request, "resourceType").unwrap_or_else(|| TOPIC.to_owned());
-    if resource != TOPIC {
-        return Err(association(format!("'resourceType' must be '{TOPIC}'")));
+    let resource_type = text(request, "resourceType").unwrap_or_else(|| TOPIC.to_owned());
+    if resource_type != TOPIC {
+        return Err(invalid_association(format!("'resourceType' must be '{TOPIC}'")));
     }
     let lifecycle = match text(info, "lifecycle").as_deref() {
         None => None,
         Some(STRONG) => Some(true),
         Some(WEAK) => Some(false),
-        Some(_) => return Err(association("'lifecycle' must be STRONG or WEAK")),
+        Some(_) => return Err(invalid_association("'lifecycle' must be STRONG or WEAK")),
     };
     let frozen = info.get("frozen").and_then(Json::as_bool).unwrap_or_default();
     if frozen && lifecycle != Some(true) {
-        return Err(association("'frozen' is for an association whose lifecycle is STRONG"));
+        return Err(invalid_association("'frozen' is for an association whose lifecycle is STRONG"));
     }
     let (name, namespace) = (need("resourceName")?, need("resourceNamespace")?);
-    let own = || format!(":.{namespace}:{name}-{part}");
-    let subject = subject::normal(&text(info, "subject").unwrap_or_else(own));
+    let own = || format!(":.{namespace}:{name}-{association_type}");
+    let subject = subject::normalize(&text(info, "subject").unwrap_or_else(own));
     if !subject::is_valid(&subject, false) {
-        return Err(crate::refusal::invalid_subject(&subject));
+        return Err(crate::error::invalid_subject(&subject));
     }
-    let place = Place { name, namespace, resource, part, subject };
-    let guid = guid_text(Md5::digest(format!("{id}\n{}", place.text())).into());
-    Ok(Wanted {
-        made: Association {
-            place,
-            id: id.to_owned(),
+    let key = AssociationKey { name, namespace, resource_type, association_type, subject };
+    let guid = guid_text(Md5::digest(format!("{id}\n{}", key.text())).into());
+    Ok(AssociationRequest {
+        association: Association {
+            key,
+            resource_id: id.to_owned(),
             guid,
             strong: lifecycle == Some(true),
             frozen,
@@ -82,60 +82,60 @@ fn wanted(request: &Json, info: &Json, id: &str) -> Granted<Wanted> {
 
 impl Session<'_> {
     /// Those that a question names: by `of`, and by what stands behind the question mark.
-    pub fn associations_of(&self, query: &Query, of: impl Fn(&Association) -> bool) -> Json {
+    pub fn list_associations(&self, query: &Query, of: impl Fn(&Association) -> bool) -> Json {
         let parts: Vec<&str> = query.all("associationType").collect();
         let resource = query.get("resourceType").filter(|r| !r.is_empty()).unwrap_or(TOPIC);
         let lifecycle = query.get("lifecycle").filter(|l| !l.is_empty());
         let all = self.associations().filter(|a| {
             of(a)
-                && a.place.resource == resource
-                && (parts.is_empty() || parts.contains(&&*a.place.part))
+                && a.key.resource_type == resource
+                && (parts.is_empty() || parts.contains(&&*a.key.association_type))
                 && lifecycle.is_none_or(|l| l.eq_ignore_ascii_case(a.lifecycle()))
         });
-        Json::List(query.page(all, LISTED_MAX).into_iter().map(|a| a.members(None)).collect())
+        Json::List(query.page(all, LISTED_MAX).into_iter().map(|a| a.to_json(None)).collect())
     }
-    pub fn associations_of_name(&self, query: &Query, namespace: &str, name: &str) -> Json {
-        self.associations_of(query, |a| {
-            (name == ANYWHERE || a.place.name == name)
-                && (namespace == ANYWHERE || a.place.namespace == namespace)
+    pub fn list_associations_by_name(&self, query: &Query, namespace: &str, name: &str) -> Json {
+        self.list_associations(query, |a| {
+            (name == WILDCARD || a.key.name == name)
+                && (namespace == WILDCARD || a.key.namespace == namespace)
         })
     }
 
     /// Makes what a request asks for, all or nothing. `id` is the path's, which may also change
     /// what is there.
-    pub fn associate(&self, request: &Json, id: Option<&str>, dry: bool) -> Granted<Decision> {
+    pub fn associate(&self, request: &Json, id: Option<&str>, dry_run: bool) -> RegistryResult<Decision> {
         let given = text_of(request, "resourceId").filter(|i| !i.is_empty());
         if let (Some(path), Some(body)) = (id, &given)
             && path != body
         {
-            return Err(association("'resourceId' is another one in the path than in the body"));
+            return Err(invalid_association("'resourceId' is another one in the path than in the body"));
         }
         let resource = id.map(str::to_owned).or(given);
-        if resource.is_none() && !dry {
-            return Err(association("'resourceId' cannot be null or empty"));
+        if resource.is_none() && !dry_run {
+            return Err(invalid_association("'resourceId' cannot be null or empty"));
         }
         let resource = resource.unwrap_or_default();
         let infos = request.get("associations").map_or(&[][..], Json::items);
         if infos.is_empty() {
-            return Err(association("'associations' cannot be null or empty"));
+            return Err(invalid_association("'associations' cannot be null or empty"));
         }
         // There are two association types, so a third entry is rejected below as a duplicate.
         let all = infos
             .iter()
             .take(3)
-            .map(|i| wanted(request, i, &resource))
-            .collect::<Granted<Vec<_>>>()?;
+            .map(|i| parse_request(request, i, &resource))
+            .collect::<RegistryResult<Vec<_>>>()?;
         // Each is decided on what the ones before it come to: a schema among them gets an id.
         let mut after = self.state.clone();
-        let (mut records, mut said) = (Vec::new(), Vec::new());
+        let (mut records, mut responses) = (Vec::new(), Vec::new());
         for (i, one) in all.iter().enumerate() {
-            let part = &one.made.place.part;
-            if all[..i].iter().any(|o| o.made.place.part == *part) {
-                return Err(association(format!("'associations' has two of the type '{part}'")));
+            let part = &one.association.key.association_type;
+            if all[..i].iter().any(|o| o.association.key.association_type == *part) {
+                return Err(invalid_association(format!("'associations' has two of the type '{part}'")));
             }
-            let mut new = Session { state: &after, ..*self }.bound(one, id.is_some())?;
-            if let Some(made) = new.1.take() {
-                said.push(made);
+            let mut new = Session { state: &after, ..*self }.plan_association(one, id.is_some())?;
+            if let Some(created) = new.1.take() {
+                responses.push(created);
             }
             for r in &new.0 {
                 let value = r.value.as_deref().map(str::as_bytes);
@@ -143,105 +143,105 @@ impl Session<'_> {
             }
             records.append(&mut new.0);
         }
-        let first = &all[0].made;
-        let answer = Members::default()
-            .text("resourceName", &*first.place.name)
-            .text("resourceNamespace", &*first.place.namespace)
+        let first = &all[0].association;
+        let answer = ObjectBuilder::default()
+            .text("resourceName", &*first.key.name)
+            .text("resourceNamespace", &*first.key.namespace)
             .text("resourceId", Some(&*resource).filter(|r| !r.is_empty()))
-            .text("resourceType", &*first.place.resource)
-            .add("associations", (!dry).then_some(Json::List(said)))
-            .done();
-        let records = if dry { Vec::new() } else { records };
-        Ok(Decision { records, answer: Answer::ok(&answer) })
+            .text("resourceType", &*first.key.resource_type)
+            .add("associations", (!dry_run).then_some(Json::List(responses)))
+            .build();
+        let records = if dry_run { Vec::new() } else { records };
+        Ok(Decision { records, response: RestResponse::ok(&answer) })
     }
 
     /// The records of one, and how the answer tells it.
-    fn bound(&self, wanted: &Wanted, update: bool) -> Granted<(Vec<Record>, Option<Json>)> {
-        let Association { place, id, .. } = &wanted.made;
-        let subject = &place.subject;
-        let there = self.associations().find(|a| a.id == *id && a.place.part == place.part);
-        let mut made = wanted.made.clone();
-        if let Some(old) = there {
-            let strong = wanted.lifecycle.unwrap_or(old.strong);
-            let same = old.place.subject == *subject && old.frozen == made.frozen;
+    fn plan_association(&self, request: &AssociationRequest, update: bool) -> RegistryResult<(Vec<Record>, Option<Json>)> {
+        let Association { key, resource_id, .. } = &request.association;
+        let subject = &key.subject;
+        let existing = self.associations().find(|a| a.resource_id == *resource_id && a.key.association_type == key.association_type);
+        let mut created = request.association.clone();
+        if let Some(old) = existing {
+            let strong = request.lifecycle.unwrap_or(old.strong);
+            let same = old.key.subject == *subject && old.frozen == created.frozen;
             if !same || (!update && strong != old.strong) {
                 return Err(association_conflict(
                     40903,
                     format!(
-                        "An association of type '{}' already exists for resource '{id}'",
-                        place.part
+                        "An association of type '{}' already exists for resource '{resource_id}'",
+                        key.association_type
                     ),
                 ));
             }
-            if old.frozen && (strong != old.strong || wanted.schema.is_some()) {
-                return Err(frozen(old));
+            if old.frozen && (strong != old.strong || request.schema.is_some()) {
+                return Err(frozen_error(old));
             }
-            made = Association { strong, ..old.clone() };
+            created = Association { strong, ..old.clone() };
         }
-        let others = self.associations().filter(|a| a.place.subject == *subject && a.id != *id);
+        let others = self.associations().filter(|a| a.key.subject == *subject && a.resource_id != *resource_id);
         for other in others {
             if other.strong {
                 let why = format!("A strong association already exists for subject '{subject}'");
                 return Err(association_conflict(40905, why));
             }
-            if made.strong {
+            if created.strong {
                 let why = format!("An association already exists for subject '{subject}'");
                 return Err(association_conflict(40904, why));
             }
         }
         let mut records = Vec::new();
-        if let Some(schema) = &wanted.schema {
-            let ways = Ways { normalize: wanted.normalize, force: false };
-            let text = |s: &crate::state::Stored| Ok(s.schema.clone());
-            records = self.register(asked(subject, schema)?, ways, text)?.records;
+        if let Some(schema) = &request.schema {
+            let options = RegisterOptions { normalize: request.normalize, force: false };
+            let text = |s: &crate::state::StoredVersion| Ok(s.schema.clone());
+            records = self.register(requested_version(subject, schema)?, options, text)?.records;
         } else if self.version(subject, -1, false).is_none() {
             let why = format!("No active (non-deleted) version exists for subject '{subject}'");
             return Err(association_conflict(40907, why));
         }
-        if there != Some(&made) {
-            records.push(made.record());
+        if existing != Some(&created) {
+            records.push(created.record());
         }
-        let told = Members::default()
+        let response = ObjectBuilder::default()
             .text("subject", &**subject)
-            .text("associationType", &*place.part)
-            .text("lifecycle", made.lifecycle())
-            .add("frozen", Json::Bool(made.frozen))
-            .add("schema", wanted.schema.clone())
-            .done();
-        Ok((records, Some(told)))
+            .text("associationType", &*key.association_type)
+            .text("lifecycle", created.lifecycle())
+            .add("frozen", Json::Bool(created.frozen))
+            .add("schema", request.schema.clone())
+            .build();
+        Ok((records, Some(response)))
     }
 
     /// Unbinds a resource. With `cascade` the subjects that belong to it alone are deleted as well.
-    pub fn dissociate(&self, query: &Query, id: &str) -> Granted<Decision> {
+    pub fn dissociate(&self, query: &Query, id: &str) -> RegistryResult<Decision> {
         let parts: Vec<&str> = query.all("associationType").collect();
-        let going: Vec<&Association> = self
+        let removed: Vec<&Association> = self
             .associations()
-            .filter(|a| a.id == id && (parts.is_empty() || parts.contains(&&*a.place.part)))
+            .filter(|a| a.resource_id == id && (parts.is_empty() || parts.contains(&&*a.key.association_type)))
             .collect();
-        if going.is_empty() {
-            return Err(no_association(id));
+        if removed.is_empty() {
+            return Err(association_not_found(id));
         }
         let cascade = query.is("cascadeLifecycle");
         let mut records = Vec::new();
-        for a in going {
+        for a in removed {
             if a.frozen && !cascade {
-                return Err(frozen(a));
+                return Err(frozen_error(a));
             }
-            records.push(Key::Association(a.place.clone()).gone());
-            if cascade && a.strong && self.version(&a.place.subject, -1, false).is_some() {
-                records.extend(self.delete_subject(&a.place.subject, false)?.records);
+            records.push(Key::Association(a.key.clone()).tombstone());
+            if cascade && a.strong && self.version(&a.key.subject, -1, false).is_some() {
+                records.extend(self.delete_subject(&a.key.subject, false)?.records);
             }
         }
         let records = if query.is("dryRun") { Vec::new() } else { records };
-        Ok(Decision { records, answer: Answer::empty() })
+        Ok(Decision { records, response: RestResponse::empty() })
     }
 }
 
-fn frozen(a: &Association) -> crate::refusal::Refusal {
-    let Place { part, subject, .. } = &a.place;
+fn frozen_error(a: &Association) -> crate::error::RegistryError {
+    let AssociationKey { association_type, subject, .. } = &a.key;
     association_conflict(
         40908,
-        format!("The association of type '{part}' is frozen for subject '{subject}'"),
+        format!("The association of type '{association_type}' is frozen for subject '{subject}'"),
     )
 }
 
@@ -256,7 +256,7 @@ mod tests {
             let value = r.value.as_deref().map(str::as_bytes);
             state.replay(r.key.as_bytes(), value, 0).expect("a record of its own");
         }
-        (decision.answer.status, decision.answer.body)
+        (decision.response.status, decision.response.body)
     }
     fn body(id: &str, associations: &str) -> String {
         format!(
@@ -268,12 +268,12 @@ mod tests {
     fn a_topic_is_bound_to_a_subject_and_let_go() {
         let s = &mut State::default();
         let weak = r#"{"subject":"shop.Order","associationType":"value","lifecycle":"WEAK"}"#;
-        let (status, said) = ask(s, "POST", "/associations", &body("t1", weak));
-        assert!(status == 409 && said.contains("40907"), "{said}");
+        let (status, responses) = ask(s, "POST", "/associations", &body("t1", weak));
+        assert!(status == 409 && responses.contains("40907"), "{responses}");
         let schema = r#"{"schema":"\"string\""}"#;
         ask(s, "POST", "/subjects/shop.Order/versions", schema);
-        let (status, said) = ask(s, "POST", "/associations", &body("t1", weak));
-        assert!(status == 200 && said.contains(r#""lifecycle":"WEAK""#), "{said}");
+        let (status, responses) = ask(s, "POST", "/associations", &body("t1", weak));
+        assert!(status == 200 && responses.contains(r#""lifecycle":"WEAK""#), "{responses}");
         let by_name = "/associations/resources/-/orders?resourceType=topic&associationType=value";
         let (_, found) = ask(s, "GET", by_name, "");
         assert!(
@@ -335,8 +335,8 @@ mod tests {
             (r#"{"lifecycle":"LONG"}"#, "lifecycle"),
             (r#"{"lifecycle":"WEAK","frozen":true}"#, "frozen"),
         ] {
-            let (status, said) = ask(s, "POST", "/associations", &body("t", associations));
-            assert!(status == 422 && said.contains("42212") && said.contains(says), "{said}");
+            let (status, responses) = ask(s, "POST", "/associations", &body("t", associations));
+            assert!(status == 422 && responses.contains("42212") && responses.contains(says), "{responses}");
         }
         assert!(ask(s, "POST", "/associations", &body("", "{}")).1.contains("resourceId"));
         assert!(ask(s, "PUT", "/associations/resources/x", &body("t", "{}")).1.contains("path"));
@@ -345,14 +345,14 @@ mod tests {
     #[test]
     fn its_records_are_the_originals() {
         let a = Association {
-            place: Place {
+            key: AssociationKey {
                 name: "orders".into(),
                 namespace: "lkc-1".into(),
-                resource: TOPIC.into(),
-                part: "value".into(),
+                resource_type: TOPIC.into(),
+                association_type: "value".into(),
                 subject: "s".into(),
             },
-            id: "t1".into(),
+            resource_id: "t1".into(),
             guid: "g".into(),
             strong: true,
             frozen: false,
@@ -362,7 +362,7 @@ mod tests {
             r.key,
             r#"{"keytype":"ASSOC","tenant":"default","resourceName":"orders","resourceNamespace":"lkc-1","resourceType":"topic","associationType":"value","subject":"s","magic":0}"#
         );
-        assert_eq!(Key::read(r.key.as_bytes()), Ok(Key::Association(a.place.clone())));
+        assert_eq!(Key::read(r.key.as_bytes()), Ok(Key::Association(a.key.clone())));
         let value = Json::read(r.value.as_deref().expect("a value")).expect("JSON");
         assert_eq!(Association::read(&value), a);
     }

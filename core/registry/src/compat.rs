@@ -4,12 +4,12 @@
 use crate::budget::Budget;
 use crate::format::Schema;
 use crate::model::Fingerprint;
-use crate::sides::{NEW_READS, OLD_READS};
+use crate::direction::{NEW_READS, OLD_READS};
 use std::sync::Mutex;
 
 /// How a subject's schemas may change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Level {
+pub struct CompatibilityLevel {
     pub name: &'static str,
     /// The new schema reads what the old one wrote.
     backward: bool,
@@ -19,11 +19,11 @@ pub struct Level {
     transitive: bool,
 }
 
-const fn level(name: &'static str, backward: bool, forward: bool, transitive: bool) -> Level {
-    Level { name, backward, forward, transitive }
+const fn level(name: &'static str, backward: bool, forward: bool, transitive: bool) -> CompatibilityLevel {
+    CompatibilityLevel { name, backward, forward, transitive }
 }
 
-pub const LEVELS: [Level; 7] = [
+pub const LEVELS: [CompatibilityLevel; 7] = [
     level("NONE", false, false, false),
     level("BACKWARD", true, false, false),
     level("BACKWARD_TRANSITIVE", true, false, true),
@@ -34,7 +34,7 @@ pub const LEVELS: [Level; 7] = [
 ];
 
 /// What holds where nobody said anything.
-pub const DEFAULT: Level = LEVELS[1];
+pub const DEFAULT: CompatibilityLevel = LEVELS[1];
 
 /// An old schema is quoted in a message up to this length.
 const QUOTED_MAX: usize = 10 * 1024;
@@ -47,7 +47,7 @@ const QUOTED_MAX: usize = 10 * 1024;
 pub struct PassedChecks(Mutex<Vec<Check>>);
 
 /// The new schema, the level, and whether the policy was lenient.
-type Check = (Fingerprint, Level, bool);
+type Check = (Fingerprint, CompatibilityLevel, bool);
 
 impl PassedChecks {
     const CAPACITY: usize = 8;
@@ -64,14 +64,14 @@ impl PassedChecks {
 }
 
 /// An earlier version of a subject.
-pub struct Earlier<'a> {
+pub struct PreviousVersion<'a> {
     pub version: i32,
     pub text: &'a str,
     pub schema: Result<Schema, String>,
 }
 
-impl Level {
-    pub fn of(name: &str) -> Option<Level> {
+impl CompatibilityLevel {
+    pub fn of(name: &str) -> Option<CompatibilityLevel> {
         LEVELS.iter().find(|l| l.name.eq_ignore_ascii_case(name)).copied()
     }
 
@@ -81,11 +81,11 @@ impl Level {
     }
 
     /// The incompatibilities with one earlier version. `lenient` is the policy of that name.
-    pub fn clashes(
+    pub fn incompatibilities(
         self,
         new: &Schema,
         lenient: bool,
-        old: Earlier<'_>,
+        old: PreviousVersion<'_>,
         budget: &Budget,
     ) -> Vec<String> {
         let (version, text) = (old.version, old.text);
@@ -98,11 +98,11 @@ impl Level {
         }
         let mut all = Vec::new();
         if self.forward {
-            all.extend(old.clashes(new, lenient, OLD_READS, budget));
+            all.extend(old.incompatibilities(new, lenient, OLD_READS, budget));
         }
         let before = all.len();
         if self.backward {
-            all.extend(new.clashes(&old, lenient, NEW_READS, budget));
+            all.extend(new.incompatibilities(&old, lenient, NEW_READS, budget));
         }
         if all.len() > before || !self.backward && !all.is_empty() {
             all.push(format!("{{oldSchemaVersion: {version}}}"));

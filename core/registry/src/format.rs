@@ -4,7 +4,7 @@ use crate::avro::Avro;
 use crate::budget::Budget;
 use crate::json_schema::JsonSchema;
 use crate::protobuf::Proto;
-use crate::sides::Sides;
+use crate::direction::Direction;
 
 pub const AVRO: &str = "AVRO";
 pub const JSON: &str = "JSON";
@@ -67,11 +67,11 @@ impl Schema {
         }
     }
     /// The text that is kept where schemas are compared by what they mean.
-    pub fn normal(&self, budget: &Budget) -> Result<String, String> {
+    pub fn normalized(&self, budget: &Budget) -> Result<String, String> {
         match self {
-            Schema::Avro(s) => s.normal().canonical(),
-            Schema::Json(s) => Ok(s.normal()),
-            Schema::Protobuf(s) => s.normal(budget),
+            Schema::Avro(s) => s.normalized().canonical(),
+            Schema::Json(s) => Ok(s.normalized()),
+            Schema::Protobuf(s) => s.normalized(budget),
         }
     }
     /// The text in a form that somebody asks for; one that is not known is the usual one.
@@ -83,24 +83,24 @@ impl Schema {
         }
     }
     /// The same for schemas that differ in nothing that matters.
-    pub fn likeness(&self) -> Result<String, String> {
+    pub fn lookup_text(&self) -> Result<String, String> {
         match self {
-            Schema::Avro(s) => s.likeness(),
+            Schema::Avro(s) => s.lookup_text(),
             other => other.canonical(),
         }
     }
     /// Why this one cannot read what was written with another of its kind.
-    pub fn clashes(
+    pub fn incompatibilities(
         &self,
         writer: &Schema,
         lenient: bool,
-        sides: Sides,
+        direction: Direction,
         budget: &Budget,
     ) -> Vec<String> {
         match (self, writer) {
-            (Schema::Avro(r), Schema::Avro(w)) => r.clashes(w, sides, budget),
-            (Schema::Json(r), Schema::Json(w)) => r.clashes(w, lenient, sides, budget),
-            (Schema::Protobuf(r), Schema::Protobuf(w)) => r.clashes(w, sides, budget),
+            (Schema::Avro(r), Schema::Avro(w)) => r.incompatibilities(w, direction, budget),
+            (Schema::Json(r), Schema::Json(w)) => r.incompatibilities(w, lenient, direction, budget),
+            (Schema::Protobuf(r), Schema::Protobuf(w)) => r.incompatibilities(w, direction, budget),
             _ => vec!["Incompatible because of different schema type".to_owned()],
         }
     }

@@ -26,7 +26,7 @@ pub enum Json {
 
 /// How numbers with a fraction or an exponent are written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Fractions {
+pub enum FloatFormat {
     /// As Java writes a double: Avro's schemas.
     Double,
     /// As Java writes a BigDecimal: schemas in JSON Schema.
@@ -50,7 +50,7 @@ impl Json {
 
     /// The same value with numbers rounded to 64 bits.
     pub fn to_value(&self) -> serde_json::Value {
-        serde_json::from_str(&self.to_text(Fractions::Double)).unwrap_or_default()
+        serde_json::from_str(&self.to_text(FloatFormat::Double)).unwrap_or_default()
     }
 
     pub fn text(text: impl Into<String>) -> Json {
@@ -103,11 +103,11 @@ impl Json {
     }
 
     /// Without spaces.
-    pub fn write(&self, out: &mut String, fractions: Fractions) {
+    pub fn write(&self, out: &mut String, float_format: FloatFormat) {
         match self {
             Json::Null => out.push_str("null"),
             Json::Bool(b) => out.push_str(if *b { "true" } else { "false" }),
-            Json::Number(n) => number(out, n, fractions),
+            Json::Number(n) => number(out, n, float_format),
             Json::Text(text) => quote(out, text),
             Json::List(items) => {
                 out.push('[');
@@ -115,7 +115,7 @@ impl Json {
                     if i > 0 {
                         out.push(',');
                     }
-                    item.write(out, fractions);
+                    item.write(out, float_format);
                 }
                 out.push(']');
             }
@@ -127,15 +127,15 @@ impl Json {
                     }
                     quote(out, name);
                     out.push(':');
-                    value.write(out, fractions);
+                    value.write(out, float_format);
                 }
                 out.push('}');
             }
         }
     }
-    pub fn to_text(&self, fractions: Fractions) -> String {
+    pub fn to_text(&self, float_format: FloatFormat) -> String {
         let mut out = String::new();
-        self.write(&mut out, fractions);
+        self.write(&mut out, float_format);
         out
     }
 }
@@ -143,10 +143,10 @@ impl Json {
 /// An object of what is there; lists, objects and texts that are empty are left out, as the
 /// original does in most responses.
 #[derive(Debug, Default)]
-pub struct Members(Vec<(String, Json)>);
+pub struct ObjectBuilder(Vec<(String, Json)>);
 
-impl Members {
-    pub fn add(mut self, name: &str, value: impl Into<Option<Json>>) -> Members {
+impl ObjectBuilder {
+    pub fn add(mut self, name: &str, value: impl Into<Option<Json>>) -> ObjectBuilder {
         let empty = |v: &Json| match v {
             Json::Null => true,
             Json::Text(t) => t.is_empty(),
@@ -158,18 +158,18 @@ impl Members {
         }
         self
     }
-    pub fn text<'a>(self, name: &str, value: impl Into<Option<&'a str>>) -> Members {
+    pub fn text<'a>(self, name: &str, value: impl Into<Option<&'a str>>) -> ObjectBuilder {
         self.add(name, value.into().map(Json::text))
     }
-    pub fn int(self, name: &str, value: impl Into<i64>) -> Members {
+    pub fn int(self, name: &str, value: impl Into<i64>) -> ObjectBuilder {
         self.add(name, Json::int(value))
     }
     /// Adds a list even if it is empty.
-    pub fn list(mut self, name: &str, items: &[String]) -> Members {
+    pub fn list(mut self, name: &str, items: &[String]) -> ObjectBuilder {
         self.0.push((name.to_owned(), Json::texts(items)));
         self
     }
-    pub fn done(self) -> Json {
+    pub fn build(self) -> Json {
         Json::Object(self.0)
     }
 }
@@ -193,10 +193,10 @@ pub fn quote(out: &mut String, text: &str) {
     out.push('"');
 }
 
-fn number(out: &mut String, text: &str, fractions: Fractions) {
+fn number(out: &mut String, text: &str, float_format: FloatFormat) {
     if !text.contains(['.', 'e', 'E']) {
         out.push_str(if text == "-0" { "0" } else { text });
-    } else if fractions == Fractions::Double {
+    } else if float_format == FloatFormat::Double {
         double(out, text.parse().unwrap_or_default());
     } else {
         decimal(out, text);
@@ -329,16 +329,16 @@ impl<'de> Visitor<'de> for Builder<'_, '_> {
 mod tests {
     use super::*;
 
-    fn round(text: &str, fractions: Fractions) -> String {
-        Json::read(text).map_or_else(|e| e, |v| v.to_text(fractions))
+    fn round(text: &str, float_format: FloatFormat) -> String {
+        Json::read(text).map_or_else(|e| e, |v| v.to_text(float_format))
     }
 
     #[test]
     fn members_keep_their_order_and_the_last_of_a_name_counts() {
         let text = r#" { "b" : 1 , "a" : [ true , null , "x" ] , "b" : 2.50 } "#;
-        assert_eq!(round(text, Fractions::Exact), r#"{"b":2.50,"a":[true,null,"x"]}"#);
+        assert_eq!(round(text, FloatFormat::Exact), r#"{"b":2.50,"a":[true,null,"x"]}"#);
         assert_eq!(
-            round(r#""\u00e9\/\u0001\ud83d\ude00\t""#, Fractions::Exact),
+            round(r#""\u00e9\/\u0001\ud83d\ude00\t""#, FloatFormat::Exact),
             "\"é/\\u0001😀\\t\""
         );
     }
@@ -347,7 +347,7 @@ mod tests {
     #[test]
     fn numbers_are_written_as_java_does() {
         let mixed = r#"["1\"2\\",3.0,{"4é":-5}]"#;
-        assert_eq!(round(mixed, Fractions::Exact), mixed);
+        assert_eq!(round(mixed, FloatFormat::Exact), mixed);
         for (text, as_double, exact) in [
             ("1", "1", "1"),
             ("-0", "0", "0"),
@@ -362,8 +362,8 @@ mod tests {
             ("1e400", "\"Infinity\"", "1E+400"),
             ("99999999999999999999", "99999999999999999999", "99999999999999999999"),
         ] {
-            assert_eq!(round(text, Fractions::Double), as_double, "{text}");
-            assert_eq!(round(text, Fractions::Exact), exact, "{text}");
+            assert_eq!(round(text, FloatFormat::Double), as_double, "{text}");
+            assert_eq!(round(text, FloatFormat::Exact), exact, "{text}");
         }
     }
 
@@ -385,10 +385,10 @@ mod tests {
             "[1.5.5]",
             "-",
         ] {
-            assert!(round(bad, Fractions::Exact).starts_with("not JSON"), "{bad}");
+            assert!(round(bad, FloatFormat::Exact).starts_with("not JSON"), "{bad}");
         }
-        assert!(round("[\n1,\n x]", Fractions::Exact).ends_with("line 3 column 2"));
+        assert!(round("[\n1,\n x]", FloatFormat::Exact).ends_with("line 3 column 2"));
         let deep = "[".repeat(100_000);
-        assert!(round(&deep, Fractions::Exact).contains("127 levels"));
+        assert!(round(&deep, FloatFormat::Exact).contains("127 levels"));
     }
 }

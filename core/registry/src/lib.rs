@@ -4,12 +4,12 @@
 //! Pure: no clock, no sockets, no threads. Whoever runs it gives an answer only when its records
 //! are durable, and reads them back before the next request (`wellhead-broker`).
 
-mod answer;
+mod response;
 mod association;
 pub mod avro;
-mod bound;
+mod association_record;
 mod budget;
-mod change;
+mod mutation;
 mod compat;
 mod format;
 mod json;
@@ -19,11 +19,11 @@ mod model;
 mod protobuf;
 mod query;
 mod record;
-mod refusal;
+mod error;
 mod rest;
 mod session;
 mod settings;
-mod sides;
+mod direction;
 mod spellings;
 mod state;
 mod subject;
@@ -32,11 +32,11 @@ mod tests;
 #[cfg(test)]
 mod vectors;
 
-pub use answer::Answer;
-pub use change::Decision;
+pub use response::RestResponse;
+pub use mutation::Decision;
 pub use json::Json;
 pub use record::Record;
-pub use refusal::{Refusal, store, too_large};
+pub use error::{RegistryError, store_error, too_large};
 pub use rest::Request;
 pub use state::State;
 

@@ -4,28 +4,28 @@
 use crate::format::{AVRO, Schema, Validation};
 use crate::json::Json;
 use crate::model::{
-    CONFLUENT_VERSION, Fingerprint, Metadata, Reference, Rules, fingerprint, int_of, text_of,
+    CONFLUENT_VERSION, Fingerprint, Metadata, Reference, RuleSet, fingerprint, int_of, text_of,
 };
 use crate::record::Version;
-use crate::refusal::{Granted, bad_request, invalid_schema};
+use crate::error::{RegistryResult, bad_request, invalid_schema};
 use crate::session::Session;
 use crate::settings::Config;
-use crate::state::Stored;
+use crate::state::StoredVersion;
 use crate::subject;
 use std::sync::Arc;
 
 /// A schema that was asked about: as it would be kept, and understood.
-pub struct Understood {
+pub struct ParsedSchema {
     pub version: Version,
     pub schema: Schema,
     /// Of the request's text and of everything that it references.
     pub fingerprint: Fingerprint,
     /// As sent and, where that can differ, as stored.
-    likenesses: Vec<Fingerprint>,
+    lookup_fingerprints: Vec<Fingerprint>,
 }
 
 /// What a request says of a schema. Its version is 0 and its id -1 where it names none.
-pub fn asked(subject: &str, request: &Json) -> Granted<Version> {
+pub fn requested_version(subject: &str, request: &Json) -> RegistryResult<Version> {
     if !matches!(request, Json::Object(_)) {
         return Err(bad_request("a request's body is a JSON object with the member \"schema\""));
     }
@@ -46,7 +46,7 @@ pub fn asked(subject: &str, request: &Json) -> Granted<Version> {
             .unwrap_or_else(|| AVRO.to_owned()),
         references: Reference::read_all(request.get("references")).map_err(invalid_schema)?,
         metadata: Metadata::read(request.get("metadata")),
-        rules: Rules::read(request.get("ruleSet")),
+        rules: RuleSet::read(request.get("ruleSet")),
         schema: text_of(request, "schema").unwrap_or_default(),
         deleted: false,
     })
@@ -54,97 +54,97 @@ pub fn asked(subject: &str, request: &Json) -> Granted<Version> {
 
 impl Session<'_> {
     /// Understands what was asked about and brings it into the form that is kept.
-    pub fn understand_asked(
+    pub fn parse_requested(
         &self,
-        asked: &Version,
+        requested: &Version,
         new: bool,
         normalize: bool,
-    ) -> Granted<Understood> {
-        if asked.schema.trim().is_empty() {
+    ) -> RegistryResult<ParsedSchema> {
+        if requested.schema.trim().is_empty() {
             return Err(invalid_schema("Empty schema"));
         }
-        let imports = self.mode_in_scope(&asked.subject).imports();
-        let wrong = |why: String| {
+        let imports = self.mode_in_scope(&requested.subject).imports();
+        let invalid = |why: String| {
             if why.starts_with("Invalid schema type") {
                 return invalid_schema(why);
             }
-            invalid_schema(format!("Invalid schema of type {}, details: {why}", asked.kind))
+            invalid_schema(format!("Invalid schema of type {}, details: {why}", requested.kind))
         };
-        let resolved = self.resolve(&asked.subject, &asked.references, !new).map_err(wrong)?;
+        let resolved = self.resolve(&requested.subject, &requested.references, !new).map_err(invalid)?;
         let normalize = normalize && !imports;
         // Older versions of the original let loose Avro through, and so it is in use.
-        let config = self.config_in_scope(&asked.subject);
+        let config = self.config_in_scope(&requested.subject);
         let loose = config.get("validateNewSchemas").and_then(Json::as_bool) == Some(false);
         let strict = new && !imports && !loose;
         let read = |text, validation| {
-            Schema::read(&asked.kind, text, &resolved.texts, validation, self.budget)
+            Schema::read(&requested.kind, text, &resolved.texts, validation, self.budget)
         };
         let schema = if strict {
-            let validated = read(&asked.schema, Validation::Strict).and_then(|schema| {
+            let validated = read(&requested.schema, Validation::Strict).and_then(|schema| {
                 self.check_shadowed(&resolved)?;
                 if config.is("validateFields") {
                     schema.validate_fields(self.budget)?;
                 }
                 Ok(schema)
             });
-            validated.map_err(|why| match read(&asked.schema, Validation::Relaxed) {
+            validated.map_err(|why| match read(&requested.schema, Validation::Relaxed) {
                 Ok(_) => format!("{why} (validateNewSchemas=false in /config lets it in)"),
                 Err(_) => why,
             })
         } else {
-            read(&asked.schema, Validation::Relaxed)
+            read(&requested.schema, Validation::Relaxed)
         };
-        let schema = schema.map_err(wrong)?;
-        let text = if normalize { schema.normal(self.budget) } else { schema.canonical() }
-            .map_err(wrong)?;
-        let mut likenesses = vec![fingerprint([&*schema.likeness().map_err(wrong)?])];
+        let schema = schema.map_err(invalid)?;
+        let text = if normalize { schema.normalized(self.budget) } else { schema.canonical() }
+            .map_err(invalid)?;
+        let mut lookup_fingerprints = vec![fingerprint([&*schema.lookup_text().map_err(invalid)?])];
         match schema {
             // A descriptor may have names and values that no file can.
             Schema::Protobuf(_) => {
                 let stored = self
                     .budget
-                    .scoped(|| read(&text, Validation::None)?.likeness())
-                    .map_err(|why| wrong(format!("it cannot be kept as a .proto file: {why}")))?;
-                likenesses.push(fingerprint([&*stored]));
+                    .scoped(|| read(&text, Validation::None)?.lookup_text())
+                    .map_err(|why| invalid(format!("it cannot be kept as a .proto file: {why}")))?;
+                lookup_fingerprints.push(fingerprint([&*stored]));
             }
             // The canonical text defines each type at its first use, which can nest deeper.
-            Schema::Avro(_) => drop(Json::read(&text).map_err(wrong)?),
+            Schema::Avro(_) => drop(Json::read(&text).map_err(invalid)?),
             Schema::Json(_) => {}
         }
         let texts = resolved.texts.iter().flat_map(|(name, text)| [&**name, text]);
-        let fingerprint = fingerprint(texts.chain([&*asked.kind, &asked.schema]));
+        let fingerprint = fingerprint(texts.chain([&*requested.kind, &requested.schema]));
         let mut references = resolved.pinned;
         if normalize {
             references.sort_by(|a, b| (&a.subject, a.version).cmp(&(&b.subject, b.version)));
             references.dedup();
         }
-        let version = Version { schema: text, references, ..asked.clone() };
-        Ok(Understood { version, schema, fingerprint, likenesses })
+        let version = Version { schema: text, references, ..requested.clone() };
+        Ok(ParsedSchema { version, schema, fingerprint, lookup_fingerprints })
     }
 
     /// The version of the subject that has this schema.
     pub fn find(
         &self,
-        asked: &Understood,
+        requested: &ParsedSchema,
         deleted: bool,
         latest_only: bool,
-    ) -> Option<&Arc<Stored>> {
-        let subject = &asked.version.subject;
+    ) -> Option<&Arc<StoredVersion>> {
+        let subject = &requested.version.subject;
         if latest_only {
-            return self.version(subject, -1, false).filter(|s| self.alike(asked, s));
+            return self.version(subject, -1, false).filter(|s| self.is_equivalent(requested, s));
         }
-        let there = |s: &&Arc<Stored>| deleted || !s.deleted;
+        let visible = |s: &&Arc<StoredVersion>| deleted || !s.deleted;
         let context = subject::context_of(subject);
         let same = self
-            .known_id(asked)
+            .known_id(requested)
             .and_then(|id| self.with_id(context, id).find(|s| s.subject == *subject));
-        same.filter(|s| there(s) && s.same_schema(&asked.version))
-            .or_else(|| self.versions(subject).rev().filter(there).find(|s| self.alike(asked, s)))
+        same.filter(|s| visible(s) && s.same_schema(&requested.version))
+            .or_else(|| self.versions(subject).rev().filter(visible).find(|s| self.is_equivalent(requested, s)))
     }
 
     /// The id that exactly this schema has in the subject's context.
-    pub fn known_id(&self, asked: &Understood) -> Option<i32> {
-        let v = &asked.version;
+    pub fn known_id(&self, requested: &ParsedSchema) -> Option<i32> {
+        let v = &requested.version;
         self.with_guid(subject::context_of(&v.subject), v.guid())
             .find(|s| s.same_schema(v))
             .map(|s| s.id)
@@ -152,36 +152,36 @@ impl Session<'_> {
 
     /// Whether they differ in nothing that matters: not in the order of members, nor in whether
     /// references are written out, nor in that one counts its versions and the other does not.
-    pub fn alike(&self, asked: &Understood, stored: &Stored) -> bool {
-        let new = &asked.version;
+    pub fn is_equivalent(&self, requested: &ParsedSchema, stored: &StoredVersion) -> bool {
+        let new = &requested.version;
         let written_out = new.references.is_empty() && !stored.references.is_empty();
         new.kind == stored.kind
             && (written_out || new.references == stored.references)
             && new.rules == stored.rules
-            && metadata_alike(new.metadata.as_ref(), stored)
-            && self.likeness(stored).is_some_and(|l| asked.likenesses.contains(&l))
+            && metadata_matches(new.metadata.as_ref(), stored)
+            && self.lookup_fingerprint(stored).is_some_and(|l| requested.lookup_fingerprints.contains(&l))
     }
 
     /// The version that has the schema as it was asked about, or as it would be registered: with
     /// the metadata and the rules that come from the latest version and the settings.
     pub fn look_up(
         &self,
-        asked: &Version,
+        requested: &Version,
         normalize: bool,
         deleted: bool,
-    ) -> Granted<Option<&Arc<Stored>>> {
-        let find = |asked| {
+    ) -> RegistryResult<Option<&Arc<StoredVersion>>> {
+        let find = |requested| {
             self.budget.scoped(|| {
-                Ok(self.find(&self.understand_asked(asked, false, normalize)?, deleted, false))
+                Ok(self.find(&self.parse_requested(requested, false, normalize)?, deleted, false))
             })
         };
-        if let Some(found) = find(asked)? {
+        if let Some(found) = find(requested)? {
             return Ok(Some(found));
         }
-        let Some(latest) = self.version(&asked.subject, -1, false) else { return Ok(None) };
-        let mut full = asked.clone();
-        dress(&mut full, &self.config_in_scope(&asked.subject), Some(latest), None);
-        if full == *asked {
+        let Some(latest) = self.version(&requested.subject, -1, false) else { return Ok(None) };
+        let mut full = requested.clone();
+        apply_metadata_and_rules(&mut full, &self.config_in_scope(&requested.subject), Some(latest), None);
+        if full == *requested {
             return Ok(None);
         }
         find(&full)
@@ -190,29 +190,29 @@ impl Session<'_> {
 
 /// Gives a schema the metadata and rules that come with its subject: what it says itself, else what
 /// the latest version has; below it the defaults of the settings, above it their overrides.
-pub fn dress(
-    asked: &mut Version,
+pub fn apply_metadata_and_rules(
+    requested: &mut Version,
     config: &Config,
-    latest: Option<&Arc<Stored>>,
+    latest: Option<&Arc<StoredVersion>>,
     number: Option<i32>,
 ) {
-    let own = asked.metadata.clone().or_else(|| latest.and_then(|l| l.metadata.clone()));
+    let own = requested.metadata.clone().or_else(|| latest.and_then(|l| l.metadata.clone()));
     let own = Metadata::merged(config.metadata("defaultMetadata"), own);
     let mut metadata = Metadata::merged(own, config.metadata("overrideMetadata"));
-    let own = asked.rules.clone().or_else(|| latest.and_then(|l| l.rules.clone()));
-    let own = Rules::merged(config.rules("defaultRuleSet"), own);
-    let rules = Rules::merged(own, config.rules("overrideRuleSet"));
+    let own = requested.rules.clone().or_else(|| latest.and_then(|l| l.rules.clone()));
+    let own = RuleSet::merged(config.rules("defaultRuleSet"), own);
+    let rules = RuleSet::merged(own, config.rules("overrideRuleSet"));
     let counted = metadata.as_ref().is_some_and(|m| m.properties.contains_key(CONFLUENT_VERSION));
-    if let Some(number) = number.filter(|_| counted || asked.version != 0) {
+    if let Some(number) = number.filter(|_| counted || requested.version != 0) {
         let properties = &mut metadata.get_or_insert_default().properties;
         properties.insert(CONFLUENT_VERSION.to_owned(), number.to_string());
     }
     if metadata.is_some() || rules.is_some() {
-        (asked.metadata, asked.rules) = (metadata, rules);
+        (requested.metadata, requested.rules) = (metadata, rules);
     }
 }
 
-fn metadata_alike(new: Option<&Metadata>, stored: &Stored) -> bool {
+fn metadata_matches(new: Option<&Metadata>, stored: &StoredVersion) -> bool {
     let old = stored.metadata.as_ref();
     let counts = |m: Option<&Metadata>| m.and_then(Metadata::version);
     let rest = |m: Option<&Metadata>| m.map(Metadata::without_version).unwrap_or_default();

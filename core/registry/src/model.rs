@@ -1,7 +1,7 @@
 //! What is kept with a schema: references, metadata, rules. Owns: their forms as JSON, which
 //! requests, answers and records share, and the hash that is a schema's guid.
 
-use crate::json::{Json, Members};
+use crate::json::{Json, ObjectBuilder};
 use md5::{Digest, Md5};
 use sha2::Sha256;
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,18 +34,18 @@ pub struct Rule {
     disabled: bool,
 }
 
-const TEXTS: [&str; 8] = ["name", "doc", "kind", "mode", "type", "expr", "onSuccess", "onFailure"];
+const RULE_STRING_FIELDS: [&str; 8] = ["name", "doc", "kind", "mode", "type", "expr", "onSuccess", "onFailure"];
 const KINDS: [&str; 2] = ["TRANSFORM", "CONDITION"];
 const MODES: [&str; 6] = ["UPGRADE", "DOWNGRADE", "UPDOWN", "WRITE", "READ", "WRITEREAD"];
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Rules {
+pub struct RuleSet {
     /// Of migration, of the domain, of encoding.
     lists: [Vec<Rule>; 3],
     enable_at: Option<String>,
 }
 
-const LISTS: [&str; 3] = ["migrationRules", "domainRules", "encodingRules"];
+const RULE_LISTS: [&str; 3] = ["migrationRules", "domainRules", "encodingRules"];
 
 /// The text of a member; numbers and truths are taken for theirs, as Jackson does.
 pub fn text_of(json: &Json, name: &str) -> Option<String> {
@@ -100,11 +100,11 @@ impl Reference {
         json.map_or(&[][..], Json::items).iter().map(read).collect()
     }
     pub fn json(&self) -> Json {
-        Members::default()
+        ObjectBuilder::default()
             .text("name", &*self.name)
             .text("subject", &*self.subject)
             .int("version", self.version)
-            .done()
+            .build()
     }
     pub fn json_all(references: &[Reference]) -> Json {
         Json::List(references.iter().map(Reference::json).collect())
@@ -122,11 +122,11 @@ impl Metadata {
         })
     }
     pub fn json(&self) -> Json {
-        Members::default()
+        ObjectBuilder::default()
             .add("tags", object(self.tags.iter().map(|(n, t)| (n, Json::texts(t)))))
             .add("properties", object(self.properties.iter().map(|(n, v)| (n, Json::text(v)))))
             .add("sensitive", Json::texts(&self.sensitive))
-            .done()
+            .build()
     }
     /// The same, and where both have a name, what `newer` says.
     pub fn merged(older: Option<Metadata>, newer: Option<Metadata>) -> Option<Metadata> {
@@ -151,27 +151,27 @@ impl Metadata {
 impl Rule {
     fn read(json: &Json) -> Rule {
         Rule {
-            texts: TEXTS.map(|name| text_of(json, name)),
+            texts: RULE_STRING_FIELDS.map(|name| text_of(json, name)),
             tags: texts(json.get("tags")),
             params: pairs(json.get("params")),
             disabled: json.get("disabled").and_then(Json::as_bool).unwrap_or_default(),
         }
     }
     fn text(&self, name: &str) -> Option<&str> {
-        TEXTS.iter().position(|t| *t == name).and_then(|i| self.texts[i].as_deref())
+        RULE_STRING_FIELDS.iter().position(|t| *t == name).and_then(|i| self.texts[i].as_deref())
     }
     fn json(&self) -> Json {
-        let mut members = Members::default();
-        for name in &TEXTS[..5] {
+        let mut members = ObjectBuilder::default();
+        for name in &RULE_STRING_FIELDS[..5] {
             members = members.text(name, self.text(name));
         }
         members = members
             .add("tags", Json::texts(&self.tags))
             .add("params", object(self.params.iter().map(|(n, v)| (n, Json::text(v)))));
-        for name in &TEXTS[5..] {
+        for name in &RULE_STRING_FIELDS[5..] {
             members = members.text(name, self.text(name));
         }
-        members.add("disabled", Json::Bool(self.disabled)).done()
+        members.add("disabled", Json::Bool(self.disabled)).build()
     }
     fn hash(&self, to: &mut Vec<u8>) {
         self.texts[..5].iter().flatten().for_each(|t| to.extend(t.as_bytes()));
@@ -181,7 +181,7 @@ impl Rule {
         to.extend(self.disabled.then_some(1));
     }
     /// Why it cannot be kept.
-    fn wrong(&self, migration: bool) -> Option<String> {
+    fn validation_error(&self, migration: bool) -> Option<String> {
         let name = self.text("name").unwrap_or("");
         let first = name.chars().next();
         if !first.is_some_and(|c| c.is_alphabetic() || c == '_') {
@@ -213,19 +213,19 @@ impl Rule {
     }
 }
 
-impl Rules {
-    pub fn read(json: Option<&Json>) -> Option<Rules> {
+impl RuleSet {
+    pub fn read(json: Option<&Json>) -> Option<RuleSet> {
         let json = json.filter(|j| matches!(j, Json::Object(_)))?;
         let list =
             |name| json.get(name).map_or(&[][..], Json::items).iter().map(Rule::read).collect();
-        Some(Rules { lists: LISTS.map(list), enable_at: text_of(json, "enableAt") })
+        Some(RuleSet { lists: RULE_LISTS.map(list), enable_at: text_of(json, "enableAt") })
     }
     pub fn json(&self) -> Json {
-        let mut members = Members::default();
-        for (name, rules) in LISTS.iter().zip(&self.lists) {
+        let mut members = ObjectBuilder::default();
+        for (name, rules) in RULE_LISTS.iter().zip(&self.lists) {
             members = members.add(name, Json::List(rules.iter().map(Rule::json).collect()));
         }
-        members.text("enableAt", self.enable_at.as_deref()).done()
+        members.text("enableAt", self.enable_at.as_deref()).build()
     }
     /// Why they cannot be kept.
     pub fn check(&self) -> Result<(), String> {
@@ -234,7 +234,7 @@ impl Rules {
             self.lists.iter().enumerate().flat_map(|(i, l)| l.iter().map(move |r| (i, r)))
         {
             let name = rule.text("name").unwrap_or("");
-            if let Some(why) = rule.wrong(i == 0) {
+            if let Some(why) = rule.validation_error(i == 0) {
                 return Err(format!("{why} (rule '{name}')"));
             }
             if !names.insert(name) {
@@ -244,7 +244,7 @@ impl Rules {
         Ok(())
     }
     /// The older ones but those that `newer` has under the same name, then the newer ones.
-    pub fn merged(older: Option<Rules>, newer: Option<Rules>) -> Option<Rules> {
+    pub fn merged(older: Option<RuleSet>, newer: Option<RuleSet>) -> Option<RuleSet> {
         let (Some(mut all), Some(newer)) = (older.clone(), newer.clone()) else {
             return newer.or(older);
         };
@@ -267,7 +267,7 @@ pub fn guid(
     schema: &str,
     references: &[Reference],
     metadata: Option<&Metadata>,
-    rules: Option<&Rules>,
+    rules: Option<&RuleSet>,
 ) -> [u8; 16] {
     let mut all = schema.as_bytes().to_vec();
     for r in references {
@@ -308,14 +308,14 @@ pub fn guid_text(guid: [u8; 16]) -> String {
 /// The other way; None where it is none.
 pub fn read_guid(text: &str) -> Option<[u8; 16]> {
     let digits: String = text.chars().filter(|c| *c != '-').collect();
-    let sound = digits.len() == 32 && digits.bytes().all(|b| b.is_ascii_hexdigit());
-    sound.then(|| u128::from_str_radix(&digits, 16).ok().map(u128::to_be_bytes)).flatten()
+    let valid = digits.len() == 32 && digits.bytes().all(|b| b.is_ascii_hexdigit());
+    valid.then(|| u128::from_str_radix(&digits, 16).ok().map(u128::to_be_bytes)).flatten()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::json::Fractions;
+    use crate::json::FloatFormat;
 
     /// Hashes and forms that the original's own classes gave.
     #[test]
@@ -331,9 +331,9 @@ mod tests {
             r#""expr":"true","disabled":false}]}"#
         );
         let read = |text: &str| Json::read(text).unwrap();
-        let (m, r) = (Metadata::read(Some(&read(metadata))), Rules::read(Some(&read(rules))));
-        assert_eq!(m.as_ref().unwrap().json().to_text(Fractions::Exact), metadata);
-        assert_eq!(r.as_ref().unwrap().json().to_text(Fractions::Exact), rules);
+        let (m, r) = (Metadata::read(Some(&read(metadata))), RuleSet::read(Some(&read(rules))));
+        assert_eq!(m.as_ref().unwrap().json().to_text(FloatFormat::Exact), metadata);
+        assert_eq!(r.as_ref().unwrap().json().to_text(FloatFormat::Exact), rules);
         let references = [Reference { name: "n".into(), subject: "s".into(), version: 3 }];
         let found = guid("{}", &references, m.as_ref(), r.as_ref());
         assert_eq!(guid_text(found), "9a7fadf4-8beb-5b5b-ae12-bad82e1d3deb");
@@ -345,12 +345,12 @@ mod tests {
     fn rules_that_cannot_run_are_named() {
         let check = |list: &str, rule: &str| {
             let json = Json::read(&format!(r#"{{"{list}":[{rule}]}}"#)).unwrap();
-            Rules::read(Some(&json)).unwrap().check().err().unwrap_or_default()
+            RuleSet::read(Some(&json)).unwrap().check().err().unwrap_or_default()
         };
-        let sound = r#"{"name":"a","kind":"CONDITION","mode":"WRITE","type":"CEL"}"#;
-        assert_eq!(check("domainRules", sound), "");
-        assert!(check("migrationRules", sound).contains("Migration rules"));
-        assert!(check("domainRules", &format!("{sound},{sound}")).contains("duplicate name 'a'"));
+        let valid = r#"{"name":"a","kind":"CONDITION","mode":"WRITE","type":"CEL"}"#;
+        assert_eq!(check("domainRules", valid), "");
+        assert!(check("migrationRules", valid).contains("Migration rules"));
+        assert!(check("domainRules", &format!("{valid},{valid}")).contains("duplicate name 'a'"));
         assert!(check("domainRules", r#"{"name":"1"}"#).contains("initial character"));
         assert!(check("domainRules", r#"{"name":"a"}"#).contains("type"));
     }

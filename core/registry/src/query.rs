@@ -1,6 +1,6 @@
 //! The address of a request: its path in parts, and what follows the question mark.
 
-use crate::refusal::{Granted, bad_request};
+use crate::error::{RegistryResult, bad_request};
 use percent_encoding::percent_decode_str;
 
 /// What follows the question mark, decoded.
@@ -8,7 +8,7 @@ use percent_encoding::percent_decode_str;
 pub struct Query(Vec<(String, String)>);
 
 /// Takes `%xx` for what it stands for, and in a query `+` for a space.
-pub fn decoded(text: &str, plus: bool) -> Granted<String> {
+pub fn percent_decode(text: &str, plus: bool) -> RegistryResult<String> {
     let has_digits = |after: &str| after.bytes().take_while(u8::is_ascii_hexdigit).nth(1).is_some();
     if !text.split('%').skip(1).all(has_digits) {
         return Err(bad_request(format!("\"{text}\" has a % without its two digits")));
@@ -19,19 +19,19 @@ pub fn decoded(text: &str, plus: bool) -> Granted<String> {
 }
 
 /// The parts of a path, and the query.
-pub fn address(target: &str) -> Granted<(Vec<String>, Query)> {
+pub fn parse_target(target: &str) -> RegistryResult<(Vec<String>, Query)> {
     let (path, query) = target.split_once('?').unwrap_or((target, ""));
     let path = path.trim_matches('/');
     let parts = path
         .split('/')
         .filter(|_| !path.is_empty())
-        .map(|p| decoded(p, false))
-        .collect::<Granted<_>>()?;
+        .map(|p| percent_decode(p, false))
+        .collect::<RegistryResult<_>>()?;
     let pairs = query.split('&').filter(|p| !p.is_empty()).map(|pair| {
         let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-        Ok((decoded(name, true)?, decoded(value, true)?))
+        Ok((percent_decode(name, true)?, percent_decode(value, true)?))
     });
-    Ok((parts, Query(pairs.collect::<Granted<_>>()?)))
+    Ok((parts, Query(pairs.collect::<RegistryResult<_>>()?)))
 }
 
 impl Query {
@@ -63,15 +63,15 @@ mod tests {
     #[test]
     fn addresses_are_taken_apart_before_they_are_decoded() {
         let (parts, query) =
-            address("/subjects/a%2Fb%20c+d/versions/?deleted=TRUE&key=a+b&key=%C3%A9&offset=1")
+            parse_target("/subjects/a%2Fb%20c+d/versions/?deleted=TRUE&key=a+b&key=%C3%A9&offset=1")
                 .unwrap();
         assert_eq!(parts, ["subjects", "a/b c+d", "versions"]);
         assert!(query.is("deleted") && !query.is("force"));
         assert_eq!(query.all("key").collect::<Vec<_>>(), ["a b", "é"]);
         assert_eq!(query.page(0..5, 3), [1, 2, 3]);
-        assert_eq!(address("/").unwrap().0, Vec::<String>::new());
+        assert_eq!(parse_target("/").unwrap().0, Vec::<String>::new());
         for bad in ["/%", "/%2", "/%zz", "/%ff", "/?a=%+1"] {
-            assert_eq!(address(bad).unwrap_err().status, 400, "{bad}");
+            assert_eq!(parse_target(bad).unwrap_err().status, 400, "{bad}");
         }
     }
 }

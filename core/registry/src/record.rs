@@ -1,9 +1,9 @@
 //! The records of `_schemas`, byte for byte as the original writes them, so that a topic can move
 //! both ways. Owns: keys and values. Does not own: what follows from them (`state`).
 
-use crate::bound::Place;
-use crate::json::{Fractions, Json, Members};
-use crate::model::{Metadata, Reference, Rules, guid, int_of, text_of};
+use crate::association_record::AssociationKey;
+use crate::json::{FloatFormat, Json, ObjectBuilder};
+use crate::model::{Metadata, Reference, RuleSet, guid, int_of, text_of};
 
 /// What is written: a key, and its value or that it is gone.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,7 +25,7 @@ pub enum Key {
     DeleteSubject(String),
     ClearSubject(String),
     Context(String),
-    Association(Place),
+    Association(AssociationKey),
     /// Reserves the id of a permanently deleted version beyond compaction. The value has the guid.
     /// Other registries read the key as a `NOOP`.
     ReservedId {
@@ -45,14 +45,14 @@ pub struct Version {
     pub kind: String,
     pub references: Vec<Reference>,
     pub metadata: Option<Metadata>,
-    pub rules: Option<Rules>,
+    pub rules: Option<RuleSet>,
     pub schema: String,
     pub deleted: bool,
 }
 
 fn subject_key(kind: &str, subject: &str) -> String {
-    let members = Members::default().text("keytype", kind).text("subject", subject);
-    members.int("magic", 0).done().to_text(Fractions::Exact)
+    let members = ObjectBuilder::default().text("keytype", kind).text("subject", subject);
+    members.int("magic", 0).build().to_text(FloatFormat::Exact)
 }
 
 impl Key {
@@ -75,7 +75,7 @@ impl Key {
             "DELETE_SUBJECT" => Key::DeleteSubject(subject),
             "CLEAR_SUBJECT" => Key::ClearSubject(subject),
             "CONTEXT" => Key::Context(text_of(&json, "context").unwrap_or_default()),
-            "ASSOC" if json.get("resourceName").is_some() => Key::Association(Place::read(&json)),
+            "ASSOC" if json.get("resourceName").is_some() => Key::Association(AssociationKey::read(&json)),
             "NOOP" => int_of(&json, "reservedId")?.map_or(Key::Other, |id| Key::ReservedId {
                 context: text_of(&json, "context").unwrap_or_default(),
                 id,
@@ -86,40 +86,40 @@ impl Key {
 
     pub fn text(&self) -> String {
         match self {
-            Key::Schema { subject, version } => Members::default()
+            Key::Schema { subject, version } => ObjectBuilder::default()
                 .text("keytype", "SCHEMA")
                 .text("subject", &**subject)
                 .int("version", *version)
                 .int("magic", 1)
-                .done()
-                .to_text(Fractions::Exact),
+                .build()
+                .to_text(FloatFormat::Exact),
             Key::Config(subject) => subject_key("CONFIG", subject),
             Key::Mode(subject) => subject_key("MODE", subject),
             Key::DeleteSubject(subject) => subject_key("DELETE_SUBJECT", subject),
             Key::ClearSubject(subject) => subject_key("CLEAR_SUBJECT", subject),
-            Key::Context(context) => Members::default()
+            Key::Context(context) => ObjectBuilder::default()
                 .text("keytype", "CONTEXT")
                 .text("tenant", "default")
                 .text("context", &**context)
                 .int("magic", 0)
-                .done()
-                .to_text(Fractions::Exact),
-            Key::Association(place) => place.text(),
-            Key::ReservedId { context, id } => Members::default()
+                .build()
+                .to_text(FloatFormat::Exact),
+            Key::Association(key) => key.text(),
+            Key::ReservedId { context, id } => ObjectBuilder::default()
                 .text("keytype", "NOOP")
                 .int("magic", 0)
                 .text("context", &**context)
                 .int("reservedId", *id)
-                .done()
-                .to_text(Fractions::Exact),
+                .build()
+                .to_text(FloatFormat::Exact),
             Key::Other => subject_key("NOOP", ""),
         }
     }
 
     pub fn with(&self, value: Json) -> Record {
-        Record { key: self.text(), value: Some(value.to_text(Fractions::Exact)) }
+        Record { key: self.text(), value: Some(value.to_text(FloatFormat::Exact)) }
     }
-    pub fn gone(&self) -> Record {
+    pub fn tombstone(&self) -> Record {
         Record { key: self.text(), value: None }
     }
 }
@@ -133,7 +133,7 @@ impl Version {
     /// the boundaries between its inputs.
     pub fn same_schema(&self, other: &Version) -> bool {
         // Compared as stored, since records omit the empty members of a rule.
-        let rules = |v: &Version| v.rules.as_ref().map(Rules::json);
+        let rules = |v: &Version| v.rules.as_ref().map(RuleSet::json);
         self.kind == other.kind
             && self.schema == other.schema
             && self.references == other.references
@@ -155,30 +155,30 @@ impl Version {
             kind: text_of(json, "schemaType").unwrap_or_else(|| crate::format::AVRO.to_owned()),
             references: Reference::read_all(json.get("references"))?,
             metadata: Metadata::read(json.get("metadata")),
-            rules: Rules::read(json.get("ruleSet")),
+            rules: RuleSet::read(json.get("ruleSet")),
             schema: text_of(json, "schema").ok_or("it has no schema")?,
             deleted: json.get("deleted").and_then(Json::as_bool).unwrap_or_default(),
         })
     }
 
     pub fn record(&self) -> Record {
-        let value = Members::default()
+        let value = ObjectBuilder::default()
             .text("subject", &*self.subject)
             .int("version", self.version)
             .int("id", self.id)
             .text("schemaType", &*self.kind)
             .add("references", Reference::json_all(&self.references))
             .add("metadata", self.metadata.as_ref().map(Metadata::json))
-            .add("ruleSet", self.rules.as_ref().map(Rules::json))
+            .add("ruleSet", self.rules.as_ref().map(RuleSet::json))
             .text("schema", &*self.schema)
             .add("deleted", Json::Bool(self.deleted));
-        self.key().with(value.done())
+        self.key().with(value.build())
     }
 }
 
 /// A value that says its subject first; settings for all have none.
-pub fn of_subject(subject: &str) -> Members {
-    Members::default().text("subject", subject)
+pub fn of_subject(subject: &str) -> ObjectBuilder {
+    ObjectBuilder::default().text("subject", subject)
 }
 
 #[cfg(test)]

@@ -1,18 +1,18 @@
 //! The interface that Confluent's clients speak: which path asks for what. Owns: paths, parameters,
 //! bodies. Does not own: sockets (the broker's), what is decided (`change`, `lookup`).
 
-use crate::answer::{self, Answer};
+use crate::response::{self, RestResponse};
 use crate::budget::Budget;
-use crate::change::{Decision, Ways};
+use crate::mutation::{Decision, RegisterOptions};
 use crate::format::{AVRO, JSON, PROTOBUF};
-use crate::json::{Json, Members};
-use crate::lookup::asked;
+use crate::json::{Json, ObjectBuilder};
+use crate::lookup::requested_version;
 use crate::model::{guid_text, read_guid};
 use crate::protobuf::is_descriptor;
-use crate::query::{Query, address};
-use crate::refusal::{self, Granted, bad_request, invalid_schema, no_such_method, no_such_path};
+use crate::query::{Query, parse_target};
+use crate::error::{self, RegistryResult, bad_request, invalid_schema, no_such_method, no_such_path};
 use crate::session::Session;
-use crate::state::{State, Stored};
+use crate::state::{State, StoredVersion};
 use crate::subject::{self, ANY, DEFAULT};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -30,7 +30,7 @@ pub struct Request<'a> {
 }
 
 /// What a request is about, once its address is taken apart.
-struct Call<'a> {
+struct RequestContext<'a> {
     state: &'a Session<'a>,
     method: &'a str,
     query: Query,
@@ -43,7 +43,7 @@ impl State {
     /// What a request comes to. `cluster` is the id of the cluster that keeps the topic.
     pub fn decide(&self, request: Request<'_>, cluster: &str) -> Decision {
         self.decide_within(request, cluster, &Budget::default())
-            .unwrap_or_else(|limit| Answer::from(refusal::over_budget(&limit)).into())
+            .unwrap_or_else(|limit| RestResponse::from(error::over_budget(&limit)).into())
     }
 
     /// Like [`State::decide`], but gives up on a request that needs much work or memory.
@@ -59,50 +59,50 @@ impl State {
     ) -> Result<Decision, String> {
         let decision = Session { state: self, budget }.route(request, cluster);
         budget.check()?;
-        let mut decision = decision.unwrap_or_else(|refusal| Answer::from(refusal).into());
+        let mut decision = decision.unwrap_or_else(|error| RestResponse::from(error).into());
         self.complete_deletions(&mut decision.records);
         Ok(decision)
     }
 }
 
 impl Session<'_> {
-    fn route(&self, request: Request<'_>, cluster: &str) -> Granted<Decision> {
+    fn route(&self, request: Request<'_>, cluster: &str) -> RegistryResult<Decision> {
         let method = match request.method {
-            "OPTIONS" => return Ok(Answer::empty().into()),
+            "OPTIONS" => return Ok(RestResponse::empty().into()),
             // The HTTP server omits the body.
             "HEAD" => "GET",
             method => method,
         };
-        let (parts, query) = address(request.target)?;
+        let (parts, query) = parse_target(request.target)?;
         let mut parts: Vec<&str> = parts.iter().map(|p| &**p).collect();
         let mut scope = String::new();
         if let ["contexts", context, _, ..] = parts[..] {
-            let wrong = || bad_request(format!("Context name '{context}' cannot contain a colon"));
-            scope = subject::of_path(context).ok_or_else(wrong)?;
+            let invalid = || bad_request(format!("Context name '{context}' cannot contain a colon"));
+            scope = subject::of_path(context).ok_or_else(invalid)?;
             parts.drain(..2);
         }
-        let call = Call { state: self, method, query, body: request.body, scope };
+        let call = RequestContext { state: self, method, query, body: request.body, scope };
         match parts[..] {
-            [] if method == "POST" => Ok(Answer::ok(&Json::Object(Vec::new())).into()),
+            [] if method == "POST" => Ok(RestResponse::ok(&Json::Object(Vec::new())).into()),
             [] => call.get(|| Ok(Json::Object(Vec::new()))),
             ["subjects"] => call.get(|| call.subjects()),
-            ["subjects", s] => call.subject(&call.named(s)),
-            ["subjects", s, "metadata"] => call.get(|| call.latest_with(&call.named(s))),
-            ["subjects", s, "versions"] => call.versions(&call.named(s)),
-            ["subjects", s, "versions", v] => call.version(&call.named(s), version(v)?),
+            ["subjects", s] => call.subject(&call.qualify(s)),
+            ["subjects", s, "metadata"] => call.get(|| call.latest_with(&call.qualify(s))),
+            ["subjects", s, "versions"] => call.versions(&call.qualify(s)),
+            ["subjects", s, "versions", v] => call.version(&call.qualify(s), version(v)?),
             ["subjects", s, "versions", v, what] => {
-                call.of_version(&call.named(s), version(v)?, what)
+                call.of_version(&call.qualify(s), version(v)?, what)
             }
             ["compatibility", "subjects", s, "versions"] => {
-                call.compatibility(&call.named(s), None)
+                call.compatibility(&call.qualify(s), None)
             }
             ["compatibility", "subjects", s, "versions", v] => {
-                call.compatibility(&call.named(s), Some(version(v)?))
+                call.compatibility(&call.qualify(s), Some(version(v)?))
             }
             ["config"] => call.config(&call.scope),
-            ["config", s] => call.config(&call.named(s)),
+            ["config", s] => call.config(&call.qualify(s)),
             ["mode"] => call.mode(&call.scope),
-            ["mode", s] => call.mode(&call.named(s)),
+            ["mode", s] => call.mode(&call.qualify(s)),
             ["contexts"] => call.get(|| Ok(call.contexts())),
             ["contexts", c] if call.method == "DELETE" => {
                 self.delete_context(&subject::of_path(c).ok_or_else(no_such_path)?)
@@ -110,13 +110,13 @@ impl Session<'_> {
             ["schemas", ref rest @ ..] => call.schemas(rest),
             ["v1", "metadata", "id"] => call.get(|| Ok(cluster_id(cluster))),
             ["v1", "metadata", "deployment"] => {
-                call.get(|| Ok(Members::default().list("attributes", &[]).done()))
+                call.get(|| Ok(ObjectBuilder::default().list("attributes", &[]).build()))
             }
             ["v1", "metadata", "version"] => call.get(|| {
-                Ok(Members::default()
+                Ok(ObjectBuilder::default()
                     .text("version", env!("CARGO_PKG_VERSION"))
                     .text("commitId", "wellhead")
-                    .done())
+                    .build())
             }),
             ["associations"] if call.method == "POST" => {
                 self.associate(&call.json()?, None, call.query.is("dryRun"))
@@ -128,61 +128,61 @@ impl Session<'_> {
                 self.dissociate(&call.query, id)
             }
             ["associations", "resources", id] => {
-                call.get(|| Ok(self.associations_of(&call.query, |a| a.id == id)))
+                call.get(|| Ok(self.list_associations(&call.query, |a| a.resource_id == id)))
             }
             ["associations", "resources", namespace, name] => {
-                call.get(|| Ok(self.associations_of_name(&call.query, namespace, name)))
+                call.get(|| Ok(self.list_associations_by_name(&call.query, namespace, name)))
             }
             ["associations", "subjects", s] => {
-                let subject = call.named(s);
-                call.get(|| Ok(self.associations_of(&call.query, |a| a.place.subject == subject)))
+                let subject = call.qualify(s);
+                call.get(|| Ok(self.list_associations(&call.query, |a| a.key.subject == subject)))
             }
             _ => Err(no_such_path()),
         }
     }
 
     /// A schema's text in the form that was asked for.
-    fn shown(&self, stored: &Stored, form: &str) -> Granted<String> {
+    fn format_schema(&self, stored: &StoredVersion, form: &str) -> RegistryResult<String> {
         if form.trim().is_empty() {
             return Ok(stored.schema.clone());
         }
-        self.understand(stored)
+        self.parse_stored(stored)
             .and_then(|s| s.formatted(form.trim(), self.budget))
             .map_err(invalid_schema)
     }
 }
 
 fn cluster_id(cluster: &str) -> Json {
-    let inner = Members::default()
+    let inner = ObjectBuilder::default()
         .text("kafka-cluster", cluster)
         .text("schema-registry-cluster", "schema-registry");
-    Members::default()
-        .add("scope", Members::default().list("path", &[]).add("clusters", inner.done()).done())
-        .done()
+    ObjectBuilder::default()
+        .add("scope", ObjectBuilder::default().list("path", &[]).add("clusters", inner.build()).build())
+        .build()
 }
 
 /// -1 is the latest.
-fn version(text: &str) -> Granted<i32> {
+fn version(text: &str) -> RegistryResult<i32> {
     if text.trim().eq_ignore_ascii_case("latest") {
         return Ok(-1);
     }
     let number = text.trim().parse::<i32>().ok().filter(|v| *v > 0 || *v == -1);
-    number.ok_or_else(|| refusal::invalid_version(text))
+    number.ok_or_else(|| error::invalid_version(text))
 }
 
-impl Call<'_> {
-    fn get(&self, answer: impl FnOnce() -> Granted<Json>) -> Granted<Decision> {
+impl RequestContext<'_> {
+    fn get(&self, body: impl FnOnce() -> RegistryResult<Json>) -> RegistryResult<Decision> {
         if self.method != "GET" {
             return Err(no_such_method());
         }
-        answer().map(|json| Answer::ok(&json).into())
+        body().map(|json| RestResponse::ok(&json).into())
     }
     /// A subject of the path, in the path's context unless it names one.
-    fn named(&self, name: &str) -> String {
+    fn qualify(&self, name: &str) -> String {
         let own = name.starts_with(":.") || name.starts_with(ANY);
-        subject::normal(&if own { name.to_owned() } else { format!("{}{name}", self.scope) })
+        subject::normalize(&if own { name.to_owned() } else { format!("{}{name}", self.scope) })
     }
-    fn json(&self) -> Granted<Json> {
+    fn json(&self) -> RegistryResult<Json> {
         let text = std::str::from_utf8(self.body)
             .map_err(|_| bad_request("the request's body is not UTF-8"))?;
         self.state
@@ -194,46 +194,46 @@ impl Call<'_> {
     fn form(&self) -> &str {
         self.query.text("format")
     }
-    fn shown(&self, stored: &Stored) -> Granted<String> {
-        self.state.shown(stored, self.form())
+    fn format_schema(&self, stored: &StoredVersion) -> RegistryResult<String> {
+        self.state.format_schema(stored, self.form())
     }
     /// Rejects parameters that would change the response of Confluent's registry.
-    fn unsupported(&self, names: &[&str]) -> Granted<()> {
+    fn unsupported(&self, names: &[&str]) -> RegistryResult<()> {
         match names.iter().find(|name| !self.query.text(name).is_empty()) {
             Some(name) => {
-                Err(refusal::not_permitted(format!("the parameter {name} is not supported")))
+                Err(error::not_permitted(format!("the parameter {name} is not supported")))
             }
             None => Ok(()),
         }
     }
     /// A version with its references in the requested `referenceFormat`.
-    fn with_reference_format(&self, stored: &Arc<Stored>) -> Arc<Stored> {
+    fn with_reference_format(&self, stored: &Arc<StoredVersion>) -> Arc<StoredVersion> {
         if self.query.text("referenceFormat") != "qualified" {
             return stored.clone();
         }
-        let mut copy = Stored::new(stored.version.clone(), stored.timestamp_ms);
+        let mut copy = StoredVersion::new(stored.version.clone(), stored.timestamp_ms);
         for reference in &mut copy.version.references {
-            reference.subject = subject::beside(&stored.subject, &reference.subject);
+            reference.subject = subject::resolve_reference(&stored.subject, &reference.subject);
         }
         Arc::new(copy)
     }
     /// Those of a list of versions that were asked for.
-    fn wanted(&self, deleted: bool) -> bool {
+    fn passes_deleted_filter(&self, deleted: bool) -> bool {
         if self.query.is("deletedOnly") { deleted } else { !deleted || self.query.is("deleted") }
     }
 
-    fn subjects(&self) -> Granted<Json> {
+    fn subjects(&self) -> RegistryResult<Json> {
         let prefix =
             self.query.get("subjectPrefix").unwrap_or(if self.scope.is_empty() { ANY } else { "" });
-        let prefix = self.named(prefix);
+        let prefix = self.qualify(prefix);
         // A subject is deleted when all of it is.
         let subjects = self.state.subjects().filter(|(s, v)| {
-            subject::has_prefix(s, &prefix) && self.wanted(v.values().all(|v| v.deleted))
+            subject::has_prefix(s, &prefix) && self.passes_deleted_filter(v.values().all(|v| v.deleted))
         });
         Ok(Json::texts(self.query.page(subjects.map(|(s, _)| s), usize::MAX)))
     }
 
-    fn subject(&self, subject: &str) -> Granted<Decision> {
+    fn subject(&self, subject: &str) -> RegistryResult<Decision> {
         match self.method {
             "DELETE" => self.state.delete_subject(subject, self.query.is("permanent")),
             "POST" => self.look_up(subject),
@@ -241,47 +241,47 @@ impl Call<'_> {
         }
     }
 
-    fn look_up(&self, subject: &str) -> Granted<Decision> {
-        let asked = asked(subject, &self.json()?)?;
+    fn look_up(&self, subject: &str) -> RegistryResult<Decision> {
+        let requested = requested_version(subject, &self.json()?)?;
         let deleted = self.query.is("deleted");
         let normalize =
             self.query.is("normalize") || self.state.config_in_scope(subject).is("normalize");
-        let mut found = self.state.look_up(&asked, normalize, deleted)?;
+        let mut found = self.state.look_up(&requested, normalize, deleted)?;
         if found.is_none() && subject::context_of(subject) == DEFAULT {
             // A subject that names no context is looked for in all of them.
             let has_subject = |c: &&str| self.state.has(&(subject::prefix(c) + subject), deleted);
             for context in self.state.contexts().filter(has_subject) {
-                let there = crate::record::Version {
+                let qualified = crate::record::Version {
                     subject: subject::prefix(context) + subject,
-                    ..asked.clone()
+                    ..requested.clone()
                 };
                 found =
-                    found.or_else(|| self.state.look_up(&there, normalize, deleted).ok().flatten());
+                    found.or_else(|| self.state.look_up(&qualified, normalize, deleted).ok().flatten());
             }
         }
         match found {
-            Some(stored) => Ok(Answer::ok(&answer::version(stored, &self.shown(stored)?)).into()),
-            None if self.state.has(subject, deleted) => Err(refusal::no_schema("")),
-            None => Err(refusal::no_subject(subject)),
+            Some(stored) => Ok(RestResponse::ok(&response::version(stored, &self.format_schema(stored)?)).into()),
+            None if self.state.has(subject, deleted) => Err(error::schema_not_found("")),
+            None => Err(error::subject_not_found(subject)),
         }
     }
 
-    fn latest_with(&self, subject: &str) -> Granted<Json> {
+    fn latest_with(&self, subject: &str) -> RegistryResult<Json> {
         let wanted: Vec<_> = self.query.all("key").zip(self.query.all("value")).collect();
         let deleted = self.query.is("deleted");
-        let has = |s: &&Arc<Stored>| {
+        let has = |s: &&Arc<StoredVersion>| {
             let properties = s.metadata.as_ref().map(|m| &m.properties);
             properties
                 .is_some_and(|p| wanted.iter().all(|(k, v)| p.get(*k).is_some_and(|p| p == v)))
         };
         match self.state.versions(subject).rev().filter(|s| deleted || !s.deleted).find(has) {
-            Some(stored) => Ok(answer::version(stored, &self.shown(stored)?)),
-            None if self.state.has(subject, deleted) => Err(refusal::no_schema("")),
-            None => Err(refusal::no_subject(subject)),
+            Some(stored) => Ok(response::version(stored, &self.format_schema(stored)?)),
+            None if self.state.has(subject, deleted) => Err(error::schema_not_found("")),
+            None => Err(error::subject_not_found(subject)),
         }
     }
 
-    fn versions(&self, subject: &str) -> Granted<Decision> {
+    fn versions(&self, subject: &str) -> RegistryResult<Decision> {
         match self.method {
             "GET" => {
                 let negative = self.query.is("deletedAsNegative");
@@ -289,40 +289,40 @@ impl Call<'_> {
                     .state
                     .has(subject, self.query.is("deleted") || self.query.is("deletedOnly"))
                 {
-                    return Err(refusal::no_subject(subject));
+                    return Err(error::subject_not_found(subject));
                 }
                 let versions =
-                    self.state.versions(subject).filter(|s| negative || self.wanted(s.deleted));
-                let number = |s: &Arc<Stored>| {
+                    self.state.versions(subject).filter(|s| negative || self.passes_deleted_filter(s.deleted));
+                let number = |s: &Arc<StoredVersion>| {
                     s.version.version * if negative && s.deleted { -1 } else { 1 }
                 };
                 let numbers = self.query.page(versions.map(number), usize::MAX);
-                Ok(Answer::ok(&Json::List(numbers.into_iter().map(Json::int).collect())).into())
+                Ok(RestResponse::ok(&Json::List(numbers.into_iter().map(Json::int).collect())).into())
             }
             "POST" => {
                 if !subject::is_valid(subject, false) {
-                    return Err(refusal::invalid_subject(subject));
+                    return Err(error::invalid_subject(subject));
                 }
-                let asked = asked(subject, &self.json()?)?;
-                if let Some(Err(why)) = asked.rules.as_ref().map(|r| r.check()) {
-                    return Err(refusal::invalid_rules(why));
+                let requested = requested_version(subject, &self.json()?)?;
+                if let Some(Err(why)) = requested.rules.as_ref().map(|r| r.check()) {
+                    return Err(error::invalid_rules(why));
                 }
-                let ways =
-                    Ways { normalize: self.query.is("normalize"), force: self.query.is("force") };
+                let options =
+                    RegisterOptions { normalize: self.query.is("normalize"), force: self.query.is("force") };
                 // The client remembers the answer's text as its own, and whoever sends descriptors
                 // cannot read another.
-                let silent = asked.kind == PROTOBUF
-                    && is_descriptor(&asked.schema)
+                let omit_schema = requested.kind == PROTOBUF
+                    && is_descriptor(&requested.schema)
                     && self.form().is_empty();
-                let shown = |s: &Stored| if silent { Ok(String::new()) } else { self.shown(s) };
-                self.state.register(asked, ways, shown)
+                let format_schema = |s: &StoredVersion| if omit_schema { Ok(String::new()) } else { self.format_schema(s) };
+                self.state.register(requested, options, format_schema)
             }
             _ => Err(no_such_method()),
         }
     }
 
     /// A version, also of a subject of that name in another context.
-    fn find(&self, subject: &str, number: i32, deleted: bool) -> Granted<&Arc<Stored>> {
+    fn find(&self, subject: &str, number: i32, deleted: bool) -> RegistryResult<&Arc<StoredVersion>> {
         let found = self.state.version(subject, number, deleted);
         let elsewhere = || {
             let contexts =
@@ -333,30 +333,30 @@ impl Call<'_> {
         };
         found.or_else(elsewhere).ok_or_else(|| {
             if self.state.has(subject, deleted) {
-                refusal::no_version(number)
+                error::version_not_found(number)
             } else {
-                refusal::no_subject(subject)
+                error::subject_not_found(subject)
             }
         })
     }
 
-    fn version(&self, subject: &str, number: i32) -> Granted<Decision> {
+    fn version(&self, subject: &str, number: i32) -> RegistryResult<Decision> {
         if self.method == "DELETE" {
             return self.state.delete_version(subject, number, self.query.is("permanent"));
         }
         self.get(|| {
             let stored = self.find(subject, number, self.query.is("deleted"))?;
             self.unsupported(&["findTags"])?;
-            Ok(answer::version(&self.with_reference_format(stored), &self.shown(stored)?))
+            Ok(response::version(&self.with_reference_format(stored), &self.format_schema(stored)?))
         })
     }
 
-    fn of_version(&self, subject: &str, number: i32, what: &str) -> Granted<Decision> {
+    fn of_version(&self, subject: &str, number: i32, what: &str) -> RegistryResult<Decision> {
         if self.method != "GET" {
             return Err(if what == "tags" { no_such_path() } else { no_such_method() });
         }
         match what {
-            "schema" => Ok(Answer::text(self.shown(self.find(
+            "schema" => Ok(RestResponse::text(self.format_schema(self.find(
                 subject,
                 number,
                 self.query.is("deleted"),
@@ -366,7 +366,7 @@ impl Call<'_> {
                 let stored = self.find(subject, number, true)?;
                 let referring = self.state.referring(&stored.subject, stored.version.version);
                 let ids = referring
-                    .filter(|s| self.wanted(s.deleted))
+                    .filter(|s| self.passes_deleted_filter(s.deleted))
                     .map(|s| s.id)
                     .collect::<BTreeSet<_>>();
                 Ok(Json::List(
@@ -382,7 +382,7 @@ impl Call<'_> {
     }
 
     /// Whether a schema would fit one version, or those that its subject's level looks at.
-    fn compatibility(&self, subject: &str, number: Option<i32>) -> Granted<Decision> {
+    fn compatibility(&self, subject: &str, number: Option<i32>) -> RegistryResult<Decision> {
         if self.method != "POST" {
             return Err(no_such_method());
         }
@@ -390,29 +390,29 @@ impl Call<'_> {
         let one = match number {
             Some(-1) => state.version(subject, -1, false),
             Some(number) => Some(
-                state.version(subject, number, false).ok_or_else(|| refusal::no_version(number))?,
+                state.version(subject, number, false).ok_or_else(|| error::version_not_found(number))?,
             ),
             None => None,
         };
-        let asked = asked(subject, &self.json()?)?;
+        let requested = requested_version(subject, &self.json()?)?;
         let config = state.config_in_scope(subject);
         let normalize = self.query.is("normalize") || config.is("normalize");
         let verbose = self.query.is("verbose");
-        let messages = match state.understand_asked(&asked, true, normalize) {
-            Ok(new) if number.is_some() => state.clashes(&new, &config, one.into_iter()),
-            Ok(new) => state.clashes(&new, &config, state.versions(subject).rev()),
+        let messages = match state.parse_requested(&requested, true, normalize) {
+            Ok(new) if number.is_some() => state.incompatibilities(&new, &config, one.into_iter()),
+            Ok(new) => state.incompatibilities(&new, &config, state.versions(subject).rev()),
             Err(refusal) if verbose && refusal.code == 42201 => vec![refusal.message],
             Err(refusal) => return Err(refusal),
         };
-        let body = Members::default().add("is_compatible", Json::Bool(messages.is_empty()));
+        let body = ObjectBuilder::default().add("is_compatible", Json::Bool(messages.is_empty()));
         let body = if verbose { body.list("messages", &messages) } else { body };
-        Ok(Answer::ok(&body.done()).into())
+        Ok(RestResponse::ok(&body.build()).into())
     }
 
-    fn config(&self, subject: &str) -> Granted<Decision> {
+    fn config(&self, subject: &str) -> RegistryResult<Decision> {
         let state = self.state;
         match self.method {
-            "PUT" if !subject::is_valid(subject, true) => Err(refusal::invalid_subject(subject)),
+            "PUT" if !subject::is_valid(subject, true) => Err(error::invalid_subject(subject)),
             "PUT" => state.set_config(subject, &self.json()?),
             "DELETE" => state.delete_config(subject),
             _ => self.get(|| {
@@ -422,18 +422,18 @@ impl Call<'_> {
                 } else {
                     state.config(subject).cloned()
                 };
-                let config = config.ok_or_else(|| refusal::no_config(subject))?;
+                let config = config.ok_or_else(|| error::no_config(subject))?;
                 Ok(config
                     .with_level(state.config_in_scope(subject).level())
-                    .json(Members::default()))
+                    .json(ObjectBuilder::default()))
             }),
         }
     }
 
-    fn mode(&self, subject: &str) -> Granted<Decision> {
+    fn mode(&self, subject: &str) -> RegistryResult<Decision> {
         let state = self.state;
         match self.method {
-            "PUT" if !subject::is_valid(subject, true) => Err(refusal::invalid_subject(subject)),
+            "PUT" if !subject::is_valid(subject, true) => Err(error::invalid_subject(subject)),
             "PUT" => {
                 let json = self.json()?;
                 state.set_mode(
@@ -447,9 +447,9 @@ impl Call<'_> {
                 let general = subject.is_empty() || self.query.is("defaultToGlobal");
                 let mode =
                     if general { Some(state.mode_in_scope(subject)) } else { state.mode(subject) };
-                Ok(Members::default()
-                    .text("mode", mode.ok_or_else(|| refusal::no_mode(subject))?.name())
-                    .done())
+                Ok(ObjectBuilder::default()
+                    .text("mode", mode.ok_or_else(|| error::no_mode(subject))?.name())
+                    .build())
             }),
         }
     }
@@ -461,46 +461,46 @@ impl Call<'_> {
         Json::texts(self.query.page(all, usize::MAX))
     }
 
-    fn schemas(&self, rest: &[&str]) -> Granted<Decision> {
+    fn schemas(&self, rest: &[&str]) -> RegistryResult<Decision> {
         match rest {
             ["types"] => self.get(|| Ok(Json::texts([JSON, PROTOBUF, AVRO]))),
             [] => self.get(|| self.list()),
             ["guids", guid, what @ ..] => self.by_guid(guid, what),
             ["ids", id, what @ ..] => {
                 let id: i32 = id.parse().map_err(|_| no_such_path())?;
-                let subject = self.named(self.query.text("subject"));
+                let subject = self.qualify(self.query.text("subject"));
                 let found = self.state.by_id(id, &subject);
                 match what {
                     [] => self.get(|| {
-                        let stored = found.ok_or_else(|| refusal::no_schema(&id.to_string()))?;
+                        let stored = found.ok_or_else(|| error::schema_not_found(&id.to_string()))?;
                         let last = self
                             .query
                             .is("fetchMaxId")
                             .then(|| self.state.last_id(subject::context_of(&stored.subject)));
                         self.unsupported(&["findTags"])?;
-                        Ok(answer::schema(
+                        Ok(response::schema(
                             &self.with_reference_format(stored),
-                            &self.shown(stored)?,
+                            &self.format_schema(stored)?,
                             self.query.get("subject").is_some(),
                             last,
                         ))
                     }),
                     ["schema"] if self.method != "GET" => Err(no_such_method()),
                     ["schema"] => {
-                        let stored = found.ok_or_else(|| refusal::no_schema(&id.to_string()))?;
-                        Ok(Answer::text(self.shown(stored)?).into())
+                        let stored = found.ok_or_else(|| error::schema_not_found(&id.to_string()))?;
+                        Ok(RestResponse::text(self.format_schema(stored)?).into())
                     }
                     ["subjects" | "versions"] => self.get(|| {
-                        let stored = found.ok_or_else(|| refusal::no_schema(""))?;
+                        let stored = found.ok_or_else(|| error::schema_not_found(""))?;
                         let all = self.state.with_id(subject::context_of(&stored.subject), id);
                         let all =
-                            self.query.page(all.filter(|s| self.wanted(s.deleted)), usize::MAX);
-                        let one = |s: &Arc<Stored>| match what {
+                            self.query.page(all.filter(|s| self.passes_deleted_filter(s.deleted)), usize::MAX);
+                        let one = |s: &Arc<StoredVersion>| match what {
                             ["subjects"] => Json::text(&*s.subject),
-                            _ => Members::default()
+                            _ => ObjectBuilder::default()
                                 .text("subject", &*s.subject)
                                 .int("version", s.version.version)
-                                .done(),
+                                .build(),
                         };
                         Ok(Json::List(all.into_iter().map(one).collect()))
                     }),
@@ -511,21 +511,21 @@ impl Call<'_> {
         }
     }
 
-    fn by_guid(&self, text: &str, what: &[&str]) -> Granted<Decision> {
+    fn by_guid(&self, text: &str, what: &[&str]) -> RegistryResult<Decision> {
         let guid = read_guid(text);
         let contexts = std::iter::once(DEFAULT).chain(self.state.contexts());
         let mut ids = contexts.filter_map(|c| Some((c, self.state.with_guid(c, guid?).next()?.id)));
         match what {
             [] => self.get(|| {
                 let missing =
-                    || refusal::no_schema(&guid.map_or_else(|| text.to_owned(), guid_text));
+                    || error::schema_not_found(&guid.map_or_else(|| text.to_owned(), guid_text));
                 let (context, id) = ids.next().ok_or_else(missing)?;
                 let stored = self.state.schema_of(context, id).ok_or_else(missing)?;
-                Ok(answer::schema(stored, &self.shown(stored)?, false, None))
+                Ok(response::schema(stored, &self.format_schema(stored)?, false, None))
             }),
             ["ids"] => self.get(|| {
                 Ok(Json::List(
-                    ids.map(|(c, id)| Members::default().text("context", c).int("id", id).done())
+                    ids.map(|(c, id)| ObjectBuilder::default().text("context", c).int("id", id).build())
                         .collect(),
                 ))
             }),
@@ -534,21 +534,21 @@ impl Call<'_> {
     }
 
     /// Every version whose subject begins so.
-    fn list(&self) -> Granted<Json> {
-        let prefix = self.named(self.query.text("subjectPrefix"));
+    fn list(&self) -> RegistryResult<Json> {
+        let prefix = self.qualify(self.query.text("subjectPrefix"));
         let rule = self.query.get("ruleType").filter(|r| !r.is_empty());
         self.unsupported(&["associationType", "lifecycle"])?;
         let subjects = self.state.subjects().filter(|(s, _)| subject::has_prefix(s, &prefix));
         let versions = subjects.flat_map(|(_, versions)| {
-            let wanted = versions.values().filter(|s| self.wanted(s.deleted));
+            let wanted = versions.values().filter(|s| self.passes_deleted_filter(s.deleted));
             let older =
                 if self.query.is("latestOnly") { wanted.clone().skip(1).count() } else { 0 };
             wanted.skip(older)
         });
-        let has_rule = |s: &&Arc<Stored>| {
+        let has_rule = |s: &&Arc<StoredVersion>| {
             rule.is_none_or(|r| s.rules.as_ref().is_some_and(|rules| rules.have_type(r)))
         };
         let page = self.query.page(versions.filter(has_rule), SCHEMAS_MAX);
-        Ok(Json::List(page.iter().map(|s| answer::version(s, &s.schema)).collect()))
+        Ok(Json::List(page.iter().map(|s| response::version(s, &s.schema)).collect()))
     }
 }

@@ -3,8 +3,8 @@
 use crate::budget::Budget;
 use crate::format::{References, Schema, Validation};
 use crate::model::{Fingerprint, Reference, fingerprint};
-use crate::sides::NEW_READS;
-use crate::state::{State, Stored};
+use crate::direction::NEW_READS;
+use crate::state::{State, StoredVersion};
 use crate::subject;
 use std::collections::BTreeMap;
 use std::ops::Deref;
@@ -34,9 +34,9 @@ pub struct Resolved<'a> {
     pub pinned: Vec<Reference>,
     pub texts: References,
     /// The first schema found under each name, which is also the one that clients use.
-    by_name: BTreeMap<String, &'a Stored>,
+    by_name: BTreeMap<String, &'a StoredVersion>,
     /// Other schemas under the same names, by name and guid.
-    shadowed: BTreeMap<(String, [u8; 16]), &'a Stored>,
+    shadowed: BTreeMap<(String, [u8; 16]), &'a StoredVersion>,
     bytes: usize,
 }
 
@@ -64,9 +64,9 @@ impl<'a> Session<'a> {
         deleted: bool,
         resolved: &mut Resolved<'a>,
         depth: usize,
-    ) -> Result<&'a Stored, String> {
+    ) -> Result<&'a StoredVersion, String> {
         let Reference { name, version, .. } = reference;
-        let target = subject::beside(subject, &reference.subject);
+        let target = subject::resolve_reference(subject, &reference.subject);
         self.budget.spend(name.len() + target.len())?;
         let stored = self.state.version(&target, *version, deleted).ok_or_else(|| {
             format!("No schema reference found for subject \"{target}\" and version {version}")
@@ -104,8 +104,8 @@ impl<'a> Session<'a> {
             self.budget.spend(resolved.pinned.len())?;
             let listed_twice = resolved.pinned.iter().filter(|r| r.name == *name).count() > 1;
             let compatible = || -> Result<bool, String> {
-                let (reader, writer) = (self.understand(first)?, self.understand(other)?);
-                Ok(reader.clashes(&writer, true, NEW_READS, self.budget).is_empty())
+                let (reader, writer) = (self.parse_stored(first)?, self.parse_stored(other)?);
+                Ok(reader.incompatibilities(&writer, true, NEW_READS, self.budget).is_empty())
             };
             if listed_twice || !self.budget.scoped(compatible)? {
                 return Err(format!(
@@ -118,17 +118,17 @@ impl<'a> Session<'a> {
     }
 
     /// Parses a stored version.
-    pub fn understand(&self, stored: &Stored) -> Result<Schema, String> {
+    pub fn parse_stored(&self, stored: &StoredVersion) -> Result<Schema, String> {
         let references = self.resolve(&stored.subject, &stored.references, true)?.texts;
         Schema::read(&stored.kind, &stored.schema, &references, Validation::None, self.budget)
     }
 
     /// The fingerprint by which lookups match a version, or `None` if it cannot be parsed.
-    pub fn likeness(&self, stored: &Stored) -> Option<Fingerprint> {
-        if stored.likeness.get().is_none() {
-            let text = self.budget.scoped(|| self.understand(stored)?.likeness()).ok()?;
-            stored.likeness.get_or_init(|| fingerprint([&*text]));
+    pub fn lookup_fingerprint(&self, stored: &StoredVersion) -> Option<Fingerprint> {
+        if stored.lookup_fingerprint.get().is_none() {
+            let text = self.budget.scoped(|| self.parse_stored(stored)?.lookup_text()).ok()?;
+            stored.lookup_fingerprint.get_or_init(|| fingerprint([&*text]));
         }
-        stored.likeness.get().copied()
+        stored.lookup_fingerprint.get().copied()
     }
 }

@@ -1,11 +1,11 @@
 //! The settings of a subject, a context or all: compatibility and what goes with it, and the mode.
 
-use crate::compat::{self, Level};
-use crate::json::{Json, Members};
-use crate::model::{Metadata, Rules, text_of};
+use crate::compat::{self, CompatibilityLevel};
+use crate::json::{Json, ObjectBuilder};
+use crate::model::{Metadata, RuleSet, text_of};
 
 /// What requests call `compatibilityLevel`.
-const ASKED: &str = "compatibility";
+const REQUEST_LEVEL: &str = "compatibility";
 const LEVEL: &str = "compatibilityLevel";
 
 /// The members of a config, in their order.
@@ -43,7 +43,7 @@ pub struct Config(Vec<(&'static str, Json)>);
 impl Config {
     /// Reads what is known of it; the rest is left out.
     pub fn read(json: &Json) -> Config {
-        let value = |name: &'static str| Some((name, one_form(name, json.get(name)?)?));
+        let value = |name: &'static str| Some((name, canonical_value(name, json.get(name)?)?));
         Config(NAMES.into_iter().filter_map(value).collect())
     }
 
@@ -51,9 +51,9 @@ impl Config {
     pub fn updated(&self, request: &Json) -> Config {
         let mut all = Config::default();
         for name in NAMES {
-            let asked = if name == LEVEL { ASKED } else { name };
-            let value = match request.get(asked).or_else(|| request.get(name)) {
-                Some(value) => one_form(name, value),
+            let request_name = if name == LEVEL { REQUEST_LEVEL } else { name };
+            let value = match request.get(request_name).or_else(|| request.get(name)) {
+                Some(value) => canonical_value(name, value),
                 None => self.get(name).cloned(),
             };
             all.0.extend(value.map(|v| (name, v)));
@@ -81,40 +81,40 @@ impl Config {
     pub fn is(&self, name: &str) -> bool {
         self.get(name).and_then(Json::as_bool).unwrap_or_default()
     }
-    pub fn level(&self) -> Level {
-        self.text(LEVEL).and_then(Level::of).unwrap_or(compat::DEFAULT)
+    pub fn level(&self) -> CompatibilityLevel {
+        self.text(LEVEL).and_then(CompatibilityLevel::of).unwrap_or(compat::DEFAULT)
     }
     pub fn metadata(&self, name: &str) -> Option<Metadata> {
         Metadata::read(self.get(name))
     }
-    pub fn rules(&self, name: &str) -> Option<Rules> {
-        Rules::read(self.get(name))
+    pub fn rules(&self, name: &str) -> Option<RuleSet> {
+        RuleSet::read(self.get(name))
     }
     /// Whether schemas get something from it.
-    pub fn adds(&self) -> bool {
+    pub fn has_metadata_or_rules(&self) -> bool {
         NAMES[9..].iter().any(|n| self.get(n).is_some())
     }
 
     /// As answers and records have it.
-    pub fn json(&self, before: Members) -> Json {
-        self.0.iter().fold(before, |all, (name, value)| all.add(name, value.clone())).done()
+    pub fn json(&self, before: ObjectBuilder) -> Json {
+        self.0.iter().fold(before, |all, (name, value)| all.add(name, value.clone())).build()
     }
     /// As answers to changes have it.
-    pub fn asked(&self) -> Json {
-        let name = |n: &'static str| if n == LEVEL { ASKED } else { n };
-        self.0.iter().fold(Members::default(), |all, (n, v)| all.add(name(n), v.clone())).done()
+    pub fn update_response(&self) -> Json {
+        let name = |n: &'static str| if n == LEVEL { REQUEST_LEVEL } else { n };
+        self.0.iter().fold(ObjectBuilder::default(), |all, (n, v)| all.add(name(n), v.clone())).build()
     }
     /// With the level that holds, whether or not it was set.
-    pub fn with_level(self, level: Level) -> Config {
+    pub fn with_level(self, level: CompatibilityLevel) -> Config {
         self.inherit(&Config(vec![(LEVEL, Json::text(level.name))]), &[LEVEL])
     }
 }
 
-fn one_form(name: &str, value: &Json) -> Option<Json> {
+fn canonical_value(name: &str, value: &Json) -> Option<Json> {
     match name {
         "defaultMetadata" | "overrideMetadata" => Metadata::read(Some(value)).map(|m| m.json()),
-        "defaultRuleSet" | "overrideRuleSet" => Rules::read(Some(value)).map(|r| r.json()),
-        LEVEL => value.as_str().and_then(Level::of).map(|l| Json::text(l.name)),
+        "defaultRuleSet" | "overrideRuleSet" => RuleSet::read(Some(value)).map(|r| r.json()),
+        LEVEL => value.as_str().and_then(CompatibilityLevel::of).map(|l| Json::text(l.name)),
         "normalize" | "validateFields" | "validateNewSchemas" | "validateRules" => match value {
             Json::Text(text) => Some(Json::Bool(text.eq_ignore_ascii_case("true"))),
             _ => value.as_bool().map(Json::Bool),
@@ -124,31 +124,31 @@ fn one_form(name: &str, value: &Json) -> Option<Json> {
 }
 
 /// Why a request's config cannot be kept.
-pub fn wrong(request: &Json) -> Option<Wrong> {
+pub fn config_error(request: &Json) -> Option<ConfigError> {
     let text = |name| text_of(request, name);
-    let level = text(ASKED).or_else(|| text(LEVEL));
-    if level.is_some_and(|l| Level::of(&l).is_none()) {
-        return Some(Wrong::Level);
+    let level = text(REQUEST_LEVEL).or_else(|| text(LEVEL));
+    if level.is_some_and(|l| CompatibilityLevel::of(&l).is_none()) {
+        return Some(ConfigError::Level);
     }
     match text("compatibilityPolicy").as_deref() {
         None | Some("STRICT" | "LENIENT") => {}
         Some(other) => {
             let why = format!("compatibilityPolicy is STRICT or LENIENT; {other} is not supported");
-            return Some(Wrong::Unsupported(why));
+            return Some(ConfigError::Unsupported(why));
         }
     }
     if text("alias").is_some_and(|a| !a.is_empty()) {
-        return Some(Wrong::Unsupported("aliases of subjects are not supported".into()));
+        return Some(ConfigError::Unsupported("aliases of subjects are not supported".into()));
     }
     let rules = ["defaultRuleSet", "overrideRuleSet"].into_iter();
     rules
-        .filter_map(|n| Rules::read(request.get(n)))
+        .filter_map(|n| RuleSet::read(request.get(n)))
         .find_map(|r| r.check().err())
-        .map(Wrong::Rules)
+        .map(ConfigError::Rules)
 }
 
 /// See [`wrong`].
-pub enum Wrong {
+pub enum ConfigError {
     Level,
     Unsupported(String),
     Rules(String),
@@ -181,7 +181,7 @@ impl Mode {
     pub fn name(self) -> &'static str {
         MODES.iter().find(|(_, m)| *m == self).map_or("", |(n, _)| n)
     }
-    pub fn reads_only(self) -> bool {
+    pub fn is_read_only(self) -> bool {
         matches!(self, Mode::ReadOnly | Mode::ReadOnlyOverride)
     }
     pub fn imports(self) -> bool {

@@ -4,7 +4,7 @@
 //! It changes by [`State::replay`] alone, record by record in the topic's order, so that whoever
 //! reads the same topic has the same state.
 
-use crate::bound::{Association, Place};
+use crate::association_record::{Association, AssociationKey};
 use crate::compat::PassedChecks;
 use crate::json::Json;
 use crate::model::{Fingerprint, Reference, read_guid};
@@ -18,22 +18,22 @@ use std::sync::{Arc, OnceLock};
 
 /// A version as it was read.
 #[derive(Debug, Default)]
-pub struct Stored {
+pub struct StoredVersion {
     pub version: Version,
     pub guid: [u8; 16],
     pub timestamp_ms: i64,
     /// What it is compared by, once somebody asked.
-    pub likeness: OnceLock<Fingerprint>,
+    pub lookup_fingerprint: OnceLock<Fingerprint>,
     pub passed: PassedChecks,
 }
 
-impl Stored {
-    pub fn new(version: Version, timestamp_ms: i64) -> Stored {
-        Stored { guid: version.guid(), version, timestamp_ms, ..Stored::default() }
+impl StoredVersion {
+    pub fn new(version: Version, timestamp_ms: i64) -> StoredVersion {
+        StoredVersion { guid: version.guid(), version, timestamp_ms, ..StoredVersion::default() }
     }
 }
 
-impl Deref for Stored {
+impl Deref for StoredVersion {
     type Target = Version;
     fn deref(&self) -> &Version {
         &self.version
@@ -44,14 +44,14 @@ impl Deref for Stored {
 #[derive(Debug, Clone)]
 struct IdEntry {
     /// The first version that had the id. No later record changes this.
-    schema: Arc<Stored>,
+    schema: Arc<StoredVersion>,
     /// The newest version with the id in each subject.
     subjects: BTreeMap<String, i32>,
 }
 
 #[derive(Debug, Default, Clone)]
 pub struct State {
-    versions: BTreeMap<String, BTreeMap<i32, Arc<Stored>>>,
+    versions: BTreeMap<String, BTreeMap<i32, Arc<StoredVersion>>>,
     /// By context and id.
     ids: HashMap<(String, i32), IdEntry>,
     /// By context and id: the guids of permanently deleted versions.
@@ -64,7 +64,7 @@ pub struct State {
     configs: BTreeMap<String, Config>,
     modes: BTreeMap<String, Mode>,
     contexts: BTreeSet<String>,
-    associations: BTreeMap<Place, Association>,
+    associations: BTreeMap<AssociationKey, Association>,
     spellings: KeySpellings,
 }
 
@@ -89,10 +89,10 @@ impl State {
             None => None,
         };
         match (key, value) {
-            (Key::Schema { subject, version }, None) => self.forget(&subject, version),
+            (Key::Schema { subject, version }, None) => self.remove_version(&subject, version),
             (Key::Schema { subject, version }, Some(value)) => {
                 let found = Version { subject, version, ..Version::read(&value)? };
-                self.keep(found, timestamp_ms)?;
+                self.insert_version(found, timestamp_ms)?;
             }
             (Key::ReservedId { context, id }, Some(value)) => {
                 let guid = value.get("guid").and_then(Json::as_str).and_then(read_guid);
@@ -117,23 +117,23 @@ impl State {
                 let versions = self.versions.get_mut(&subject).into_iter().flatten();
                 for (_, stored) in versions.filter(|(v, s)| i64::from(**v) <= last && !s.deleted) {
                     let version = Version { deleted: true, ..stored.version.clone() };
-                    *stored = Arc::new(Stored::new(version, timestamp_ms));
+                    *stored = Arc::new(StoredVersion::new(version, timestamp_ms));
                 }
             }
             (Key::ClearSubject(scope), Some(_)) => {
-                let gone: Vec<_> = self
+                let removed: Vec<_> = self
                     .all()
                     .filter(|s| s.deleted && subject::covers(&scope, &s.subject))
                     .cloned()
                     .collect();
-                gone.iter().for_each(|s| self.forget(&s.subject, s.version.version));
+                removed.iter().for_each(|s| self.remove_version(&s.subject, s.version.version));
             }
             (Key::Context(context), None) => drop(self.contexts.remove(&context)),
             (Key::Context(context), Some(_)) => drop(self.contexts.insert(context)),
             (Key::Association(place), None) => drop(self.associations.remove(&place)),
             (Key::Association(place), Some(value)) => {
-                let made = Association { place: place.clone(), ..Association::read(&value) };
-                self.associations.insert(place, made);
+                let association = Association { key: place.clone(), ..Association::read(&value) };
+                self.associations.insert(place, association);
             }
             (Key::DeleteSubject(_) | Key::ClearSubject(_), None) | (Key::Other, _) => {}
         }
@@ -141,11 +141,11 @@ impl State {
     }
 
     /// The last record of a version wins, as in compaction, but the first schema of an id does.
-    fn keep(&mut self, version: Version, timestamp_ms: i64) -> Result<(), String> {
+    fn insert_version(&mut self, version: Version, timestamp_ms: i64) -> Result<(), String> {
         let (id, number) = (version.id, version.version);
         let subject = version.subject.clone();
         let context = subject::context_of(&subject).to_owned();
-        let stored = Arc::new(Stored::new(version, timestamp_ms));
+        let stored = Arc::new(StoredVersion::new(version, timestamp_ms));
         let versions = self.versions.entry(subject.clone()).or_default();
         if let Some(replaced) = versions.insert(number, stored.clone()) {
             self.reindex(&subject, replaced.id);
@@ -173,17 +173,17 @@ impl State {
         *last = id.max(*last);
     }
 
-    fn forget(&mut self, subject: &str, version: i32) {
+    fn remove_version(&mut self, subject: &str, version: i32) {
         let Some(versions) = self.versions.get_mut(subject) else { return };
-        let Some(gone) = versions.remove(&version) else { return };
+        let Some(removed) = versions.remove(&version) else { return };
         if versions.is_empty() {
             self.versions.remove(subject);
         }
-        self.reindex(subject, gone.id);
-        let key = (subject::context_of(subject).to_owned(), gone.id);
+        self.reindex(subject, removed.id);
+        let key = (subject::context_of(subject).to_owned(), removed.id);
         if self.ids.get(&key).is_some_and(|entry| entry.subjects.is_empty()) {
             self.ids.remove(&key);
-            self.reserved_ids.insert(key, gone.guid);
+            self.reserved_ids.insert(key, removed.guid);
         }
     }
 
@@ -208,18 +208,18 @@ impl State {
     }
 
     /// Every version, by subject and number.
-    pub fn all(&self) -> impl Iterator<Item = &Arc<Stored>> {
+    pub fn all(&self) -> impl Iterator<Item = &Arc<StoredVersion>> {
         self.versions.values().flat_map(BTreeMap::values)
     }
     /// A subject's versions, the first one first.
-    pub fn versions(&self, subject: &str) -> impl DoubleEndedIterator<Item = &Arc<Stored>> {
+    pub fn versions(&self, subject: &str) -> impl DoubleEndedIterator<Item = &Arc<StoredVersion>> {
         self.versions.get(subject).into_iter().flat_map(BTreeMap::values)
     }
-    pub fn subjects(&self) -> impl Iterator<Item = (&String, &BTreeMap<i32, Arc<Stored>>)> {
+    pub fn subjects(&self) -> impl Iterator<Item = (&String, &BTreeMap<i32, Arc<StoredVersion>>)> {
         self.versions.iter()
     }
     /// A version; -1 is the latest that is not deleted.
-    pub fn version(&self, subject: &str, version: i32, deleted: bool) -> Option<&Arc<Stored>> {
+    pub fn version(&self, subject: &str, version: i32, deleted: bool) -> Option<&Arc<StoredVersion>> {
         if version == -1 {
             return self.versions(subject).rev().find(|s| !s.deleted);
         }
@@ -227,10 +227,10 @@ impl State {
     }
     /// Whether there are schemas under a subject or, with a context's prefix, in it.
     pub fn has(&self, scope: &str, deleted: bool) -> bool {
-        let there = |s: &Arc<Stored>| deleted || !s.deleted;
-        self.versions(scope).any(there)
+        let visible = |s: &Arc<StoredVersion>| deleted || !s.deleted;
+        self.versions(scope).any(visible)
             || subject::split(scope).1.is_empty()
-                && self.all().any(|s| there(s) && subject::covers(scope, &s.subject))
+                && self.all().any(|s| visible(s) && subject::covers(scope, &s.subject))
     }
 
     pub fn associations(&self) -> impl Iterator<Item = &Association> {
@@ -244,13 +244,13 @@ impl State {
     }
 
     /// The versions that have an id, one of each subject.
-    pub fn with_id(&self, context: &str, id: i32) -> impl Iterator<Item = &Arc<Stored>> {
+    pub fn with_id(&self, context: &str, id: i32) -> impl Iterator<Item = &Arc<StoredVersion>> {
         let subjects =
             self.ids.get(&(context.to_owned(), id)).into_iter().flat_map(|e| &e.subjects);
         subjects.filter_map(|(subject, version)| self.versions.get(subject)?.get(version))
     }
     /// The schema that an id means, from a current version if there is one.
-    pub fn schema_of(&self, context: &str, id: i32) -> Option<&Arc<Stored>> {
+    pub fn schema_of(&self, context: &str, id: i32) -> Option<&Arc<StoredVersion>> {
         let first = &self.ids.get(&(context.to_owned(), id))?.schema;
         self.with_id(context, id).find(|s| s.same_schema(first)).or(Some(first))
     }
@@ -260,7 +260,7 @@ impl State {
     }
     /// The schema of an id, as `subject` has it, or whoever of its context. A subject that names no
     /// context is looked for in all of them.
-    pub fn by_id(&self, id: i32, subject: &str) -> Option<&Arc<Stored>> {
+    pub fn by_id(&self, id: i32, subject: &str) -> Option<&Arc<StoredVersion>> {
         let (context, name) = subject::split(subject);
         let under = |context: &str| {
             let full = subject::prefix(context) + name;
@@ -275,7 +275,7 @@ impl State {
         under(context).or_else(elsewhere).or_else(|| self.schema_of(context, id))
     }
     /// The schemas with a guid in a context, newest first.
-    pub fn with_guid(&self, context: &str, guid: [u8; 16]) -> impl Iterator<Item = &Arc<Stored>> {
+    pub fn with_guid(&self, context: &str, guid: [u8; 16]) -> impl Iterator<Item = &Arc<StoredVersion>> {
         let ids = self.guids.get(&(context.to_owned(), guid)).into_iter().flatten().rev();
         ids.filter_map(move |id| self.schema_of(context, *id).filter(|s| s.guid == guid))
     }
@@ -288,9 +288,9 @@ impl State {
         &'a self,
         subject: &'a str,
         version: i32,
-    ) -> impl Iterator<Item = &'a Arc<Stored>> {
-        let refers = move |s: &Stored, r: &Reference| {
-            r.version == version && subject::beside(&s.subject, &r.subject) == subject
+    ) -> impl Iterator<Item = &'a Arc<StoredVersion>> {
+        let refers = move |s: &StoredVersion, r: &Reference| {
+            r.version == version && subject::resolve_reference(&s.subject, &r.subject) == subject
         };
         self.all().filter(move |s| s.references.iter().any(|r| refers(s, r)))
     }

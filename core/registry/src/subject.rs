@@ -27,13 +27,13 @@ pub fn prefix(context: &str) -> String {
 }
 
 /// One way to write it: without the default context.
-pub fn normal(subject: &str) -> String {
+pub fn normalize(subject: &str) -> String {
     let (context, name) = split(subject);
     prefix(context) + name
 }
 
 /// A subject that another one names, which stands in the same context unless it says so.
-pub fn beside(parent: &str, subject: &str) -> String {
+pub fn resolve_reference(parent: &str, subject: &str) -> String {
     let (context, name) = split(subject);
     prefix(if context == DEFAULT { context_of(parent) } else { context }) + name
 }
@@ -86,14 +86,14 @@ mod tests {
             (":x:a", ".", ":x:a", ":x:a"),
         ] {
             assert_eq!(
-                (split(subject), &*normal(subject)),
+                (split(subject), &*normalize(subject)),
                 ((context, name), normal_),
                 "{subject}"
             );
         }
-        assert_eq!(beside(":.c:a", "b"), ":.c:b");
-        assert_eq!(beside(":.c:a", ":.d:b"), ":.d:b");
-        assert_eq!(beside("a", "b"), "b");
+        assert_eq!(resolve_reference(":.c:a", "b"), ":.c:b");
+        assert_eq!(resolve_reference(":.c:a", ":.d:b"), ":.d:b");
+        assert_eq!(resolve_reference("a", "b"), "b");
         assert_eq!(of_path("c").as_deref(), Some(":.c:"));
         assert_eq!(of_path(":.c:").as_deref(), Some(":.c:"));
         assert_eq!(of_path(".").as_deref(), Some(""));

@@ -6,7 +6,7 @@ mod ids;
 mod limits;
 mod rest;
 
-use crate::json::{Fractions, Json};
+use crate::json::{FloatFormat, Json};
 use crate::{Record, Request, State};
 use serde_json::{Value, json};
 
@@ -25,7 +25,7 @@ impl Registry {
             take(&mut self.state, &record);
             self.topic.push(record);
         }
-        (decision.answer.status, decision.answer.body)
+        (decision.response.status, decision.response.body)
     }
     fn get(&mut self, target: &str) -> String {
         self.ask("GET", target, "").1
@@ -34,7 +34,7 @@ impl Registry {
     fn of(&mut self, target: &str, member: &str) -> String {
         let answer = self.get(target);
         let json = Json::read(&answer).unwrap_or_else(|e| panic!("{target}: {answer}: {e}"));
-        json.get(member).unwrap_or_else(|| panic!("{target}: {answer}")).to_text(Fractions::Exact)
+        json.get(member).unwrap_or_else(|| panic!("{target}: {answer}")).to_text(FloatFormat::Exact)
     }
     fn register(&mut self, subject: &str, schema: &str) -> (u16, String) {
         self.ask("POST", &format!("/subjects/{subject}/versions"), &body(schema, ""))
@@ -42,7 +42,7 @@ impl Registry {
     fn id(&mut self, subject: &str, schema: &str) -> String {
         let (status, answer) = self.register(subject, schema);
         assert_eq!(status, 200, "{answer}");
-        Json::read(&answer).unwrap().get("id").unwrap().to_text(Fractions::Exact)
+        Json::read(&answer).unwrap().get("id").unwrap().to_text(FloatFormat::Exact)
     }
     /// Registers a schema with further members of the request, such as [`JSON`].
     fn post(&mut self, subject: &str, schema: impl ToString, more: &str) -> (u16, String) {
@@ -102,7 +102,7 @@ fn take(state: &mut State, record: &Record) {
 
 /// A request's body with a schema and further members.
 fn body(schema: &str, more: &str) -> String {
-    format!("{{\"schema\":{}{more}}}", Json::text(schema).to_text(Fractions::Exact))
+    format!("{{\"schema\":{}{more}}}", Json::text(schema).to_text(FloatFormat::Exact))
 }
 fn record(name: &str, fields: &str) -> String {
     format!(r#"{{"type":"record","name":"{name}","fields":[{fields}]}}"#)
@@ -126,7 +126,7 @@ fn a_schema_has_one_id_and_a_version_in_each_subject() {
     assert_eq!(r.of("/subjects/a/versions/latest", "version"), "2");
     assert_eq!(r.of("/subjects/a/versions/1", "id"), "1");
     assert_eq!(r.get("/subjects/a/versions/1/schema"), first);
-    assert_eq!(r.of("/schemas/ids/1", "schema"), Json::text(&*first).to_text(Fractions::Exact));
+    assert_eq!(r.of("/schemas/ids/1", "schema"), Json::text(&*first).to_text(FloatFormat::Exact));
     assert_eq!(r.get("/schemas/ids/1/schema"), first);
     assert_eq!(r.get("/schemas/ids/1/subjects"), r#"["a","b"]"#);
     assert_eq!(

@@ -3,7 +3,7 @@
 //! a level; or that it is refused.
 
 use crate::budget::Budget;
-use crate::compat::{Earlier, Level};
+use crate::compat::{PreviousVersion, CompatibilityLevel};
 use crate::format::{References, Schema, Validation};
 use crate::json::Json;
 
@@ -51,18 +51,18 @@ fn differences(kind: &str, lines: &str) -> Vec<String> {
             continue;
         }
         differ("text", &new.canonical().unwrap(), &text(&line, "canonical").unwrap());
-        for kept in [new.canonical().unwrap(), new.normal(budget).unwrap()] {
+        for kept in [new.canonical().unwrap(), new.normalized(budget).unwrap()] {
             let again = Schema::read(kind, &kept, &references, Validation::Relaxed, budget);
             differ("reading again", &again.err(), &None::<String>);
         }
         if let Some(normal) = text(&line, "normalized") {
-            differ("normal form", &new.normal(budget).unwrap(), &normal);
+            differ("normal form", &new.normalized(budget).unwrap(), &normal);
         }
         if let Some(form) = text(&line, "format") {
             differ(form, &new.formatted(form, budget).unwrap(), &text(&line, "formatted").unwrap());
         }
         if let Some(old) = line.get("old") {
-            let level = Level::of(text(&line, "level").unwrap_or("BACKWARD")).unwrap();
+            let level = CompatibilityLevel::of(text(&line, "level").unwrap_or("BACKWARD")).unwrap();
             let read: Vec<_> = old
                 .items()
                 .iter()
@@ -80,10 +80,10 @@ fn differences(kind: &str, lines: &str) -> Vec<String> {
             let texts: Vec<_> = read.iter().map(|o| o.canonical().unwrap()).collect();
             let earlier = read.into_iter().zip(&texts).rev();
             let earlier =
-                earlier.map(|(schema, text)| Earlier { version: 1, text, schema: Ok(schema) });
+                earlier.map(|(schema, text)| PreviousVersion { version: 1, text, schema: Ok(schema) });
             let mut ours = earlier
                 .take(level.versions())
-                .map(|old| level.clashes(&new, false, old, budget))
+                .map(|old| level.incompatibilities(&new, false, old, budget))
                 .find(|clashes| !clashes.is_empty())
                 .unwrap_or_default();
             ours.retain(|m| !m.starts_with("{oldSchemaVersion"));

@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout_at};
 use wellhead_base::Code;
 use wellhead_log::AppendOrigin;
 use wellhead_record::{BatchBuilder, BuilderOptions, NO_HEADERS};
-use wellhead_registry::{Answer, Record, TOPIC, too_large};
+use wellhead_registry::{RestResponse, Record, TOPIC, too_large};
 
 /// How long a change may take, from its wait for its turn until it is durable.
 pub const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -26,18 +26,18 @@ impl SchemaRegistry {
         self: &Arc<Self>,
         request: &RegistryRequest,
         budget: Budget,
-    ) -> Result<Answer, Outcome> {
+    ) -> Result<RestResponse, Outcome> {
         if request.may_write {
             return self.change(request).await;
         }
         let none = self.leader()? == self.local().node_id() && self.local().topic(TOPIC).is_none();
         let replica = if none { None } else { Some(self.led()?) };
         let decision = self.decide(replica.as_ref(), request, budget).await?;
-        Ok(if decision.records.is_empty() { decision.answer } else { forbidden("write to") })
+        Ok(if decision.records.is_empty() { decision.response } else { forbidden("write to") })
     }
 
     /// Decides when nobody else changes anything.
-    async fn change(self: &Arc<Self>, request: &RegistryRequest) -> Result<Answer, Outcome> {
+    async fn change(self: &Arc<Self>, request: &RegistryRequest) -> Result<RestResponse, Outcome> {
         let end = Instant::now() + WRITE_TIMEOUT;
         let Ok(_turn) = timeout_at(end, self.write_lock.lock()).await else {
             return Err(Outcome::NotApplied("earlier changes are not durable yet".into()));
@@ -47,11 +47,11 @@ impl SchemaRegistry {
         writable(partition, epoch, end).await?;
         let decision = self.decide(Some(&replica), request, Budget::Full).await?;
         if decision.records.is_empty() {
-            return Ok(decision.answer);
+            return Ok(decision.response);
         }
         let last = self.append(partition, epoch, &decision.records)?;
         match partition.wait_committed_in(last, epoch, end).await {
-            Ok(()) => Ok(decision.answer),
+            Ok(()) => Ok(decision.response),
             Err(Code::REQUEST_TIMED_OUT) => Err(Outcome::Unknown(format!(
                 "it did not become durable within {} s",
                 WRITE_TIMEOUT.as_secs()
@@ -102,7 +102,7 @@ impl SchemaRegistry {
             let mut batch = builder.finish().map_err(|e| broken(e.to_string()))?;
             let appended = partition.append_in_epoch(epoch, &mut batch, AppendOrigin::Client, clock);
             last = appended.map(|a| a.last_offset).map_err(|e| match e.code {
-                Code::MSG_SIZE_TOO_LARGE => Outcome::Response(Answer::from(too_large(format!(
+                Code::MSG_SIZE_TOO_LARGE => Outcome::Response(RestResponse::from(too_large(format!(
                     "the schema does not fit into the topic {TOPIC}: {e}; its max.message.bytes \
                      can be set"
                 )))),

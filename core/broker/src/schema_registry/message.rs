@@ -1,7 +1,7 @@
 //! A request to the registry and what came of it, as they travel between nodes.
 
 use bytes::Bytes;
-use wellhead_registry::Answer;
+use wellhead_registry::RestResponse;
 use wellhead_wire::{DecodeError, EncodeError, Reader, Writer};
 
 /// A client's request. The node that it reached has looked at its rights.
@@ -24,7 +24,7 @@ pub enum Budget {
 /// What came of one attempt.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
-    Response(Answer),
+    Response(RestResponse),
     /// Nothing was done, and why not.
     NotApplied(String),
     /// A change may have been made, or may still be.
@@ -97,7 +97,7 @@ impl Outcome {
         });
         match read {
             Some((status @ 200..600, body)) => {
-                Outcome::Response(Answer { status: status as u16, body })
+                Outcome::Response(RestResponse { status: status as u16, body })
             }
             Some((NOT_APPLIED, reason)) => Outcome::NotApplied(reason),
             Some((LARGE, _)) => Outcome::Large,
@@ -127,8 +127,8 @@ mod tests {
         assert!(small.starts_with(&message));
         assert!((0..message.len()).all(|n| RegistryRequest::read(&message.slice(..n)).is_err()));
         for outcome in [
-            Outcome::Response(Answer { status: 404, body: "ö".repeat(40_000) }),
-            Outcome::Response(Answer::empty()),
+            Outcome::Response(RestResponse { status: 404, body: "ö".repeat(40_000) }),
+            Outcome::Response(RestResponse::empty()),
             Outcome::NotApplied("not now".into()),
             Outcome::Large,
             Outcome::Unknown("perhaps".into()),

@@ -34,7 +34,7 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout};
 use wellhead_base::{Code, TopicId};
-use wellhead_registry::{Answer, Decision, Refusal, Request, TOPIC, store};
+use wellhead_registry::{RestResponse, Decision, RegistryError, Request, TOPIC, store_error};
 
 /// How long a request waits for a leader: longer than it takes to replace one that hangs.
 const LEADER_WAIT: Duration = Duration::from_secs(10);
@@ -66,19 +66,19 @@ struct Replica {
 }
 
 /// A refusal that has no code of the registry's own.
-pub(crate) fn error_response(status: u16, message: impl Into<String>) -> Answer {
-    Refusal { status, code: u32::from(status), message: message.into() }.into()
+pub(crate) fn error_response(status: u16, message: impl Into<String>) -> RestResponse {
+    RegistryError { status, code: u32::from(status), message: message.into() }.into()
 }
-pub(crate) fn forbidden(to: &str) -> Answer {
+pub(crate) fn forbidden(to: &str) -> RestResponse {
     error_response(FORBIDDEN, format!("no right to {to} the topic {TOPIC}, where the schemas are"))
 }
 /// For a task that did not come to its end.
-pub(crate) fn interrupted() -> Answer {
-    store("the node is stopping, or the request broke it; its log says which").into()
+pub(crate) fn interrupted() -> RestResponse {
+    store_error("the node is stopping, or the request broke it; its log says which").into()
 }
 /// It is of no use to try again.
 fn failed(reason: String) -> Outcome {
-    Outcome::Response(store(reason).into())
+    Outcome::Response(store_error(reason).into())
 }
 
 impl SchemaRegistry {
@@ -97,7 +97,7 @@ impl SchemaRegistry {
     }
 
     /// Has a client's request answered, by whichever node leads the topic.
-    pub(crate) async fn handle(self: Arc<Self>, request: RegistryRequest) -> Answer {
+    pub(crate) async fn handle(self: Arc<Self>, request: RegistryRequest) -> RestResponse {
         let end = Instant::now() + LEADER_WAIT;
         let mut maybe_applied = false;
         let mut budget = Budget::Small;
@@ -117,17 +117,17 @@ impl SchemaRegistry {
             };
             if request.is_by_id()
                 && let Ok(copy) = self.read_local_replica(&request, budget).await
-                && copy.answer.status == 200
+                && copy.response.status == 200
             {
-                return copy.answer;
+                return copy.response;
             }
             let over = Instant::now() >= end || self.local().stopping();
             if maybe_applied && (over || !request.is_idempotent()) {
-                return store(format!("a change that this asks for may still be made: {reason}"))
+                return store_error(format!("a change that this asks for may still be made: {reason}"))
                     .into();
             }
             if over {
-                return store(reason).into();
+                return store_error(reason).into();
             }
             sleep(RETRY_BACKOFF).await;
         }
@@ -150,7 +150,7 @@ impl SchemaRegistry {
         self: &Arc<Self>,
         request: &RegistryRequest,
         budget: Budget,
-    ) -> Result<Answer, Outcome> {
+    ) -> Result<RestResponse, Outcome> {
         let read_only = self.route(&RegistryRequest { may_write: false, ..request.clone() }, budget).await;
         match read_only {
             Ok(response) if response.status == FORBIDDEN && request.may_write => {}
@@ -163,7 +163,7 @@ impl SchemaRegistry {
         self.route(request, Budget::Full).await
     }
 
-    async fn route(self: &Arc<Self>, request: &RegistryRequest, budget: Budget) -> Result<Answer, Outcome> {
+    async fn route(self: &Arc<Self>, request: &RegistryRequest, budget: Budget) -> Result<RestResponse, Outcome> {
         let leader = self.leader()?;
         match self.membership.cluster().filter(|c| c.node_id != leader) {
             None => self.handle_as_leader(request, budget).await,
@@ -258,9 +258,9 @@ impl SchemaRegistry {
         leader: i32,
         request: &RegistryRequest,
         budget: Budget,
-    ) -> Result<Answer, Outcome> {
+    ) -> Result<RestResponse, Outcome> {
         match self.read_local_replica(request, budget).await {
-            Ok(copy) if copy.records.is_empty() => Ok(copy.answer),
+            Ok(copy) if copy.records.is_empty() => Ok(copy.response),
             Err(failed @ (Outcome::Response(_) | Outcome::Large)) => Err(failed),
             _ => Err(failed(format!(
                 "broker {leader} leads the topic {TOPIC}, and beside Apache Kafka nothing is \

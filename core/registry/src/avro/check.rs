@@ -1,30 +1,30 @@
 //! Whether data of one schema can be read with another, as Avro resolves them: names and aliases,
 //! promotions, unions, defaults, symbols. Each thing in the way is said with its place.
 
-use super::{Avro, Field, Named, Node, Plain, Shape};
+use super::{Avro, Field, Named, Node, Primitive, Shape};
 use crate::budget::{Budget, NODE_BYTES, PAIR_STEPS};
-use crate::sides::Sides;
+use crate::direction::Direction;
 use std::collections::BTreeSet;
 use std::collections::HashMap;
 
 /// Clashes of one pair that are kept: types that are used twice, on each of many levels, double
 /// them.
-const CLASHES_MAX: usize = 200;
+const INCOMPATIBILITIES_MAX: usize = 200;
 
 #[derive(Debug, Clone)]
-struct Clash {
+struct Incompatibility {
     kind: &'static str,
     /// The place and what else is to be said; `{r}` and `{w}` stand for the two schemas.
-    said: String,
-    more: String,
+    description: String,
+    additional_info: String,
 }
 
 struct Checker<'a> {
     reader: &'a Avro,
     writer: &'a Avro,
     /// What is known of two types, by where they lie; None while they are looked at.
-    known: HashMap<(usize, usize), Option<Vec<Clash>>>,
-    place: Vec<String>,
+    memo: HashMap<(usize, usize), Option<Vec<Incompatibility>>>,
+    path: Vec<String>,
     depth: usize,
     /// The branches of the reader's unions by name and alias; unnamed types are under `None`.
     unions: HashMap<usize, HashMap<Option<&'a str>, Vec<&'a Node>>>,
@@ -33,27 +33,27 @@ struct Checker<'a> {
 
 impl Avro {
     /// Why this schema cannot read what was written with `writer`; nothing where it can.
-    pub(crate) fn clashes(&self, writer: &Avro, sides: Sides, budget: &Budget) -> Vec<String> {
+    pub(crate) fn incompatibilities(&self, writer: &Avro, sides: Direction, budget: &Budget) -> Vec<String> {
         let mut checker = Checker {
             reader: self,
             writer,
-            known: HashMap::new(),
-            place: Vec::new(),
+            memo: HashMap::new(),
+            path: Vec::new(),
             depth: 0,
             unions: HashMap::new(),
             budget,
         };
-        let say = |c: Clash| {
-            let said = c.said.replacen("{r}", sides.update, 1).replacen("{w}", sides.original, 1);
-            format!("{{errorType:'{}', description:'{said}', additionalInfo:'{}'}}", c.kind, c.more)
+        let describe = |c: Incompatibility| {
+            let description = c.description.replacen("{r}", sides.reader, 1).replacen("{w}", sides.writer, 1);
+            format!("{{errorType:'{}', description:'{description}', additionalInfo:'{}'}}", c.kind, c.additional_info)
         };
-        checker.nodes(&self.root, &writer.root).into_iter().map(say).collect()
+        checker.nodes(&self.root, &writer.root).into_iter().map(describe).collect()
     }
 }
 
 fn type_name(schema: &Avro, node: &Node) -> String {
     let name = match node {
-        Node::Plain(plain, _) => plain.name(),
+        Node::Primitive(plain, _) => plain.name(),
         Node::Array(..) => "array",
         Node::Map(..) => "map",
         Node::Union(_) => "union",
@@ -88,63 +88,63 @@ fn address(schema: &Avro, node: &Node) -> usize {
 }
 
 impl<'a> Checker<'a> {
-    fn at(&self) -> String {
+    fn pointer(&self) -> String {
         let escaped: Vec<_> =
-            self.place.iter().map(|p| p.replace('~', "~0").replace('/', "~1")).collect();
+            self.path.iter().map(|p| p.replace('~', "~0").replace('/', "~1")).collect();
         format!("/{}", escaped.join("/"))
     }
-    fn clash(&self, kind: &'static str, said: &str, more: String) -> Vec<Clash> {
-        let said = said.replace("{at}", &self.at()).replace("{more}", &more);
-        self.copy(&[Clash { kind, said, more }])
+    fn incompatibility(&self, kind: &'static str, description: &str, additional_info: String) -> Vec<Incompatibility> {
+        let description = description.replace("{at}", &self.pointer()).replace("{more}", &additional_info);
+        self.copy(&[Incompatibility { kind, description, additional_info }])
     }
     /// Copies clashes, and charges their memory.
-    fn copy(&self, clashes: &[Clash]) -> Vec<Clash> {
-        let bytes: usize = clashes.iter().map(|c| NODE_BYTES + c.said.len() + c.more.len()).sum();
-        self.budget.allocate(NODE_BYTES + bytes).map(|()| clashes.to_vec()).unwrap_or_default()
+    fn copy(&self, incompatibilities: &[Incompatibility]) -> Vec<Incompatibility> {
+        let bytes: usize = incompatibilities.iter().map(|c| NODE_BYTES + c.description.len() + c.additional_info.len()).sum();
+        self.budget.allocate(NODE_BYTES + bytes).map(|()| incompatibilities.to_vec()).unwrap_or_default()
     }
-    fn within<T>(&mut self, place: impl ToString, f: impl FnOnce(&mut Self) -> T) -> T {
-        self.place.push(place.to_string());
+    fn within<T>(&mut self, path: impl ToString, f: impl FnOnce(&mut Self) -> T) -> T {
+        self.path.push(path.to_string());
         let out = f(self);
-        self.place.pop();
+        self.path.pop();
         out
     }
 
-    fn nodes(&mut self, reader: &'a Node, writer: &'a Node) -> Vec<Clash> {
+    fn nodes(&mut self, reader: &'a Node, writer: &'a Node) -> Vec<Incompatibility> {
         let names = reader.name_len() + writer.name_len();
         if self.budget.descend(self.depth).and(self.budget.spend(names / 8)).is_err() {
             return Vec::new();
         }
         let pair = (address(self.reader, reader), address(self.writer, writer));
-        match self.known.get(&pair) {
-            Some(Some(clashes)) => return self.copy(clashes),
+        match self.memo.get(&pair) {
+            Some(Some(incompatibilities)) => return self.copy(incompatibilities),
             // Round the circle: fine, unless something else is not.
             Some(None) => return Vec::new(),
             None => {}
         }
-        self.known.insert(pair, None);
+        self.memo.insert(pair, None);
         self.depth += 1;
         let mut found = self.compare(reader, writer);
-        found.truncate(CLASHES_MAX);
+        found.truncate(INCOMPATIBILITIES_MAX);
         self.depth -= 1;
-        self.known.insert(pair, Some(self.copy(&found)));
+        self.memo.insert(pair, Some(self.copy(&found)));
         found
     }
 
     /// As if nothing lay around them: what is in a union is told by the union's place.
-    fn alone(&mut self, reader: &'a Node, writer: &'a Node) -> Vec<Clash> {
-        let place = std::mem::take(&mut self.place);
+    fn compare_from_root(&mut self, reader: &'a Node, writer: &'a Node) -> Vec<Incompatibility> {
+        let path = std::mem::take(&mut self.path);
         let found = self.nodes(reader, writer);
-        self.place = place;
+        self.path = path;
         found
     }
 
-    fn compare(&mut self, reader: &'a Node, writer: &'a Node) -> Vec<Clash> {
-        use Plain::{Bytes, Double, Float, Int, Long, String as Text};
+    fn compare(&mut self, reader: &'a Node, writer: &'a Node) -> Vec<Incompatibility> {
+        use Primitive::{Bytes, Double, Float, Int, Long, String as Text};
         match (reader, writer) {
             (Node::Union(_), Node::Union(branches)) => {
                 let mut all = Vec::new();
                 for (i, branch) in branches.iter().enumerate() {
-                    if !self.alone(reader, branch).is_empty() {
+                    if !self.compare_from_root(reader, branch).is_empty() {
                         all.extend(self.within(i, |c| c.missing_branch(branch)));
                     }
                 }
@@ -158,7 +158,7 @@ impl<'a> Checker<'a> {
                 if self
                     .candidates(branches, writer)
                     .into_iter()
-                    .any(|b| self.alone(b, writer).is_empty())
+                    .any(|b| self.compare_from_root(b, writer).is_empty())
                 {
                     return Vec::new();
                 }
@@ -166,7 +166,7 @@ impl<'a> Checker<'a> {
             }
             (Node::Array(r, _), Node::Array(w, _)) => self.within("items", |c| c.nodes(r, w)),
             (Node::Map(r, _), Node::Map(w, _)) => self.within("values", |c| c.nodes(r, w)),
-            (Node::Plain(r, _), Node::Plain(w, _))
+            (Node::Primitive(r, _), Node::Primitive(w, _))
                 if r == w
                     || matches!(
                         (r, w),
@@ -238,49 +238,49 @@ impl<'a> Checker<'a> {
         self.budget.spend(candidates.len() / 4).map(|()| candidates).unwrap_or_default()
     }
 
-    fn mismatch(&self, reader: &Node, writer: &Node) -> Vec<Clash> {
+    fn mismatch(&self, reader: &Node, writer: &Node) -> Vec<Incompatibility> {
         let (r, w) = (type_name(self.reader, reader), type_name(self.writer, writer));
-        let said = "The type (path '{at}') of a field in the {r} schema does not match with the \
+        let description = "The type (path '{at}') of a field in the {r} schema does not match with the \
          {w} schema";
-        self.clash(
+        self.incompatibility(
             "TYPE_MISMATCH",
-            said,
+            description,
             format!("reader type: {r} not compatible with writer type: {w}"),
         )
     }
 
-    fn missing_branch(&self, writer: &Node) -> Vec<Clash> {
-        let said = "The {r} schema is missing a type inside a union field at path '{at}' in the \
+    fn missing_branch(&self, writer: &Node) -> Vec<Incompatibility> {
+        let description = "The {r} schema is missing a type inside a union field at path '{at}' in the \
          {w} schema";
         let type_ = type_name(self.writer, writer);
-        self.clash(
+        self.incompatibility(
             "MISSING_UNION_BRANCH",
-            said,
+            description,
             format!("reader union lacking writer type: {type_}"),
         )
     }
 
-    fn names(&mut self, reader: &Named, writer: &Named) -> Vec<Clash> {
+    fn names(&mut self, reader: &Named, writer: &Named) -> Vec<Incompatibility> {
         let (own, written) = (&reader.name, writer.name.full());
         // An alias without a namespace, of a type that has one, is no type without one either.
         let alias = |a: &super::Name| {
-            if a.space.is_none() && own.space.is_some() { format!(".{}", a.name) } else { a.full() }
+            if a.namespace.is_none() && own.namespace.is_some() { format!(".{}", a.name) } else { a.full() }
         };
         if own.name == writer.name.name || reader.aliases.iter().any(|a| alias(a) == written) {
             return Vec::new();
         }
-        let said = "The name of the schema has changed (path '{at}')";
-        self.within("name", |c| c.clash("NAME_MISMATCH", said, format!("expected: {written}")))
+        let description = "The name of the schema has changed (path '{at}')";
+        self.within("name", |c| c.incompatibility("NAME_MISMATCH", description, format!("expected: {written}")))
     }
 
-    fn sizes(&self, size: i64, written: i64) -> Vec<Clash> {
-        let said = "The size of FIXED type field at path '{at}' in the {r} schema does not match \
+    fn sizes(&self, size: i64, written: i64) -> Vec<Incompatibility> {
+        let description = "The size of FIXED type field at path '{at}' in the {r} schema does not match \
          with the {w} schema";
         let more = format!("expected: {written}, found: {size}");
-        if size == written { Vec::new() } else { self.clash("FIXED_SIZE_MISMATCH", said, more) }
+        if size == written { Vec::new() } else { self.incompatibility("FIXED_SIZE_MISMATCH", description, more) }
     }
 
-    fn symbols(&self, reader: &Named, writer: &Named) -> Vec<Clash> {
+    fn symbols(&self, reader: &Named, writer: &Named) -> Vec<Incompatibility> {
         let (Shape::Enum { symbols, default }, Shape::Enum { symbols: written, .. }) =
             (&reader.shape, &writer.shape)
         else {
@@ -292,10 +292,10 @@ impl<'a> Checker<'a> {
         if missing.is_empty() || default.is_some() {
             return Vec::new();
         }
-        let said =
+        let description =
             "The {r} schema is missing enum symbols '{more}' at path '{at}' in the {w} schema";
         let missing: Vec<&str> = missing.into_iter().collect();
-        self.clash("MISSING_ENUM_SYMBOLS", said, format!("[{}]", missing.join(", ")))
+        self.incompatibility("MISSING_ENUM_SYMBOLS", description, format!("[{}]", missing.join(", ")))
     }
 
     fn fields(
@@ -303,19 +303,19 @@ impl<'a> Checker<'a> {
         fields: &'a [Field],
         written: &'a [Field],
         writer: &'a Node,
-    ) -> Vec<Clash> {
+    ) -> Vec<Incompatibility> {
         let by_name: HashMap<&str, &Field> = written.iter().map(|f| (&*f.name, f)).collect();
         let mut all = Vec::new();
         for (i, field) in fields.iter().enumerate() {
             let names = std::iter::once(&field.name).chain(&field.aliases);
             let found: Vec<&Field> = names.filter_map(|n| by_name.get(&**n).copied()).collect();
             all.extend(self.within(i, |c| match found[..] {
-                [] => c.absent(field, writer),
+                [] => c.missing_field(field, writer),
                 [one] => c.within("type", |c| c.nodes(&field.node, &one.node)),
                 _ => {
-                    let said = "The field '{more}' at path '{at}' in the {r} schema stands for \
+                    let description = "The field '{more}' at path '{at}' in the {r} schema stands for \
                      several fields in the {w} schema";
-                    c.clash("NAME_MISMATCH", said, field.name.clone())
+                    c.incompatibility("NAME_MISMATCH", description, field.name.clone())
                 }
             }));
         }
@@ -323,7 +323,7 @@ impl<'a> Checker<'a> {
     }
 
     /// A field that was not written needs a default.
-    fn absent(&mut self, field: &'a Field, writer: &'a Node) -> Vec<Clash> {
+    fn missing_field(&mut self, field: &'a Field, writer: &'a Node) -> Vec<Incompatibility> {
         if field.default.is_some() {
             return Vec::new();
         }
@@ -334,8 +334,8 @@ impl<'a> Checker<'a> {
             // field.
             return self.within("type", |c| c.nodes(&field.node, writer));
         }
-        let said = "The field '{more}' at path '{at}' in the {r} schema has no default value and \
+        let description = "The field '{more}' at path '{at}' in the {r} schema has no default value and \
          is missing in the {w} schema";
-        self.clash("READER_FIELD_MISSING_DEFAULT_VALUE", said, field.name.clone())
+        self.incompatibility("READER_FIELD_MISSING_DEFAULT_VALUE", description, field.name.clone())
     }
 }

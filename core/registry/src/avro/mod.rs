@@ -5,7 +5,7 @@
 //! type may refer to itself and to what comes later.
 
 mod check;
-mod normal;
+mod normalize;
 mod read;
 mod write;
 
@@ -21,14 +21,14 @@ pub struct Avro {
     pub root: Node,
     named: BTreeMap<String, Named>,
     /// What its references define: written by name alone.
-    known: BTreeSet<String>,
+    imported: BTreeSet<String>,
 }
 
 pub type Properties = Vec<(String, Json)>;
 
 #[derive(Debug, Clone, PartialEq)]
 pub enum Node {
-    Plain(Plain, Properties),
+    Primitive(Primitive, Properties),
     Array(Box<Node>, Properties),
     Map(Box<Node>, Properties),
     Union(Vec<Node>),
@@ -44,7 +44,7 @@ impl Node {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Plain {
+pub enum Primitive {
     Null,
     Boolean,
     Int,
@@ -55,44 +55,44 @@ pub enum Plain {
     String,
 }
 
-const PLAIN: [(&str, Plain); 8] = [
-    ("null", Plain::Null),
-    ("boolean", Plain::Boolean),
-    ("int", Plain::Int),
-    ("long", Plain::Long),
-    ("float", Plain::Float),
-    ("double", Plain::Double),
-    ("bytes", Plain::Bytes),
-    ("string", Plain::String),
+const PRIMITIVES: [(&str, Primitive); 8] = [
+    ("null", Primitive::Null),
+    ("boolean", Primitive::Boolean),
+    ("int", Primitive::Int),
+    ("long", Primitive::Long),
+    ("float", Primitive::Float),
+    ("double", Primitive::Double),
+    ("bytes", Primitive::Bytes),
+    ("string", Primitive::String),
 ];
 /// The types that are no plain ones: no reference within a namespace is short for a type of this
 /// name.
-const OTHERS: [&str; 6] = ["record", "enum", "array", "map", "union", "fixed"];
+const COMPLEX_TYPES: [&str; 6] = ["record", "enum", "array", "map", "union", "fixed"];
 
-impl Plain {
-    fn of(name: &str) -> Option<Plain> {
-        PLAIN.iter().find(|(n, _)| *n == name).map(|(_, p)| *p)
+impl Primitive {
+    fn of(name: &str) -> Option<Primitive> {
+        PRIMITIVES.iter().find(|(n, _)| *n == name).map(|(_, p)| *p)
     }
     pub fn name(self) -> &'static str {
-        PLAIN.iter().find(|(_, p)| *p == self).map_or("", |(n, _)| n)
+        PRIMITIVES.iter().find(|(_, p)| *p == self).map_or("", |(n, _)| n)
     }
 }
 
 /// A name and the namespace that it stands in.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Name {
-    space: Option<String>,
+    namespace: Option<String>,
     pub name: String,
 }
 
 impl Name {
     pub fn full(&self) -> String {
-        self.space.as_ref().map_or_else(|| self.name.clone(), |s| format!("{s}.{}", self.name))
+        self.namespace.as_ref().map_or_else(|| self.name.clone(), |s| format!("{s}.{}", self.name))
     }
     /// As it is written where `space` is the namespace.
-    fn within(&self, space: Option<&str>) -> String {
-        let type_ = Plain::of(&self.name).is_some() || OTHERS.contains(&&*self.name);
-        if self.space.is_some() && self.space.as_deref() == space && !type_ {
+    fn relative_to(&self, namespace: Option<&str>) -> String {
+        let type_ = Primitive::of(&self.name).is_some() || COMPLEX_TYPES.contains(&&*self.name);
+        if self.namespace.is_some() && self.namespace.as_deref() == namespace && !type_ {
             self.name.clone()
         } else {
             self.full()

@@ -1,9 +1,9 @@
 //! From types to the text that the original registry keeps: the members in Avro's own order, each
 //! named type defined where it comes first.
 
-use super::normal::{each_properties, sort_properties};
+use super::normalize::{each_properties, sort_properties};
 use super::{Avro, Field, NESTED_MAX, Name, Named, Node, Properties, Shape};
-use crate::json::{Fractions, Json, quote};
+use crate::json::{FloatFormat, Json, quote};
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
@@ -17,7 +17,7 @@ struct Writer<'a> {
 impl Avro {
     /// The text that is kept: what its references define is named only.
     pub fn canonical(&self) -> Result<String, String> {
-        self.write(self.known.clone())
+        self.write(self.imported.clone())
     }
     /// The same with all that its references define.
     pub fn resolved(&self) -> Result<String, String> {
@@ -36,7 +36,7 @@ impl Avro {
     }
     /// Same for schemas that mean the same and say the same in their docs, however their text
     /// differs.
-    pub fn likeness(&self) -> Result<String, String> {
+    pub fn lookup_text(&self) -> Result<String, String> {
         let mut plain = self.clone();
         for named in plain.named.values_mut() {
             named.aliases.sort();
@@ -63,7 +63,7 @@ impl Avro {
 
 impl Named {
     /// Whether another definition of the same name says the same but for docs and aliases.
-    pub(super) fn means(&self, other: &Named) -> bool {
+    pub(super) fn is_equivalent(&self, other: &Named) -> bool {
         fn essence(f: &Field) -> impl PartialEq {
             (&f.name, &f.node, &f.default, &f.order, &f.properties)
         }
@@ -94,7 +94,7 @@ impl Writer<'_> {
     fn properties(&mut self, properties: &Properties) {
         for (name, value) in properties {
             self.member(name);
-            value.write(&mut self.out, Fractions::Double);
+            value.write(&mut self.out, FloatFormat::Double);
         }
     }
     fn list<T>(
@@ -113,27 +113,27 @@ impl Writer<'_> {
         Ok(())
     }
 
-    fn node(&mut self, node: &Node, space: Option<&str>) -> Result<(), String> {
+    fn node(&mut self, node: &Node, namespace: Option<&str>) -> Result<(), String> {
         if self.depth == NESTED_MAX {
             return Err(format!(
                 "more than {NESTED_MAX} nested types, which is the limit for Avro"
             ));
         }
         self.depth += 1;
-        self.contents(node, space)?;
+        self.contents(node, namespace)?;
         self.depth -= 1;
         Ok(())
     }
 
-    fn contents(&mut self, node: &Node, space: Option<&str>) -> Result<(), String> {
+    fn contents(&mut self, node: &Node, namespace: Option<&str>) -> Result<(), String> {
         let (type_, member, inner, properties) = match node {
-            Node::Union(branches) => return self.list(branches, |w, b| w.node(b, space)),
-            Node::Name(name) => return self.named(name, space),
-            Node::Plain(plain, properties) if properties.is_empty() => {
+            Node::Union(branches) => return self.list(branches, |w, b| w.node(b, namespace)),
+            Node::Name(name) => return self.named(name, namespace),
+            Node::Primitive(plain, properties) if properties.is_empty() => {
                 quote(&mut self.out, plain.name());
                 return Ok(());
             }
-            Node::Plain(plain, properties) => (plain.name(), "", None, properties),
+            Node::Primitive(plain, properties) => (plain.name(), "", None, properties),
             Node::Array(inner, properties) => ("array", "items", Some(inner), properties),
             Node::Map(inner, properties) => ("map", "values", Some(inner), properties),
         };
@@ -141,18 +141,18 @@ impl Writer<'_> {
         self.text("type", type_);
         if let Some(inner) = inner {
             self.member(member);
-            self.node(inner, space)?;
+            self.node(inner, namespace)?;
         }
         self.properties(properties);
         self.out.push('}');
         Ok(())
     }
 
-    fn named(&mut self, name: &str, space: Option<&str>) -> Result<(), String> {
+    fn named(&mut self, name: &str, namespace: Option<&str>) -> Result<(), String> {
         let schema = self.schema;
         let named = schema.named(name);
         if !self.seen.insert(name.to_owned()) {
-            quote(&mut self.out, &named.name.within(space));
+            quote(&mut self.out, &named.name.relative_to(namespace));
             return Ok(());
         }
         self.out.push('{');
@@ -164,8 +164,8 @@ impl Writer<'_> {
         };
         self.text("type", type_);
         self.text("name", &named.name.name);
-        let own = named.name.space.as_deref();
-        if own != space {
+        let own = named.name.namespace.as_deref();
+        if own != namespace {
             self.text("namespace", own.unwrap_or(""));
         }
         if let Some(doc) = &named.doc {
@@ -178,18 +178,18 @@ impl Writer<'_> {
         Ok(())
     }
 
-    fn aliases(&mut self, aliases: &[Name], space: Option<&str>) -> Result<(), String> {
+    fn aliases(&mut self, aliases: &[Name], namespace: Option<&str>) -> Result<(), String> {
         if aliases.is_empty() {
             return Ok(());
         }
         self.member("aliases");
         self.list(aliases, |w, a| {
-            quote(&mut w.out, &a.within(space));
+            quote(&mut w.out, &a.relative_to(namespace));
             Ok(())
         })
     }
 
-    fn shape(&mut self, shape: &Shape, space: Option<&str>) -> Result<(), String> {
+    fn shape(&mut self, shape: &Shape, namespace: Option<&str>) -> Result<(), String> {
         match shape {
             Shape::Fixed { size } => {
                 self.member("size");
@@ -198,7 +198,7 @@ impl Writer<'_> {
             }
             Shape::Enum { symbols, default } => {
                 self.member("symbols");
-                Json::texts(symbols).write(&mut self.out, Fractions::Double);
+                Json::texts(symbols).write(&mut self.out, FloatFormat::Double);
                 if let Some(default) = default {
                     self.text("default", default);
                 }
@@ -210,20 +210,20 @@ impl Writer<'_> {
                     w.out.push('{');
                     w.text("name", &field.name);
                     w.member("type");
-                    w.node(&field.node, space)?;
+                    w.node(&field.node, namespace)?;
                     if let Some(doc) = &field.doc {
                         w.text("doc", doc);
                     }
                     if let Some(default) = &field.default {
                         w.member("default");
-                        default.write(&mut w.out, Fractions::Double);
+                        default.write(&mut w.out, FloatFormat::Double);
                     }
                     if let Some(order) = &field.order {
                         w.text("order", order);
                     }
                     if !field.aliases.is_empty() {
                         w.member("aliases");
-                        Json::texts(&field.aliases).write(&mut w.out, Fractions::Double);
+                        Json::texts(&field.aliases).write(&mut w.out, FloatFormat::Double);
                     }
                     w.properties(&field.properties);
                     w.out.push('}');

@@ -5,15 +5,15 @@
 //! that is met again within itself is taken to fit; if it then does not, all is compared again with
 //! that known, until nothing changes.
 
-use super::said::say;
-use super::{Decimal, How, Id, JsonSchema, Node, Number, Shape, Text, matching};
+use super::messages::describe;
+use super::{Decimal, Combinator, NodeId, JsonSchema, Node, Number, Shape, Text, matching};
 use crate::budget::{Budget, NODE_BYTES};
 use crate::model::Fingerprint;
-use crate::sides::Sides;
+use crate::direction::Direction;
 use std::collections::{BTreeSet, HashMap, HashSet};
 
 /// Differences of one pair that are kept: what is used twice, on each of many levels, doubles them.
-const CLASHES_MAX: usize = 200;
+const INCOMPATIBILITIES_MAX: usize = 200;
 
 /// Differences that the policy LENIENT allows.
 const LENIENT: [&str; 9] = [
@@ -29,73 +29,73 @@ const LENIENT: [&str; 9] = [
 ];
 
 /// A kind and its place.
-type Clash = (&'static str, Vec<String>);
+type Incompatibility = (&'static str, Vec<String>);
 
 pub(super) struct Checker<'a> {
     pub old: &'a JsonSchema,
     pub new: &'a JsonSchema,
     pub budget: &'a Budget,
     lenient: bool,
-    known: HashMap<Pair, Vec<Clash>>,
+    memo: HashMap<Pair, Vec<Incompatibility>>,
     /// Pairs that did not fit in earlier rounds.
-    before: HashMap<Pair, Vec<Clash>>,
-    open: HashSet<Pair>,
+    failed_pairs: HashMap<Pair, Vec<Incompatibility>>,
+    in_progress: HashSet<Pair>,
     /// A circle was taken to fit.
-    hoped: bool,
-    place: Vec<String>,
-    pub found: Vec<Clash>,
+    assumed_cycle: bool,
+    path: Vec<String>,
+    pub found: Vec<Incompatibility>,
 }
 
 /// A node of the old schema and one of the new; the other way round within `not`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 struct Pair {
-    old: Id,
-    new: Id,
-    turned: bool,
+    old: NodeId,
+    new: NodeId,
+    negated: bool,
 }
 
 impl JsonSchema {
     /// Why this schema does not allow all that `writer` does; nothing where it does.
-    pub fn clashes(
+    pub fn incompatibilities(
         &self,
         writer: &JsonSchema,
         lenient: bool,
-        sides: Sides,
+        direction: Direction,
         budget: &Budget,
     ) -> Vec<String> {
-        let mut before = HashMap::new();
+        let mut failed_pairs = HashMap::new();
         let found = loop {
             let mut checker = Checker {
                 old: writer,
                 new: self,
                 budget,
                 lenient,
-                known: HashMap::new(),
-                before,
-                open: HashSet::new(),
-                hoped: false,
-                place: Vec::new(),
+                memo: HashMap::new(),
+                failed_pairs,
+                in_progress: HashSet::new(),
+                assumed_cycle: false,
+                path: Vec::new(),
                 found: Vec::new(),
             };
             checker.nodes(writer.root, self.root, false);
-            before = checker.before;
-            let count = before.len();
-            before.extend(checker.known.into_iter().filter(|(_, c)| !c.is_empty()));
-            if !checker.hoped || before.len() == count {
+            failed_pairs = checker.failed_pairs;
+            let count = failed_pairs.len();
+            failed_pairs.extend(checker.memo.into_iter().filter(|(_, c)| !c.is_empty()));
+            if !checker.assumed_cycle || failed_pairs.len() == count {
                 break checker.found;
             }
         };
         found
             .into_iter()
-            .map(|(kind, at)| say(kind, &format!("#/{}", at.join("/")), sides))
+            .map(|(kind, at)| describe(kind, &format!("#/{}", at.join("/")), direction))
             .collect()
     }
 
-    pub(super) fn node(&self, id: Id) -> &Node {
+    pub(super) fn node(&self, id: NodeId) -> &Node {
         &self.nodes[id]
     }
     /// What a node is once references are followed.
-    fn target(&self, id: Id, budget: &Budget) -> Id {
+    fn target(&self, id: NodeId, budget: &Budget) -> NodeId {
         let mut at = id;
         // A reference to a reference may lead back; the number of nodes bounds the way.
         for _ in 0..self.nodes.len() {
@@ -109,99 +109,99 @@ impl JsonSchema {
 }
 
 impl<'a> Checker<'a> {
-    pub fn clash(&mut self, kind: &'static str) {
+    pub fn report(&mut self, kind: &'static str) {
         if !(self.lenient && LENIENT.contains(&kind)) {
             self.rebase(&[(kind, Vec::new())]);
         }
     }
-    pub fn clash_at(&mut self, place: &str, kind: &'static str) {
-        self.within(place, |c| c.clash(kind));
+    pub fn report_at(&mut self, path: &str, kind: &'static str) {
+        self.within(path, |c| c.report(kind));
     }
-    pub fn within<T>(&mut self, place: &str, f: impl FnOnce(&mut Self) -> T) -> T {
-        self.place.push(place.to_owned());
+    pub fn within<T>(&mut self, path: &str, f: impl FnOnce(&mut Self) -> T) -> T {
+        self.path.push(path.to_owned());
         let out = f(self);
-        self.place.pop();
+        self.path.pop();
         out
     }
     /// What `f` finds, apart from the rest.
-    pub fn apart(&mut self, f: impl FnOnce(&mut Self)) -> Vec<Clash> {
+    pub fn capture(&mut self, f: impl FnOnce(&mut Self)) -> Vec<Incompatibility> {
         let rest = std::mem::take(&mut self.found);
         f(self);
         std::mem::replace(&mut self.found, rest)
     }
 
     /// The two schemas, of which `not` exchanges the roles.
-    pub fn schemas(&self, turned: bool) -> (&'a JsonSchema, &'a JsonSchema) {
-        if turned { (self.new, self.old) } else { (self.old, self.new) }
+    pub fn schemas(&self, negated: bool) -> (&'a JsonSchema, &'a JsonSchema) {
+        if negated { (self.new, self.old) } else { (self.old, self.new) }
     }
 
-    pub fn maybe(&mut self, old: Option<Id>, new: Option<Id>, turned: bool) {
+    pub fn optional_nodes(&mut self, old: Option<NodeId>, new: Option<NodeId>, negated: bool) {
         match (old, new) {
-            (Some(old), Some(new)) => self.nodes(old, new, turned),
-            (None, Some(_)) => self.clash("SCHEMA_ADDED"),
+            (Some(old), Some(new)) => self.nodes(old, new, negated),
+            (None, Some(_)) => self.report("SCHEMA_ADDED"),
             (_, None) => {}
         }
     }
 
-    pub fn nodes(&mut self, old: Id, new: Id, turned: bool) {
-        let (from, to) = self.schemas(turned);
+    pub fn nodes(&mut self, old: NodeId, new: NodeId, negated: bool) {
+        let (from, to) = self.schemas(negated);
         let budget = self.budget;
-        let pair = Pair { old: from.target(old, budget), new: to.target(new, budget), turned };
-        if budget.descend(self.open.len()).is_err() {
+        let pair = Pair { old: from.target(old, budget), new: to.target(new, budget), negated };
+        if budget.descend(self.in_progress.len()).is_err() {
             return;
         }
-        if !self.known.contains_key(&pair) {
-            if !self.open.insert(pair) {
+        if !self.memo.contains_key(&pair) {
+            if !self.in_progress.insert(pair) {
                 // Round the circle.
-                match self.before.get(&pair) {
-                    Some(clashes) => self.rebase(&clashes.clone()),
-                    None => self.hoped = true,
+                match self.failed_pairs.get(&pair) {
+                    Some(incompatibilities) => self.rebase(&incompatibilities.clone()),
+                    None => self.assumed_cycle = true,
                 }
                 return;
             }
-            let place = std::mem::take(&mut self.place);
+            let path = std::mem::take(&mut self.path);
             let steps = steps(from.node(pair.old)) + steps(to.node(pair.new));
             let affordable = budget.spend(steps).and(budget.allocate(NODE_BYTES)).is_ok();
-            let clashes = if affordable { self.apart(|c| c.compare(pair)) } else { Vec::new() };
-            self.place = place;
-            self.open.remove(&pair);
-            self.known.insert(pair, clashes);
+            let incompatibilities = if affordable { self.capture(|c| c.compare(pair)) } else { Vec::new() };
+            self.path = path;
+            self.in_progress.remove(&pair);
+            self.memo.insert(pair, incompatibilities);
         }
-        let clashes = self.known.get(&pair).cloned().unwrap_or_default();
-        self.rebase(&clashes);
+        let incompatibilities = self.memo.get(&pair).cloned().unwrap_or_default();
+        self.rebase(&incompatibilities);
     }
-    fn rebase(&mut self, clashes: &[Clash]) {
-        for (kind, at) in clashes {
-            let bytes: usize = self.place.iter().chain(at).map(|p| NODE_BYTES / 2 + p.len()).sum();
-            if self.budget.allocate(size_of::<Clash>() + bytes).is_ok()
-                && self.found.len() < CLASHES_MAX
+    fn rebase(&mut self, incompatibilities: &[Incompatibility]) {
+        for (kind, at) in incompatibilities {
+            let bytes: usize = self.path.iter().chain(at).map(|p| NODE_BYTES / 2 + p.len()).sum();
+            if self.budget.allocate(size_of::<Incompatibility>() + bytes).is_ok()
+                && self.found.len() < INCOMPATIBILITIES_MAX
             {
-                self.found.push((*kind, [&self.place[..], at].concat()));
+                self.found.push((*kind, [&self.path[..], at].concat()));
             }
         }
     }
 
-    pub fn fits(&mut self, old: Id, new: Id, turned: bool) -> bool {
-        let (from, to) = self.schemas(turned);
+    pub fn is_compatible(&mut self, old: NodeId, new: NodeId, negated: bool) -> bool {
+        let (from, to) = self.schemas(negated);
         // Long lists of constants are common, and need no table of pairs.
         if let (Shape::Const(was), Shape::Const(is)) = (&from.node(old).shape, &to.node(new).shape)
         {
             return self.budget.spend(1).is_ok() && was == is;
         }
-        self.apart(|c| c.nodes(old, new, turned)).is_empty()
+        self.capture(|c| c.nodes(old, new, negated)).is_empty()
     }
 
     fn compare(&mut self, pair: Pair) {
-        let Pair { old, new, turned } = pair;
-        let (from, to) = self.schemas(turned);
+        let Pair { old, new, negated } = pair;
+        let (from, to) = self.schemas(negated);
         let (was, is) = (from.node(old), to.node(new));
         let fits = match (&was.shape, &is.shape) {
             (Shape::Combined(..), Shape::Combined(..)) => false,
-            (_, Shape::Combined(how, all)) if all.len() == 1 || *how != How::All => {
-                all.iter().any(|one| self.fits(old, *one, turned))
+            (_, Shape::Combined(how, all)) if all.len() == 1 || *how != Combinator::All => {
+                all.iter().any(|one| self.is_compatible(old, *one, negated))
             }
-            (Shape::Combined(how, all), _) if all.len() == 1 || *how == How::All => {
-                all.iter().any(|one| self.fits(*one, new, turned))
+            (Shape::Combined(how, all), _) if all.len() == 1 || *how == Combinator::All => {
+                all.iter().any(|one| self.is_compatible(*one, new, negated))
             }
             _ => false,
         };
@@ -210,29 +210,29 @@ impl<'a> Checker<'a> {
         }
         match (&was.shape, &is.shape) {
             (Shape::Nothing, _) | (_, Shape::Any) => {}
-            (Shape::Text(was), Shape::Text(is)) => self.texts(was, is),
+            (Shape::Text(was), Shape::Text(is)) => self.strings(was, is),
             (Shape::Number(was), Shape::Number(is)) => self.numbers(was, is),
             (Shape::Const(was), Shape::Const(is)) => {
                 if was != is {
-                    self.clash_at("const", "ENUM_ARRAY_CHANGED");
+                    self.report_at("const", "ENUM_ARRAY_CHANGED");
                 }
             }
             (Shape::Enum(was), Shape::Enum(is)) => self.enums(was, is),
             (Shape::Combined(how, was), Shape::Combined(now, is)) => {
-                self.combined((*how, was), (*now, is), turned);
+                self.combined((*how, was), (*now, is), negated);
             }
             (Shape::Not(was), Shape::Not(is)) => {
-                if !self.within("not", |c| c.fits(*is, *was, !turned)) {
-                    self.clash_at("not", "NOT_TYPE_EXTENDED");
+                if !self.within("not", |c| c.is_compatible(*is, *was, !negated)) {
+                    self.report_at("not", "NOT_TYPE_EXTENDED");
                 }
             }
-            (Shape::Object(was), Shape::Object(is)) => self.objects(was, is, turned),
-            (Shape::Array(was), Shape::Array(is)) => self.arrays(was, is, turned),
+            (Shape::Object(was), Shape::Object(is)) => self.objects(was, is, negated),
+            (Shape::Array(was), Shape::Array(is)) => self.arrays(was, is, negated),
             (was_shape, is_shape) => {
                 let same = std::mem::discriminant(was_shape) == std::mem::discriminant(is_shape);
                 let bytes = was.connect_bytes && is.connect_bytes;
                 if !same && !bytes {
-                    self.clash("TYPE_CHANGED");
+                    self.report("TYPE_CHANGED");
                 }
             }
         }
@@ -241,28 +241,28 @@ impl<'a> Checker<'a> {
     /// A limit that came, or that now lets less through; `kinds` say so.
     pub fn limit(
         &mut self,
-        place: &str,
+        path: &str,
         was: Option<Decimal>,
         is: Option<Decimal>,
         kinds: [&'static str; 2],
     ) {
         let upper = kinds[1].ends_with("DECREASED");
         match (was, is) {
-            (None, Some(_)) => self.clash_at(place, kinds[0]),
+            (None, Some(_)) => self.report_at(path, kinds[0]),
             (Some(was), Some(is)) if if upper { is < was } else { is > was } => {
-                self.clash_at(place, kinds[1]);
+                self.report_at(path, kinds[1]);
             }
             _ => {}
         }
     }
 
-    fn texts(&mut self, was: &Text, is: &Text) {
+    fn strings(&mut self, was: &Text, is: &Text) {
         let ([least, most], [new_least, new_most]) = (was.length, is.length);
         self.limit("maxLength", most, new_most, ["MAX_LENGTH_ADDED", "MAX_LENGTH_DECREASED"]);
         self.limit("minLength", least, new_least, ["MIN_LENGTH_ADDED", "MIN_LENGTH_INCREASED"]);
         match (&was.pattern, &is.pattern) {
-            (None, Some(_)) => self.clash_at("pattern", "PATTERN_ADDED"),
-            (Some(was), Some(is)) if was != is => self.clash_at("pattern", "PATTERN_CHANGED"),
+            (None, Some(_)) => self.report_at("pattern", "PATTERN_ADDED"),
+            (Some(was), Some(is)) if was != is => self.report_at("pattern", "PATTERN_CHANGED"),
             _ => {}
         }
     }
@@ -274,11 +274,11 @@ impl<'a> Checker<'a> {
             ("exclusiveMinimum", ["EXCLUSIVE_MINIMUM_ADDED", "EXCLUSIVE_MINIMUM_INCREASED"]),
             ("exclusiveMaximum", ["EXCLUSIVE_MAXIMUM_ADDED", "EXCLUSIVE_MAXIMUM_DECREASED"]),
         ];
-        for ((place, kinds), (was, is)) in LIMITS.iter().zip(was.limits.iter().zip(is.limits)) {
-            self.limit(place, *was, is, *kinds);
+        for ((path, kinds), (was, is)) in LIMITS.iter().zip(was.limits.iter().zip(is.limits)) {
+            self.limit(path, *was, is, *kinds);
         }
         match (&was.multiple_of, &is.multiple_of) {
-            (None, Some(_)) => self.clash_at("multipleOf", "MULTIPLE_OF_ADDED"),
+            (None, Some(_)) => self.report_at("multipleOf", "MULTIPLE_OF_ADDED"),
             (Some(was), Some(is))
                 // Whoever was a multiple of the old one has to be one of the new one.
                 if !divides(is, was) => {
@@ -287,50 +287,50 @@ impl<'a> Checker<'a> {
                     } else {
                         "MULTIPLE_OF_CHANGED"
                     };
-                    self.clash_at("multipleOf", kind);
+                    self.report_at("multipleOf", kind);
                 }
             _ => {}
         }
         if is.integer && !was.integer {
-            self.clash("TYPE_NARROWED");
+            self.report("TYPE_NARROWED");
         }
     }
 
     fn enums(&mut self, was: &BTreeSet<Fingerprint>, is: &BTreeSet<Fingerprint>) {
         if !was.is_subset(is) {
             let kind = if is.is_subset(was) { "ENUM_ARRAY_NARROWED" } else { "ENUM_ARRAY_CHANGED" };
-            self.clash_at("enum", kind);
+            self.report_at("enum", kind);
         }
     }
 
-    fn combined(&mut self, (how, was): (How, &[Id]), (now, is): (How, &[Id]), turned: bool) {
+    fn combined(&mut self, (how, was): (Combinator, &[NodeId]), (now, is): (Combinator, &[NodeId]), negated: bool) {
         let (single, single_now) = (was.len() == 1, is.len() == 1);
-        let widened = now == How::Any
-            || single && (single_now || now == How::One)
-            || single_now && how == How::All;
+        let widened = now == Combinator::Any
+            || single && (single_now || now == Combinator::One)
+            || single_now && how == Combinator::All;
         if how != now && !widened {
-            return self.clash("COMBINED_TYPE_CHANGED");
+            return self.report("COMBINED_TYPE_CHANGED");
         }
-        if was.len() < is.len() && now == How::All {
-            self.clash("PRODUCT_TYPE_EXTENDED");
+        if was.len() < is.len() && now == Combinator::All {
+            self.report("PRODUCT_TYPE_EXTENDED");
         }
-        if was.len() > is.len() && how != How::All {
-            self.clash("SUM_TYPE_NARROWED");
+        if was.len() > is.len() && how != Combinator::All {
+            self.report("SUM_TYPE_NARROWED");
         }
         // Each of the fewer ones needs a partner of its own.
-        let (from, to) = self.schemas(turned);
+        let (from, to) = self.schemas(negated);
         let unchanged: HashMap<_, _> = is
             .iter()
             .enumerate()
             .filter_map(|(i, id)| Some((to.node(*id).fingerprint?, i)))
             .collect();
-        let hint = |id: &Id| unchanged.get(&from.node(*id).fingerprint?).copied();
+        let hint = |id: &NodeId| unchanged.get(&from.node(*id).fingerprint?).copied();
         let hints: Vec<_> = was.iter().map(hint).collect();
         let fits = |old: usize, new: usize| {
-            self.budget.check().ok().map(|()| self.fits(was[old], is[new], turned))
+            self.budget.check().ok().map(|()| self.is_compatible(was[old], is[new], negated))
         };
         if matching::is_complete(&hints, is.len(), fits) != Some(true) {
-            self.clash("COMBINED_TYPE_SUBSCHEMAS_CHANGED");
+            self.report("COMBINED_TYPE_SUBSCHEMAS_CHANGED");
         }
     }
 }
@@ -360,10 +360,10 @@ fn steps(node: &Node) -> usize {
     let text = |text: &String| 2 + text.len() / 16;
     match &node.shape {
         Shape::Object(o) => {
-            let names = o.properties.keys().chain(o.needs.keys()).chain(o.needs_schema.keys());
-            names.chain(&o.required).chain(o.needs.values().flatten()).map(text).sum()
+            let names = o.properties.keys().chain(o.dependent_required.keys()).chain(o.dependent_schemas.keys());
+            names.chain(&o.required).chain(o.dependent_required.values().flatten()).map(text).sum()
         }
-        Shape::Array(array) => 2 * array.first.len(),
+        Shape::Array(array) => 2 * array.prefix_items.len(),
         Shape::Combined(_, branches) => branches.len(),
         Shape::Enum(values) => values.len(),
         Shape::Text(Text { pattern: Some(t), .. })

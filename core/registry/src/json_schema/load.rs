@@ -3,11 +3,11 @@
 
 use super::resolve::{Draft, Index, ResourceId};
 use super::{
-    Array, Decimal, How, Id, JsonSchema, Node, Number, Object, Pattern, Rest, Shape, Text, validate,
+    Array, Decimal, Combinator, NodeId, JsonSchema, Node, Number, Object, Pattern, Additional, Shape, Text, validate,
 };
 use crate::budget::{Budget, NODE_BYTES};
 use crate::format::Validation;
-use crate::json::{Fractions, Json};
+use crate::json::{FloatFormat, Json};
 use crate::model::{Fingerprint, fingerprint};
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
@@ -62,13 +62,13 @@ impl JsonSchema {
             validation,
             budget,
             nodes: Vec::new(),
-            places: HashMap::new(),
-            open: Vec::new(),
+            ref_targets: HashMap::new(),
+            pending: Vec::new(),
         };
         // A reference to the whole leads to another node, whose differences are told for
         // themselves.
         let root = loader.child(0, &json);
-        while let Some((id, base, json)) = loader.open.pop() {
+        while let Some((id, base, json)) = loader.pending.pop() {
             let base = loader.index.enter(base, json)?;
             let fingerprint = loader.nodes[id].fingerprint;
             loader.nodes[id] = Node { fingerprint, ..loader.node(base, json)? };
@@ -84,44 +84,44 @@ struct Loader<'a> {
     budget: &'a Budget,
     nodes: Vec<Node>,
     /// The targets of references.
-    places: HashMap<*const Json, Id>,
+    ref_targets: HashMap<*const Json, NodeId>,
     /// Nodes that have a place and no shape yet.
-    open: Vec<(Id, ResourceId, &'a Json)>,
+    pending: Vec<(NodeId, ResourceId, &'a Json)>,
 }
 
-fn shown(json: &Json) -> String {
-    json.to_text(Fractions::Exact).chars().take(100).collect()
+fn excerpt(json: &Json) -> String {
+    json.to_text(FloatFormat::Exact).chars().take(100).collect()
 }
 
 impl<'a> Loader<'a> {
-    fn add(&mut self, shape: Shape) -> Id {
+    fn add(&mut self, shape: Shape) -> NodeId {
         self.nodes.push(Node { shape, ..Node::default() });
         self.nodes.len() - 1
     }
     /// A node that is read later, so that depth is no matter and circles end.
-    fn child(&mut self, base: ResourceId, json: &'a Json) -> Id {
+    fn child(&mut self, base: ResourceId, json: &'a Json) -> NodeId {
         let id = self.add(Shape::Any);
-        self.open.push((id, base, json));
+        self.pending.push((id, base, json));
         id
     }
 
-    fn fingerprint(&self, json: &Json, fractions: Fractions) -> Load<Fingerprint> {
+    fn fingerprint(&self, json: &Json, fractions: FloatFormat) -> Load<Fingerprint> {
         let text = json.sorted().to_text(fractions);
         self.budget.spend(text.len())?;
         Ok(fingerprint([&*text]))
     }
 
     /// Where a reference leads.
-    fn lookup(&mut self, base: ResourceId, reference: &str) -> Load<Id> {
+    fn lookup(&mut self, base: ResourceId, reference: &str) -> Load<NodeId> {
         if META.iter().any(|m| reference.starts_with(m)) {
             return Ok(self.add(Shape::Any));
         }
         let (base, json) = self.index.resolve(base, reference)?;
-        if let Some(id) = self.places.get(&std::ptr::from_ref(json)) {
+        if let Some(id) = self.ref_targets.get(&std::ptr::from_ref(json)) {
             return Ok(*id);
         }
         let id = self.child(base, json);
-        self.places.insert(json, id);
+        self.ref_targets.insert(json, id);
         Ok(id)
     }
 
@@ -130,7 +130,7 @@ impl<'a> Loader<'a> {
             Json::Bool(true) => return Ok(Node::default()),
             Json::Bool(false) => return Ok(Node { shape: Shape::Nothing, ..Node::default() }),
             Json::Object(members) => members,
-            _ => return Err(format!("a schema is an object or a boolean, not {}", shown(json))),
+            _ => return Err(format!("a schema is an object or a boolean, not {}", excerpt(json))),
         };
         let entries: usize =
             members.iter().map(|(_, v)| 1 + v.items().len() + v.members().len()).sum();
@@ -165,7 +165,7 @@ impl<'a> Loader<'a> {
             self.parts(base, json, members.iter().map(|(n, _)| &**n).collect(), &mut parts)?;
         }
         let shape = if parts.len() > 1 {
-            Shape::Combined(How::All, parts.into_iter().map(|p| self.add(p)).collect())
+            Shape::Combined(Combinator::All, parts.into_iter().map(|p| self.add(p)).collect())
         } else {
             parts.pop().unwrap_or_default()
         };
@@ -189,31 +189,31 @@ impl<'a> Loader<'a> {
     ) -> Load<()> {
         if let Some(values) = json.get("enum") {
             let Json::List(values) = values else { return Err("enum is not a list".into()) };
-            let values = values.iter().map(|v| self.fingerprint(v, Fractions::Double));
+            let values = values.iter().map(|v| self.fingerprint(v, FloatFormat::Double));
             parts.push(Shape::Enum(values.collect::<Load<_>>()?));
         }
-        for how in [How::All, How::Any, How::One] {
-            let Some(several) = json.get(how.name()) else { continue };
+        for combinator in [Combinator::All, Combinator::Any, Combinator::One] {
+            let Some(several) = json.get(combinator.name()) else { continue };
             let Json::List(several) = several else {
-                return Err(format!("{} is not a list", how.name()));
+                return Err(format!("{} is not a list", combinator.name()));
             };
             let mut seen = HashSet::new();
             let mut branches = Vec::new();
             for branch in several {
-                let fingerprint = self.fingerprint(branch, Fractions::Exact)?;
+                let fingerprint = self.fingerprint(branch, FloatFormat::Exact)?;
                 if seen.insert(fingerprint) {
                     let id = self.child(base, branch);
                     self.nodes[id].fingerprint = Some(fingerprint);
                     branches.push(id);
                 }
             }
-            parts.push(Shape::Combined(how, branches));
+            parts.push(Shape::Combined(combinator, branches));
         }
         if let Some(not) = json.get("not") {
             parts.push(Shape::Not(self.child(base, not)));
         }
         if let Some(value) = json.get("const") {
-            parts.push(Shape::Const(self.fingerprint(value, Fractions::Exact)?));
+            parts.push(Shape::Const(self.fingerprint(value, FloatFormat::Exact)?));
         }
         let mut of_type = |loader: &mut Self, name: &Json| {
             let name = name.as_str().ok_or("type is a text or a list of texts")?;
@@ -236,7 +236,7 @@ impl<'a> Loader<'a> {
                 let types = types.iter().filter(|t| seen.insert(t.as_str()));
                 let types = types.map(|t| of_type(self, t)).collect::<Load<Vec<_>>>()?;
                 let types = types.into_iter().map(|t| self.add(t)).collect();
-                parts.push(Shape::Combined(How::Any, types));
+                parts.push(Shape::Combined(Combinator::Any, types));
             }
             Some(one) => parts.push(of_type(self, one)?),
         }
@@ -259,11 +259,11 @@ impl<'a> Loader<'a> {
         Ok(())
     }
 
-    fn rest(&mut self, base: ResourceId, json: Option<&'a Json>) -> Rest {
+    fn additional(&mut self, base: ResourceId, json: Option<&'a Json>) -> Additional {
         match json {
-            None | Some(Json::Bool(true)) => Rest::Open,
-            Some(Json::Bool(false)) => Rest::Closed,
-            Some(schema) => Rest::Of(self.child(base, schema)),
+            None | Some(Json::Bool(true)) => Additional::Open,
+            Some(Json::Bool(false)) => Additional::Closed,
+            Some(schema) => Additional::Of(self.child(base, schema)),
         }
     }
     fn children(
@@ -271,7 +271,7 @@ impl<'a> Loader<'a> {
         base: ResourceId,
         json: &'a Json,
         name: &str,
-    ) -> Load<Vec<(String, Id)>> {
+    ) -> Load<Vec<(String, NodeId)>> {
         match json.get(name) {
             None => Ok(Vec::new()),
             Some(Json::Object(members)) => {
@@ -293,10 +293,10 @@ impl<'a> Loader<'a> {
                 .into_iter()
                 .map(|(p, id)| (Pattern::new(p), id))
                 .collect(),
-            additional: self.rest(base, json.get("additionalProperties")),
+            additional: self.additional(base, json.get("additionalProperties")),
             unevaluated: json.get("unevaluatedProperties").map(|s| self.child(base, s)),
             size: limits(json, ["minProperties", "maxProperties"])?,
-            needs_schema: self
+            dependent_schemas: self
                 .children(base, json, "dependentSchemas")?
                 .into_iter()
                 .collect::<BTreeMap<_, _>>(),
@@ -306,9 +306,9 @@ impl<'a> Loader<'a> {
         {
             for (name, what) in needs.members() {
                 if let Json::List(_) = what {
-                    object.needs.insert(name.clone(), texts(Some(what), name)?);
+                    object.dependent_required.insert(name.clone(), texts(Some(what), name)?);
                 } else {
-                    object.needs_schema.insert(name.clone(), self.child(base, what));
+                    object.dependent_schemas.insert(name.clone(), self.child(base, what));
                 }
             }
         }
@@ -328,9 +328,9 @@ impl<'a> Loader<'a> {
         };
         let all = json.get("items").filter(|_| first.is_none());
         let array = Array {
-            all: all.map(|s| self.child(base, s)),
-            first: first.into_iter().flatten().map(|s| self.child(base, s)).collect(),
-            additional: self.rest(base, items),
+            items: all.map(|s| self.child(base, s)),
+            prefix_items: first.into_iter().flatten().map(|s| self.child(base, s)).collect(),
+            additional: self.additional(base, items),
             unevaluated: json.get("unevaluatedItems").map(|s| self.child(base, s)),
             size: limits(json, ["minItems", "maxItems"])?,
             unique: json.get("uniqueItems").and_then(Json::as_bool).unwrap_or_default(),

@@ -7,10 +7,10 @@ mod matching;
 mod object;
 mod pattern;
 mod resolve;
-mod said;
+mod messages;
 mod validate;
 
-use crate::json::{Fractions, Json};
+use crate::json::{FloatFormat, Json};
 use crate::model::Fingerprint;
 use pattern::Pattern;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,11 +20,11 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct JsonSchema {
     json: Json,
     nodes: Vec<Node>,
-    root: Id,
+    root: NodeId,
 }
 
 /// The place of a node among all of them.
-type Id = usize;
+type NodeId = usize;
 
 /// One schema within others.
 #[derive(Debug, Default)]
@@ -53,29 +53,29 @@ enum Shape {
     Const(Fingerprint),
     /// One of these.
     Enum(BTreeSet<Fingerprint>),
-    Combined(How, Vec<Id>),
-    Not(Id),
+    Combined(Combinator, Vec<NodeId>),
+    Not(NodeId),
     Object(Box<Object>),
     Array(Box<Array>),
     /// If, then and else are not looked into.
     Conditional,
     /// Whatever is there. Resolved before anything is compared.
-    Reference(Id),
+    Reference(NodeId),
 }
 
 /// How many of several schemas have to fit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum How {
+enum Combinator {
     All,
     Any,
     One,
 }
-impl How {
+impl Combinator {
     fn name(self) -> &'static str {
         match self {
-            How::All => "allOf",
-            How::Any => "anyOf",
-            How::One => "oneOf",
+            Combinator::All => "allOf",
+            Combinator::Any => "anyOf",
+            Combinator::One => "oneOf",
         }
     }
 }
@@ -96,23 +96,23 @@ struct Number {
 
 #[derive(Debug, Default)]
 struct Object {
-    properties: BTreeMap<String, Id>,
+    properties: BTreeMap<String, NodeId>,
     required: BTreeSet<String>,
-    patterns: Vec<(Pattern, Id)>,
-    additional: Rest,
-    unevaluated: Option<Id>,
+    patterns: Vec<(Pattern, NodeId)>,
+    additional: Additional,
+    unevaluated: Option<NodeId>,
     size: [Option<Decimal>; 2],
     /// Members that others ask for, and schemas that hold when a member is there.
-    needs: BTreeMap<String, BTreeSet<String>>,
-    needs_schema: BTreeMap<String, Id>,
+    dependent_required: BTreeMap<String, BTreeSet<String>>,
+    dependent_schemas: BTreeMap<String, NodeId>,
 }
 
 #[derive(Debug, Default)]
 struct Array {
-    all: Option<Id>,
-    first: Vec<Id>,
-    additional: Rest,
-    unevaluated: Option<Id>,
+    items: Option<NodeId>,
+    prefix_items: Vec<NodeId>,
+    additional: Additional,
+    unevaluated: Option<NodeId>,
     size: [Option<Decimal>; 2],
     unique: bool,
     contains: [Option<Decimal>; 2],
@@ -148,19 +148,19 @@ impl Decimal {
 
 /// What may stand beside what is named.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-enum Rest {
+enum Additional {
     #[default]
     Open,
     Closed,
-    Of(Id),
+    Of(NodeId),
 }
 
 impl JsonSchema {
     pub fn canonical(&self) -> String {
-        self.json.to_text(Fractions::Exact)
+        self.json.to_text(FloatFormat::Exact)
     }
-    pub fn normal(&self) -> String {
-        self.json.sorted().to_text(Fractions::Exact)
+    pub fn normalized(&self) -> String {
+        self.json.sorted().to_text(FloatFormat::Exact)
     }
     pub fn field_names(&self) -> Vec<&str> {
         self.json.get("properties").into_iter().flat_map(Json::members).map(|(n, _)| &**n).collect()

@@ -2,26 +2,26 @@
 //! when whatever is not named may stand there, closed when nothing may, and else partially open.
 
 use super::check::Checker;
-use super::{Id, JsonSchema, Object, Rest, Shape};
+use super::{NodeId, JsonSchema, Object, Additional, Shape};
 use crate::budget::Budget;
 
 /// What members that are not named may be.
-enum Model {
+enum ContentModel {
     Open,
     /// As this node says.
-    Of(Id),
+    Of(NodeId),
     Closed,
 }
 
 impl Object {
     /// What an unnamed property may be. A pattern that cannot be evaluated may or may not match, so
     /// it adds a model, and a change has to be compatible with each.
-    fn models(&self, schema: &JsonSchema, name: &str, budget: &Budget) -> Vec<Model> {
+    fn models(&self, schema: &JsonSchema, name: &str, budget: &Budget) -> Vec<ContentModel> {
         let mut models = Vec::new();
         for (pattern, id) in self.patterns.iter().take_while(|_| budget.spend(1).is_ok()) {
             let matches = pattern.matches(name, budget);
             if matches != Some(false) {
-                models.push(Model::Of(*id));
+                models.push(ContentModel::Of(*id));
             }
             if matches == Some(true) {
                 return models;
@@ -29,16 +29,16 @@ impl Object {
         }
         models.push(
             match (self.additional, self.unevaluated.map(|u| (u, &schema.node(u).shape))) {
-                (Rest::Open, None | Some((_, Shape::Any))) if self.patterns.is_empty() => {
-                    Model::Open
+                (Additional::Open, None | Some((_, Shape::Any))) if self.patterns.is_empty() => {
+                    ContentModel::Open
                 }
-                (Rest::Of(id), _) => Model::Of(id),
-                (Rest::Open, Some((id, shape)))
+                (Additional::Of(id), _) => ContentModel::Of(id),
+                (Additional::Open, Some((id, shape)))
                     if !matches!(shape, Shape::Nothing | Shape::Any) =>
                 {
-                    Model::Of(id)
+                    ContentModel::Of(id)
                 }
-                _ => Model::Closed,
+                _ => ContentModel::Closed,
             },
         );
         models
@@ -46,21 +46,21 @@ impl Object {
 }
 
 impl Checker<'_> {
-    pub(super) fn objects(&mut self, was: &Object, is: &Object, turned: bool) {
-        self.within("properties", |c| c.properties(was, is, turned));
-        self.within("required", |c| c.required(was, is, turned));
-        self.within("dependencies", |c| c.dependencies(was, is, turned));
+    pub(super) fn objects(&mut self, was: &Object, is: &Object, negated: bool) {
+        self.within("properties", |c| c.properties(was, is, negated));
+        self.within("required", |c| c.required(was, is, negated));
+        self.within("dependencies", |c| c.dependencies(was, is, negated));
         self.within("additionalProperties", |c| match (was.additional, is.additional) {
-            (Rest::Open | Rest::Of(_), Rest::Closed) => c.clash("ADDITIONAL_PROPERTIES_REMOVED"),
-            (Rest::Open, Rest::Of(_)) => c.clash("ADDITIONAL_PROPERTIES_NARROWED"),
-            (Rest::Of(was), Rest::Of(is)) => c.nodes(was, is, turned),
+            (Additional::Open | Additional::Of(_), Additional::Closed) => c.report("ADDITIONAL_PROPERTIES_REMOVED"),
+            (Additional::Open, Additional::Of(_)) => c.report("ADDITIONAL_PROPERTIES_NARROWED"),
+            (Additional::Of(was), Additional::Of(is)) => c.nodes(was, is, negated),
             _ => {}
         });
         self.within("unevaluatedProperties", |c| {
             c.unevaluated(
                 was.unevaluated,
                 is.unevaluated,
-                turned,
+                negated,
                 ["UNEVALUATED_PROPERTIES_REMOVED", "UNEVALUATED_PROPERTIES_NARROWED"],
             );
         });
@@ -82,45 +82,45 @@ impl Checker<'_> {
     /// What is not named anywhere: nothing any more, or less than before.
     pub(super) fn unevaluated(
         &mut self,
-        was: Option<Id>,
-        is: Option<Id>,
-        turned: bool,
+        was: Option<NodeId>,
+        is: Option<NodeId>,
+        negated: bool,
         kinds: [&'static str; 2],
     ) {
-        let (from, to) = self.schemas(turned);
-        let nothing = |s: &JsonSchema, id: Id| matches!(s.node(id).shape, Shape::Nothing);
-        let any = |s: &JsonSchema, id: Id| matches!(s.node(id).shape, Shape::Any);
+        let (from, to) = self.schemas(negated);
+        let nothing = |s: &JsonSchema, id: NodeId| matches!(s.node(id).shape, Shape::Nothing);
+        let any = |s: &JsonSchema, id: NodeId| matches!(s.node(id).shape, Shape::Any);
         match (was, is) {
             (_, None) => {}
-            (None, Some(is)) => self.clash(if nothing(to, is) { kinds[0] } else { kinds[1] }),
+            (None, Some(is)) => self.report(if nothing(to, is) { kinds[0] } else { kinds[1] }),
             (Some(was), Some(_)) if nothing(from, was) => {}
-            (Some(_), Some(is)) if nothing(to, is) => self.clash(kinds[0]),
+            (Some(_), Some(is)) if nothing(to, is) => self.report(kinds[0]),
             (Some(_), Some(is)) if any(to, is) => {}
-            (Some(was), Some(_)) if any(from, was) => self.clash(kinds[1]),
-            (Some(was), Some(is)) => self.nodes(was, is, turned),
+            (Some(was), Some(_)) if any(from, was) => self.report(kinds[1]),
+            (Some(was), Some(is)) => self.nodes(was, is, negated),
         }
     }
 
-    fn properties(&mut self, was: &Object, is: &Object, turned: bool) {
-        let (from, to) = self.schemas(turned);
+    fn properties(&mut self, was: &Object, is: &Object, negated: bool) {
+        let (from, to) = self.schemas(negated);
         for (name, old) in &was.properties {
             if let Some(new) = is.properties.get(name) {
-                self.within(name, |c| c.nodes(*old, *new, turned));
+                self.within(name, |c| c.nodes(*old, *new, negated));
                 continue;
             }
             for model in is.models(to, name, self.budget) {
                 self.within(name, |c| match model {
-                    Model::Open => {}
-                    Model::Of(rest) => {
-                        let clashes = c.apart(|c| c.nodes(*old, rest, turned));
-                        if !clashes.is_empty() {
-                            c.found.extend(clashes);
-                            c.clash("PROPERTY_REMOVED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL");
+                    ContentModel::Open => {}
+                    ContentModel::Of(rest) => {
+                        let incompatibilities = c.capture(|c| c.nodes(*old, rest, negated));
+                        if !incompatibilities.is_empty() {
+                            c.found.extend(incompatibilities);
+                            c.report("PROPERTY_REMOVED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL");
                         }
                     }
-                    Model::Closed => {
+                    ContentModel::Closed => {
                         if !matches!(from.node(*old).shape, Shape::Nothing) {
-                            c.clash("PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL");
+                            c.report("PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL");
                         }
                     }
                 });
@@ -131,28 +131,28 @@ impl Checker<'_> {
             let default = to.node(*new).has_default;
             for model in was.models(from, name, self.budget) {
                 self.within(name, |c| match model {
-                    Model::Open => match (&to.node(*new).shape, required, default) {
+                    ContentModel::Open => match (&to.node(*new).shape, required, default) {
                         (Shape::Any, ..) => {}
                         (_, true, true) => {
-                            c.clash("REQUIRED_PROPERTY_WITH_DEFAULT_ADDED_TO_OPEN_CONTENT_MODEL");
+                            c.report("REQUIRED_PROPERTY_WITH_DEFAULT_ADDED_TO_OPEN_CONTENT_MODEL");
                         }
                         (_, true, false) => {
-                            c.clash("REQUIRED_PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL");
+                            c.report("REQUIRED_PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL");
                         }
-                        (_, false, _) => c.clash("OPTIONAL_PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL"),
+                        (_, false, _) => c.report("OPTIONAL_PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL"),
                     },
                     model => {
-                        if let Model::Of(rest) = model {
-                            let clashes = c.apart(|c| c.nodes(rest, *new, turned));
-                            if !clashes.is_empty() {
-                                c.found.extend(clashes);
-                                c.clash(
+                        if let ContentModel::Of(rest) = model {
+                            let incompatibilities = c.capture(|c| c.nodes(rest, *new, negated));
+                            if !incompatibilities.is_empty() {
+                                c.found.extend(incompatibilities);
+                                c.report(
                                     "PROPERTY_ADDED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL",
                                 );
                             }
                         }
                         if required && !default {
-                            c.clash("REQUIRED_PROPERTY_ADDED_TO_UNOPEN_CONTENT_MODEL");
+                            c.report("REQUIRED_PROPERTY_ADDED_TO_UNOPEN_CONTENT_MODEL");
                         }
                     }
                 });
@@ -160,37 +160,37 @@ impl Checker<'_> {
         }
     }
 
-    fn required(&mut self, was: &Object, is: &Object, turned: bool) {
-        let (_, to) = self.schemas(turned);
+    fn required(&mut self, was: &Object, is: &Object, negated: bool) {
+        let (_, to) = self.schemas(negated);
         for name in is
             .required
             .iter()
             .filter(|n| was.properties.contains_key(*n) && !was.required.contains(*n))
         {
             if is.properties.get(name).is_some_and(|new| !to.node(*new).has_default) {
-                self.clash_at(name, "REQUIRED_ATTRIBUTE_ADDED");
+                self.report_at(name, "REQUIRED_ATTRIBUTE_ADDED");
             }
         }
     }
 
-    fn dependencies(&mut self, was: &Object, is: &Object, turned: bool) {
-        for (name, needs) in &is.needs {
-            let Some(before) = was.needs.get(name) else {
-                self.clash_at(name, "DEPENDENCY_ARRAY_ADDED");
+    fn dependencies(&mut self, was: &Object, is: &Object, negated: bool) {
+        for (name, needs) in &is.dependent_required {
+            let Some(before) = was.dependent_required.get(name) else {
+                self.report_at(name, "DEPENDENCY_ARRAY_ADDED");
                 continue;
             };
             if !needs.is_subset(before) {
                 let more = before.is_subset(needs);
-                self.clash_at(
+                self.report_at(
                     name,
                     if more { "DEPENDENCY_ARRAY_EXTENDED" } else { "DEPENDENCY_ARRAY_CHANGED" },
                 );
             }
         }
-        for (name, needs) in &is.needs_schema {
-            self.within(name, |c| match was.needs_schema.get(name) {
-                Some(before) => c.nodes(*before, *needs, turned),
-                None => c.clash("DEPENDENCY_SCHEMA_ADDED"),
+        for (name, needs) in &is.dependent_schemas {
+            self.within(name, |c| match was.dependent_schemas.get(name) {
+                Some(before) => c.nodes(*before, *needs, negated),
+                None => c.report("DEPENDENCY_SCHEMA_ADDED"),
             });
         }
     }

@@ -1,18 +1,18 @@
 //! Whether messages of one file can be read with another: fields by their numbers, types by the
 //! groups that share a form on the wire, members of a oneof by what they could be before.
 
-use super::names::{Names, Type, entry};
-use super::{Field, Kind, Label, Message, Proto};
+use super::names::{SymbolTable, Type, map_entry_types};
+use super::{Field, FieldType, Label, Message, Proto};
 use crate::budget::{Budget, PAIR_STEPS};
-use crate::sides::Sides;
+use crate::direction::Direction;
 use std::collections::BTreeSet;
 use std::collections::{BTreeMap, HashSet};
 
-const CLASHES_MAX: usize = 500;
+const INCOMPATIBILITIES_MAX: usize = 500;
 
 /// What stands in the way, and what is to be said of it: `{r}` and `{w}` are the two schemas,
 /// `{at}` the place.
-const SAID: [(&str, &str); 11] = [
+const DESCRIPTIONS: [(&str, &str); 11] = [
     (
         "PACKAGE_CHANGED",
         "The package at '{at}' in the {r} schema does not match the package in the {w} schema",
@@ -72,7 +72,7 @@ struct Pair<T> {
 }
 
 struct Checker<'a> {
-    names: Pair<Names<'a>>,
+    names: Pair<SymbolTable<'a>>,
     packages: Pair<&'a str>,
     /// The messages around this place.
     scope: Vec<String>,
@@ -86,11 +86,11 @@ struct Checker<'a> {
 
 impl Proto {
     /// Why this schema cannot read what was written with `writer`; nothing where it can.
-    pub fn clashes(&self, writer: &Proto, sides: Sides, budget: &Budget) -> Vec<String> {
+    pub fn incompatibilities(&self, writer: &Proto, direction: Direction, budget: &Budget) -> Vec<String> {
         let package = |s: &'_ Proto| s.file.package.clone().unwrap_or_default();
         let packages = [package(writer), package(self)];
         let mut checker = Checker {
-            names: Pair { old: Names::of(writer, budget), new: Names::of(self, budget) },
+            names: Pair { old: SymbolTable::of(writer, budget), new: SymbolTable::of(self, budget) },
             packages: Pair { old: &packages[0], new: &packages[1] },
             scope: Vec::new(),
             path: Vec::new(),
@@ -100,25 +100,25 @@ impl Proto {
             budget,
         };
         if packages[0] != packages[1] {
-            checker.clash("PACKAGE_CHANGED");
+            checker.report("PACKAGE_CHANGED");
         }
         checker.messages(&writer.file.messages, &self.file.messages);
-        let say = |(kind, at): (&str, String)| {
-            let said = SAID.iter().find(|(k, _)| *k == kind).map_or("", |(_, said)| said);
-            let said = said
-                .replace("{r}", sides.update)
-                .replace("{w}", sides.original)
+        let describe = |(kind, at): (&str, String)| {
+            let description = DESCRIPTIONS.iter().find(|(k, _)| *k == kind).map_or("", |(_, description)| description);
+            let description = description
+                .replace("{r}", direction.reader)
+                .replace("{w}", direction.writer)
                 .replace("{at}", &at);
-            format!("{{errorType:\"{kind}\", description:\"{said}\"}}")
+            format!("{{errorType:\"{kind}\", description:\"{description}\"}}")
         };
-        checker.found.into_iter().map(say).collect()
+        checker.found.into_iter().map(describe).collect()
     }
 }
 
 /// What a field's type is on the wire.
 enum Shape {
     /// The group of types that can be read as each other.
-    Plain(&'static str),
+    Scalar(&'static str),
     Map(String, String),
     /// A message by its full name, if it is known.
     Message(Option<String>),
@@ -137,10 +137,10 @@ impl Pair<&str> {
     }
 }
 
-fn shape(names: &Names<'_>, scope: &str, kind: &Kind) -> Shape {
+fn shape(names: &SymbolTable<'_>, scope: &str, kind: &FieldType) -> Shape {
     let name = match kind {
-        Kind::Map(key, value) => return Shape::Map(key.clone(), value.clone()),
-        Kind::Of(name) => name,
+        FieldType::Map(key, value) => return Shape::Map(key.clone(), value.clone()),
+        FieldType::Of(name) => name,
     };
     let group = match &**name {
         "int32" | "int64" | "uint32" | "uint64" | "bool" => "number",
@@ -153,15 +153,15 @@ fn shape(names: &Names<'_>, scope: &str, kind: &Kind) -> Shape {
         _ => {
             let full = names.resolve(scope, name);
             return match full.as_ref().and_then(|f| names.get(f)) {
-                Some(Type::Enum | Type::Known { number: true }) => Shape::Plain("number"),
-                Some(Type::Message(m)) if let Some((key, value)) = entry(m) => {
+                Some(Type::Enum | Type::WellKnown { number: true }) => Shape::Scalar("number"),
+                Some(Type::Message(m)) if let Some((key, value)) = map_entry_types(m) => {
                     Shape::Map(key, value)
                 }
                 _ => Shape::Message(full),
             };
         }
     };
-    Shape::Plain(group)
+    Shape::Scalar(group)
 }
 
 /// A message's fields by their numbers, each with the oneof that it is in.
@@ -173,17 +173,17 @@ fn by_number(m: &Message) -> BTreeMap<i32, (&Field, Option<&str>)> {
 }
 
 impl<'a> Checker<'a> {
-    fn clash(&mut self, kind: &'static str) {
-        if self.found.len() < CLASHES_MAX
+    fn report(&mut self, kind: &'static str) {
+        if self.found.len() < INCOMPATIBILITIES_MAX
             && self.budget.allocate(4 * self.path.iter().map(String::len).sum::<usize>()).is_ok()
         {
             self.found.push((kind, format!("#/{}", self.path.join("/"))));
         }
     }
-    fn within<T>(&mut self, places: &[&str], f: impl FnOnce(&mut Self) -> T) -> T {
-        self.path.extend(places.iter().map(|p| (*p).to_owned()));
+    fn within<T>(&mut self, segments: &[&str], f: impl FnOnce(&mut Self) -> T) -> T {
+        self.path.extend(segments.iter().map(|p| (*p).to_owned()));
         let out = f(self);
-        self.path.truncate(self.path.len() - places.len());
+        self.path.truncate(self.path.len() - segments.len());
         out
     }
 
@@ -193,7 +193,7 @@ impl<'a> Checker<'a> {
             self.scope.push(message.name.clone());
             self.within(&[&message.name], |c| match by_name.get(&*message.name) {
                 Some(new) => c.message(message, new),
-                None if entry(message).is_none() => c.clash("MESSAGE_REMOVED"),
+                None if map_entry_types(message).is_none() => c.report("MESSAGE_REMOVED"),
                 None => {}
             });
             self.scope.pop();
@@ -219,26 +219,26 @@ impl<'a> Checker<'a> {
         // A oneof of which nothing is left was taken away on purpose.
         let left = before.iter().filter(|(n, _)| after.contains_key(n));
         let left = left.filter_map(|(_, (_, o))| *o).collect::<BTreeSet<_>>();
-        let there = new.oneofs.iter().map(|o| &*o.name).collect::<BTreeSet<_>>();
+        let new_oneofs = new.oneofs.iter().map(|o| &*o.name).collect::<BTreeSet<_>>();
         let numbers = before.keys().chain(after.keys()).copied().collect::<BTreeSet<_>>();
         for number in numbers {
-            let place = number.to_string();
+            let segment = number.to_string();
             match (before.get(&number), after.get(&number)) {
                 (Some((_, Some(oneof))), None)
-                    if (left.contains(oneof) || there.contains(oneof)) =>
+                    if (left.contains(oneof) || new_oneofs.contains(oneof)) =>
                 {
-                    self.within(&[oneof, &place], |c| c.clash("ONEOF_FIELD_REMOVED"));
+                    self.within(&[oneof, &segment], |c| c.report("ONEOF_FIELD_REMOVED"));
                 }
                 (Some((field, None)), None) if field.label == Some(Label::Required) => {
-                    self.within(&[&place], |c| c.clash("REQUIRED_FIELD_REMOVED"));
+                    self.within(&[&segment], |c| c.report("REQUIRED_FIELD_REMOVED"));
                 }
                 (None, Some((field, None))) if field.label == Some(Label::Required) => {
-                    self.within(&[&place], |c| c.clash("REQUIRED_FIELD_ADDED"));
+                    self.within(&[&segment], |c| c.report("REQUIRED_FIELD_ADDED"));
                 }
                 (Some((old, _)), Some((new, oneof))) => {
-                    let places: Vec<&str> = oneof.iter().copied().chain([&*place]).collect();
+                    let segments: Vec<&str> = oneof.iter().copied().chain([&*segment]).collect();
                     let labels = Pair { old: old.label, new: new.label };
-                    self.within(&places, |c| c.kinds(&old.kind, &new.kind, labels));
+                    self.within(&segments, |c| c.kinds(&old.kind, &new.kind, labels));
                 }
                 _ => {}
             }
@@ -250,11 +250,11 @@ impl<'a> Checker<'a> {
     /// Fields that could all be set before, and now exclude each other.
     fn oneofs(&mut self, new: &Message, before: &BTreeMap<i32, (&Field, Option<&str>)>) {
         for oneof in &new.oneofs {
-            let came = oneof
+            let origins = oneof
                 .fields
                 .iter()
                 .filter_map(|f| before.get(&f.number).map(|(_, o)| o.ok_or(f.number)));
-            let groups = came.into_iter().collect::<BTreeSet<_>>();
+            let groups = origins.into_iter().collect::<BTreeSet<_>>();
             if groups.len() > 1 {
                 let single = groups.iter().filter(|g| g.is_err()).count();
                 let kind = if single > 1 {
@@ -262,12 +262,12 @@ impl<'a> Checker<'a> {
                 } else {
                     "FIELD_MOVED_TO_EXISTING_ONEOF"
                 };
-                self.within(&[&oneof.name], |c| c.clash(kind));
+                self.within(&[&oneof.name], |c| c.report(kind));
             }
         }
     }
 
-    fn kinds(&mut self, old: &Kind, new: &Kind, labels: Pair<Option<Label>>) {
+    fn kinds(&mut self, old: &FieldType, new: &FieldType, labels: Pair<Option<Label>>) {
         let scopes = self.packages.scopes(&self.scope);
         let shapes = |old, new| Pair {
             old: shape(&self.names.old, &scopes.old, old),
@@ -275,7 +275,7 @@ impl<'a> Checker<'a> {
         };
         let pairs = match shapes(old, new) {
             Pair { old: Shape::Map(key, value), new: Shape::Map(new_key, new_value) } => {
-                vec![(Kind::Of(key), Kind::Of(new_key)), (Kind::Of(value), Kind::Of(new_value))]
+                vec![(FieldType::Of(key), FieldType::Of(new_key)), (FieldType::Of(value), FieldType::Of(new_value))]
             }
             pair => return self.shapes(pair, old == new, labels),
         };
@@ -288,43 +288,43 @@ impl<'a> Checker<'a> {
     /// A map within a map is none that the language has.
     fn shapes(&mut self, pair: Pair<Shape>, same: bool, labels: Pair<Option<Label>>) {
         match (pair.old, pair.new) {
-            (Shape::Plain(was), Shape::Plain(is)) if was != is => {
-                self.clash("FIELD_SCALAR_KIND_CHANGED");
+            (Shape::Scalar(was), Shape::Scalar(is)) if was != is => {
+                self.report("FIELD_SCALAR_KIND_CHANGED");
             }
-            (Shape::Plain(group), Shape::Plain(_)) => {
+            (Shape::Scalar(group), Shape::Scalar(_)) => {
                 let changed =
                     labels.old.is_some() && labels.new.is_some() && labels.old != labels.new;
                 if changed && group != "bytes" {
-                    self.clash("FIELD_NUMERIC_LABEL_CHANGED");
+                    self.report("FIELD_NUMERIC_LABEL_CHANGED");
                 }
             }
             (Shape::Message(Some(was)), Shape::Message(Some(is))) => self.named(&was, &is),
             (Shape::Message(_), Shape::Message(_)) => {
                 if !same {
-                    self.clash("FIELD_NAMED_TYPE_CHANGED");
+                    self.report("FIELD_NAMED_TYPE_CHANGED");
                 }
             }
-            _ => self.clash("FIELD_KIND_CHANGED"),
+            _ => self.report("FIELD_KIND_CHANGED"),
         }
     }
 
     /// Messages of the files themselves are compared where they are declared; others here.
     fn named(&mut self, was: &str, is: &str) {
-        let (old, new) = (self.names.old.place(was), self.names.new.place(is));
+        let (old, new) = (self.names.old.declaration(was), self.names.new.declaration(is));
         let local = |full: &str, package: &str| {
             full.strip_prefix(&format!("{package}.")).unwrap_or(full).to_owned()
         };
         let (Some(old), Some(new)) = (old, new) else {
             if was != is {
-                self.clash("FIELD_NAMED_TYPE_CHANGED");
+                self.report("FIELD_NAMED_TYPE_CHANGED");
             }
             return;
         };
         let name = local(was, old.package);
         if name != local(is, new.package) {
-            return self.clash("FIELD_NAMED_TYPE_CHANGED");
+            return self.report("FIELD_NAMED_TYPE_CHANGED");
         }
-        let (Type::Message(before), Type::Message(after)) = (old.of, new.of) else { return };
+        let (Type::Message(before), Type::Message(after)) = (old.kind, new.kind) else { return };
         if !old.imported && !new.imported {
             return;
         }
@@ -337,7 +337,7 @@ impl<'a> Checker<'a> {
         self.message(before, after);
         (self.path, self.scope, self.packages) = (path, scope, packages);
         if self.found.len() > count {
-            self.clash("FIELD_NAMED_TYPE_CHANGED");
+            self.report("FIELD_NAMED_TYPE_CHANGED");
         }
     }
 }

@@ -1,12 +1,12 @@
 //! From a `FileDescriptorProto`, which some clients send, to what the file declares; and the
 //! numbers of the options that both ways know.
 
-use super::names::entry;
+use super::names::map_entry_types;
 use super::token::Tokens;
-use super::wire::{Wire, fields};
+use super::wire::{WireValue, fields};
 use super::{
-    Call, Constant, Enum, Extend, Field, File, Group, Kind, Label, Message, NESTED_MAX, Oneof,
-    Service, Setting, Span, Value,
+    Method, EnumValue, Enum, Extend, Field, File, Group, FieldType, Label, Message, NESTED_MAX, Oneof,
+    Service, ProtoOption, Span, Value,
 };
 use crate::budget::Budget;
 use std::collections::HashSet;
@@ -15,7 +15,7 @@ type Read<T> = Result<T, String>;
 
 /// How an option stands on the wire.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Form {
+pub enum OptionType {
     Bool,
     Text,
     /// A constant, by its number.
@@ -23,55 +23,55 @@ pub enum Form {
 }
 
 /// Options by their numbers, in the order in which they are written as text.
-pub type Known = &'static [(&'static str, u32, Form)];
+pub type OptionTable = &'static [(&'static str, u32, OptionType)];
 
-const OPTIMIZE: Form = Form::Of(&[("SPEED", 1), ("CODE_SIZE", 2), ("LITE_RUNTIME", 3)]);
-pub const OF_FILE: Known = &[
-    ("java_package", 1, Form::Text),
-    ("java_outer_classname", 8, Form::Text),
-    ("java_multiple_files", 10, Form::Bool),
-    ("java_generate_equals_and_hash", 20, Form::Bool),
-    ("java_string_check_utf8", 27, Form::Bool),
+const OPTIMIZE: OptionType = OptionType::Of(&[("SPEED", 1), ("CODE_SIZE", 2), ("LITE_RUNTIME", 3)]);
+pub const FILE_OPTIONS: OptionTable = &[
+    ("java_package", 1, OptionType::Text),
+    ("java_outer_classname", 8, OptionType::Text),
+    ("java_multiple_files", 10, OptionType::Bool),
+    ("java_generate_equals_and_hash", 20, OptionType::Bool),
+    ("java_string_check_utf8", 27, OptionType::Bool),
     ("optimize_for", 9, OPTIMIZE),
-    ("go_package", 11, Form::Text),
-    ("cc_generic_services", 16, Form::Bool),
-    ("java_generic_services", 17, Form::Bool),
-    ("py_generic_services", 18, Form::Bool),
-    ("deprecated", 23, Form::Bool),
-    ("cc_enable_arenas", 31, Form::Bool),
-    ("objc_class_prefix", 36, Form::Text),
-    ("csharp_namespace", 37, Form::Text),
-    ("swift_prefix", 39, Form::Text),
-    ("php_class_prefix", 40, Form::Text),
-    ("php_namespace", 41, Form::Text),
-    ("php_metadata_namespace", 44, Form::Text),
-    ("ruby_package", 45, Form::Text),
+    ("go_package", 11, OptionType::Text),
+    ("cc_generic_services", 16, OptionType::Bool),
+    ("java_generic_services", 17, OptionType::Bool),
+    ("py_generic_services", 18, OptionType::Bool),
+    ("deprecated", 23, OptionType::Bool),
+    ("cc_enable_arenas", 31, OptionType::Bool),
+    ("objc_class_prefix", 36, OptionType::Text),
+    ("csharp_namespace", 37, OptionType::Text),
+    ("swift_prefix", 39, OptionType::Text),
+    ("php_class_prefix", 40, OptionType::Text),
+    ("php_namespace", 41, OptionType::Text),
+    ("php_metadata_namespace", 44, OptionType::Text),
+    ("ruby_package", 45, OptionType::Text),
 ];
-pub const OF_MESSAGE: Known = &[
-    ("no_standard_descriptor_accessor", 2, Form::Bool),
-    ("deprecated", 3, Form::Bool),
-    ("map_entry", 7, Form::Bool),
+pub const MESSAGE_OPTIONS: OptionTable = &[
+    ("no_standard_descriptor_accessor", 2, OptionType::Bool),
+    ("deprecated", 3, OptionType::Bool),
+    ("map_entry", 7, OptionType::Bool),
 ];
-pub const OF_FIELD: Known = &[
-    ("ctype", 1, Form::Of(&[("STRING", 0), ("CORD", 1), ("STRING_PIECE", 2)])),
-    ("packed", 2, Form::Bool),
-    ("jstype", 6, Form::Of(&[("JS_NORMAL", 0), ("JS_STRING", 1), ("JS_NUMBER", 2)])),
-    ("deprecated", 3, Form::Bool),
-    ("debug_redact", 16, Form::Bool),
+pub const FIELD_OPTIONS: OptionTable = &[
+    ("ctype", 1, OptionType::Of(&[("STRING", 0), ("CORD", 1), ("STRING_PIECE", 2)])),
+    ("packed", 2, OptionType::Bool),
+    ("jstype", 6, OptionType::Of(&[("JS_NORMAL", 0), ("JS_STRING", 1), ("JS_NUMBER", 2)])),
+    ("deprecated", 3, OptionType::Bool),
+    ("debug_redact", 16, OptionType::Bool),
 ];
-pub const OF_ENUM: Known = &[("allow_alias", 2, Form::Bool), ("deprecated", 3, Form::Bool)];
-pub const OF_CONSTANT: Known = &[("deprecated", 1, Form::Bool), ("debug_redact", 3, Form::Bool)];
-pub const OF_SERVICE: Known = &[("deprecated", 33, Form::Bool)];
-const IDEMPOTENCY: Form =
-    Form::Of(&[("IDEMPOTENCY_UNKNOWN", 0), ("NO_SIDE_EFFECTS", 1), ("IDEMPOTENT", 2)]);
-pub const OF_CALL: Known =
-    &[("deprecated", 33, Form::Bool), ("idempotency_level", 34, IDEMPOTENCY)];
+pub const ENUM_OPTIONS: OptionTable = &[("allow_alias", 2, OptionType::Bool), ("deprecated", 3, OptionType::Bool)];
+pub const ENUM_VALUE_OPTIONS: OptionTable = &[("deprecated", 1, OptionType::Bool), ("debug_redact", 3, OptionType::Bool)];
+pub const SERVICE_OPTIONS: OptionTable = &[("deprecated", 33, OptionType::Bool)];
+const IDEMPOTENCY: OptionType =
+    OptionType::Of(&[("IDEMPOTENCY_UNKNOWN", 0), ("NO_SIDE_EFFECTS", 1), ("IDEMPOTENT", 2)]);
+pub const METHOD_OPTIONS: OptionTable =
+    &[("deprecated", 33, OptionType::Bool), ("idempotency_level", 34, IDEMPOTENCY)];
 
 /// Confluent's notes on a declaration, by what they are on: a doc, parameters, tags.
 pub const META: u32 = 1088;
 
 /// The numbers of the plain types.
-pub const TYPES: [(&str, i64); 15] = [
+pub const SCALAR_TYPE_NUMBERS: [(&str, i64); 15] = [
     ("double", 1),
     ("float", 2),
     ("int64", 3),
@@ -89,21 +89,21 @@ pub const TYPES: [(&str, i64); 15] = [
     ("sint64", 18),
 ];
 
-fn text(wire: Wire<'_>) -> Read<String> {
+fn text(wire: WireValue<'_>) -> Read<String> {
     match wire {
-        Wire::Bytes(bytes) => String::from_utf8(bytes.to_vec())
+        WireValue::Bytes(bytes) => String::from_utf8(bytes.to_vec())
             .map_err(|_| "a descriptor has a text that is not UTF-8".into()),
-        Wire::Number(_) => Err("a descriptor has a number where a text belongs".into()),
+        WireValue::Number(_) => Err("a descriptor has a number where a text belongs".into()),
     }
 }
-fn inner(wire: Wire<'_>) -> Read<&[u8]> {
+fn inner(wire: WireValue<'_>) -> Read<&[u8]> {
     match wire {
-        Wire::Bytes(bytes) => Ok(bytes),
-        Wire::Number(_) => Err("a descriptor has a number where a message belongs".into()),
+        WireValue::Bytes(bytes) => Ok(bytes),
+        WireValue::Number(_) => Err("a descriptor has a number where a message belongs".into()),
     }
 }
-fn number(wire: Wire<'_>) -> i32 {
-    if let Wire::Number(n) = wire { n as i32 } else { 0 }
+fn number(wire: WireValue<'_>) -> i32 {
+    if let WireValue::Number(n) = wire { n as i32 } else { 0 }
 }
 
 pub fn read(bytes: &[u8], budget: &Budget) -> Read<File> {
@@ -111,7 +111,7 @@ pub fn read(bytes: &[u8], budget: &Budget) -> Read<File> {
     let (mut imports, mut public, mut weak) = (Vec::new(), HashSet::new(), HashSet::new());
     let all = fields(bytes)?;
     // It says last which syntax the fields before it have.
-    let proto3 = all.iter().any(|(n, w)| *n == 12 && matches!(w, Wire::Bytes(b"proto3")));
+    let proto3 = all.iter().any(|(n, w)| *n == 12 && matches!(w, WireValue::Bytes(b"proto3")));
     for (field, wire) in all {
         match field {
             2 => file.package = Some(text(wire)?).filter(|p| !p.is_empty()),
@@ -120,7 +120,7 @@ pub fn read(bytes: &[u8], budget: &Budget) -> Read<File> {
             5 => file.enums.push(enum_(inner(wire)?)?),
             6 => file.services.push(service(inner(wire)?)?),
             7 => extend(&mut file.extends, inner(wire)?, proto3, budget)?,
-            8 => file.options = settings(inner(wire)?, OF_FILE, "confluent.file_meta")?,
+            8 => file.options = decode_options(inner(wire)?, FILE_OPTIONS, "confluent.file_meta")?,
             10 => drop(public.insert(number(wire) as usize)),
             11 => drop(weak.insert(number(wire) as usize)),
             12 => file.syntax = Some(text(wire)?).filter(|s| ["proto2", "proto3"].contains(&&**s)),
@@ -160,7 +160,7 @@ fn message(bytes: &[u8], proto3: bool, depth: usize, budget: &Budget) -> Read<Me
             4 => m.enums.push(enum_(inner(wire)?)?),
             5 => m.extensions.push((vec![span(inner(wire)?, 1)?], Vec::new())),
             6 => extend(&mut m.extends, inner(wire)?, proto3, budget)?,
-            7 => m.options = settings(inner(wire)?, OF_MESSAGE, "confluent.message_meta")?,
+            7 => m.options = decode_options(inner(wire)?, MESSAGE_OPTIONS, "confluent.message_meta")?,
             8 => {
                 let name = fields(inner(wire)?)?.into_iter().find(|(n, _)| *n == 1);
                 m.oneofs.push(Oneof {
@@ -177,7 +177,7 @@ fn message(bytes: &[u8], proto3: bool, depth: usize, budget: &Budget) -> Read<Me
     for (_, wire) in fields(bytes)?.into_iter().filter(|(n, _)| *n == 2) {
         let (one, oneof, _, group) = field(inner(wire)?, proto3)?;
         match oneof {
-            Some(_) if group => return Err(no_group(&one)),
+            Some(_) if group => return Err(unsupported_group(&one)),
             None if group => groups.push(one),
             Some(i) => m
                 .oneofs
@@ -190,7 +190,7 @@ fn message(bytes: &[u8], proto3: bool, depth: usize, budget: &Budget) -> Read<Me
     }
     budget.spend(bytes.len() * (1 + depth + groups.len()))?;
     for field in groups.iter().rev() {
-        let group = group(field, &mut m.messages).ok_or_else(|| no_group(field))?;
+        let group = group(field, &mut m.messages).ok_or_else(|| unsupported_group(field))?;
         m.groups.insert(0, group);
     }
     m.oneofs.retain(|o| !o.fields.is_empty());
@@ -202,7 +202,7 @@ fn message(bytes: &[u8], proto3: bool, depth: usize, budget: &Budget) -> Read<Me
 /// Makes one of a group's field and its message. That is the last one but for those of maps:
 /// records name a message by its place, which must not change for any other.
 fn group(field: &Field, messages: &mut Vec<Message>) -> Option<Group> {
-    let m = messages.remove(messages.iter().rposition(|m| entry(m).is_none())?);
+    let m = messages.remove(messages.iter().rposition(|m| map_entry_types(m).is_none())?);
     let plain =
         m.oneofs.is_empty() && m.groups.is_empty() && m.messages.is_empty() && m.enums.is_empty();
     (plain && field.kind.text().rsplit('.').next() == Some(&m.name)).then_some(Group {
@@ -212,7 +212,7 @@ fn group(field: &Field, messages: &mut Vec<Message>) -> Option<Group> {
         fields: m.fields,
     })
 }
-fn no_group(field: &Field) -> String {
+fn unsupported_group(field: &Field) -> String {
     format!(
         "the group {} is not supported: a group has only plain fields, stands in no oneof or \
          extend, and comes after the messages that are declared beside it",
@@ -241,15 +241,15 @@ fn field(bytes: &[u8], proto3: bool) -> Read<(Field, Option<usize>, String, bool
             5 => kind = i64::from(number(wire)),
             6 => named = Some(text(wire)?),
             7 => f.default = Some(text(wire)?).filter(|_| !proto3),
-            8 => f.options = settings(inner(wire)?, OF_FIELD, "confluent.field_meta")?,
+            8 => f.options = decode_options(inner(wire)?, FIELD_OPTIONS, "confluent.field_meta")?,
             9 => oneof = Some(number(wire) as usize),
             10 => f.json_name = Some(text(wire)?),
             17 => optional = number(wire) != 0,
             _ => {}
         }
     }
-    let plain = || TYPES.iter().find(|(_, n)| *n == kind).map(|(t, _)| (*t).to_owned());
-    f.kind = Kind::Of(named.or_else(plain).ok_or("a descriptor has a field without a type")?);
+    let plain = || SCALAR_TYPE_NUMBERS.iter().find(|(_, n)| *n == kind).map(|(t, _)| (*t).to_owned());
+    f.kind = FieldType::Of(named.or_else(plain).ok_or("a descriptor has a field without a type")?);
     // Those of bytes alone are escaped as in a file.
     if let Some(default) = f.default.as_mut().filter(|_| f.kind.text() == "bytes") {
         *default = Tokens::read(&format!("\"{default}\""))?.text()?;
@@ -269,7 +269,7 @@ fn extend(all: &mut Vec<Extend>, bytes: &[u8], proto3: bool, budget: &Budget) ->
     budget.spend(all.len())?;
     let (field, _, name, group) = field(bytes, proto3)?;
     if group {
-        return Err(no_group(&field));
+        return Err(unsupported_group(&field));
     }
     match all.iter_mut().find(|e| e.name == name) {
         Some(same) => same.fields.push(field),
@@ -284,21 +284,21 @@ fn enum_(bytes: &[u8]) -> Read<Enum> {
         match field {
             1 => e.name = text(wire)?,
             2 => {
-                let mut constant = Constant::default();
+                let mut constant = EnumValue::default();
                 for (field, wire) in fields(inner(wire)?)? {
                     match field {
                         1 => constant.name = text(wire)?,
                         2 => constant.number = number(wire),
                         3 => {
                             constant.options =
-                                settings(inner(wire)?, OF_CONSTANT, "confluent.enum_value_meta")?;
+                                decode_options(inner(wire)?, ENUM_VALUE_OPTIONS, "confluent.enum_value_meta")?;
                         }
                         _ => {}
                     }
                 }
                 e.constants.push(constant);
             }
-            3 => e.options = settings(inner(wire)?, OF_ENUM, "confluent.enum_meta")?,
+            3 => e.options = decode_options(inner(wire)?, ENUM_OPTIONS, "confluent.enum_meta")?,
             4 => e.reserved.push(vec![span(inner(wire)?, 0)?]),
             5 => e.reserved.push(vec![Span::Name(text(wire)?)]),
             _ => {}
@@ -313,52 +313,52 @@ fn service(bytes: &[u8]) -> Read<Service> {
         match field {
             1 => s.name = text(wire)?,
             2 => {
-                let mut call = Call::default();
+                let mut call = Method::default();
                 for (field, wire) in fields(inner(wire)?)? {
                     match field {
                         1 => call.name = text(wire)?,
                         2 => call.types[0].1 = text(wire)?,
                         3 => call.types[1].1 = text(wire)?,
-                        4 => call.options = settings(inner(wire)?, OF_CALL, "")?,
+                        4 => call.options = decode_options(inner(wire)?, METHOD_OPTIONS, "")?,
                         5 => call.types[0].0 = number(wire) != 0,
                         6 => call.types[1].0 = number(wire) != 0,
                         _ => {}
                     }
                 }
-                s.calls.push(call);
+                s.methods.push(call);
             }
-            3 => s.options = settings(inner(wire)?, OF_SERVICE, "")?,
+            3 => s.options = decode_options(inner(wire)?, SERVICE_OPTIONS, "")?,
             _ => {}
         }
     }
     Ok(s)
 }
 
-fn settings(bytes: &[u8], known: Known, meta: &str) -> Read<Vec<Setting>> {
+fn decode_options(bytes: &[u8], known: OptionTable, meta: &str) -> Read<Vec<ProtoOption>> {
     let all = fields(bytes)?;
     let mut out = Vec::new();
     for (name, number_, form) in known {
         let Some((_, wire)) = all.iter().rev().find(|(n, _)| n == number_) else { continue };
         let value = match form {
-            Form::Text => Value::Text(text(*wire)?),
-            Form::Bool => Value::Word((number(*wire) != 0).to_string()),
-            Form::Of(words) => {
+            OptionType::Text => Value::Text(text(*wire)?),
+            OptionType::Bool => Value::Word((number(*wire) != 0).to_string()),
+            OptionType::Of(words) => {
                 let word = words.iter().find(|(_, n)| *n == i64::from(number(*wire)));
                 Value::Word(word.map_or("", |(w, _)| w).to_owned())
             }
         };
-        out.push(Setting::plain(name, value));
+        out.push(ProtoOption::builtin(name, value));
     }
     if let Some((_, wire)) = all.iter().find(|(n, _)| *n == META).filter(|_| !meta.is_empty()) {
-        let notes = notes(inner(*wire)?)?;
+        let notes = confluent_meta(inner(*wire)?)?;
         if !notes.is_empty() {
-            out.push(Setting { name: meta.to_owned(), own: true, value: Value::Map(notes) });
+            out.push(ProtoOption { name: meta.to_owned(), custom: true, value: Value::Map(notes) });
         }
     }
     Ok(out)
 }
 
-fn notes(bytes: &[u8]) -> Read<Vec<(String, Value)>> {
+fn confluent_meta(bytes: &[u8]) -> Read<Vec<(String, Value)>> {
     let (mut out, mut params, mut tags) = (Vec::new(), Vec::new(), Vec::new());
     for (field, wire) in fields(bytes)? {
         match field {

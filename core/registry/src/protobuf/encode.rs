@@ -3,14 +3,14 @@
 //! the wire is said elsewhere.
 
 use super::descriptor::{
-    Form, Known, META, OF_CALL, OF_CONSTANT, OF_ENUM, OF_FIELD, OF_FILE, OF_MESSAGE, OF_SERVICE,
-    TYPES,
+    OptionType, OptionTable, META, METHOD_OPTIONS, ENUM_VALUE_OPTIONS, ENUM_OPTIONS, FIELD_OPTIONS, FILE_OPTIONS, MESSAGE_OPTIONS, SERVICE_OPTIONS,
+    SCALAR_TYPE_NUMBERS,
 };
-use super::names::{Names, Type};
+use super::names::{SymbolTable, Type};
 use super::wire::Writer;
 use super::write::octal;
 use super::{
-    Enum, Extend, Field, File, Group, Kind, Label, Message, Service, Setting, Span, Value,
+    Enum, Extend, Field, File, Group, FieldType, Label, Message, Service, ProtoOption, Span, Value,
 };
 
 type Encoded<T> = Result<T, String>;
@@ -18,7 +18,7 @@ type Encoded<T> = Result<T, String>;
 /// The name of a file that has none.
 const NAME: &str = "default";
 
-pub fn file(file: &File, names: &Names<'_>) -> Encoded<Vec<u8>> {
+pub fn file(file: &File, names: &SymbolTable<'_>) -> Encoded<Vec<u8>> {
     let scope = file.package.as_deref().unwrap_or("");
     let proto3 = file.syntax.as_deref() == Some("proto3");
     let mut out = Writer::default();
@@ -35,7 +35,7 @@ pub fn file(file: &File, names: &Names<'_>) -> Encoded<Vec<u8>> {
         out.bytes(6, &service(s, scope, names)?.0);
     }
     extends(&mut out, 7, &file.extends, scope, proto3, names)?;
-    out.filled(8, &settings(&file.options, OF_FILE));
+    out.message_unless_empty(8, &encode_options(&file.options, FILE_OPTIONS));
     (0..file.public_imports.len()).for_each(|i| out.number(10, (file.imports.len() + i) as i64));
     if proto3 {
         out.text(12, "proto3");
@@ -49,10 +49,10 @@ fn extends(
     all: &[Extend],
     scope: &str,
     proto3: bool,
-    names: &Names<'_>,
+    names: &SymbolTable<'_>,
 ) -> Encoded<()> {
     for e in all {
-        let extended = names.full(scope, &Kind::Of(e.name.clone()))?.text();
+        let extended = names.full(scope, &FieldType::Of(e.name.clone()))?.text();
         for f in &e.fields {
             let mut one = field(f, scope, proto3, None, names)?;
             one.text(2, &extended);
@@ -71,45 +71,45 @@ fn entry_name(field: &str) -> String {
     words.collect::<String>() + "Entry"
 }
 
-fn message(m: &Message, scope: &str, proto3: bool, names: &Names<'_>) -> Encoded<Writer> {
+fn message(m: &Message, scope: &str, proto3: bool, names: &SymbolTable<'_>) -> Encoded<Writer> {
     let full = if scope.is_empty() { m.name.clone() } else { format!("{scope}.{}", m.name) };
     let mut out = Writer::default();
     out.text(1, &m.name);
     names.budget.allocate(2 * full.len())?;
     let mut entries = Vec::new();
     // Behind the real ones, each optional field of proto3 has a oneof of its own.
-    let mut alone: Vec<String> = Vec::new();
+    let mut synthetic_oneofs: Vec<String> = Vec::new();
     let within =
         m.oneofs.iter().enumerate().flat_map(|(i, o)| o.fields.iter().map(move |f| (f, Some(i))));
     for (f, oneof) in m.fields.iter().map(|f| (f, None)).chain(within) {
         let optional = proto3 && f.label == Some(Label::Optional);
-        let index = if optional { Some(m.oneofs.len() + alone.len()) } else { oneof };
+        let index = if optional { Some(m.oneofs.len() + synthetic_oneofs.len()) } else { oneof };
         let one = match &f.kind {
-            Kind::Map(key, value) => {
+            FieldType::Map(key, value) => {
                 let name = entry_name(&f.name);
                 let part = |name: &str, kind: &str, number| Field {
                     name: name.into(),
-                    kind: Kind::Of(kind.into()),
+                    kind: FieldType::Of(kind.into()),
                     number,
                     ..Field::default()
                 };
                 let entry = Message {
                     name: name.clone(),
                     fields: vec![part("key", key, 1), part("value", value, 2)],
-                    options: vec![Setting::plain("map_entry", Value::Word("true".into()))],
+                    options: vec![ProtoOption::builtin("map_entry", Value::Word("true".into()))],
                     ..Message::default()
                 };
                 entries.push(message(&entry, &full, false, names)?);
-                let mut one = plain(f, None);
+                let mut one = common_field(f, None);
                 one.number(4, 3);
                 one.number(5, 11);
                 one.text(6, &format!(".{full}.{name}"));
                 one
             }
-            Kind::Of(_) => field(f, &full, proto3, index, names)?,
+            FieldType::Of(_) => field(f, &full, proto3, index, names)?,
         };
         out.bytes(2, &one.0);
-        alone.extend(optional.then(|| format!("_{}", f.name)));
+        synthetic_oneofs.extend(optional.then(|| format!("_{}", f.name)));
     }
     for g in &m.groups {
         let (one, inner) = group(g, &full, proto3, names)?;
@@ -123,8 +123,8 @@ fn message(m: &Message, scope: &str, proto3: bool, names: &Names<'_>) -> Encoded
     m.enums.iter().for_each(|e| out.bytes(4, &enum_(e).0));
     m.extensions.iter().for_each(|(all, _)| spans(&mut out, (5, 10), all, 1));
     extends(&mut out, 6, &m.extends, &full, proto3, names)?;
-    out.filled(7, &settings(&m.options, OF_MESSAGE));
-    for name in m.oneofs.iter().map(|o| &o.name).chain(&alone) {
+    out.message_unless_empty(7, &encode_options(&m.options, MESSAGE_OPTIONS));
+    for name in m.oneofs.iter().map(|o| &o.name).chain(&synthetic_oneofs) {
         let mut oneof = Writer::default();
         oneof.text(1, name);
         out.bytes(8, &oneof.0);
@@ -134,7 +134,7 @@ fn message(m: &Message, scope: &str, proto3: bool, names: &Names<'_>) -> Encoded
 }
 
 /// A group is a field and a message in one.
-fn group(g: &Group, scope: &str, proto3: bool, names: &Names<'_>) -> Encoded<(Writer, Writer)> {
+fn group(g: &Group, scope: &str, proto3: bool, names: &SymbolTable<'_>) -> Encoded<(Writer, Writer)> {
     let inner = Message { name: g.name.clone(), fields: g.fields.clone(), ..Message::default() };
     let mut one = Writer::default();
     one.text(1, &g.name.to_lowercase());
@@ -154,7 +154,7 @@ fn label(label: Option<Label>) -> i64 {
 }
 
 /// What every field has, whatever its type.
-fn plain(f: &Field, oneof: Option<usize>) -> Writer {
+fn common_field(f: &Field, oneof: Option<usize>) -> Writer {
     let mut out = Writer::default();
     out.text(1, &f.name);
     out.number(3, f.number.into());
@@ -163,7 +163,7 @@ fn plain(f: &Field, oneof: Option<usize>) -> Writer {
         Some(other) => out.text(7, other),
         None => {}
     }
-    out.filled(8, &settings(&f.options, OF_FIELD));
+    out.message_unless_empty(8, &encode_options(&f.options, FIELD_OPTIONS));
     oneof.iter().for_each(|i| out.number(9, *i as i64));
     f.json_name.iter().for_each(|n| out.text(10, n));
     out
@@ -174,18 +174,18 @@ fn field(
     scope: &str,
     proto3: bool,
     oneof: Option<usize>,
-    names: &Names<'_>,
+    names: &SymbolTable<'_>,
 ) -> Encoded<Writer> {
-    let mut out = plain(f, oneof);
+    let mut out = common_field(f, oneof);
     out.number(4, label(f.label));
-    if let Some((_, number)) = TYPES.iter().find(|(name, _)| f.kind == Kind::Of((*name).to_owned()))
+    if let Some((_, number)) = SCALAR_TYPE_NUMBERS.iter().find(|(name, _)| f.kind == FieldType::Of((*name).to_owned()))
     {
         out.number(5, *number);
     } else {
         let name = f.kind.text();
         let full =
             names.resolve(scope, &name).ok_or_else(|| format!("Could not resolve type: {name}"))?;
-        let number = matches!(names.get(&full), Some(Type::Enum | Type::Known { number: true }));
+        let number = matches!(names.get(&full), Some(Type::Enum | Type::WellKnown { number: true }));
         out.number(5, if number { 14 } else { 11 });
         out.text(6, &format!(".{full}"));
     }
@@ -202,30 +202,30 @@ fn enum_(e: &Enum) -> Writer {
         let mut constant = Writer::default();
         constant.text(1, &c.name);
         constant.number(2, c.number.into());
-        constant.filled(3, &settings(&c.options, OF_CONSTANT));
+        constant.message_unless_empty(3, &encode_options(&c.options, ENUM_VALUE_OPTIONS));
         out.bytes(2, &constant.0);
     }
-    out.filled(3, &settings(&e.options, OF_ENUM));
+    out.message_unless_empty(3, &encode_options(&e.options, ENUM_OPTIONS));
     e.reserved.iter().for_each(|all| spans(&mut out, (4, 5), all, 0));
     out
 }
 
-fn service(s: &Service, scope: &str, names: &Names<'_>) -> Encoded<Writer> {
+fn service(s: &Service, scope: &str, names: &SymbolTable<'_>) -> Encoded<Writer> {
     let mut out = Writer::default();
     out.text(1, &s.name);
-    for c in &s.calls {
+    for c in &s.methods {
         let mut call = Writer::default();
         call.text(1, &c.name);
         for (i, (stream, kind)) in (0..).zip(&c.types) {
-            call.text(2 + i, &names.full(scope, &Kind::Of(kind.clone()))?.text());
+            call.text(2 + i, &names.full(scope, &FieldType::Of(kind.clone()))?.text());
             if *stream {
                 call.number(5 + i, 1);
             }
         }
-        call.filled(4, &settings(&c.options, OF_CALL));
+        call.message_unless_empty(4, &encode_options(&c.options, METHOD_OPTIONS));
         out.bytes(2, &call.0);
     }
-    out.filled(3, &settings(&s.options, OF_SERVICE));
+    out.message_unless_empty(3, &encode_options(&s.options, SERVICE_OPTIONS));
     Ok(out)
 }
 
@@ -248,20 +248,20 @@ fn spans(out: &mut Writer, (range, name): (u32, u32), all: &[Span], past: i64) {
     }
 }
 
-fn settings(all: &[Setting], known: Known) -> Writer {
+fn encode_options(all: &[ProtoOption], known: OptionTable) -> Writer {
     let mut out = Writer::default();
     for s in all {
-        if s.own && s.name.starts_with("confluent.") && s.name.ends_with("_meta") {
-            out.filled(META, &notes(&s.value));
+        if s.custom && s.name.starts_with("confluent.") && s.name.ends_with("_meta") {
+            out.message_unless_empty(META, &confluent_meta(&s.value));
             continue;
         }
-        let Some((_, number, form)) = known.iter().find(|(n, ..)| *n == s.name && !s.own) else {
+        let Some((_, number, form)) = known.iter().find(|(n, ..)| *n == s.name && !s.custom) else {
             continue;
         };
         match (form, &s.value) {
-            (Form::Text, Value::Text(text)) => out.text(*number, text),
-            (Form::Bool, Value::Word(word)) => out.number(*number, i64::from(word == "true")),
-            (Form::Of(words), Value::Word(word)) => {
+            (OptionType::Text, Value::Text(text)) => out.text(*number, text),
+            (OptionType::Bool, Value::Word(word)) => out.number(*number, i64::from(word == "true")),
+            (OptionType::Of(words), Value::Word(word)) => {
                 words.iter().filter(|(w, _)| w == word).for_each(|(_, n)| out.number(*number, *n));
             }
             _ => {}
@@ -271,7 +271,7 @@ fn settings(all: &[Setting], known: Known) -> Writer {
 }
 
 /// Confluent's notes on a declaration.
-fn notes(value: &Value) -> Writer {
+fn confluent_meta(value: &Value) -> Writer {
     fn texts(value: &Value) -> Vec<&Value> {
         if let Value::List(all) = value { all.iter().collect() } else { vec![value] }
     }

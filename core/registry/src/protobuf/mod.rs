@@ -5,10 +5,10 @@ mod check;
 mod descriptor;
 mod encode;
 mod names;
-mod normal;
+mod normalize;
 mod options;
 mod read;
-mod set;
+mod descriptor_set;
 mod token;
 mod validate;
 mod wire;
@@ -17,7 +17,7 @@ mod write;
 use crate::budget::{Budget, NODE_BYTES};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use names::Names;
+use names::SymbolTable;
 
 /// Messages within each other. Everything here recurses, and a peer chooses the schema.
 const NESTED_MAX: usize = 50;
@@ -38,7 +38,7 @@ struct File {
     package: Option<String>,
     imports: Vec<String>,
     public_imports: Vec<String>,
-    options: Vec<Setting>,
+    options: Vec<ProtoOption>,
     messages: Vec<Message>,
     enums: Vec<Enum>,
     extends: Vec<Extend>,
@@ -49,11 +49,11 @@ struct File {
 struct Message {
     name: String,
     reserved: Vec<Vec<Span>>,
-    options: Vec<Setting>,
+    options: Vec<ProtoOption>,
     fields: Vec<Field>,
     oneofs: Vec<Oneof>,
     groups: Vec<Group>,
-    extensions: Vec<(Vec<Span>, Vec<Setting>)>,
+    extensions: Vec<(Vec<Span>, Vec<ProtoOption>)>,
     extends: Vec<Extend>,
     messages: Vec<Message>,
     enums: Vec<Enum>,
@@ -70,10 +70,10 @@ enum Span {
 #[derive(Debug, Clone, Default, PartialEq)]
 struct Field {
     label: Option<Label>,
-    kind: Kind,
+    kind: FieldType,
     name: String,
     number: i32,
-    options: Vec<Setting>,
+    options: Vec<ProtoOption>,
     default: Option<String>,
     json_name: Option<String>,
 }
@@ -96,20 +96,20 @@ impl Label {
 
 /// A field's type as it was written: a plain one, or the name of another.
 #[derive(Debug, Clone, PartialEq)]
-enum Kind {
+enum FieldType {
     Of(String),
     Map(String, String),
 }
-impl Default for Kind {
-    fn default() -> Kind {
-        Kind::Of(String::new())
+impl Default for FieldType {
+    fn default() -> FieldType {
+        FieldType::Of(String::new())
     }
 }
 
 #[derive(Debug, Clone, Default, PartialEq)]
 struct Oneof {
     name: String,
-    options: Vec<Setting>,
+    options: Vec<ProtoOption>,
     fields: Vec<Field>,
     groups: Vec<Group>,
 }
@@ -126,14 +126,14 @@ struct Group {
 struct Enum {
     name: String,
     reserved: Vec<Vec<Span>>,
-    options: Vec<Setting>,
-    constants: Vec<Constant>,
+    options: Vec<ProtoOption>,
+    constants: Vec<EnumValue>,
 }
 #[derive(Debug, Clone, Default, PartialEq)]
-struct Constant {
+struct EnumValue {
     name: String,
     number: i32,
-    options: Vec<Setting>,
+    options: Vec<ProtoOption>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -145,23 +145,23 @@ struct Extend {
 #[derive(Debug, Clone, Default, PartialEq)]
 struct Service {
     name: String,
-    options: Vec<Setting>,
-    calls: Vec<Call>,
+    options: Vec<ProtoOption>,
+    methods: Vec<Method>,
 }
 #[derive(Debug, Clone, Default, PartialEq)]
-struct Call {
+struct Method {
     name: String,
     /// Of the request and of the answer: whether it is a stream, and its type.
     types: [(bool, String); 2],
-    options: Vec<Setting>,
+    options: Vec<ProtoOption>,
 }
 
 /// What the language calls an option.
 #[derive(Debug, Clone, PartialEq)]
-struct Setting {
+struct ProtoOption {
     name: String,
     /// One of somebody's own, which stands in parentheses.
-    own: bool,
+    custom: bool,
     value: Value,
 }
 
@@ -173,16 +173,16 @@ enum Value {
     Map(Vec<(String, Value)>),
     List(Vec<Value>),
     /// A member of what was named: `(name).member = value`.
-    Member(Box<Setting>),
+    Member(Box<ProtoOption>),
 }
 
-impl Setting {
-    fn plain(name: &str, value: Value) -> Setting {
-        Setting { name: name.to_owned(), own: false, value }
+impl ProtoOption {
+    fn builtin(name: &str, value: Value) -> ProtoOption {
+        ProtoOption { name: name.to_owned(), custom: false, value }
     }
 }
 
-const PLAIN: [&str; 15] = [
+const SCALAR_TYPES: [&str; 15] = [
     "double", "float", "int32", "int64", "uint32", "uint64", "sint32", "sint64", "fixed32",
     "fixed64", "sfixed32", "sfixed64", "bool", "string", "bytes",
 ];
@@ -219,22 +219,22 @@ impl Proto {
         let schema =
             Proto { file, imported: references.iter().map(import).collect::<Result<_, String>>()? };
         // Every type that is named is known.
-        budget.scoped(|| normal::file(&schema.file, &Names::of(&schema, budget)))?;
+        budget.scoped(|| normalize::file(&schema.file, &SymbolTable::of(&schema, budget)))?;
         budget.check()?;
         Ok(schema)
     }
     pub fn canonical(&self) -> String {
         write::file(&self.file)
     }
-    pub fn normal(&self, budget: &Budget) -> Result<String, String> {
-        Ok(write::file(&normal::file(&self.file, &Names::of(self, budget))?))
+    pub fn normalized(&self, budget: &Budget) -> Result<String, String> {
+        Ok(write::file(&normalize::file(&self.file, &SymbolTable::of(self, budget))?))
     }
     pub fn formatted(&self, form: &str, budget: &Budget) -> Result<String, String> {
         match form {
             "serialized" => {
-                Ok(STANDARD.encode(encode::file(&self.file, &Names::of(self, budget))?))
+                Ok(STANDARD.encode(encode::file(&self.file, &SymbolTable::of(self, budget))?))
             }
-            "ignore_extensions" => Ok(write::file(&normal::without_extensions(&self.file))),
+            "ignore_extensions" => Ok(write::file(&normalize::without_extensions(&self.file))),
             _ => Ok(self.canonical()),
         }
     }

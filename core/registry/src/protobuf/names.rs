@@ -1,6 +1,6 @@
 //! Which types there are, and which of them a name means where it stands.
 
-use super::{Enum, Extend, File, Kind, Label, Message, PLAIN, Proto, Setting, Value};
+use super::{Enum, Extend, File, FieldType, Label, Message, SCALAR_TYPES, Proto, ProtoOption, Value};
 use crate::budget::{Budget, NODE_BYTES};
 use std::collections::HashMap;
 
@@ -10,14 +10,14 @@ pub enum Type<'a> {
     Message(&'a Message),
     Enum,
     /// Of Google's and Confluent's own files, which everybody has.
-    Known {
+    WellKnown {
         number: bool,
     },
 }
 
 /// The types of a file and of those that it imports.
-pub struct Names<'a> {
-    types: HashMap<String, Place<'a>>,
+pub struct SymbolTable<'a> {
+    types: HashMap<String, Declaration<'a>>,
     /// The label of each extension field, by its full name.
     extensions: HashMap<String, Option<Label>>,
     pub budget: &'a Budget,
@@ -25,15 +25,15 @@ pub struct Names<'a> {
 
 /// Where a type comes from.
 #[derive(Debug, Clone, Copy)]
-pub struct Place<'a> {
-    pub of: Type<'a>,
+pub struct Declaration<'a> {
+    pub kind: Type<'a>,
     pub package: &'a str,
     /// Not of the file itself.
     pub imported: bool,
 }
 
 /// Enums among the types that everybody has; all others are messages.
-const KNOWN_ENUMS: [&str; 8] = [
+const WELL_KNOWN_ENUMS: [&str; 8] = [
     "google.protobuf.NullValue",
     "google.protobuf.Syntax",
     "google.protobuf.Field.Kind",
@@ -43,16 +43,16 @@ const KNOWN_ENUMS: [&str; 8] = [
     "google.type.Month",
     "google.protobuf.Edition",
 ];
-const KNOWN: [&str; 3] = ["google.protobuf.", "google.type.", "confluent."];
+const WELL_KNOWN_PACKAGES: [&str; 3] = ["google.protobuf.", "google.type.", "confluent."];
 
 /// A name within a scope; the scope is empty or ends with a dot.
-fn within(scope: &str, name: &str) -> String {
+fn qualify(scope: &str, name: &str) -> String {
     if scope.is_empty() { name.to_owned() } else { format!("{scope}.{name}") }
 }
 
-impl<'a> Names<'a> {
-    pub fn of(schema: &'a Proto, budget: &'a Budget) -> Names<'a> {
-        let mut names = Names { types: HashMap::new(), extensions: HashMap::new(), budget };
+impl<'a> SymbolTable<'a> {
+    pub fn of(schema: &'a Proto, budget: &'a Budget) -> SymbolTable<'a> {
+        let mut names = SymbolTable { types: HashMap::new(), extensions: HashMap::new(), budget };
         for (_, file) in &schema.imported {
             names.add(file, true);
         }
@@ -77,32 +77,32 @@ impl<'a> Names<'a> {
         if self.budget.allocate(count * (NODE_BYTES + scope.len())).is_err() {
             return;
         }
-        self.extensions.extend(extensions.map(|f| (within(scope, &f.name), f.label)));
-        let place = |of| Place { of, package: from.0, imported: from.1 };
+        self.extensions.extend(extensions.map(|f| (qualify(scope, &f.name), f.label)));
+        let declare = |kind| Declaration { kind, package: from.0, imported: from.1 };
         for m in messages {
-            let name = within(scope, &m.name);
+            let name = qualify(scope, &m.name);
             self.add_all(from, &name, &m.messages, &m.enums, &m.extends);
-            self.types.insert(name, place(Type::Message(m)));
+            self.types.insert(name, declare(Type::Message(m)));
         }
         for e in enums {
-            self.types.insert(within(scope, &e.name), place(Type::Enum));
+            self.types.insert(qualify(scope, &e.name), declare(Type::Enum));
         }
     }
 
     pub fn get(&self, full: &str) -> Option<Type<'a>> {
-        if let Some(Place { of: Type::Message(m), .. }) = self.types.get(full) {
+        if let Some(Declaration { kind: Type::Message(m), .. }) = self.types.get(full) {
             // Callers scan the message to see whether it is a map entry.
             self.budget.spend((m.options.len() + m.fields.len()) / 16).ok()?;
         }
         let known = || {
-            KNOWN
+            WELL_KNOWN_PACKAGES
                 .iter()
                 .any(|k| full.starts_with(k))
-                .then(|| Type::Known { number: KNOWN_ENUMS.contains(&full) })
+                .then(|| Type::WellKnown { number: WELL_KNOWN_ENUMS.contains(&full) })
         };
-        self.types.get(full).map(|p| p.of).or_else(known)
+        self.types.get(full).map(|p| p.kind).or_else(known)
     }
-    pub fn place(&self, full: &str) -> Option<Place<'a>> {
+    pub fn declaration(&self, full: &str) -> Option<Declaration<'a>> {
         self.types.get(full).copied()
     }
 
@@ -113,7 +113,7 @@ impl<'a> Names<'a> {
         let mut known = None;
         for full in self.candidates(scope, name) {
             match self.get(&full) {
-                Some(Type::Known { .. }) => known = Some(full),
+                Some(Type::WellKnown { .. }) => known = Some(full),
                 Some(_) => return Some(full),
                 None => {}
             }
@@ -136,31 +136,31 @@ impl<'a> Names<'a> {
         std::iter::once(scope)
             .chain(outer)
             .chain([""])
-            .map(move |scope| within(scope, name))
+            .map(move |scope| qualify(scope, name))
             .take_while(|full| self.budget.allocate(2 * full.len()).is_ok())
     }
 
     /// The same type with its full name behind a dot; a message that stands for a map's members is
     /// the map.
-    pub fn full(&self, scope: &str, kind: &Kind) -> Result<Kind, String> {
+    pub fn full(&self, scope: &str, kind: &FieldType) -> Result<FieldType, String> {
         self.budget.allocate(kind.text().len())?;
         let named = |name: &String| match name {
-            plain if PLAIN.contains(&&**plain) => Ok(plain.clone()),
+            plain if SCALAR_TYPES.contains(&&**plain) => Ok(plain.clone()),
             name => self
                 .resolve(scope, name)
                 .map(|f| format!(".{f}"))
                 .ok_or_else(|| format!("Could not resolve type: {name}")),
         };
         match kind {
-            Kind::Map(key, value) => Ok(Kind::Map(key.clone(), named(value)?)),
-            Kind::Of(name) => {
+            FieldType::Map(key, value) => Ok(FieldType::Map(key.clone(), named(value)?)),
+            FieldType::Of(name) => {
                 let name = named(name)?;
                 match self.get(name.trim_start_matches('.')) {
-                    Some(Type::Message(m)) if !PLAIN.contains(&&*name) => match entry(m) {
-                        Some((key, value)) => self.full(&name[1..], &Kind::Map(key, value)),
-                        None => Ok(Kind::Of(name)),
+                    Some(Type::Message(m)) if !SCALAR_TYPES.contains(&&*name) => match map_entry_types(m) {
+                        Some((key, value)) => self.full(&name[1..], &FieldType::Map(key, value)),
+                        None => Ok(FieldType::Of(name)),
                     },
-                    _ => Ok(Kind::Of(name)),
+                    _ => Ok(FieldType::Of(name)),
                 }
             }
         }
@@ -168,14 +168,14 @@ impl<'a> Names<'a> {
 }
 
 /// The types of key and value, if the message stands for a map's members.
-pub fn entry(message: &Message) -> Option<(String, String)> {
-    let marked = |o: &Setting| o.name == "map_entry" && o.value == Value::Word("true".into());
+pub fn map_entry_types(message: &Message) -> Option<(String, String)> {
+    let marked = |o: &ProtoOption| o.name == "map_entry" && o.value == Value::Word("true".into());
     if !message.options.iter().any(marked) {
         return None;
     }
     let of = |number| match &message.fields.iter().find(|f| f.number == number)?.kind {
-        Kind::Of(name) => Some(name.clone()),
-        Kind::Map(..) => None,
+        FieldType::Of(name) => Some(name.clone()),
+        FieldType::Map(..) => None,
     };
     Some((of(1)?, of(2)?))
 }

@@ -3,33 +3,33 @@
 //! A repeated option keeps one assignment per value. Inside a value, Protobuf's rules decide: only
 //! a singular message can be part of a path, and only a repeated field can be assigned twice.
 
-use super::names::Names;
-use super::{Setting, Value};
+use super::names::SymbolTable;
+use super::{ProtoOption, Value};
 use crate::budget::Budget;
 
-pub fn normalize(options: &mut Vec<Setting>, scope: &str, names: &Names<'_>) {
+pub fn normalize(options: &mut Vec<ProtoOption>, scope: &str, names: &SymbolTable<'_>) {
     options.sort_by(|a, b| a.name.cmp(&b.name));
-    for Setting { name, own, value } in std::mem::take(options) {
-        let previous = options.last_mut().filter(|p| own && p.own && p.name == name);
+    for ProtoOption { name, custom, value } in std::mem::take(options) {
+        let previous = options.last_mut().filter(|p| custom && p.custom && p.name == name);
         match (previous.map(|p| &mut p.value), value) {
             (Some(Value::Map(fields)), Value::Member(path)) => assign(fields, *path, names.budget),
             (Some(Value::Map(fields)), Value::Map(more))
                 if names.is_singular_option(scope, &name) =>
             {
                 for (name, value) in more {
-                    assign(fields, Setting::plain(&name, value), names.budget);
+                    assign(fields, ProtoOption::builtin(&name, value), names.budget);
                 }
             }
             (_, value) => {
-                options.push(Setting { name, own, value: if own { expand(value) } else { value } });
+                options.push(ProtoOption { name, custom, value: if custom { expand(value) } else { value } });
             }
         }
     }
-    options.iter_mut().filter(|o| o.own).for_each(|o| sort(&mut o.value));
+    options.iter_mut().filter(|o| o.custom).for_each(|o| sort(&mut o.value));
 }
 
 /// Applies `.a.b = value` to the fields of a message.
-fn assign(fields: &mut Vec<(String, Value)>, path: Setting, budget: &Budget) {
+fn assign(fields: &mut Vec<(String, Value)>, path: ProtoOption, budget: &Budget) {
     if budget.spend(fields.len()).is_err() {
         return;
     }
@@ -42,8 +42,8 @@ fn assign(fields: &mut Vec<(String, Value)>, path: Setting, budget: &Budget) {
 }
 
 /// The text format writes extensions in square brackets.
-fn field_name(path: &Setting) -> String {
-    if path.own { format!("[{}]", path.name.trim_start_matches('.')) } else { path.name.clone() }
+fn field_name(path: &ProtoOption) -> String {
+    if path.custom { format!("[{}]", path.name.trim_start_matches('.')) } else { path.name.clone() }
 }
 
 /// Turns `.a.b = value` into `{ a: { b: value } }`.

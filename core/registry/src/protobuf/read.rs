@@ -2,8 +2,8 @@
 
 use super::token::{Token, Tokens};
 use super::{
-    Call, Constant, Enum, Extend, Field, File, Group, Kind, Label, Message, NESTED_MAX, NUMBER_MAX,
-    Oneof, Service, Setting, Span, Value,
+    Method, EnumValue, Enum, Extend, Field, File, Group, FieldType, Label, Message, NESTED_MAX, NUMBER_MAX,
+    Oneof, Service, ProtoOption, Span, Value,
 };
 use crate::budget::Budget;
 
@@ -196,19 +196,19 @@ impl Reader<'_> {
         Ok(Member::Field(self.rest(label, kind)?))
     }
 
-    fn kind(&mut self, word: String) -> Read<Kind> {
+    fn kind(&mut self, word: String) -> Read<FieldType> {
         if word != "map" || !self.tokens.take('<') {
-            return Ok(Kind::Of(word));
+            return Ok(FieldType::Of(word));
         }
         let key = self.tokens.word("a type")?;
         self.tokens.need(',')?;
         let value = self.tokens.word("a type")?;
         self.tokens.need('>')?;
-        Ok(Kind::Map(key, value))
+        Ok(FieldType::Map(key, value))
     }
 
     /// A field behind its type.
-    fn rest(&mut self, label: Option<Label>, kind: Kind) -> Read<Field> {
+    fn rest(&mut self, label: Option<Label>, kind: FieldType) -> Read<Field> {
         let name = self.tokens.word("a field's name")?;
         if name.starts_with(|c: char| c.is_ascii_digit()) {
             return Err(format!("field and constant names cannot start with a digit: {name}"));
@@ -218,8 +218,8 @@ impl Reader<'_> {
         let mut options = self.options()?;
         let mut taken = |name: &str| {
             let mut found = None;
-            options.retain(|o: &Setting| {
-                let this = o.name == name && !o.own;
+            options.retain(|o: &ProtoOption| {
+                let this = o.name == name && !o.custom;
                 if let (true, Value::Text(text) | Value::Word(text)) = (this, &o.value) {
                     found = Some(text.clone());
                 }
@@ -248,7 +248,7 @@ impl Reader<'_> {
         Ok(group)
     }
 
-    fn spans(&mut self) -> Read<(Vec<Span>, Vec<Setting>)> {
+    fn spans(&mut self) -> Read<(Vec<Span>, Vec<ProtoOption>)> {
         let mut spans = Vec::new();
         loop {
             if let Token::Text(_) = self.tokens.peek() {
@@ -285,7 +285,7 @@ impl Reader<'_> {
                 _ => {
                     r.tokens.need('=')?;
                     let number = r.tokens.number()?;
-                    all.constants.push(Constant { name: word, number, options: r.options()? });
+                    all.constants.push(EnumValue { name: word, number, options: r.options()? });
                     r.tokens.need(';')?;
                 }
             }
@@ -300,7 +300,7 @@ impl Reader<'_> {
         self.body(|r, word| {
             match &*word {
                 "option" => service.options.push(r.option()?),
-                "rpc" => service.calls.push(r.call()?),
+                "rpc" => service.methods.push(r.call()?),
                 other => return Err(format!("a service has no declaration \"{other}\"")),
             }
             Ok(())
@@ -308,13 +308,13 @@ impl Reader<'_> {
         Ok(service)
     }
 
-    fn call(&mut self) -> Read<Call> {
+    fn call(&mut self) -> Read<Method> {
         let name = self.tokens.word("a name")?;
         let request = self.streamed()?;
         if self.tokens.word("returns")? != "returns" {
             return Err("expected 'returns'".into());
         }
-        let mut call = Call { name, types: [request, self.streamed()?], options: Vec::new() };
+        let mut call = Method { name, types: [request, self.streamed()?], options: Vec::new() };
         if *self.tokens.peek() == Token::Sign('{') {
             self.body(|r, word| {
                 if word != "option" {
@@ -338,13 +338,13 @@ impl Reader<'_> {
     }
 
     /// `option NAME = VALUE;` behind its first word.
-    fn option(&mut self) -> Read<Setting> {
+    fn option(&mut self) -> Read<ProtoOption> {
         let setting = self.setting('=')?;
         self.tokens.need(';')?;
         Ok(setting)
     }
     /// Those in brackets, if there are any.
-    fn options(&mut self) -> Read<Vec<Setting>> {
+    fn options(&mut self) -> Read<Vec<ProtoOption>> {
         let mut all = Vec::new();
         if !self.tokens.take('[') {
             return Ok(all);
@@ -367,9 +367,9 @@ impl Reader<'_> {
         Ok(Some(name))
     }
 
-    fn setting(&mut self, sign: char) -> Read<Setting> {
-        let own = self.wrapped('(', ')')?;
-        let (name, own) = match own {
+    fn setting(&mut self, sign: char) -> Read<ProtoOption> {
+        let custom = self.wrapped('(', ')')?;
+        let (name, custom) = match custom {
             Some(name) => (name, true),
             None => match self.wrapped('[', ']')? {
                 Some(name) => (format!("[{name}]"), false),
@@ -384,9 +384,9 @@ impl Reader<'_> {
             members
                 .extend(word.split('.').filter(|p| !p.is_empty()).map(|p| (p.to_owned(), false)));
             if word.ends_with('.') {
-                let own =
+                let custom =
                     self.wrapped('(', ')')?.ok_or_else(|| self.tokens.wrong("expected a name"))?;
-                members.push((own, true));
+                members.push((custom, true));
             }
         }
         if sign == '=' || *self.tokens.peek() != Token::Sign('{') {
@@ -396,10 +396,10 @@ impl Reader<'_> {
         self.depth += members.len();
         let mut value = self.deeper(Self::value)?;
         self.depth -= members.len();
-        for (name, own) in members.into_iter().rev() {
-            value = Value::Member(Box::new(Setting { name, own, value }));
+        for (name, custom) in members.into_iter().rev() {
+            value = Value::Member(Box::new(ProtoOption { name, custom, value }));
         }
-        Ok(Setting { name, own, value })
+        Ok(ProtoOption { name, custom, value })
     }
 
     fn value(&mut self) -> Read<Value> {
@@ -437,7 +437,7 @@ impl Reader<'_> {
 }
 
 /// A member that is there already becomes a list.
-fn add(members: &mut Vec<(String, Value)>, one: Setting) {
+fn add(members: &mut Vec<(String, Value)>, one: ProtoOption) {
     let value = match one.value {
         Value::Member(inner) => Value::Map(vec![(inner.name, inner.value)]),
         value => value,

@@ -1,6 +1,6 @@
 //! The rules on names and numbers that `validateFields=true` enforces, as `protoc` does.
 
-use super::{Enum, Kind, Message, NUMBER_MAX, PLAIN, Proto, Setting, Span, Value};
+use super::{Enum, FieldType, Message, NUMBER_MAX, SCALAR_TYPES, Proto, ProtoOption, Span, Value};
 use crate::budget::Budget;
 use std::collections::HashSet;
 use std::fmt::Display;
@@ -39,8 +39,8 @@ impl Validator<'_> {
     fn message(&self, m: &Message) -> Valid {
         let fields = m.fields.iter().chain(m.oneofs.iter().flat_map(|o| &o.fields));
         for field in fields.clone() {
-            if let Kind::Map(key, _) = &field.kind
-                && (!PLAIN.contains(&&**key) || ["float", "double", "bytes"].contains(&&**key))
+            if let FieldType::Map(key, _) = &field.kind
+                && (!SCALAR_TYPES.contains(&&**key) || ["float", "double", "bytes"].contains(&&**key))
             {
                 return Err(format!("the map {} cannot have keys of type {key}", field.name));
             }
@@ -67,7 +67,7 @@ impl Validator<'_> {
             return Err("the first value must be zero in proto3".into());
         }
         unique("name", e.constants.iter().map(|c| &c.name))?;
-        if !e.options.contains(&Setting::plain("allow_alias", Value::Word("true".into()))) {
+        if !e.options.contains(&ProtoOption::builtin("allow_alias", Value::Word("true".into()))) {
             unique("number", e.constants.iter().map(|c| c.number))?;
         }
         e.constants.iter().try_for_each(|c| self.unreserved(&c.name, c.number, &e.reserved))

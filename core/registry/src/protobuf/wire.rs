@@ -2,24 +2,24 @@
 
 /// A field as it stands in a message.
 #[derive(Debug, Clone, Copy)]
-pub enum Wire<'a> {
+pub enum WireValue<'a> {
     Number(u64),
     Bytes(&'a [u8]),
 }
 
 /// The fields of a message in their order. Lengths are held against what is there.
-pub fn fields(mut bytes: &[u8]) -> Result<Vec<(u32, Wire<'_>)>, String> {
+pub fn fields(mut bytes: &[u8]) -> Result<Vec<(u32, WireValue<'_>)>, String> {
     let mut out = Vec::new();
     while !bytes.is_empty() {
         let key = number(&mut bytes)?;
         let wire = match key & 7 {
-            0 => Wire::Number(number(&mut bytes)?),
-            1 => Wire::Bytes(take(&mut bytes, 8)?),
+            0 => WireValue::Number(number(&mut bytes)?),
+            1 => WireValue::Bytes(take(&mut bytes, 8)?),
             2 => {
                 let len = number(&mut bytes)?;
-                Wire::Bytes(take(&mut bytes, len)?)
+                WireValue::Bytes(take(&mut bytes, len)?)
             }
-            5 => Wire::Bytes(take(&mut bytes, 4)?),
+            5 => WireValue::Bytes(take(&mut bytes, 4)?),
             other => return Err(format!("a descriptor has a field of the unknown form {other}")),
         };
         out.push((
@@ -77,7 +77,7 @@ impl Writer {
         self.bytes(field, text.as_bytes());
     }
     /// A message that has something in it.
-    pub fn filled(&mut self, field: u32, inner: &Writer) {
+    pub fn message_unless_empty(&mut self, field: u32, inner: &Writer) {
         if !inner.0.is_empty() {
             self.bytes(field, &inner.0);
         }

@@ -3,8 +3,8 @@
 
 use super::token::{Token, Tokens};
 use super::{
-    Call, Constant, Enum, Extend, Field, File, Group, Kind, Message, NUMBER_MAX, Oneof, Service,
-    Setting, Span, Value,
+    Method, EnumValue, Enum, Extend, Field, File, Group, FieldType, Message, NUMBER_MAX, Oneof, Service,
+    ProtoOption, Span, Value,
 };
 use std::fmt::Write;
 
@@ -53,7 +53,7 @@ fn braced(head: &str, sections: &[String]) -> String {
 fn message(m: &Message) -> String {
     let reserved = |r: &Vec<Span>| format!("reserved {};\n", spans(r));
     let extensions =
-        |(s, o): &(Vec<Span>, Vec<Setting>)| format!("extensions {}{};\n", spans(s), options(o));
+        |(s, o): &(Vec<Span>, Vec<ProtoOption>)| format!("extensions {}{};\n", spans(s), options(o));
     let sections = [
         m.reserved.iter().map(reserved).collect(),
         m.options.iter().map(option).collect(),
@@ -91,17 +91,17 @@ fn extend(e: &Extend) -> String {
 /// Its sections are not apart.
 fn enum_(e: &Enum) -> String {
     let reserved = e.reserved.iter().map(|r| format!("reserved {};\n", spans(r)));
-    let constant = |c: &Constant| format!("{} = {}{};\n", c.name, c.number, options(&c.options));
+    let constant = |c: &EnumValue| format!("{} = {}{};\n", c.name, c.number, options(&c.options));
     let all = reserved.chain(e.options.iter().map(option)).chain(e.constants.iter().map(constant));
     braced(&format!("enum {}", e.name), &[all.collect()])
 }
 
 fn service(s: &Service) -> String {
-    let sections = [s.options.iter().map(option).collect(), s.calls.iter().map(call).collect()];
+    let sections = [s.options.iter().map(option).collect(), s.methods.iter().map(call).collect()];
     braced(&format!("service {}", s.name), &sections)
 }
 
-fn call(c: &Call) -> String {
+fn call(c: &Method) -> String {
     let [request, answer] = c
         .types
         .each_ref()
@@ -125,11 +125,11 @@ fn spans(all: &[Span]) -> String {
     all.iter().map(one).collect::<Vec<_>>().join(", ")
 }
 
-impl Kind {
+impl FieldType {
     pub(super) fn text(&self) -> String {
         match self {
-            Kind::Of(name) => name.clone(),
-            Kind::Map(key, value) => format!("map<{key}, {value}>"),
+            FieldType::Of(name) => name.clone(),
+            FieldType::Map(key, value) => format!("map<{key}, {value}>"),
         }
     }
 }
@@ -146,18 +146,18 @@ fn field(f: &Field) -> String {
             kind if word && kind != "string" => Value::Word(default.clone()),
             _ => Value::Text(default.clone()),
         };
-        all.push(Setting::plain("default", value));
+        all.push(ProtoOption::builtin("default", value));
     }
-    all.extend(f.json_name.as_ref().map(|n| Setting::plain("json_name", Value::Text(n.clone()))));
+    all.extend(f.json_name.as_ref().map(|n| ProtoOption::builtin("json_name", Value::Text(n.clone()))));
     format!("{label}{} {} = {}{};\n", f.kind.text(), f.name, f.number, options(&all))
 }
 
-fn option(o: &Setting) -> String {
+fn option(o: &ProtoOption) -> String {
     format!("option {};\n", setting(o))
 }
 
 /// Those of a field, in brackets behind a space.
-pub fn options(all: &[Setting]) -> String {
+pub fn options(all: &[ProtoOption]) -> String {
     let all: Vec<String> = all.iter().map(setting).collect();
     if all.is_empty() { String::new() } else { format!(" {}", bracketed(&all)) }
 }
@@ -175,11 +175,11 @@ fn listed(all: &[String]) -> String {
     out
 }
 
-fn setting(s: &Setting) -> String {
-    let name = if s.own { format!("({})", s.name) } else { s.name.clone() };
+fn setting(s: &ProtoOption) -> String {
+    let name = if s.custom { format!("({})", s.name) } else { s.name.clone() };
     match &s.value {
         Value::Member(inner) => {
-            format!("{name}.{}", setting(&Setting { own: false, ..(**inner).clone() }))
+            format!("{name}.{}", setting(&ProtoOption { custom: false, ..(**inner).clone() }))
         }
         Value::List(items) => {
             format!("{name} = {}", bracketed(&items.iter().map(value).collect::<Vec<_>>()))

@@ -82,7 +82,7 @@ fn a_deletion_covers_every_spelling_of_its_key() {
     r.migrate("a", 1, "AVRO", OLD).unwrap();
     r.migrate("earlier", 2, "AVRO", NEW).unwrap();
     // Release 2 wrote this tombstone alone.
-    let tombstone = r.state.version("earlier", 1, false).unwrap().key().gone();
+    let tombstone = r.state.version("earlier", 1, false).unwrap().key().tombstone();
     take(&mut r.state, &tombstone);
     r.topic.push(tombstone);
     let key = json!({"keytype": "CONFIG", "subject": null, "magic": 0});

@@ -7,7 +7,7 @@ use crate::budget::Budget;
 fn small(r: &Registry, schema: impl ToString, more: &str) -> Result<u16, String> {
     let body = body(&schema.to_string(), more);
     let request = Request { method: "POST", target: "/subjects/s/versions", body: body.as_bytes() };
-    r.state.decide_within(request, "", &Budget::small()).map(|d| d.answer.status)
+    r.state.decide_within(request, "", &Budget::small()).map(|d| d.response.status)
 }
 
 fn event(i: usize, fields: Value) -> Value {

@@ -22,7 +22,7 @@ fn decide(state: &Mutex<State>, method: &str, target: &str, body: &[u8]) -> (u16
             .replay(r.key.as_bytes(), r.value.as_deref().map(str::as_bytes), 0)
             .expect("a record of its own");
     }
-    (decision.answer.status, decision.answer.body)
+    (decision.response.status, decision.response.body)
 }
 
 fn serve(stream: TcpStream, state: &Mutex<State>) -> std::io::Result<()> {

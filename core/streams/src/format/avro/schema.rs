@@ -7,7 +7,7 @@ use serde_json::Value;
 use std::collections::{BTreeMap, HashMap};
 use wellhead_base::{Error, Result};
 use wellhead_registry::Json;
-use wellhead_registry::avro::{self, Avro, Plain, Shape};
+use wellhead_registry::avro::{self, Avro, Primitive, Shape};
 
 pub(super) type Id = usize;
 
@@ -291,7 +291,7 @@ impl<'a> Builder<'a> {
             avro::Node::Union(branches) => {
                 Node::Union(branches.iter().map(|b| self.node(b)).collect::<Result<_>>()?)
             }
-            avro::Node::Plain(plain, properties) => {
+            avro::Node::Primitive(plain, properties) => {
                 let properties = object(properties);
                 let node = primitive(*plain, &properties);
                 let id = self.schema.nodes.len();
@@ -348,20 +348,20 @@ fn object(properties: &avro::Properties) -> Value {
 }
 
 /// A primitive type, or its logical type if that has a node of its own.
-fn primitive(plain: Plain, properties: &Value) -> Node {
+fn primitive(plain: Primitive, properties: &Value) -> Node {
     match (plain, properties["logicalType"].as_str().unwrap_or_default()) {
-        (Plain::Int, "date") => Node::Date,
-        (Plain::Long, "timestamp-millis" | "local-timestamp-millis") => Node::Time(1),
-        (Plain::Long, "timestamp-micros" | "local-timestamp-micros") => Node::Time(1000),
-        (Plain::Long, "timestamp-nanos" | "local-timestamp-nanos") => Node::Time(1_000_000),
-        (Plain::Bytes, _) => decimal(properties, None).unwrap_or(Node::Bytes),
-        (Plain::Null, _) => Node::Null,
-        (Plain::Boolean, _) => Node::Bool,
-        (Plain::Int, _) => Node::Int,
-        (Plain::Long, _) => Node::Long,
-        (Plain::Float, _) => Node::Float,
-        (Plain::Double, _) => Node::Double,
-        (Plain::String, _) => Node::String,
+        (Primitive::Int, "date") => Node::Date,
+        (Primitive::Long, "timestamp-millis" | "local-timestamp-millis") => Node::Time(1),
+        (Primitive::Long, "timestamp-micros" | "local-timestamp-micros") => Node::Time(1000),
+        (Primitive::Long, "timestamp-nanos" | "local-timestamp-nanos") => Node::Time(1_000_000),
+        (Primitive::Bytes, _) => decimal(properties, None).unwrap_or(Node::Bytes),
+        (Primitive::Null, _) => Node::Null,
+        (Primitive::Boolean, _) => Node::Bool,
+        (Primitive::Int, _) => Node::Int,
+        (Primitive::Long, _) => Node::Long,
+        (Primitive::Float, _) => Node::Float,
+        (Primitive::Double, _) => Node::Double,
+        (Primitive::String, _) => Node::String,
     }
 }
 

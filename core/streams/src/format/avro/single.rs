@@ -27,7 +27,7 @@ fn canonical<'a>(schema: &'a Avro, node: &'a Node, defined: &mut HashSet<&'a str
     let is_definition = matches!(node, Node::Name(name) if defined.insert(name));
     let mut inner = |node| canonical(schema, node, defined);
     match node {
-        Node::Plain(plain, _) => quoted(plain.name()),
+        Node::Primitive(plain, _) => quoted(plain.name()),
         Node::Array(items, _) => format!(r#"{{"type":"array","items":{}}}"#, inner(items)),
         Node::Map(values, _) => format!(r#"{{"type":"map","values":{}}}"#, inner(values)),
         Node::Union(branches) => list(branches.iter().map(inner)),

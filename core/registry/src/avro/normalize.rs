@@ -1,11 +1,11 @@
 //! The form in which schemas that mean the same have the same text: properties and aliases by name,
 //! no empty docs, a logical type before all other properties.
 
-use super::{Avro, Node, Plain, Properties, Shape};
+use super::{Avro, Node, Primitive, Properties, Shape};
 use crate::json::Json;
 
 /// Logical types of the plain types that they are on.
-const LOGICAL: [(&str, &str); 14] = [
+const LOGICAL_TYPES: [(&str, &str); 14] = [
     ("int", "date"),
     ("int", "time-millis"),
     ("long", "time-micros"),
@@ -23,7 +23,7 @@ const LOGICAL: [(&str, &str); 14] = [
 ];
 
 impl Avro {
-    pub fn normal(&self) -> Avro {
+    pub fn normalized(&self) -> Avro {
         let mut all = self.clone();
         each_properties(&mut all.root, properties);
         for named in all.named.values_mut() {
@@ -49,7 +49,7 @@ pub(super) fn each_properties(node: &mut Node, visit: fn(&str, &mut Properties))
     match node {
         Node::Name(_) => {}
         Node::Union(branches) => branches.iter_mut().for_each(|b| each_properties(b, visit)),
-        Node::Plain(plain, given) => visit(plain.name(), given),
+        Node::Primitive(plain, given) => visit(plain.name(), given),
         Node::Array(inner, given) | Node::Map(inner, given) => {
             each_properties(inner, visit);
             visit("", given);
@@ -60,7 +60,7 @@ pub(super) fn each_properties(node: &mut Node, visit: fn(&str, &mut Properties))
 /// A number of a type with fractions is written as one.
 fn default(of: &Node, value: Json) -> Json {
     match (of, &value) {
-        (Node::Plain(Plain::Float | Plain::Double, _), Json::Number(n))
+        (Node::Primitive(Primitive::Float | Primitive::Double, _), Json::Number(n))
             if !n.contains(['.', 'e', 'E']) =>
         {
             Json::Number(format!("{n}.0"))
@@ -79,7 +79,7 @@ fn properties(type_: &str, given: &mut Properties) {
     let of = |name: &str| given.iter().find(|(n, _)| n == name).map(|(_, v)| v.clone());
     let Some(Json::Text(logical)) = of("logicalType") else { return };
     // Java's own note on a text keeps it from being anything else.
-    if !LOGICAL.contains(&(type_, &logical)) || of("avro.java.string").is_some() {
+    if !LOGICAL_TYPES.contains(&(type_, &logical)) || of("avro.java.string").is_some() {
         return;
     }
     let mut first = vec!["logicalType"];

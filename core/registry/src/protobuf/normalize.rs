@@ -1,12 +1,12 @@
 //! The form in which files that mean the same have the same text: types by their full names,
 //! everything that has a number by its number, maps as maps.
 
-use super::names::{Names, entry};
-use super::{Extend, Field, File, Group, Kind, Message, Oneof, Setting, Span, options, write};
+use super::names::{SymbolTable, map_entry_types};
+use super::{Extend, Field, File, Group, FieldType, Message, Oneof, ProtoOption, Span, options, write};
 
 type Normal<T> = Result<T, String>;
 
-pub fn file(file: &File, names: &Names<'_>) -> Normal<File> {
+pub fn file(file: &File, names: &SymbolTable<'_>) -> Normal<File> {
     let scope = file.package.as_deref().unwrap_or("");
     let mut all = file.clone();
     all.syntax = all.syntax.filter(|s| s == "proto3");
@@ -19,10 +19,10 @@ pub fn file(file: &File, names: &Names<'_>) -> Normal<File> {
     all.extends = extends(&all.extends, scope, names)?;
     for service in &mut all.services {
         options::normalize(&mut service.options, scope, names);
-        for call in &mut service.calls {
+        for call in &mut service.methods {
             options::normalize(&mut call.options, scope, names);
             for (_, kind) in &mut call.types {
-                *kind = names.full(scope, &Kind::Of(kind.clone()))?.text();
+                *kind = names.full(scope, &FieldType::Of(kind.clone()))?.text();
             }
         }
     }
@@ -31,8 +31,8 @@ pub fn file(file: &File, names: &Names<'_>) -> Normal<File> {
 
 /// Without what extends messages, and without options of somebody's own.
 pub fn without_extensions(file: &File) -> File {
-    fn own(options: &mut Vec<Setting>) {
-        options.retain(|o| !o.own || o.name.starts_with("confluent."));
+    fn own(options: &mut Vec<ProtoOption>) {
+        options.retain(|o| !o.custom || o.name.starts_with("confluent."));
     }
     fn within(m: &mut Message) {
         (m.extensions, m.extends) = (Vec::new(), Vec::new());
@@ -78,9 +78,9 @@ fn members(
     messages: &mut Vec<Message>,
     enums: &mut [super::Enum],
     scope: &str,
-    names: &Names<'_>,
+    names: &SymbolTable<'_>,
 ) -> Normal<()> {
-    messages.retain(|m| entry(m).is_none());
+    messages.retain(|m| map_entry_types(m).is_none());
     for m in messages {
         names.budget.check()?;
         let scope = if scope.is_empty() { m.name.clone() } else { format!("{scope}.{}", m.name) };
@@ -95,7 +95,7 @@ fn members(
     Ok(())
 }
 
-fn message(m: &mut Message, scope: &str, names: &Names<'_>) -> Normal<()> {
+fn message(m: &mut Message, scope: &str, names: &SymbolTable<'_>) -> Normal<()> {
     spans(&mut m.reserved);
     options::normalize(&mut m.options, scope, names);
     fields(&mut m.fields, scope, names)?;
@@ -123,17 +123,17 @@ fn message(m: &mut Message, scope: &str, names: &Names<'_>) -> Normal<()> {
     members(&mut m.messages, &mut m.enums, scope, names)
 }
 
-fn groups(all: &mut [Group], scope: &str, names: &Names<'_>) -> Normal<()> {
+fn groups(all: &mut [Group], scope: &str, names: &SymbolTable<'_>) -> Normal<()> {
     all.sort_by_key(|g| g.number);
     all.iter_mut().try_for_each(|g| fields(&mut g.fields, scope, names))
 }
 
-fn fields(all: &mut [Field], scope: &str, names: &Names<'_>) -> Normal<()> {
+fn fields(all: &mut [Field], scope: &str, names: &SymbolTable<'_>) -> Normal<()> {
     all.sort_by_key(|f| f.number);
     for f in all {
         options::normalize(&mut f.options, scope, names);
         f.kind = names.full(scope, &f.kind)?;
-        if let Kind::Map(..) = f.kind {
+        if let FieldType::Map(..) = f.kind {
             f.label = None;
         }
     }
@@ -141,11 +141,11 @@ fn fields(all: &mut [Field], scope: &str, names: &Names<'_>) -> Normal<()> {
 }
 
 /// All that extends one message together.
-fn extends(all: &[Extend], scope: &str, names: &Names<'_>) -> Normal<Vec<Extend>> {
+fn extends(all: &[Extend], scope: &str, names: &SymbolTable<'_>) -> Normal<Vec<Extend>> {
     let mut out: Vec<Extend> = Vec::new();
     for extend in all {
         names.budget.spend(out.len())?;
-        let name = names.full(scope, &Kind::Of(extend.name.clone()))?.text();
+        let name = names.full(scope, &FieldType::Of(extend.name.clone()))?.text();
         match out.iter_mut().find(|e| e.name == name) {
             Some(same) => same.fields.extend(extend.fields.iter().cloned()),
             None => out.push(Extend { name, fields: extend.fields.clone() }),

@@ -1,10 +1,10 @@
 //! What stands between two schemas, in the original's words.
 
-use crate::sides::Sides;
+use crate::direction::Direction;
 
 /// What is to be said of a kind, by how its name ends or begins; `{r}` and `{w}` are the schemas,
 /// `{at}` the place.
-const SAID: [(&[&str], &str); 12] = [
+const DESCRIPTIONS: [(&[&str], &str); 12] = [
     (
         &["PROPERTY_ADDED_TO_UNOPEN_CONTENT_MODEL"],
         "The {r} schema has an unopen content model and has a required property at path '{at}' \
@@ -63,14 +63,14 @@ const SAID: [(&[&str], &str); 12] = [
 ];
 
 /// One thing in the way; `at` is its place.
-pub fn say(kind: &str, at: &str, sides: Sides) -> String {
+pub fn describe(kind: &str, at: &str, direction: Direction) -> String {
     let narrowed = ["SUM_TYPE_NARROWED", "PRODUCT_TYPE_NARROWED"].contains(&kind);
     let fits = |ends: &[&str]| {
         ends.iter().any(|e| kind.ends_with(e) && !(narrowed && *e == "TYPE_NARROWED"))
     };
     // The original has no words for this one.
-    let worded = SAID.iter().filter(|_| kind != "SCHEMA_ADDED").find(|(ends, _)| fits(ends));
-    let said = worded.map_or("", |(_, said)| said);
-    let said = said.replace("{r}", sides.update).replace("{w}", sides.original).replace("{at}", at);
-    format!("{{errorType:\"{kind}\", description:\"{said}'}}")
+    let template = DESCRIPTIONS.iter().filter(|_| kind != "SCHEMA_ADDED").find(|(ends, _)| fits(ends));
+    let description = template.map_or("", |(_, description)| description);
+    let description = description.replace("{r}", direction.reader).replace("{w}", direction.writer).replace("{at}", at);
+    format!("{{errorType:\"{kind}\", description:\"{description}'}}")
 }

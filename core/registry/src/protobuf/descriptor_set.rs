@@ -2,13 +2,13 @@
 //! messages. Owns: the files of Google and Confluent that everybody has and nobody registers, as
 //! far as messages of data use them.
 
-use super::names::Names;
+use super::names::SymbolTable;
 use super::wire::Writer;
 use super::{File, Proto, encode, read};
 use crate::budget::Budget;
 
 /// By the names under which they are imported.
-const KNOWN: [(&str, &str); 13] = [
+const WELL_KNOWN_FILES: [(&str, &str); 13] = [
     (
         "google/protobuf/timestamp.proto",
         "package google.protobuf; message Timestamp { int64 seconds = 1; int32 nanos = 2; }",
@@ -82,16 +82,16 @@ impl Proto {
         wanted.sort_unstable();
         wanted.dedup();
         let mut out = Writer::default();
-        for (name, text) in KNOWN {
+        for (name, text) in WELL_KNOWN_FILES {
             if wanted.iter().any(|w| *w == name && !here(w)) {
                 let known = Proto {
                     file: read(&format!("syntax = \"proto3\"; {text}"), budget)?,
                     imported: Vec::new(),
                 };
-                out.bytes(1, &encode::file(&known.file, &Names::of(&known, budget))?);
+                out.bytes(1, &encode::file(&known.file, &SymbolTable::of(&known, budget))?);
             }
         }
-        let names = Names::of(self, budget);
+        let names = SymbolTable::of(self, budget);
         for file in files {
             out.bytes(1, &encode::file(file, &names)?);
         }
@@ -102,12 +102,12 @@ impl Proto {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::protobuf::wire::{Wire, fields};
+    use crate::protobuf::wire::{WireValue, fields};
 
     #[test]
     fn each_file_that_everybody_has_can_be_read() {
         let imports =
-            KNOWN.iter().map(|(n, _)| format!("import \"{n}\";")).collect::<Vec<_>>().join("\n");
+            WELL_KNOWN_FILES.iter().map(|(n, _)| format!("import \"{n}\";")).collect::<Vec<_>>().join("\n");
         let text = format!(
             "syntax = \"proto3\"; {imports} import \"confluent/meta.proto\"; import \"own.proto\";
              message Order {{ google.protobuf.Timestamp at = 1; own.Item item = 2; }}"
@@ -115,8 +115,8 @@ mod tests {
         let own = "syntax = \"proto3\"; package own; message Item { string name = 1; }";
         let set = crate::descriptor_set(&text, &[("own.proto".into(), own.into())]).expect("a set");
         let files = fields(&set).expect("a message");
-        assert_eq!(files.len(), KNOWN.len() + 2);
-        let Wire::Bytes(last) = files.last().expect("files").1 else { panic!("a file") };
+        assert_eq!(files.len(), WELL_KNOWN_FILES.len() + 2);
+        let WireValue::Bytes(last) = files.last().expect("files").1 else { panic!("a file") };
         assert!(last.windows(5).any(|w| w == b"Order"));
     }
 

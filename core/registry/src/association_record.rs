@@ -1,7 +1,7 @@
 //! An association of a subject with a topic's keys or values, and its form in records and answers.
 //! Does not own: what may be bound to what (`association`).
 
-use crate::json::{Fractions, Json, Members};
+use crate::json::{FloatFormat, Json, ObjectBuilder};
 use crate::model::text_of;
 
 pub const STRONG: &str = "STRONG";
@@ -9,58 +9,58 @@ pub const WEAK: &str = "WEAK";
 
 /// What is bound: the keys or the values of a resource.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default)]
-pub struct Place {
+pub struct AssociationKey {
     pub name: String,
     pub namespace: String,
     /// `topic` is the only type there is.
-    pub resource: String,
+    pub resource_type: String,
     /// `key` or `value`.
-    pub part: String,
+    pub association_type: String,
     pub subject: String,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Association {
-    pub place: Place,
+    pub key: AssociationKey,
     /// The resource's, which a topic made anew under its name has not.
-    pub id: String,
+    pub resource_id: String,
     pub guid: String,
     /// The subject belongs to this resource alone, and may go with it.
     pub strong: bool,
     pub frozen: bool,
 }
 
-impl Place {
-    pub fn read(json: &Json) -> Place {
+impl AssociationKey {
+    pub fn read(json: &Json) -> AssociationKey {
         let text = |name| text_of(json, name).unwrap_or_default();
-        Place {
+        AssociationKey {
             name: text("resourceName"),
             namespace: text("resourceNamespace"),
-            resource: text("resourceType"),
-            part: text("associationType"),
+            resource_type: text("resourceType"),
+            association_type: text("associationType"),
             subject: text("subject"),
         }
     }
     pub fn text(&self) -> String {
-        Members::default()
+        ObjectBuilder::default()
             .text("keytype", "ASSOC")
             .text("tenant", "default")
             .text("resourceName", &*self.name)
             .text("resourceNamespace", &*self.namespace)
-            .text("resourceType", &*self.resource)
-            .text("associationType", &*self.part)
+            .text("resourceType", &*self.resource_type)
+            .text("associationType", &*self.association_type)
             .text("subject", &*self.subject)
             .int("magic", 0)
-            .done()
-            .to_text(Fractions::Exact)
+            .build()
+            .to_text(FloatFormat::Exact)
     }
 }
 
 impl Association {
     pub fn read(json: &Json) -> Association {
         Association {
-            place: Place::read(json),
-            id: text_of(json, "resourceId").unwrap_or_default(),
+            key: AssociationKey::read(json),
+            resource_id: text_of(json, "resourceId").unwrap_or_default(),
             guid: text_of(json, "guid").unwrap_or_default(),
             strong: text_of(json, "lifecycle").as_deref() == Some(STRONG),
             frozen: json.get("frozen").and_then(Json::as_bool).unwrap_or_default(),
@@ -69,18 +69,18 @@ impl Association {
     pub fn lifecycle(&self) -> &'static str {
         if self.strong { STRONG } else { WEAK }
     }
-    pub fn members(&self, tenant: Option<&str>) -> Json {
-        Members::default()
-            .text("subject", &*self.place.subject)
+    pub fn to_json(&self, tenant: Option<&str>) -> Json {
+        ObjectBuilder::default()
+            .text("subject", &*self.key.subject)
             .text("guid", &*self.guid)
             .text("tenant", tenant)
-            .text("resourceName", &*self.place.name)
-            .text("resourceNamespace", &*self.place.namespace)
-            .text("resourceId", &*self.id)
-            .text("resourceType", &*self.place.resource)
-            .text("associationType", &*self.place.part)
+            .text("resourceName", &*self.key.name)
+            .text("resourceNamespace", &*self.key.namespace)
+            .text("resourceId", &*self.resource_id)
+            .text("resourceType", &*self.key.resource_type)
+            .text("associationType", &*self.key.association_type)
             .text("lifecycle", self.lifecycle())
             .add("frozen", Json::Bool(self.frozen))
-            .done()
+            .build()
     }
 }
