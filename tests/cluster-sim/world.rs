@@ -21,7 +21,7 @@ use wellhead_base::env::Rng;
 use wellhead_log::ReadUpTo;
 use wellhead_net::Address;
 use wellhead_record::Batches;
-use wellhead_state::image::{Image, METADATA_TOPIC, Record};
+use wellhead_state::image::{MetadataImage, METADATA_TOPIC, Record};
 
 /// The quorum's own log.
 const QUORUM_TOPIC: &str = "__cluster_quorum";
@@ -507,11 +507,11 @@ impl World {
         let in_sync = |p: &wellhead_state::image::Partition| {
             p.leader >= 0 && p.isr.len() == p.replicas.len() && p.adding.is_empty()
         };
-        let healthy = |i: &Image| {
+        let healthy = |i: &MetadataImage| {
             i.nodes().all(|b| b.active()) && i.topics().all(|t| t.partitions.iter().all(in_sync))
         };
         // Whose ids of producers these are is noted as each node's own.
-        let content = |i: &Image| {
+        let content = |i: &MetadataImage| {
             (
                 i.next_producer_id(),
                 i.snapshot()

@@ -11,13 +11,13 @@ use std::sync::Arc;
 use tokio::task::JoinHandle;
 use wellhead_base::env::Rng;
 use wellhead_base::{Code, Error, Result, TopicId};
-use wellhead_state::image::{self, CreateTopics, CreatedTopic, Decision, Image, NewTopic, Record};
+use wellhead_state::image::{self, CreateTopics, CreatedTopic, Decision, MetadataImage, NewTopic, Record};
 
 /// Runs a command on the metadata, durably, and what follows from it: configs of open logs, files
 /// of deleted topics. Goes on when the caller goes away.
 pub(crate) async fn run<R: Send + 'static>(
     membership: &Arc<Membership>,
-    decide: impl FnOnce(&Image, &mut Rng) -> Decision<R> + Send + 'static,
+    decide: impl FnOnce(&MetadataImage, &mut Rng) -> Decision<R> + Send + 'static,
 ) -> Result<R> {
     let runtime = &membership.local.runtime;
     let membership = membership.clone();
@@ -52,7 +52,7 @@ pub(crate) async fn run<R: Send + 'static>(
 /// deletion left that a power cut interrupted. It may have lost its topic id, and then it would
 /// pass for the new topic's own once the topic exists. Where there are several directories each
 /// new partition gets one.
-fn prepare_directories(local: &LocalNode, image: &Image, records: &mut [Record]) -> Result<()> {
+fn prepare_directories(local: &LocalNode, image: &MetadataImage, records: &mut [Record]) -> Result<()> {
     let mut names: HashMap<TopicId, String> = HashMap::new();
     let mut new: Vec<(String, i32)> = Vec::new();
     let mut directories = Vec::new();
@@ -136,7 +136,7 @@ fn new_topic(local: &LocalNode, name: String) -> NewTopic {
         ),
         wellhead_registry::TOPIC => {
             // It gets the rest when their nodes come (`cluster::internal`).
-            let staying = |image: &Image| image.nodes().len() - image.decommissioning_nodes().len();
+            let staying = |image: &MetadataImage| image.nodes().len() - image.decommissioning_nodes().len();
             let nodes = staying(&local.metadata.image());
             let nodes = i16::try_from(nodes).unwrap_or(i16::MAX);
             (1, factor().min(nodes).max(1), vec![compact()])

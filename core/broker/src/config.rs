@@ -22,7 +22,7 @@ use wellhead_base::props::broker::{self, PropertyLookup};
 use wellhead_base::props::{Kind, Properties, Property};
 use wellhead_base::{Code, Error, Result};
 use wellhead_net::{Address, ConnectionQuotas};
-use wellhead_state::image::Image;
+use wellhead_state::image::MetadataImage;
 
 /// Static configuration of a node.
 pub struct Config {
@@ -246,7 +246,7 @@ impl Config {
         self.admission.read().clone()
     }
     /// Takes note of properties that were changed while the node runs, or before it was started.
-    pub fn apply_dynamic(&self, image: &Image) {
+    pub fn apply_dynamic(&self, image: &MetadataImage) {
         match admission(|name| dynamic_text(self, image, name)) {
             // No admin client could connect to undo this setting.
             Ok(new) if refuses_all(&new) && !refuses_all(&self.admission()) => {
@@ -262,7 +262,7 @@ impl Config {
         }
     }
     /// Takes on keys and certificates whose files have changed, and others that the metadata name.
-    pub(crate) fn renew_certificates(&self, image: &Image) {
+    pub(crate) fn renew_certificates(&self, image: &MetadataImage) {
         security::reload_certificates(&self.listener_security, &self.listeners, image.broker_configs(Some(self.node_id)));
     }
 
@@ -381,10 +381,10 @@ mod tests {
     use super::*;
     use wellhead_base::props::{self, topic};
     use wellhead_log::LogConfig;
-    use wellhead_state::image::{AlterConfig, AlterOp, AlterResource, Resource, Settings};
+    use wellhead_state::image::{AlterConfig, AlterOp, AlterResource, Resource, ImageSettings};
 
-    fn image() -> Image {
-        Image::new(Settings {
+    fn image() -> MetadataImage {
+        MetadataImage::new(ImageSettings {
             cluster_id: "c".into(),
             node_id: 1,
             default_partitions: 1,

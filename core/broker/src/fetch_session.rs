@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, Weak};
 use wellhead_base::env::Rng;
 use wellhead_base::{Code, TopicId};
-use wellhead_state::replica::Fetched;
+use wellhead_state::replica::LogMatch;
 
 /// A session unused for this long may make room for a new one, in milliseconds
 /// (`min.incremental.fetch.session.eviction.ms`).
@@ -51,7 +51,7 @@ pub struct CachedPartition {
     /// Where a follower's own log starts.
     pub follower_log_start: i64,
     /// What this follower's last request came to.
-    pub follower_result: Result<Fetched, Code>,
+    pub follower_result: Result<LogMatch, Code>,
     /// Of a follower: where its partition says that it moved, and as what.
     pub changes: Option<(Arc<ChangedPartitions>, u64)>,
     /// What the last response said; -1 before, and after an error.
@@ -80,7 +80,7 @@ impl CachedPartition {
             current_leader_epoch,
             last_epoch: -1,
             follower_log_start: -1,
-            follower_result: Ok(Fetched::Matches),
+            follower_result: Ok(LogMatch::Matches),
             changes: None,
             high_watermark: -1,
             log_start: -1,
@@ -178,7 +178,7 @@ impl FetchSession {
             slots.extend(
                 self.by_slot
                     .iter()
-                    .filter(|(_, e)| e.follower_result != Ok(Fetched::Matches))
+                    .filter(|(_, e)| e.follower_result != Ok(LogMatch::Matches))
                     .map(|(slot, _)| *slot),
             );
         }

@@ -25,7 +25,7 @@ use wellhead_base::bugs::{self, Bug};
 use wellhead_base::env::{Clock, Disk, Rng};
 use wellhead_log::{CommitMode, LogDirOptions, LogError};
 use wellhead_quorum::Quorum;
-use wellhead_state::image::Image;
+use wellhead_state::image::MetadataImage;
 
 /// At an orderly end the metadata log is snapshotted when it has grown by this much, so that the
 /// next start reads little.
@@ -90,7 +90,7 @@ impl Node {
                 // The image is empty, unless the first join was interrupted.
                 let mut image = report.metadata.image;
                 if bugs::on(Bug::FirstJoinForgetsTopics) {
-                    image = Image::new(image.settings().clone());
+                    image = MetadataImage::new(image.settings().clone());
                 }
                 let seed = Rng::seeded(rng.next_u64());
                 return MetadataStore::of_member(

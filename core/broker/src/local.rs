@@ -25,7 +25,7 @@ use wellhead_base::env::{Clock, Rng};
 use wellhead_base::meter::Counter;
 use wellhead_base::{Code, Error, Result, TopicId};
 use wellhead_log::LogConfig;
-use wellhead_state::image::{Image, Record, Resource, Topic};
+use wellhead_state::image::{MetadataImage, Record, Resource, Topic};
 
 /// See the module.
 pub struct LocalNode {
@@ -163,7 +163,7 @@ impl LocalNode {
 
     /// Whether the image has caught up with this process's registration. Before that a member may
     /// be replaying the past, which must not change any partition's files.
-    pub(crate) fn is_current(&self, image: &Image) -> bool {
+    pub(crate) fn is_current(&self, image: &MetadataImage) -> bool {
         !self.dirs.is_member()
             || image.node(self.node_id()).is_some_and(|b| b.incarnation == self.incarnation)
     }
@@ -210,7 +210,7 @@ impl LocalNode {
     /// A partition of a topic of `image`, which the caller still holds.
     fn partition_of(
         &self,
-        image: &Image,
+        image: &MetadataImage,
         topic: &Topic,
         partition: i32,
     ) -> Result<Arc<Partition>, Code> {
@@ -250,7 +250,7 @@ impl LocalNode {
         })
     }
 
-    pub(crate) fn log_config(&self, image: &Image, topic: &Topic) -> LogConfig {
+    pub(crate) fn log_config(&self, image: &MetadataImage, topic: &Topic) -> LogConfig {
         log_config(&self.config, image, Some(topic))
     }
 

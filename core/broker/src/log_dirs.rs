@@ -21,7 +21,7 @@ use wellhead_base::env::{Clock, Disk, Rng};
 use wellhead_base::meter::HistogramSnapshot;
 use wellhead_base::{Code, Error, Result, TopicId};
 use wellhead_log::{LogConfig, LogDir, LogDirOptions, LogError, PartitionLog, preflight};
-use wellhead_state::image::{Image, METADATA_TOPIC, Partition, Topic};
+use wellhead_state::image::{MetadataImage, METADATA_TOPIC, Partition, Topic};
 
 /// The directories that a node is to open.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -233,7 +233,7 @@ impl LogDirs {
     /// Looks whether each partition is in one directory only. Gives those that lie beside the ones
     /// of the topics that there are: a deleted topic's, which a directory brought back that was
     /// away.
-    pub fn stray_duplicates(&self, disk: &dyn Disk, image: &Image) -> Result<Vec<(LogDir, String, i32)>> {
+    pub fn stray_duplicates(&self, disk: &dyn Disk, image: &MetadataImage) -> Result<Vec<(LogDir, String, i32)>> {
         let mut paths: BTreeMap<(String, i32), Vec<(&Path, &LogDir)>> = BTreeMap::new();
         if self.online().count() > 1 {
             for (path, log) in self.online() {
@@ -397,7 +397,7 @@ impl LogDirs {
     }
 
     /// The partitions of `image` whose directory is not here: how many, and the first with why.
-    pub fn describe_offline(&self, image: &Image) -> Option<String> {
+    pub fn describe_offline(&self, image: &MetadataImage) -> Option<String> {
         let me = image.settings().node_id;
         let partitions = image.topics().flat_map(|t| {
             t.partitions.iter().enumerate().map(move |(i, p)| (&t.name, i as i32, ReplicaDir::of(p, me)))
@@ -417,7 +417,7 @@ impl LogDirs {
 
     /// Where new partitions go, one after the other: each to the directory that has the fewest, as
     /// with Kafka.
-    pub fn assign_new(&self, image: &Image, count: usize) -> Vec<TopicId> {
+    pub fn assign_new(&self, image: &MetadataImage, count: usize) -> Vec<TopicId> {
         let mut dirs: Vec<(usize, TopicId)> = self
             .all
             .iter()
@@ -507,7 +507,7 @@ impl LogDirs {
     }
     /// The partitions of this node that held durable records and have no folder in any directory,
     /// sorted, so that internal topics come before most others.
-    pub fn partitions_missing(&self, image: &Image) -> Vec<(String, i32)> {
+    pub fn partitions_missing(&self, image: &MetadataImage) -> Vec<(String, i32)> {
         let me = image.settings().node_id;
         let mut missing: Vec<_> = self.online().flat_map(|d| d.1.partitions_missing()).collect();
         missing.retain(|(topic, i)| {

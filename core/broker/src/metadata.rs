@@ -27,7 +27,7 @@ use wellhead_base::{Code, Error, Result, TopicId};
 use wellhead_log::{CleanupPolicy, LogConfig, LogDir, AppendOrigin, PartitionLog, ReadUpTo};
 use wellhead_record::{BatchBuilder, BatchRef, Batches, BuilderOptions, NO_HEADERS};
 use wellhead_state::image::{
-    Decision, Image, METADATA_TOPIC, Record, Replay, Settings, encode_records,
+    Decision, MetadataImage, METADATA_TOPIC, Record, ImageLoader, ImageSettings, encode_records,
 };
 
 /// A command that is not durable after this long is worth a log line.
@@ -45,7 +45,7 @@ const SNAPSHOT_BATCH_RECORDS: usize = 10_000;
 
 /// The image and its log.
 pub struct MetadataStore {
-    image: Arc<RwLock<Image>>,
+    image: Arc<RwLock<MetadataImage>>,
     pub(crate) revocation: Revocation,
     partition: Partition,
     clock: Arc<dyn Clock>,
@@ -84,7 +84,7 @@ pub struct LogState {
 
 /// What the metadata log and its snapshot come to.
 pub struct ReplayedMetadata {
-    pub image: Image,
+    pub image: MetadataImage,
     /// Kafka's controller wrote some of it.
     pub written_by_kafka: bool,
     /// The data directories that Kafka's broker had.
@@ -96,7 +96,7 @@ pub struct ReplayedMetadata {
 
 impl ReplayedMetadata {
     /// Nothing was looked at: `image` is empty.
-    pub fn unknown(image: Image) -> Self {
+    pub fn unknown(image: MetadataImage) -> Self {
         ReplayedMetadata { image, written_by_kafka: false, directories: BTreeSet::new(), span: (0, 0, 0), bytes: 0 }
     }
     /// There is no record at all: a new cluster.
@@ -131,12 +131,12 @@ pub(crate) fn open_log(log_dir: &LogDir, limits: MetadataLogLimits) -> Result<Ar
 pub fn replay(
     log_dir: &LogDir,
     disk: &dyn Disk,
-    settings: Settings,
+    settings: ImageSettings,
     limits: MetadataLogLimits,
 ) -> Result<ReplayedMetadata> {
     let log = open_log(log_dir, limits)?;
     let dir = log_dir.path().join(format!("{METADATA_TOPIC}-0"));
-    let mut replay = Replay::new(Image::new(settings));
+    let mut replay = ImageLoader::new(MetadataImage::new(settings));
     let mut next = 0;
     if let Some((offset, path)) = newest_snapshot(disk, &dir)? {
         let bytes = read_file(disk, &path).map_err(|e| unreadable(&path, &e.to_string()))?;
@@ -175,7 +175,7 @@ pub fn replay(
             .map_or(next, |b| b.last_offset() + 1);
         replayed += bytes.len() as u64;
     }
-    let (written_by_kafka, directories) = (replay.kafkas(), replay.directories().clone());
+    let (written_by_kafka, directories) = (replay.written_by_kafka(), replay.directories().clone());
     let image = replay.finish().map_err(|e| cannot_serve(log_dir.path(), &e.to_string()))?;
     Ok(ReplayedMetadata { image, written_by_kafka, directories, span, bytes: replayed })
 }
@@ -238,7 +238,7 @@ impl MetadataStore {
         log_dir: &LogDir,
         disk: Arc<dyn Disk>,
         clock: Arc<dyn Clock>,
-        image: Image,
+        image: MetadataImage,
         limits: MetadataLogLimits,
         rng: Rng,
     ) -> Result<MetadataStore> {
@@ -254,18 +254,18 @@ impl MetadataStore {
     }
 
     /// The image as it is now. Hold it shortly and never across an await: commands wait for it.
-    pub fn image(&self) -> RwLockReadGuard<'_, Image> {
+    pub fn image(&self) -> RwLockReadGuard<'_, MetadataImage> {
         // Who has it may call what looks at it again. A change that waits goes first else, and both
         // wait for ever.
         self.image.read_recursive()
     }
 
     /// For readers that outlive a borrow. They must lock it as [`Self::image`] does.
-    pub(crate) fn shared_image(&self) -> Arc<RwLock<Image>> {
+    pub(crate) fn shared_image(&self) -> Arc<RwLock<MetadataImage>> {
         self.image.clone()
     }
 
-    fn update_flags(&self, image: &Image) {
+    fn update_flags(&self, image: &MetadataImage) {
         self.has_acls.store(!image.acls().is_empty(), Ordering::Release);
         self.has_quotas.store(!image.quotas().is_empty(), Ordering::Release);
     }
@@ -291,7 +291,7 @@ impl MetadataStore {
 
     /// Everything is as this image says.
     /// The last record in it is the one at `offset`.
-    pub fn install(&self, image: Image, offset: i64) {
+    pub fn install(&self, image: MetadataImage, offset: i64) {
         let mut current = self.image.write();
         self.update_flags(&image);
         self.revocation.snapshot_installed(&current, &image);
@@ -351,8 +351,8 @@ impl MetadataStore {
     pub async fn execute<R>(
         &self,
         guard: CommandGuard<'_>,
-        decide: impl FnOnce(&Image, &mut Rng) -> Decision<R>,
-        before: impl FnOnce(&Image, &mut [Record]) -> Result<()>,
+        decide: impl FnOnce(&MetadataImage, &mut Rng) -> Decision<R>,
+        before: impl FnOnce(&MetadataImage, &mut [Record]) -> Result<()>,
         applied: impl FnOnce(AppliedRecords) -> Option<JoinHandle<()>>,
     ) -> Result<R> {
         self.check_unsealed()?;
@@ -534,7 +534,7 @@ fn control_batch(kind: i16, value: &[u8], base_offset: i64, now_ms: i64) -> Resu
 pub(crate) fn replay_batches(
     bytes: &[u8],
     from: i64,
-    replay: &mut Replay,
+    replay: &mut ImageLoader,
 ) -> std::result::Result<usize, String> {
     let mut batches = Batches::new(bytes);
     let mut scratch = Vec::new();

@@ -16,7 +16,7 @@ use wellhead_base::{Code, Error, Result};
 use wellhead_log::preflight::{self, TransactionScan};
 use wellhead_log::{CommitMode, LogDir, LogDirOptions, LogError, OverlayDisk};
 use wellhead_quorum::{QuorumDamage, QUORUM_TOPIC, Quorum, is_initialized, under_repair};
-use wellhead_state::image::{Image, METADATA_TOPIC, Settings};
+use wellhead_state::image::{MetadataImage, METADATA_TOPIC, ImageSettings};
 
 /// What there is, and what an operator should know of it, each a sentence.
 pub struct PreflightReport {
@@ -75,7 +75,7 @@ pub fn check(
                     .map_err(|e| quorum_error(&e))?;
             }
             // What the metadata are the quorum says, once it is open.
-            let metadata = ReplayedMetadata::unknown(Image::new(settings(config, &dirs)));
+            let metadata = ReplayedMetadata::unknown(MetadataImage::new(settings(config, &dirs)));
             return Ok(PreflightReport { metadata, damage, offline: Vec::new(), lost_identity: None });
         }
         if !dirs.is_member() && is_initialized(&**disk, log_dir.path()) {
@@ -127,8 +127,8 @@ pub fn quorum_error(e: &std::io::Error) -> Error {
     )
 }
 
-pub fn settings(config: &Config, dirs: &LogDirs) -> Settings {
-    Settings {
+pub fn settings(config: &Config, dirs: &LogDirs) -> ImageSettings {
+    ImageSettings {
         cluster_id: dirs.cluster_id().to_owned(),
         node_id: config.node_id,
         default_partitions: config.int("num.partitions") as i32,
@@ -144,7 +144,7 @@ pub fn metadata_log_limits(config: &Config) -> MetadataLogLimits {
 }
 
 /// What is out of service from the start, a sentence each.
-pub fn offline_warnings(dirs: &LogDirs, image: &Image) -> Vec<String> {
+pub fn offline_warnings(dirs: &LogDirs, image: &MetadataImage) -> Vec<String> {
     let failed = dirs.all().iter().filter_map(|d| Some((d, d.log.as_ref().err()?)));
     let mut warnings: Vec<String> = failed
         .map(|(d, e)| format!("the data directory {} is out of service: {e}", d.path.display()))

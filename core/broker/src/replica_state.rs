@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, Weak};
 use wellhead_log::PartitionLog;
-use wellhead_state::replica::{Ends, Replica};
+use wellhead_state::replica::{ReplicaEnds, Replica};
 
 /// What this node is to a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -107,7 +107,7 @@ impl ReplicaState {
             Replica::Leader(leader) => {
                 // What a log that cannot be used says of its end is no news.
                 if let Ok(e) = log.ends() {
-                    leader.wrote(Ends { appended: e.appended, durable: e.durable });
+                    leader.on_log_advanced(ReplicaEnds { appended: e.appended, durable: e.durable });
                 }
                 set_high_watermark(&log, leader.watermark())
             }
@@ -127,8 +127,8 @@ impl ReplicaState {
 
 /// How far the log is; nowhere while it cannot be used, which it says itself to whoever asks it for
 /// records.
-pub(crate) fn log_ends(log: &PartitionLog) -> Ends {
-    log.ends().map_or(Ends::default(), |e| Ends { appended: e.appended, durable: e.durable })
+pub(crate) fn log_ends(log: &PartitionLog) -> ReplicaEnds {
+    log.ends().map_or(ReplicaEnds::default(), |e| ReplicaEnds { appended: e.appended, durable: e.durable })
 }
 
 /// Shows readers what the machine allows. True when the high watermark moved.

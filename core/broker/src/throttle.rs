@@ -8,7 +8,7 @@
 use parking_lot::Mutex;
 use std::time::Duration;
 use wellhead_base::TopicId;
-use wellhead_state::image::Image;
+use wellhead_state::image::MetadataImage;
 
 /// No rate is set.
 const UNLIMITED: i64 = i64::MAX;
@@ -118,7 +118,7 @@ impl ReplicationThrottles {
 
 /// Whether the replica that `follower` fills counts here, on node `me`.
 pub fn is_throttled(
-    image: &Image,
+    image: &MetadataImage,
     side: ThrottleSide,
     (topic, partition): (TopicId, i32),
     me: i32,

@@ -3,7 +3,7 @@
 
 use crate::node::Node;
 use std::sync::atomic::Ordering;
-use wellhead_state::image::{Image, Partition};
+use wellhead_state::image::{MetadataImage, Partition};
 
 /// A gauge without labels: name, help and value.
 pub type Gauge = (&'static str, &'static str, usize);
@@ -26,7 +26,7 @@ pub fn gauges(node: &Node) -> Vec<Gauge> {
                 usize::from(factors.get(&index).is_some_and(|n| *n > established(p)));
         }
     }
-    let down = |id: i32| !image.alone() && !image.active(id);
+    let down = |id: i32| !image.is_standalone() && !image.active(id);
     let mut gauges = vec![
         (
             "wellhead_cluster_feature_level",
@@ -122,7 +122,7 @@ pub fn restart_safety(node: &Node) -> Result<(), String> {
     if reasons.is_empty() { Ok(()) } else { Err(reasons.join("\n")) }
 }
 
-fn partition_risks(image: &Image, me: i32) -> Vec<String> {
+fn partition_risks(image: &MetadataImage, me: i32) -> Vec<String> {
     let (mut behind, mut offline, mut below_min_isr) = (Vec::new(), Vec::new(), Vec::new());
     for topic in image.topics() {
         let rules = image.rules(topic);

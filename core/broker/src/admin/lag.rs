@@ -71,7 +71,7 @@ fn source(node: &Node, position: &CommittedOffset) -> i32 {
 
 fn supports_lag_requests(node: &Node, leader: i32) -> bool {
     let own_quorum = node.cluster().is_some_and(|cluster| !cluster.quorum.is_kafka());
-    own_quorum && node.metadata.image().node(leader).is_some_and(|b| b.knows("wellhead.version", 1))
+    own_quorum && node.metadata.image().node(leader).is_some_and(|b| b.supports("wellhead.version", 1))
 }
 
 /// One entry per position, or None if the source did not answer.

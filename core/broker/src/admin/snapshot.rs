@@ -8,7 +8,7 @@ use crate::partitions::Partition;
 use std::sync::Arc;
 use wellhead_base::meter::HistogramSnapshot;
 use wellhead_log::Durability;
-use wellhead_state::group::{Group, Groups};
+use wellhead_state::group::{Group, GroupMetadataManager};
 use wellhead_state::image::Topic;
 use wellhead_wire::ApiKey;
 
@@ -172,7 +172,7 @@ async fn groups(node: &Arc<Node>) -> Vec<GroupMetrics> {
     groups
 }
 
-fn groups_of(groups: &Groups) -> Vec<GroupMetrics> {
+fn groups_of(groups: &GroupMetadataManager) -> Vec<GroupMetrics> {
     let position =
         |topic: &str, partition, offset| CommittedOffset { topic: topic.into(), partition, offset };
     let read = |g: &Group| GroupMetrics {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use wellhead_auth::acl::Operation;
 use wellhead_base::{Code, Error};
 use wellhead_net::ServiceReply;
-use wellhead_state::image::{Decision, Image, Resource, ResourceResult};
+use wellhead_state::image::{Decision, MetadataImage, Resource, ResourceResult};
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::alter_configs_response::AlterConfigsResourceResponse;
 use wellhead_wire::messages::{AlterConfigsRequest, AlterConfigsResponse};
@@ -81,7 +81,7 @@ pub(super) fn authorize_alter(authorizer: &RequestAuthorizer, resource_type: i8,
 pub(super) async fn apply_changes(
     node: &Arc<Node>,
     requested: Vec<(i8, String)>,
-    decide: impl FnOnce(&Image) -> Decision<Vec<ResourceResult>> + Send + 'static,
+    decide: impl FnOnce(&MetadataImage) -> Decision<Vec<ResourceResult>> + Send + 'static,
 ) -> Vec<(i8, String, Result<(), Error>)> {
     let results = node.command(move |image, _| decide(image)).await;
     let mut out: Vec<(i8, String, Result<(), Error>)> = Vec::new();

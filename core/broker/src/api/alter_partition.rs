@@ -8,7 +8,7 @@ use crate::node::Node;
 use std::sync::Arc;
 use wellhead_base::{Error, Result, TopicId};
 use wellhead_net::ServiceReply;
-use wellhead_state::controller::{AlterPartition, Altered};
+use wellhead_state::controller::{AlterPartition, AlteredPartition};
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::alter_partition_request::{
     PartitionData as Asked, TopicData as AskedTopic,
@@ -67,7 +67,7 @@ fn to_command(topic: TopicId, p: &Asked, with_epochs: bool) -> AlterPartition {
 }
 
 /// `results` are those of the request's partitions, in order.
-fn response(topics: &[AskedTopic], results: Vec<Result<Altered, Error>>) -> AlterPartitionResponse {
+fn response(topics: &[AskedTopic], results: Vec<Result<AlteredPartition, Error>>) -> AlterPartitionResponse {
     let mut results = results.into_iter();
     let of = |t: &AskedTopic| {
         let partitions = t
@@ -89,7 +89,7 @@ fn error_response(e: &Error) -> AlterPartitionResponse {
     AlterPartitionResponse { error_code: wire_code(e).get(), ..AlterPartitionResponse::default() }
 }
 
-fn partition_response(partition_index: i32, result: Result<Altered, Error>) -> PartitionData {
+fn partition_response(partition_index: i32, result: Result<AlteredPartition, Error>) -> PartitionData {
     match result {
         Ok(a) => PartitionData {
             partition_index,

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use wellhead_auth::acl::Operation;
 use wellhead_base::{Error, Result};
 use wellhead_net::ServiceReply;
-use wellhead_state::controller::Move;
+use wellhead_state::controller::PartitionReassignment;
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::alter_partition_reassignments_request::{
     ReassignablePartition, ReassignableTopic,
@@ -63,9 +63,9 @@ pub(super) fn handle(
     }))
 }
 
-fn reassignments(topics: &[ReassignableTopic]) -> Vec<Move> {
+fn reassignments(topics: &[ReassignableTopic]) -> Vec<PartitionReassignment> {
     let of = |t: &ReassignableTopic| {
-        let one = |p: &ReassignablePartition| Move {
+        let one = |p: &ReassignablePartition| PartitionReassignment {
             topic: t.name.clone(),
             partition: p.partition_index,
             replicas: p.replicas.clone(),

@@ -8,7 +8,7 @@ use crate::node::Node;
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 use wellhead_net::ServiceReply;
-use wellhead_state::controller::Placed;
+use wellhead_state::controller::DirAssignment;
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::assign_replicas_to_dirs_request::DirectoryData as Asked;
 use wellhead_wire::messages::assign_replicas_to_dirs_response::{
@@ -28,13 +28,13 @@ pub(super) fn handle(
         Err(e) => return Ok(context.respond(&error_response(&e))),
     };
     let of = |d: &Asked| {
-        let one = |topic, partition, directory| Placed { topic, partition, directory };
+        let one = |topic, partition, directory| DirAssignment { topic, partition, directory };
         d.topics
             .iter()
             .flat_map(|t| t.partitions.iter().map(|p| one(t.topic_id, p.partition_index, d.id)))
             .collect::<Vec<_>>()
     };
-    let placed: Vec<Placed> = request.directories.iter().flat_map(of).collect();
+    let placed: Vec<DirAssignment> = request.directories.iter().flat_map(of).collect();
     Ok(context.respond_later(async move {
         let done = cluster
             .decide(move |controller, _, image, _| {

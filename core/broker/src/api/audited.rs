@@ -8,17 +8,17 @@ use wellhead_auth::acl::Acl;
 use wellhead_base::env::Rng;
 use wellhead_base::{Code, Error, Result};
 use wellhead_net::Peer;
-use wellhead_state::image::{Decision, Image, Record};
+use wellhead_state::image::{Decision, MetadataImage, Record};
 
 /// [`Node::command`] on behalf of a client. The change is recorded even if the client disconnects.
 pub(super) async fn command<R: Send + 'static>(
     node: &Arc<Node>,
     client: &Peer,
-    decide: impl FnOnce(&Image, &mut Rng) -> Decision<R> + Send + 'static,
+    decide: impl FnOnce(&MetadataImage, &mut Rng) -> Decision<R> + Send + 'static,
 ) -> Result<R> {
     let (principal, host) = (client.principal(), client.host());
     let enabled = node.config.authorizer.audit.has_file();
-    let decide = move |image: &Image, rng: &mut Rng| {
+    let decide = move |image: &MetadataImage, rng: &mut Rng| {
         let decision = decide(image, rng);
         let records = decision.records.iter().filter(|_| enabled);
         let events: Vec<_> = records.filter_map(|record| event(image, record)).collect();
@@ -36,7 +36,7 @@ pub(super) async fn command<R: Send + 'static>(
     task.await.unwrap_or_else(|_| Err(Error::new(Code::UNKNOWN, "the broker is stopping")))
 }
 
-fn event(image: &Image, record: &Record) -> Option<(&'static str, Value)> {
+fn event(image: &MetadataImage, record: &Record) -> Option<(&'static str, Value)> {
     Some(match record {
         Record::Acl { acl, .. } => ("acl_created", acl_json(acl)),
         Record::RemoveAcl { id } => ("acl_deleted", acl_json(image.acls().get(*id)?)),

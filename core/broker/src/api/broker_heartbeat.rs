@@ -8,7 +8,7 @@ use crate::node::Node;
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 use wellhead_net::ServiceReply;
-use wellhead_state::controller::{Heartbeat, Standing};
+use wellhead_state::controller::{BrokerHeartbeat, HeartbeatResult};
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
 
@@ -22,7 +22,7 @@ pub(super) fn handle(
         Ok(cluster) => cluster,
         Err(e) => return Ok(context.respond(&response(Err(e)))),
     };
-    let beat = Heartbeat {
+    let beat = BrokerHeartbeat {
         id: request.broker_id,
         epoch: request.broker_epoch,
         offset: request.current_metadata_offset,
@@ -38,7 +38,7 @@ pub(super) fn handle(
     }))
 }
 
-fn response(done: Result<Standing, Error>) -> BrokerHeartbeatResponse {
+fn response(done: Result<HeartbeatResult, Error>) -> BrokerHeartbeatResponse {
     match done {
         Ok(s) => BrokerHeartbeatResponse {
             throttle_time_ms: 0,

@@ -8,8 +8,8 @@ use crate::node::Node;
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
 use wellhead_net::ServiceReply;
-use wellhead_state::controller::Register;
-use wellhead_state::image::{Decision, Endpoint, Levels};
+use wellhead_state::controller::BrokerRegistration;
+use wellhead_state::image::{Decision, Endpoint, FeatureRange};
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::{BrokerRegistrationRequest, BrokerRegistrationResponse};
 
@@ -27,7 +27,7 @@ pub(super) fn handle(
     let mut new = registration(request);
     let is_kafka_broker = context.peer.node.get().is_none();
     if is_kafka_broker {
-        new.features.push(Levels::of_kafkas());
+        new.features.push(FeatureRange::apache_kafka_marker());
     }
     Ok(context.respond_later(async move {
         let done = cluster.decide(move |controller, at, image, _| {
@@ -36,7 +36,7 @@ pub(super) fn handle(
                 None => controller.register(at, image, new),
             };
             if let Err(e) = &decision.response
-                && controller.is_news(id, e)
+                && controller.is_new_rejection(id, e)
             {
                 tracing::warn!("broker {id} is not registered: {}", e.message());
             }
@@ -48,7 +48,7 @@ pub(super) fn handle(
 
 /// An Apache Kafka with several directories was never tried here: nobody knows whether its replicas
 /// would be told apart.
-fn too_many_directories(new: &Register) -> Option<Error> {
+fn too_many_directories(new: &BrokerRegistration) -> Option<Error> {
     let n = new.directories.len();
     let reason = || {
         format!(
@@ -59,19 +59,19 @@ fn too_many_directories(new: &Register) -> Option<Error> {
     (n != 1).then(|| Error::new(Code::INVALID_REGISTRATION, reason()))
 }
 
-fn registration(r: BrokerRegistrationRequest) -> Register {
+fn registration(r: BrokerRegistrationRequest) -> BrokerRegistration {
     let endpoints = r.listeners.into_iter().map(|l| Endpoint {
         listener: l.name,
         host: l.host,
         port: l.port,
         protocol: l.security_protocol,
     });
-    let features = r.features.into_iter().map(|f| Levels {
+    let features = r.features.into_iter().map(|f| FeatureRange {
         feature: f.name,
         min: f.min_supported_version,
         max: f.max_supported_version,
     });
-    Register {
+    BrokerRegistration {
         cluster_id: r.cluster_id,
         id: r.broker_id,
         incarnation: r.incarnation_id,

@@ -8,7 +8,7 @@
 use crate::node::Node;
 use wellhead_base::Code;
 use wellhead_net::{Address, Endpoint, Peer, ClientSoftware};
-use wellhead_state::image::{self, Image, Partition};
+use wellhead_state::image::{self, MetadataImage, Partition};
 
 /// The name under which a listener without one is registered.
 const DEFAULT_LISTENER: &str = "PLAINTEXT";
@@ -39,12 +39,12 @@ pub(super) struct BrokerView {
 
 impl BrokerView {
     /// As `peer` is told now.
-    pub fn for_client(node: &Node, image: &Image, peer: &Peer) -> BrokerView {
+    pub fn for_client(node: &Node, image: &MetadataImage, peer: &Peer) -> BrokerView {
         let me = node.node_id();
         // A member that has just been started knows nothing yet. It names nobody, and clients ask
         // again.
         let has_metadata = !node.member() || image.topics().len() > 0;
-        if image.alone() && has_metadata {
+        if image.is_standalone() && has_metadata {
             let (host, port) = node.endpoint(peer);
             let myself = BrokerInfo {
                 id: me,
@@ -152,7 +152,7 @@ fn endpoint(broker: &image::Broker, listener: Option<&str>) -> Option<(String, i
 mod tests {
     use super::*;
     use wellhead_base::TopicId;
-    use wellhead_state::image::{Record, Settings};
+    use wellhead_state::image::{Record, ImageSettings};
 
     fn broker(id: i32, listeners: &[(&str, u16)], fenced: bool) -> Record {
         let endpoint = |(name, port): &(&str, u16)| image::Endpoint {
@@ -188,13 +188,13 @@ mod tests {
         let by = |listener| Peer::new(1, local(), local(), listener);
         let embedded =
             Peer::new(1, Endpoint::Embedded("x".into()), Endpoint::Embedded("a b".into()), 0);
-        let mut image = Image::new(Settings {
+        let mut image = MetadataImage::new(ImageSettings {
             cluster_id: "c".into(),
             node_id: 1,
             default_partitions: 1,
             default_replication_factor: 1,
         });
-        let response = |image: &Image, peer: &Peer| {
+        let response = |image: &MetadataImage, peer: &Peer| {
             let view = BrokerView::for_client(node, image, peer);
             let partition = |leader| view.leader(&Partition { leader, ..Partition::default() });
             let leaders = [1, 2, 3, 4, -1].map(partition);

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use wellhead_auth::acl::Operation;
 use wellhead_base::{Code, Error};
 use wellhead_net::ServiceReply;
-use wellhead_state::image::{AlterQuota, Entity, Rate};
+use wellhead_state::image::{AlterQuota, QuotaEntity, Rate};
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::describe_client_quotas_request::ComponentData;
 use wellhead_wire::messages::describe_client_quotas_response::{EntityData, EntryData, ValueData};
@@ -72,7 +72,7 @@ pub(super) fn describe(
     Ok(context.respond(&response))
 }
 
-fn matches(entity: &Entity, requested: &DescribeClientQuotasRequest) -> bool {
+fn matches(entity: &QuotaEntity, requested: &DescribeClientQuotasRequest) -> bool {
     let one = |c: &ComponentData| match (entity.get(&c.entity_type), c.match_type) {
         (None, _) => false,
         (Some(name), EXACT) => *name == c.r#match,

@@ -12,7 +12,7 @@ use wellhead_auth::acl::{Kind, Operation};
 use wellhead_auth::scram::token_password;
 use wellhead_base::Code;
 use wellhead_net::{ServiceReply, Peer};
-use wellhead_state::image::{NewToken, OfToken};
+use wellhead_state::image::{NewToken, TokenRequest};
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::describe_delegation_token_response::{
     DescribedDelegationToken, DescribedDelegationTokenRenewer,
@@ -135,7 +135,7 @@ async fn renew_or_expire(
 ) -> Result<i64, Code> {
     let principal = Some(token_principal(node, peer)?).filter(|principal| !is_operator(principal)).map(|principal| principal.to_string());
     let secret = tokens::secret(node).await.ok_or(Code::DELEGATION_TOKEN_AUTH_DISABLED)?;
-    let of = OfToken { secret, password, who: principal, period_ms };
+    let of = TokenRequest { secret, password, principal, period_ms };
     let (lifetimes, now_ms) = (tokens::lifetimes(node), node.clock.wall_ms());
     let done = audited::command(node, peer, move |image, _| {
         if renew { image.renew_token(&of, lifetimes, now_ms) } else { image.expire_token(&of, now_ms) }
@@ -202,8 +202,8 @@ pub(super) fn describe(
         });
         let image = node.metadata.image();
         let tokens = image.tokens(node.clock.wall_ms()).filter(|(id, t)| {
-            owners.as_ref().is_none_or(|all| all.iter().any(|o| t.is_of(o)))
-                && (t.is_of(principal.as_str())
+            owners.as_ref().is_none_or(|all| all.iter().any(|o| t.is_managed_by(o)))
+                && (t.is_managed_by(principal.as_str())
                     || authorizer.permits(Operation::Describe, Kind::DelegationToken, id)
                     || authorizer.permits(Operation::DescribeTokens, Kind::User, &t.owner))
         });

@@ -12,7 +12,7 @@ use wellhead_base::loggers;
 use wellhead_base::props::{Kind, Property, broker, topic};
 use wellhead_base::{Code, Error};
 use wellhead_net::ServiceReply;
-use wellhead_state::image::Image;
+use wellhead_state::image::MetadataImage;
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::describe_configs_response::{
     DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym,
@@ -133,14 +133,14 @@ fn describe_broker(node: &Node, name: &str, wanted: impl Fn(&str) -> bool, optio
             .filter_map(describe)
             .collect());
     }
-    if name == Image::CONTROLLER_STATE {
+    if name == MetadataImage::CONTROLLER_STATE {
         let entry = |(name, value)| DescribeConfigsResourceResult {
             name,
             value: Some(value),
             config_source: Source::DynamicBroker as i8,
             ..DescribeConfigsResourceResult::default()
         };
-        let entries = image.describe_wanted_state()?.into_iter();
+        let entries = image.describe_desired_state()?.into_iter();
         return Ok(entries.filter(|(key, _)| wanted(key)).map(entry).collect());
     }
     check_broker(node, name)?;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use wellhead_auth::acl::Operation;
 use wellhead_base::Code;
 use wellhead_net::ServiceReply;
-use wellhead_state::image::Image;
+use wellhead_state::image::MetadataImage;
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
@@ -85,7 +85,7 @@ fn describe_one(
 }
 
 /// The partitions that were asked for and have a replica on this node.
-fn requested_partitions(image: &Image, me: i32, request: &DescribeLogDirsRequest) -> BTreeMap<String, Vec<i32>> {
+fn requested_partitions(image: &MetadataImage, me: i32, request: &DescribeLogDirsRequest) -> BTreeMap<String, Vec<i32>> {
     let here = |topic: &str, partition: i32| {
         image.partition(topic, partition).is_some_and(|p| p.replicas.contains(&me))
     };

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use wellhead_auth::acl::Operation;
 use wellhead_base::{Code, Error, Result};
 use wellhead_net::ServiceReply;
-use wellhead_state::image::{Election, Image, Topic};
+use wellhead_state::image::{Election, MetadataImage, Topic};
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::elect_leaders_request::TopicPartitions;
 use wellhead_wire::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
@@ -103,7 +103,7 @@ fn partition_result(partition_id: i32, result: Result<(), Error>) -> PartitionRe
 }
 
 /// What a node that is alone says, and what is said to an election that is `known` to nobody.
-fn election_not_needed(image: &Image, request: ElectLeadersRequest, known: bool) -> ElectLeadersResponse {
+fn election_not_needed(image: &MetadataImage, request: ElectLeadersRequest, known: bool) -> ElectLeadersResponse {
     let replica_election_results = match request.topic_partitions {
         // All there are: what has its leader is left out, and all have.
         None if known => image

@@ -348,7 +348,7 @@ fn update_follower_state(node: &Node, fetch_context: &FetchContext, from: i32, b
         let (leader_epoch, offset, last_epoch, log_start) =
             (e.current_leader_epoch, e.fetch_offset, e.last_epoch, e.follower_log_start);
         let fetch =
-            replica::Fetch { from, broker_epoch, leader_epoch, offset, last_epoch, log_start };
+            replica::ReplicaFetch { from, broker_epoch, leader_epoch, offset, last_epoch, log_start };
         let result = resolve_partition(node, e).and_then(|p| p.on_follower_fetch(now_ms, &fetch));
         if std::mem::replace(&mut e.follower_result, result) != result {
             session.mark_pending(slot);
@@ -562,8 +562,8 @@ fn redirect_or_divergence(
     }
     let diverging = match e.follower_result {
         _ if !follower => diverging_epoch(partition, e)?,
-        Ok(replica::Fetched::Matches) => return None,
-        Ok(replica::Fetched::Diverges(at)) => (at.epoch, at.end),
+        Ok(replica::LogMatch::Matches) => return None,
+        Ok(replica::LogMatch::Diverges(at)) => (at.epoch, at.end),
         Err(code) => return Some(with_offsets(code)),
     };
     Some(PartitionHeader { diverging: Some(diverging), ..with_offsets(Code::NO_ERROR) })

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use wellhead_auth::acl::Operation;
 use wellhead_base::Code;
 use wellhead_net::ServiceReply;
-use wellhead_state::image::{Image, OFFSETS_TOPIC};
+use wellhead_state::image::{MetadataImage, OFFSETS_TOPIC};
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::find_coordinator_response::Coordinator;
 use wellhead_wire::messages::{FindCoordinatorRequest, FindCoordinatorResponse};
@@ -117,7 +117,7 @@ pub fn handle(
 
 /// The broker that has the group. `ready` is what this node's own coordinator says.
 fn coordinator_of<'b>(
-    image: &Image,
+    image: &MetadataImage,
     brokers: &'b BrokerView,
     group: &str,
     ready: CoordinatorResult<()>,

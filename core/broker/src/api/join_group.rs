@@ -8,7 +8,7 @@ use wellhead_auth::acl::Operation;
 use wellhead_base::Code;
 use wellhead_base::limits::GROUP_MEMBER_METADATA_BYTES_MAX;
 use wellhead_net::ServiceReply;
-use wellhead_state::group::{Client, Joining, Reply};
+use wellhead_state::group::{MemberClient, JoinContext, Reply};
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::{JoinGroupRequest, JoinGroupResponse};
 
@@ -22,7 +22,7 @@ pub fn handle(
 ) -> Result<ServiceReply, DecodeError> {
     let request: JoinGroupRequest = body.decode(&context)?;
     let version = context.version();
-    let client = Client { id: context.client_id().to_owned(), host: context.client_host() };
+    let client = MemberClient { id: context.client_id().to_owned(), host: context.client_host() };
     let (group, member) = (request.group_id.clone(), request.member_id.clone());
     if request.protocols.iter().map(|p| p.name.len() + p.metadata.len()).sum::<usize>()
         > GROUP_MEMBER_METADATA_BYTES_MAX
@@ -34,12 +34,12 @@ pub fn handle(
     }
     // A request that is refused anyway does not make the offsets topic.
     let create = !group.is_empty();
-    let company = node.other_clients_starting();
+    let others_starting = node.other_clients_starting();
     let (node, named_client, named_group) = (node.clone(), client.id.clone(), group.clone());
     let joined = node.coordinator.write(&group, create, move |groups, now, token, rng, fx| {
         groups.join(
             now,
-            &Joining { token, request: &request, version, client: &client, company },
+            &JoinContext { token, request: &request, version, client: &client, others_starting },
             rng,
             fx,
         );

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;
 use wellhead_net::ServiceReply;
-use wellhead_state::image::{Image, Topic};
+use wellhead_state::image::{MetadataImage, Topic};
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::list_partition_reassignments_request as request;
 use wellhead_wire::messages::list_partition_reassignments_response::{
@@ -42,7 +42,7 @@ pub(super) fn handle(
 }
 
 /// The moves of all partitions, or of those asked for; what does not exist has none.
-fn ongoing(image: &Image, requested: Option<Vec<RequestedTopic>>) -> Vec<OngoingTopicReassignment> {
+fn ongoing(image: &MetadataImage, requested: Option<Vec<RequestedTopic>>) -> Vec<OngoingTopicReassignment> {
     let moves = |topic: &Topic, partitions: &mut dyn Iterator<Item = usize>| {
         let one = |i: usize| {
             let p = topic
@@ -81,11 +81,11 @@ fn ongoing(image: &Image, requested: Option<Vec<RequestedTopic>>) -> Vec<Ongoing
 mod tests {
     use super::*;
     use wellhead_base::TopicId;
-    use wellhead_state::image::{Partition, Record, Settings};
+    use wellhead_state::image::{Partition, Record, ImageSettings};
 
     #[test]
     fn only_moves_are_listed() {
-        let settings = Settings {
+        let settings = ImageSettings {
             cluster_id: "c".into(),
             node_id: 1,
             default_partitions: 1,
@@ -106,7 +106,7 @@ mod tests {
             partition(0, still),
             partition(1, moving),
         ];
-        let image = Image::restore(settings, &records).unwrap();
+        let image = MetadataImage::restore(settings, &records).unwrap();
         let indexes = |requested| {
             ongoing(&image, requested)
                 .into_iter()

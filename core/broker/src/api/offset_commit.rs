@@ -9,7 +9,7 @@ use wellhead_auth::acl::Operation;
 use wellhead_base::Code;
 use wellhead_net::ServiceReply;
 use wellhead_state::group::{NewOffset, OffsetCommit, Reply};
-use wellhead_state::image::Image;
+use wellhead_state::image::MetadataImage;
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::offset_commit_request::OffsetCommitRequestTopic;
 use wellhead_wire::messages::offset_commit_response::{
@@ -84,7 +84,7 @@ struct ValidatedOffsets {
 
 /// `group` is whether the client may commit for its group at all.
 fn validate(
-    image: &Image,
+    image: &MetadataImage,
     topics: Vec<OffsetCommitRequestTopic>,
     by_id: bool,
     authorizer: &RequestAuthorizer,

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use wellhead_auth::acl::{Kind, Operation};
 use wellhead_base::{Code, TopicId};
 use wellhead_net::ServiceReply;
-use wellhead_state::group::Committed;
+use wellhead_state::group::OffsetAndMetadata;
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::offset_fetch_request::{
     OffsetFetchRequestGroup, OffsetFetchRequestTopics,
@@ -155,12 +155,12 @@ fn fetch_named(
             let of = |p: &i32| {
                 name.as_ref().and_then(|(n, id)| groups.fetch(&group, n, *id, *p).cloned())
             };
-            partitions.iter().map(of).collect::<Vec<Option<Committed>>>()
+            partitions.iter().map(of).collect::<Vec<Option<OffsetAndMetadata>>>()
         });
         each.collect::<Vec<_>>()
     });
     async move {
-        let found: CoordinatorResult<Vec<Vec<Option<Committed>>>> = found.await;
+        let found: CoordinatorResult<Vec<Vec<Option<OffsetAndMetadata>>>> = found.await;
         let error = found.as_ref().err().copied().unwrap_or(Code::NO_ERROR);
         let mut out = OffsetFetchResponseGroup { group_id, ..OffsetFetchResponseGroup::default() };
         if !error.is_ok() && version >= GROUP_ERROR_FROM {
@@ -241,7 +241,7 @@ fn fetch_all(
 
 fn partition(
     index: i32,
-    committed: Option<Committed>,
+    committed: Option<OffsetAndMetadata>,
     code: Code,
 ) -> OffsetFetchResponsePartitions {
     let none = OffsetFetchResponsePartitions {

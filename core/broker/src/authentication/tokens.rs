@@ -9,7 +9,7 @@ use data_encoding::BASE64;
 use std::sync::Arc;
 use wellhead_auth::Principal;
 use wellhead_auth::scram::{Mechanism, token_password};
-use wellhead_state::image::Lifetimes;
+use wellhead_state::image::TokenLifetimes;
 
 /// What their passwords are made with. None: there are no tokens here.
 pub(crate) async fn secret(node: &Arc<Node>) -> Option<Vec<u8>> {
@@ -20,10 +20,10 @@ pub(crate) async fn secret(node: &Arc<Node>) -> Option<Vec<u8>> {
     NodeCredentials::of(node).await.ok()?.map(|me| me.secret.key("delegation tokens").to_vec())
 }
 
-pub(crate) fn lifetimes(node: &Node) -> Lifetimes {
-    Lifetimes {
-        most_ms: node.config.int("delegation.token.max.lifetime.ms"),
-        usual_ms: node.config.int("delegation.token.expiry.time.ms"),
+pub(crate) fn lifetimes(node: &Node) -> TokenLifetimes {
+    TokenLifetimes {
+        max_ms: node.config.int("delegation.token.max.lifetime.ms"),
+        default_ms: node.config.int("delegation.token.expiry.time.ms"),
     }
 }
 

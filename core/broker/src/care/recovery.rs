@@ -24,7 +24,7 @@ use wellhead_log::{CommitMode, LogDir, LogDirOptions, LogError, OverlayDisk, rea
 use wellhead_quorum::{
     Blocking, QuorumDamage, Member, QuorumOptions, QUORUM_TOPIC, Quorum, QuorumTiming, is_initialized, under_repair,
 };
-use wellhead_state::image::{METADATA_TOPIC, Settings};
+use wellhead_state::image::{METADATA_TOPIC, ImageSettings};
 
 /// What [`recover`] is to do.
 #[derive(Debug, Clone, Default)]
@@ -201,7 +201,7 @@ impl StoppedMember {
 
     /// The newest metadata that can be read, also from what an unfinished repair has set aside.
     fn salvage(&self) -> Result<Salvaged> {
-        let settings = Settings {
+        let settings = ImageSettings {
             cluster_id: self.cluster_id.clone(),
             node_id: self.me.node_id,
             default_partitions: 1,

@@ -1,7 +1,7 @@
 //! Shrinks a cluster's metadata to its surviving nodes, and says what that may lose. Pure.
 
 use std::collections::BTreeSet;
-use wellhead_state::image::{Image, PRODUCER_ID_BLOCK, Partition, Record, Resource};
+use wellhead_state::image::{MetadataImage, PRODUCER_ID_BLOCK, Partition, Record, Resource};
 
 /// The lost nodes may have used later epochs and producer ids than this copy knows. Clients and
 /// logs remember them, so this many epochs and blocks of ids are skipped.
@@ -29,7 +29,7 @@ pub(super) fn outcome(p: &Partition, survivors: &BTreeSet<i32>) -> Outcome {
 }
 
 /// The snapshot of the recovered cluster. It holds no address of the old one.
-pub(super) fn shrink(image: &Image, survivors: &BTreeSet<i32>) -> Vec<Record> {
+pub(super) fn shrink(image: &MetadataImage, survivors: &BTreeSet<i32>) -> Vec<Record> {
     let me = image.settings().node_id;
     let (mut records, mut added) = (image.snapshot(), Vec::new());
     records.retain_mut(|record| match record {

@@ -23,8 +23,8 @@ use tokio::time::timeout;
 use wellhead_base::env::Rng;
 use wellhead_base::{Code, Error, Result};
 use wellhead_quorum::{MetadataBatch, QuorumError};
-use wellhead_state::controller::{At, Controller};
-use wellhead_state::image::{Decision, Image, Record};
+use wellhead_state::controller::{DecisionContext, Controller};
+use wellhead_state::image::{Decision, MetadataImage, Record};
 use wellhead_wire::messages::ApiVersionsRequest;
 
 /// How often the controller is given its time.
@@ -59,7 +59,7 @@ impl Cluster {
     /// on the way: what was asked may then have been done.
     pub async fn decide<R: Send + 'static>(
         self: &Arc<Self>,
-        command: impl FnOnce(&mut Controller, At, &Image, &mut Rng) -> Decision<R> + Send + 'static,
+        command: impl FnOnce(&mut Controller, DecisionContext, &MetadataImage, &mut Rng) -> Decision<R> + Send + 'static,
     ) -> Result<R> {
         let local = self.local.upgrade().ok_or_else(stopping)?;
         let cluster = self.clone();
@@ -99,7 +99,7 @@ impl Cluster {
 
     async fn decide_now<R>(
         &self,
-        command: impl FnOnce(&mut Controller, At, &Image, &mut Rng) -> Decision<R>,
+        command: impl FnOnce(&mut Controller, DecisionContext, &MetadataImage, &mut Rng) -> Decision<R>,
     ) -> Result<R> {
         let mut lead = self.lock_controller().await?;
         let Some(term) = self.quorum.leader_term() else {
@@ -125,7 +125,7 @@ impl Cluster {
             let end = local.metadata.log_state().map_err(Error::code)?.log_end;
             let offset = end + i64::from(first.is_some());
             let Decision { records, response } =
-                command(controller, At { now_ms, offset }, &image, &mut local.rng.lock());
+                command(controller, DecisionContext { now_ms, offset }, &image, &mut local.rng.lock());
             if records.is_empty() {
                 return Ok(response);
             }
@@ -197,7 +197,7 @@ impl Cluster {
         let reachable = self.quorum.probed_by_majority();
         let decided = self.decide(move |controller, at, image, _| {
             let active: BTreeSet<i32> = image.nodes().filter(|b| b.active()).map(|b| b.id).collect();
-            let silent = controller.silent(at.now_ms, image);
+            let silent = controller.brokers_to_probe(at.now_ms, image);
             let suspects = if new_term { active.iter().copied().collect() } else { silent };
             let mut records = Vec::new();
             if reachable && at.now_ms >= controller.wake_at() {
@@ -256,7 +256,7 @@ impl Cluster {
             return;
         }
         let died = self.decide(move |controller, _, image, _| {
-            let decision = controller.died(image, id, epoch);
+            let decision = controller.on_broker_exit(image, id, epoch);
             // Each of its connections is a reason to look.
             if !decision.records.is_empty() {
                 tracing::warn!("broker {id} has ended: {reason}");

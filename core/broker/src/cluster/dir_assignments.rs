@@ -13,7 +13,7 @@ use crate::local::LocalNode;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result, TopicId};
-use wellhead_state::controller::Placed;
+use wellhead_state::controller::DirAssignment;
 use wellhead_state::image::{Partition, Topic};
 use wellhead_wire::messages::AssignReplicasToDirsRequest;
 use wellhead_wire::messages::assign_replicas_to_dirs_request::{
@@ -60,13 +60,13 @@ pub(super) async fn report(cluster: &Cluster, reported_at: &mut Option<(i64, u64
     Ok(())
 }
 
-fn unreported(local: &LocalNode, under_kafka: bool) -> Vec<Placed> {
+fn unreported(local: &LocalNode, under_kafka: bool) -> Vec<DirAssignment> {
     let me = local.node_id();
     let all_online = local.dirs.all().iter().all(|d| d.is_online());
     let image = local.metadata.image();
     let place = |topic: &Topic, i: i32, p: &Partition| {
         if under_kafka && must_resign(local, &image, topic, i) {
-            return Some(Placed { topic: topic.id, partition: i, directory: LOST });
+            return Some(DirAssignment { topic: topic.id, partition: i, directory: LOST });
         }
         let assigned = ReplicaDir::of(p, me);
         let open = local.partitions.get(topic.id, i).and_then(|p| local.dirs.dir_id_of(&p.log));
@@ -80,11 +80,11 @@ fn unreported(local: &LocalNode, under_kafka: bool) -> Vec<Placed> {
                         "the directory that had {}-{i} is gone: the replica begins anew",
                         topic.name
                     );
-                    return Some(Placed::gone(topic.id, i));
+                    return Some(DirAssignment::lost(topic.id, i));
                 }
                 Err(_) => return None,
             };
-        (directory != assigned.directory).then_some(Placed {
+        (directory != assigned.directory).then_some(DirAssignment {
             topic: topic.id,
             partition: i,
             directory,
@@ -98,7 +98,7 @@ fn unreported(local: &LocalNode, under_kafka: bool) -> Vec<Placed> {
     unknown
 }
 
-fn request(cluster: &Cluster, placed: &[Placed]) -> AssignReplicasToDirsRequest {
+fn request(cluster: &Cluster, placed: &[DirAssignment]) -> AssignReplicasToDirsRequest {
     let mut all: BTreeMap<TopicId, BTreeMap<TopicId, Vec<PartitionData>>> = BTreeMap::new();
     for p in placed {
         let topic = all.entry(p.directory).or_default().entry(p.topic).or_default();

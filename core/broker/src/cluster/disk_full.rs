@@ -12,7 +12,7 @@ use crate::local::LocalNode;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result, TopicId};
-use wellhead_state::image::{Image, Partition};
+use wellhead_state::image::{MetadataImage, Partition};
 use wellhead_wire::messages::AlterPartitionRequest;
 use wellhead_wire::messages::alter_partition_request::{BrokerState, PartitionData, TopicData};
 
@@ -76,7 +76,7 @@ fn partitions_to_leave(local: &LocalNode) -> Vec<TopicData> {
     topics
 }
 
-fn shrink_isr(image: &Image, me: i32, partition_index: i32, p: &Partition) -> PartitionData {
+fn shrink_isr(image: &MetadataImage, me: i32, partition_index: i32, p: &Partition) -> PartitionData {
     let member = |b: &i32| BrokerState {
         broker_id: *b,
         broker_epoch: image.node(*b).map_or(-1, |n| n.epoch),

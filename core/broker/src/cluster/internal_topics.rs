@@ -2,15 +2,15 @@
 //! must not lose its groups or its schemas with that node.
 
 use crate::config::Config;
-use wellhead_state::controller::reconcile::Policy;
-use wellhead_state::image::{Image, is_internal};
+use wellhead_state::controller::reconcile::ReconcilePolicy;
+use wellhead_state::image::{MetadataImage, is_internal};
 
 /// Replicas of an internal topic, once there are so many brokers.
 const INTERNAL_REPLICAS: usize = 3;
 
 /// The settings by which this node converges the cluster while it is the controller.
-pub(super) fn policy(config: &Config, image: &Image) -> Policy {
-    Policy {
+pub(super) fn policy(config: &Config, image: &MetadataImage) -> ReconcilePolicy {
+    ReconcilePolicy {
         // Kafka does not call the registry's topic internal, since its registry is a client.
         is_internal: |name| is_internal(name) || name == wellhead_registry::TOPIC,
         internal_factor: usize::try_from(offsets_factor(config, image)).unwrap_or(0),
@@ -19,9 +19,9 @@ pub(super) fn policy(config: &Config, image: &Image) -> Policy {
 }
 
 /// Replicas of the offsets topic: the configured number, else one per broker, up to three.
-pub(crate) fn offsets_factor(config: &Config, image: &Image) -> i16 {
+pub(crate) fn offsets_factor(config: &Config, image: &MetadataImage) -> i16 {
     const PROPERTY: &str = "offsets.topic.replication.factor";
-    if image.alone() || config.given(PROPERTY).is_some() {
+    if image.is_standalone() || config.given(PROPERTY).is_some() {
         return config.int(PROPERTY) as i16;
     }
     let brokers = image.nodes().filter(|b| !b.stopping && !image.decommissioning(b.id));

@@ -23,7 +23,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
-use wellhead_state::image::Image;
+use wellhead_state::image::MetadataImage;
 
 /// So long an answer waits at most.
 const FAILOVER_WAIT_MS: i64 = 200;
@@ -58,7 +58,7 @@ struct State {
 
 impl State {
     /// Until when answers wait, if they do. `me` is this node and its life.
-    fn unsettled_until(&mut self, image: &Image, me: (i32, i64), now_ms: i64) -> Option<i64> {
+    fn unsettled_until(&mut self, image: &MetadataImage, me: (i32, i64), now_ms: i64) -> Option<i64> {
         let active = |(id, epoch)| image.node(id).is_some_and(|b| b.active() && b.epoch == epoch);
         let decided_by = |at_ms: i64| at_ms.saturating_add(FAILOVER_WAIT_MS);
         let back_by = |at_ms: i64| at_ms.saturating_add(STARTUP_WAIT_MS);
@@ -68,7 +68,7 @@ impl State {
         decisions.chain(self.restarted_ms.map(back_by)).max()
     }
     /// Notes who has come and gone since the last look.
-    fn update(&mut self, image: &Image, now_ms: i64, newest: u64) {
+    fn update(&mut self, image: &MetadataImage, now_ms: i64, newest: u64) {
         let now_active = image.nodes().filter(|b| b.active()).map(|b| b.id).collect();
         for id in std::mem::replace(&mut self.active, now_active) {
             if image.node(id).is_some_and(|b| b.fenced) {
@@ -93,7 +93,7 @@ impl Liveness {
     pub(super) fn new(restarted_ms: Option<i64>) -> Liveness {
         Liveness { state: Mutex::new(State { restarted_ms, ..State::default() }), ..Self::default() }
     }
-    fn update(&self, image: &Image, now_ms: i64) -> MutexGuard<'_, State> {
+    fn update(&self, image: &MetadataImage, now_ms: i64) -> MutexGuard<'_, State> {
         let mut state = self.state.lock();
         state.update(image, now_ms, self.newest_connection.load(Ordering::Relaxed));
         state
@@ -122,7 +122,7 @@ impl Cluster {
         self.liveness.changed.notify_waiters();
     }
     /// The metadata may say something new of nodes.
-    pub(super) fn brokers_changed(&self, image: &Image) {
+    pub(super) fn brokers_changed(&self, image: &MetadataImage) {
         let Some(now_ms) = self.now() else { return };
         drop(self.liveness.update(image, now_ms));
         self.liveness.changed.notify_waiters();
@@ -134,7 +134,7 @@ impl Cluster {
     }
     /// Who left a moment ago and was known to this connection. It looks for itself, since answers
     /// are made of an image before [`Self::registered`] has heard of it.
-    pub(crate) fn recently_fenced(&self, image: &Image, connection: u64) -> BTreeSet<i32> {
+    pub(crate) fn recently_fenced(&self, image: &MetadataImage, connection: u64) -> BTreeSet<i32> {
         self.now()
             .map(|now_ms| self.liveness.update(image, now_ms).fenced(now_ms, connection))
             .unwrap_or_default()
@@ -175,13 +175,13 @@ impl Cluster {
 mod tests {
     use super::*;
     use wellhead_base::TopicId;
-    use wellhead_state::image::{Broker, Record, Settings};
+    use wellhead_state::image::{Broker, Record, ImageSettings};
 
-    fn image(epoch: i64, fenced: bool) -> Image {
+    fn image(epoch: i64, fenced: bool) -> MetadataImage {
         with(epoch, fenced, false)
     }
-    fn with(epoch: i64, fenced: bool, stopping: bool) -> Image {
-        let mut image = Image::new(Settings {
+    fn with(epoch: i64, fenced: bool, stopping: bool) -> MetadataImage {
+        let mut image = MetadataImage::new(ImageSettings {
             cluster_id: "c".into(),
             node_id: 1,
             default_partitions: 1,
@@ -227,7 +227,7 @@ mod tests {
 
     #[test]
     fn who_was_killed_is_named_for_a_while() {
-        let after = |images: &[Image], ms: i64| {
+        let after = |images: &[MetadataImage], ms: i64| {
             let mut state = State::default();
             images.iter().for_each(|image| state.update(image, 1_000, 5));
             assert_eq!(state.fenced(1_000 + ms, 6), [].into(), "who comes later hears the truth");

@@ -14,7 +14,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 use wellhead_quorum::{ReplicatedState as Committed, Member, Peers};
 use wellhead_record::BatchRef;
-use wellhead_state::image::{Entry, Image, Record, Replay, decode};
+use wellhead_state::image::{MetadataEntry, MetadataImage, Record, ImageLoader, decode};
 
 /// What a metadata batch may hold when it is read back.
 const BATCH_BYTES_MAX: usize = 256 << 20;
@@ -33,7 +33,7 @@ impl Committed for MetadataPublisher {
         let membership = self.membership()?;
         let local = &membership.local;
         let settings = local.metadata.image().settings().clone();
-        let mut replay = Replay::of_cluster(Image::new(settings));
+        let mut replay = ImageLoader::for_cluster(MetadataImage::new(settings));
         if replay_batches(snapshot, 0, &mut replay)? != snapshot.len() {
             return Err("a snapshot ends in the middle of a batch".to_owned());
         }
@@ -157,13 +157,13 @@ pub(super) fn committed_records(
     for record in batch.records(&mut scratch, BATCH_BYTES_MAX).map_err(|e| e.to_string())? {
         let record = record.map_err(|e| e.to_string())?;
         match decode(record.value.unwrap_or_default()).map_err(|e| e.to_string())? {
-            Entry::Record(r) => pending.as_mut().unwrap_or(&mut out).push(r),
-            Entry::Begin => *pending = Some(Vec::new()),
-            Entry::End => out.extend(pending.take().unwrap_or_default()),
-            Entry::Abort => *pending = None,
-            Entry::Guard { there: false, .. } => {}
-            Entry::Nothing => {}
-            other @ Entry::Guard { .. } => {
+            MetadataEntry::Record(r) => pending.as_mut().unwrap_or(&mut out).push(r),
+            MetadataEntry::Begin => *pending = Some(Vec::new()),
+            MetadataEntry::End => out.extend(pending.take().unwrap_or_default()),
+            MetadataEntry::Abort => *pending = None,
+            MetadataEntry::Unsupported { present: false, .. } => {}
+            MetadataEntry::Ignored => {}
+            other @ MetadataEntry::Unsupported { .. } => {
                 return Err(format!(
                     "a record of the cluster's metadata is of a kind that this version does not \
                      serve: {other:?}"

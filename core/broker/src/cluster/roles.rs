@@ -10,7 +10,7 @@ use std::sync::Arc;
 use wellhead_base::TopicId;
 use wellhead_log::LogConfig;
 use wellhead_quorum::QUORUM_TOPIC;
-use wellhead_state::image::{Image, METADATA_TOPIC, OFFSETS_TOPIC, Record, Resource, Role, Topic};
+use wellhead_state::image::{MetadataImage, METADATA_TOPIC, OFFSETS_TOPIC, Record, Resource, PartitionRole, Topic};
 
 type Key = (TopicId, i32);
 
@@ -19,18 +19,18 @@ type Removed = (Arc<str>, TopicId, usize);
 
 /// What a partition's replica here must know. Nobody leads as long as this life of the broker is
 /// not registered: what the metadata say of it is about an earlier one, and others may lead since.
-fn role(local: &LocalNode, image: &Image, topic: &Topic, partition: i32) -> Option<Role> {
+fn role(local: &LocalNode, image: &MetadataImage, topic: &Topic, partition: i32) -> Option<PartitionRole> {
     let mut role = image.role_under(topic, partition, &rules(&local.config, image, topic))?;
     let registered = image.node(local.node_id()).is_some_and(|b| b.incarnation == local.incarnation);
     // A founder goes on leading; a member that replays the founder's past does not.
-    if !registered && (local.dirs.is_member() || !image.alone()) {
+    if !registered && (local.dirs.is_member() || !image.is_standalone()) {
         role.leader = -1;
     }
     Some(role)
 }
 
 /// The topics that this node knows and `next` does not have any more.
-pub(super) fn deleted_topics(local: &LocalNode, next: &Image) -> Vec<Removed> {
+pub(super) fn deleted_topics(local: &LocalNode, next: &MetadataImage) -> Vec<Removed> {
     let image = local.metadata.image();
     let gone = image.topics().filter(|t| next.topic_by_id(t.id).is_none());
     gone.map(|t| (t.name.clone(), t.id, t.partitions.len())).collect()

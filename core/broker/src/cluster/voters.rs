@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::task::JoinHandle;
 use wellhead_quorum::{Member, QuorumError, QuorumStatus};
-use wellhead_state::image::Image;
+use wellhead_state::image::MetadataImage;
 
 /// What the node that leads knows of the voters.
 #[derive(Default)]
@@ -32,7 +32,7 @@ struct VoterChange {
 
 impl VoterManager {
     /// Voters are spread over as many racks as there are.
-    pub fn update_racks(&mut self, image: &Image) {
+    pub fn update_racks(&mut self, image: &MetadataImage) {
         self.racks = image.nodes().filter_map(|b| Some((b.id, b.rack.clone()?))).collect();
     }
 

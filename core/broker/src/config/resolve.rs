@@ -4,7 +4,7 @@ use super::Config;
 use wellhead_base::props::{self, Property, broker, topic};
 use wellhead_log::{CleanupPolicy, Compression, Durability, LogConfig};
 use wellhead_state::image::{
-    Image, Levels, REPLICATION_SETTINGS, Rules, Topic, declared_defaults, levels,
+    MetadataImage, FeatureRange, REPLICATION_SETTINGS, ReplicationRules, Topic, declared_defaults, levels,
 };
 
 /// Where a config's value comes from; the numbers are Kafka's
@@ -38,7 +38,7 @@ impl Synonym {
 /// Every place that gives a topic property a value, the strongest first; the last is its default.
 pub fn topic_synonyms(
     config: &Config,
-    image: &Image,
+    image: &MetadataImage,
     topic: Option<&Topic>,
     p: &'static Property,
 ) -> Vec<Synonym> {
@@ -65,11 +65,11 @@ pub fn topic_synonyms(
 
 /// Every place that gives a broker property a value, the strongest first; the last is its default
 /// where it has one.
-pub fn broker_synonyms(config: &Config, image: &Image, p: &'static Property) -> Vec<Synonym> {
+pub fn broker_synonyms(config: &Config, image: &MetadataImage, p: &'static Property) -> Vec<Synonym> {
     let mut out = Vec::new();
     // In our own quorum these count only through the default that all nodes agreed on.
     let agreed = REPLICATION_SETTINGS.contains(&p.name)
-        && !image.alone()
+        && !image.is_standalone()
         && config.kafka_controllers.is_empty();
     let of_broker = image.broker_configs(Some(config.node_id)).and_then(|c| c.get(p.name));
     if let Some(value) = of_broker.filter(|_| !agreed) {
@@ -96,18 +96,18 @@ pub fn broker_synonyms(config: &Config, image: &Image, p: &'static Property) -> 
 
 /// The text of a broker property that may be changed while the node runs, as it is at the moment.
 /// `name` must be in the table.
-pub fn dynamic_text(config: &Config, image: &Image, name: &str) -> String {
+pub fn dynamic_text(config: &Config, image: &MetadataImage, name: &str) -> String {
     let property = broker::find(name).expect("it is in the table");
     broker_synonyms(config, image, property).into_iter().next().map(|s| s.value).unwrap_or_default()
 }
 
 /// The same as a whole number; -1 where it has none.
-pub fn dynamic_int(config: &Config, image: &Image, name: &str) -> i64 {
+pub fn dynamic_int(config: &Config, image: &MetadataImage, name: &str) -> i64 {
     dynamic_text(config, image, name).parse().unwrap_or(-1)
 }
 
 /// The same of a number of milliseconds.
-pub fn dynamic_millis(config: &Config, image: &Image, name: &str) -> std::time::Duration {
+pub fn dynamic_millis(config: &Config, image: &MetadataImage, name: &str) -> std::time::Duration {
     std::time::Duration::from_millis(dynamic_int(config, image, name).max(0) as u64)
 }
 
@@ -120,7 +120,7 @@ fn scaled(value: &str, factor: i64) -> String {
 }
 
 /// The log configuration of a topic (None: of a topic that sets nothing).
-pub fn log_config(config: &Config, image: &Image, topic: Option<&Topic>) -> LogConfig {
+pub fn log_config(config: &Config, image: &MetadataImage, topic: Option<&Topic>) -> LogConfig {
     let text = |name: &str| topic_value(config, image, topic, name);
     let default = LogConfig::default();
     let int = |name: &str| text(name).parse::<i64>().unwrap_or(-1);
@@ -168,11 +168,11 @@ pub fn log_config(config: &Config, image: &Image, topic: Option<&Topic>) -> LogC
 }
 
 /// What the replicas of a topic go by.
-pub(crate) fn rules(config: &Config, image: &Image, topic: &Topic) -> Rules {
-    Rules::read(|name| Some(topic_value(config, image, Some(topic), name)))
+pub(crate) fn rules(config: &Config, image: &MetadataImage, topic: &Topic) -> ReplicationRules {
+    ReplicationRules::read(|name| Some(topic_value(config, image, Some(topic), name)))
 }
 
-fn topic_value(config: &Config, image: &Image, topic: Option<&Topic>, name: &str) -> String {
+fn topic_value(config: &Config, image: &MetadataImage, topic: Option<&Topic>, name: &str) -> String {
     let row = props::find(topic::TABLE, name).expect("callers name rows of the table");
     topic_synonyms(config, image, topic, row)
         .into_iter()
@@ -182,12 +182,12 @@ fn topic_value(config: &Config, image: &Image, topic: Option<&Topic>, name: &str
 }
 
 /// The features that this node registers with, and its defaults for replicated topics.
-pub(crate) fn registration_levels(config: &Config) -> Vec<Levels> {
-    levels().into_iter().chain(declared_defaults(Rules::read(|name| config.given(name)))).collect()
+pub(crate) fn registration_levels(config: &Config) -> Vec<FeatureRange> {
+    levels().into_iter().chain(declared_defaults(ReplicationRules::read(|name| config.given(name)))).collect()
 }
 
 /// Warns of this node's replication settings that the cluster does not apply.
-pub(crate) fn warn_of_overruled_settings(config: &Config, image: &Image) {
+pub(crate) fn warn_of_overruled_settings(config: &Config, image: &MetadataImage) {
     for name in REPLICATION_SETTINGS {
         let dynamic = image.broker_configs(Some(config.node_id)).and_then(|c| c.get(name));
         let used = dynamic_text(config, image, name);
@@ -208,7 +208,7 @@ mod tests {
     use super::*;
     use wellhead_base::TopicId;
     use wellhead_base::props::Kind;
-    use wellhead_state::image::{Broker, Record, Resource, Settings};
+    use wellhead_state::image::{Broker, Record, Resource, ImageSettings};
 
     /// A valid value other than the default.
     fn sample(p: &Property) -> String {
@@ -225,7 +225,7 @@ mod tests {
     }
 
     /// Two nodes with the same configuration and the topic `t`.
-    fn cluster(config: &Config, settings: Vec<Record>) -> Image {
+    fn cluster(config: &Config, settings: Vec<Record>) -> MetadataImage {
         let node = |id| {
             Record::Broker(Broker {
                 id,
@@ -240,14 +240,14 @@ mod tests {
             })
         };
         let topic = Record::Topic { name: "t".into(), id: TopicId([1; 16]) };
-        let own = Settings {
+        let own = ImageSettings {
             cluster_id: "c".into(),
             node_id: config.node_id,
             default_partitions: 1,
             default_replication_factor: 1,
         };
         let mut image =
-            Image::restore(own, &[vec![node(1), node(2), topic], settings].concat()).unwrap();
+            MetadataImage::restore(own, &[vec![node(1), node(2), topic], settings].concat()).unwrap();
         image.replay(&image.raise_feature_level().unwrap()).unwrap();
         for record in image.agree_on_defaults() {
             image.replay(&record).unwrap();

@@ -26,7 +26,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use wellhead_base::Code;
 use wellhead_base::env::Rng;
-use wellhead_state::group::{Effects, Groups, Listed, Now, Reply, Token};
+use wellhead_state::group::{Effects, GroupMetadataManager, GroupOverview, Now, Reply, Token};
 use wellhead_state::image::OFFSETS_TOPIC;
 
 /// Kafka's place of a group: `abs(javaHash(group)) % partitions`.
@@ -121,7 +121,7 @@ impl GroupCoordinator {
         f: F,
     ) -> impl Future<Output = CoordinatorResult<Reply>> + Send + 'static + use<F>
     where
-        F: FnOnce(&mut Groups, Now, Token, &mut Rng, &mut Effects) + Send + 'static,
+        F: FnOnce(&mut GroupMetadataManager, Now, Token, &mut Rng, &mut Effects) + Send + 'static,
     {
         let token = self.inner.token_next.fetch_add(1, Ordering::Relaxed);
         let (sender, receiver) = oneshot::channel();
@@ -147,7 +147,7 @@ impl GroupCoordinator {
     ) -> impl Future<Output = CoordinatorResult<T>> + Send + 'static + use<T, F>
     where
         T: Send + 'static,
-        F: FnOnce(&mut Groups, Now) -> T + Send + 'static,
+        F: FnOnce(&mut GroupMetadataManager, Now) -> T + Send + 'static,
     {
         let (sender, receiver) = oneshot::channel();
         self.inner.submit(group, false, read_op(sender, f));
@@ -161,7 +161,7 @@ impl GroupCoordinator {
     ) -> impl Future<Output = CoordinatorResult<Vec<T>>> + Send + 'static + use<T, F>
     where
         T: Send + 'static,
-        F: Fn(&mut Groups, Now) -> T + Clone + Send + 'static,
+        F: Fn(&mut GroupMetadataManager, Now) -> T + Clone + Send + 'static,
     {
         let mut receivers = Vec::new();
         self.inner.shards.submit_each(|| {
@@ -182,7 +182,7 @@ impl GroupCoordinator {
     }
 
     /// The groups for this node's ListGroups response.
-    pub(crate) fn list(&self) -> BoxFuture<'static, CoordinatorResult<Vec<Listed>>> {
+    pub(crate) fn list(&self) -> BoxFuture<'static, CoordinatorResult<Vec<GroupOverview>>> {
         if let Some(member) = self.inner.membership.upgrade().filter(|m| m.is_member()) {
             return Box::pin(async move { member.shards.list(&member.local).await });
         }

@@ -22,7 +22,7 @@ fn groups_live_where_kafka_puts_them() {
 #[test]
 fn the_driver_sleeps_while_timers_are_far_away() {
     use bytes::Bytes;
-    use wellhead_state::group::{Client, Joining};
+    use wellhead_state::group::{MemberClient, JoinContext};
     use wellhead_wire::messages::join_group_request::JoinGroupRequestProtocol;
     use wellhead_wire::messages::{HeartbeatRequest, JoinGroupRequest, SyncGroupRequest};
 
@@ -44,12 +44,12 @@ fn the_driver_sleeps_while_timers_are_far_away() {
         let joined = coordinator.write("g", true, move |groups, now, token, rng, fx| {
             groups.join(
                 now,
-                &Joining {
+                &JoinContext {
                     token,
                     request: &request,
                     version: 3,
-                    client: &Client::default(),
-                    company: false,
+                    client: &MemberClient::default(),
+                    others_starting: false,
                 },
                 rng,
                 fx,

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use wellhead_auth::scram::{Credential, Mechanism};
 use wellhead_net::Peer;
-use wellhead_state::image::{Image, Record};
+use wellhead_state::image::{MetadataImage, Record};
 
 /// A credential in the metadata with which a client has authenticated.
 pub(crate) enum StoredCredential {
@@ -18,7 +18,7 @@ pub(crate) enum StoredCredential {
 
 impl StoredCredential {
     /// A renewed token still counts, but not one whose lifetime was shortened.
-    pub(crate) fn is_in(&self, image: &Image) -> bool {
+    pub(crate) fn is_in(&self, image: &MetadataImage) -> bool {
         match self {
             Self::Password { user, mechanism, credential } => {
                 image.credential(*mechanism, user) == Some(credential)
@@ -34,7 +34,7 @@ pub(crate) struct Revocation(Mutex<BTreeMap<u64, (Arc<Peer>, StoredCredential)>>
 
 impl Revocation {
     /// Returns false if the credential has changed since it was verified.
-    pub(crate) fn watch(&self, image: &Image, peer: &Arc<Peer>, used: StoredCredential) -> bool {
+    pub(crate) fn watch(&self, image: &MetadataImage, peer: &Arc<Peer>, used: StoredCredential) -> bool {
         let valid = used.is_in(image);
         if valid {
             self.0.lock().insert(peer.id, (peer.clone(), used));
@@ -47,7 +47,7 @@ impl Revocation {
     }
 
     /// A changed password leaves connections open, so that passwords can be rotated.
-    pub(super) fn records_applied(&self, image: &Image, records: &[Record]) {
+    pub(super) fn records_applied(&self, image: &MetadataImage, records: &[Record]) {
         use Record::{RemoveToken, RemoveUser, Token};
         if records
             .iter()
@@ -58,11 +58,11 @@ impl Revocation {
     }
 
     /// In a snapshot, a changed password may be a user that was deleted and created again.
-    pub(super) fn snapshot_installed(&self, old: &Image, new: &Image) {
+    pub(super) fn snapshot_installed(&self, old: &MetadataImage, new: &MetadataImage) {
         self.revoke(new, |m, user| old.credential(m, user) == new.credential(m, user));
     }
 
-    fn revoke(&self, image: &Image, user_remains: impl Fn(Mechanism, &str) -> bool) {
+    fn revoke(&self, image: &MetadataImage, user_remains: impl Fn(Mechanism, &str) -> bool) {
         for (peer, used) in self.0.lock().values() {
             let (valid, kind) = match used {
                 StoredCredential::Password { user, mechanism, .. } => {

@@ -6,14 +6,14 @@ use std::io;
 use std::path::Path;
 use wellhead_base::env::{Disk, OpenMode};
 use wellhead_record::Batches;
-use wellhead_state::image::{Image, Replay, Settings};
+use wellhead_state::image::{MetadataImage, ImageLoader, ImageSettings};
 
 /// The folder in which `cluster recover` keeps its input while it rewrites a data directory.
 pub(crate) const STAGING: &str = "cluster-recovery.pending";
 
 /// The newest image that could be read.
 pub(crate) struct Salvaged {
-    pub image: Image,
+    pub image: MetadataImage,
     /// The offset after its last record, and that record's epoch and time.
     pub offset: i64,
     pub epoch: i32,
@@ -26,9 +26,9 @@ pub(crate) fn read(
     disk: &dyn Disk,
     folder: &Path,
     tail: &[u8],
-    settings: &Settings,
+    settings: &ImageSettings,
 ) -> io::Result<Option<Salvaged>> {
-    let mut replay = Replay::of_cluster(Image::new(settings.clone()));
+    let mut replay = ImageLoader::for_cluster(MetadataImage::new(settings.clone()));
     let (mut offset, mut epoch, mut timestamp_ms) = (0, 0, 0);
     let mut snapshots = snapshots(disk, folder)?;
     snapshots.sort();

@@ -35,7 +35,7 @@ use wellhead_base::Result;
 use wellhead_base::env::{Clock, Rng};
 use wellhead_net::{Endpoint, Peer};
 use wellhead_state::image::{
-    self, CreateTopics, CreatedTopic, Decision, DeleteTopic, DeletedTopic, Image, PartitionChange,
+    self, CreateTopics, CreatedTopic, Decision, DeleteTopic, DeletedTopic, MetadataImage, PartitionChange,
     Record, Topic,
 };
 use wellhead_wire::ApiKey;
@@ -158,7 +158,7 @@ impl Node {
     /// files of deleted topics. Goes on when the caller goes away.
     pub async fn command<R: Send + 'static>(
         self: &Arc<Self>,
-        decide: impl FnOnce(&Image, &mut Rng) -> Decision<R> + Send + 'static,
+        decide: impl FnOnce(&MetadataImage, &mut Rng) -> Decision<R> + Send + 'static,
     ) -> Result<R> {
         commands::run(&self.membership, decide).await
     }

@@ -2,7 +2,7 @@
 
 use wellhead_base::{Code, TopicId};
 use wellhead_net::Peer;
-use wellhead_state::image::Image;
+use wellhead_state::image::MetadataImage;
 
 /// A partition's leader, and where this client finds it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,7 +28,7 @@ impl LeaderHint {
     /// None while nobody leads it, as far as this node knows. The topic goes by its name where the
     /// id is zero.
     pub(crate) fn of(
-        image: &Image,
+        image: &MetadataImage,
         peer: &Peer,
         name: &str,
         id: TopicId,

@@ -22,8 +22,8 @@ use wellhead_base::Code;
 use wellhead_base::bugs::{self, Bug};
 use wellhead_log::{AppendError, LogError, PartitionLog};
 use wellhead_record::{BatchRef, Batches};
-use wellhead_state::image::Role;
-use wellhead_state::replica::{Ends, EpochEnd, Fetch, Fetched, Proposal, Replica, Step};
+use wellhead_state::image::PartitionRole;
+use wellhead_state::replica::{ReplicaEnds, EpochEnd, ReplicaFetch, LogMatch, IsrProposal, Replica, FollowerStep};
 
 /// What a follower asks of its leader next; the offset is its acknowledgement of all before it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -53,14 +53,14 @@ impl Partition {
     /// Takes on what the metadata log says now. A partition that was never told is alone: it leads.
     /// Of one with several replicas it loads the log, which after an unclean stop may take long
     /// ([`Partition::recover`]). What is older than what was assigned is ignored.
-    pub fn assign(&self, now_ms: i64, me: i32, role: Role) {
+    pub fn assign(&self, now_ms: i64, me: i32, role: PartitionRole) {
         if role.replicas == [me] && role.leader == me {
             return self.assign_sole_replica(&role);
         }
         // Here, as nobody may wait for it behind the machine's lock.
         let _ = self.log.load();
         // Who holds no replica follows nobody.
-        let role = if role.replicas.contains(&me) { role } else { Role { leader: -1, ..role } };
+        let role = if role.replicas.contains(&me) { role } else { PartitionRole { leader: -1, ..role } };
         let (epoch, leads, has_min_isr) =
             (role.leader_epoch, role.leader == me, role.isr.len() >= role.min_isr);
         let shared = &*self.replica_state;
@@ -102,7 +102,7 @@ impl Partition {
     }
 
     /// The only replica: the log decides by itself what is visible.
-    fn assign_sole_replica(&self, role: &Role) {
+    fn assign_sole_replica(&self, role: &PartitionRole) {
         {
             let mut state = self.replica_state.state.lock();
             if role.partition_epoch < state.partition_epoch {
@@ -120,7 +120,7 @@ impl Partition {
     // ---- as its leader ----
 
     /// A follower asks; see `state::replica::Leader::fetch`.
-    pub fn on_follower_fetch(&self, now_ms: i64, fetch: &Fetch) -> Result<Fetched, Code> {
+    pub fn on_follower_fetch(&self, now_ms: i64, fetch: &ReplicaFetch) -> Result<LogMatch, Code> {
         // Before the machine is locked, since appends hold the log for longer. What is true of an
         // epoch's end now is true of this leader's log later, but for its own epoch, which only
         // grows.
@@ -130,7 +130,7 @@ impl Partition {
         let unusable = |e: LogError| e.code();
         let written = match self.log.ends() {
             Err(_) if bugs::on(Bug::GoneLogAnswers) => {
-                return Ok(Fetched::Diverges(EpochEnd { epoch: fetch.last_epoch, end: 0 }));
+                return Ok(LogMatch::Diverges(EpochEnd { epoch: fetch.last_epoch, end: 0 }));
             }
             ends => ends.map_err(unusable)?,
         };
@@ -144,8 +144,8 @@ impl Partition {
             return Err(Code::NOT_LEADER_FOR_PARTITION);
         };
         // The follower may know of an append before its hook has run.
-        leader.wrote(Ends { appended: written.appended, durable: written.durable });
-        leader.starts_at(self.start_for_followers(self.log.log_start_offset()));
+        leader.on_log_advanced(ReplicaEnds { appended: written.appended, durable: written.durable });
+        leader.set_log_start(self.start_for_followers(self.log.log_start_offset()));
         let outcome = leader.fetch(now_ms, fetch, |_| ours)?;
         let moved = set_high_watermark(&self.log, leader.watermark());
         drop(state);
@@ -155,16 +155,16 @@ impl Partition {
         Ok(outcome)
     }
     /// The ISR to ask the controller for, if it should be another.
-    pub fn propose_isr(&self, now_ms: i64, lag_ms: i64) -> Option<Proposal> {
+    pub fn propose_isr(&self, now_ms: i64, lag_ms: i64) -> Option<IsrProposal> {
         match &mut self.replica_state.state.lock().replica {
-            Replica::Leader(leader) => leader.propose(now_ms, lag_ms),
+            Replica::Leader(leader) => leader.shrink_or_expand_isr(now_ms, lag_ms),
             _ => None,
         }
     }
     /// What the controller said to the proposal of this partition epoch.
     pub fn on_isr_response(&self, now_ms: i64, partition_epoch: i32, outcome: Result<(), Code>) {
         if let Replica::Leader(leader) = &mut self.replica_state.state.lock().replica {
-            leader.answered(now_ms, partition_epoch, outcome);
+            leader.on_alter_partition_response(now_ms, partition_epoch, outcome);
         }
     }
     /// The end of what readers may see. OFFSET_NOT_AVAILABLE while an earlier leader may have shown
@@ -191,7 +191,7 @@ impl Partition {
     pub(crate) fn deleted_everywhere(&self, offset: i64) -> Result<bool, Code> {
         match &mut self.replica_state.state.lock().replica {
             Replica::Leader(leader) => {
-                leader.starts_at(offset);
+                leader.set_log_start(offset);
                 Ok(leader.deleted_everywhere(offset))
             }
             _ => self.check_leader().map(|()| true),
@@ -208,7 +208,7 @@ impl Partition {
         let (leader, leader_epoch, offset, high_watermark) = {
             let state = self.replica_state.state.lock();
             let Replica::Follower(f) = &state.replica else { return None };
-            (f.leader(), f.leader_epoch(), f.ask(log_ends(&self.log))?, f.watermark())
+            (f.leader(), f.leader_epoch(), f.fetch_offset(log_ends(&self.log))?, f.watermark())
         };
         let offsets = self.log.offsets().ok()?;
         let last_epoch =
@@ -262,18 +262,18 @@ impl Partition {
         let offsets = self.log.offsets()?;
         let (step, watermark) = match &mut self.replica_state.state.lock().replica {
             Replica::Follower(f) if self.log.defect().is_none() => {
-                let outcome = response.diverges.map_or(Fetched::Matches, Fetched::Diverges);
+                let outcome = response.diverges.map_or(LogMatch::Matches, LogMatch::Diverges);
                 let ours = |of| epoch_end(&self.log, of).unwrap_or(EpochEnd { epoch: -1, end: -1 });
                 let watermark = f.watermark();
-                (f.answered(epoch, outcome, log_ends(&self.log), ours), watermark)
+                (f.on_fetch_response(epoch, outcome, log_ends(&self.log), ours), watermark)
             }
             _ => return Ok(()),
         };
         match step {
-            Step::Ignore => return Ok(()),
-            Step::Refuse(offset) if self.log.confirm_suspect_epoch(offset) => return Ok(()),
-            Step::Refuse(offset) => return Err(truncation_refused(offset, watermark)),
-            Step::Cut(offset) => {
+            FollowerStep::Ignore => return Ok(()),
+            FollowerStep::Refuse(offset) if self.log.confirm_suspect_epoch(offset) => return Ok(()),
+            FollowerStep::Refuse(offset) => return Err(truncation_refused(offset, watermark)),
+            FollowerStep::Truncate(offset) => {
                 self.log.truncate_as_follower(offset, epoch)?;
                 if let Some(kept) = response.diverges.map(|d| d.end).filter(|end| *end < watermark) {
                     tracing::warn!(
@@ -286,11 +286,11 @@ impl Partition {
                 }
                 return Ok(());
             }
-            Step::Append if self.missed_deletes(wall_ms, offsets.log_end, response.records) => {
+            FollowerStep::Append if self.missed_deletes(wall_ms, offsets.log_end, response.records) => {
                 self.log.distrust("it is older than delete.retention.ms and may lack tombstones");
                 return Ok(());
             }
-            Step::Append => {}
+            FollowerStep::Append => {}
         }
         let empty = offsets.log_start == offsets.log_end;
         if response.log_start > offsets.log_end {

@@ -3,7 +3,7 @@
 
 use super::Partition;
 use wellhead_base::{Code, TopicId};
-use wellhead_state::image::Image;
+use wellhead_state::image::MetadataImage;
 use wellhead_state::replica::Replica;
 
 impl Partition {
@@ -19,7 +19,7 @@ impl Partition {
     /// As its leader: which of these replicas serves a reader who goes on at `offset`.
     pub fn select_replica(&self, candidates: &[i32], offset: i64) -> Option<i32> {
         match &self.replica_state.state.lock().replica {
-            Replica::Leader(l) => l.serves(candidates, offset),
+            Replica::Leader(l) => l.preferred_read_replica(candidates, offset),
             _ => None,
         }
     }
@@ -28,7 +28,7 @@ impl Partition {
     /// which leads the partition. The topic goes by its name where the id is zero.
     pub(crate) fn preferred_read_replica(
         &self,
-        image: &Image,
+        image: &MetadataImage,
         (name, id, number): (&str, TopicId, i32),
         rack: &str,
         offset: i64,

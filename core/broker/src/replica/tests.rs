@@ -77,23 +77,23 @@ impl Broker {
 struct Cluster {
     clock: Arc<ManualClock>,
     brokers: Vec<Broker>,
-    role: Role,
+    role: PartitionRole,
 }
 
 impl Cluster {
     fn new(isr: &[i32]) -> Cluster {
         let clock = Arc::new(ManualClock::at(1_000_000));
         let brokers = (1..=3).map(|id| Broker::new(id, &clock)).collect();
-        let able = (1..=3).map(|id| (id, i64::from(id))).collect();
-        let role = Role {
+        let available = (1..=3).map(|id| (id, i64::from(id))).collect();
+        let role = PartitionRole {
             leader: 1,
             leader_epoch: 1,
             partition_epoch: 1,
             replicas: vec![1, 2, 3],
             isr: isr.to_vec(),
             min_isr: 2,
-            able,
-            ..Role::default()
+            available,
+            ..PartitionRole::default()
         };
         let cluster = Cluster { clock, brokers, role };
         cluster.tell();
@@ -114,7 +114,7 @@ impl Cluster {
             b.p().assign(self.now(), b.id, self.role.clone());
         }
     }
-    fn change(&mut self, f: impl FnOnce(&mut Role)) {
+    fn change(&mut self, f: impl FnOnce(&mut PartitionRole)) {
         f(&mut self.role);
         self.role.partition_epoch += 1;
         self.tell();
@@ -129,7 +129,7 @@ impl Cluster {
         let leader = self.broker(ask.leader).p();
         let (leader_epoch, offset, last_epoch, log_start) =
             (ask.leader_epoch, ask.offset, ask.last_epoch, ask.log_start);
-        let fetch = Fetch {
+        let fetch = ReplicaFetch {
             from: id,
             broker_epoch: i64::from(id),
             leader_epoch,
@@ -140,9 +140,9 @@ impl Cluster {
         let response = leader.on_follower_fetch(self.now(), &fetch).unwrap_or_else(|e| panic!("{ask:?}: {e}"));
         let offsets = leader.log.offsets().unwrap();
         let (mut records, diverges) = match response {
-            Fetched::Diverges(at) => (Vec::new(), Some(at)),
+            LogMatch::Diverges(at) => (Vec::new(), Some(at)),
             // Out of range is answered without records.
-            Fetched::Matches => {
+            LogMatch::Matches => {
                 let read = leader.log.read(ask.offset, bytes, ReadUpTo::LogEnd, true);
                 (read.map_or(Vec::new(), |s| s.to_bytes().unwrap().to_vec()), None)
             }
@@ -229,7 +229,7 @@ async fn who_waits_hears_of_the_watermark_and_of_the_end_of_a_leadership() {
         assert!(tokio::time::timeout(Duration::from_millis(1), &mut waits).await.is_err());
         if lost {
             // Of the role alone: the borrow of the cluster is the waiter's.
-            let role = Role { leader: 2, leader_epoch: 2, partition_epoch: 9, ..c.role.clone() };
+            let role = PartitionRole { leader: 2, leader_epoch: 2, partition_epoch: 9, ..c.role.clone() };
             c.leader().p().assign(c.now(), 1, role);
         } else {
             c.settle();
@@ -359,7 +359,7 @@ fn a_newcomer_takes_the_batch_in_whose_middle_the_leaders_log_starts() {
 #[test]
 fn one_replica_becomes_three_and_one_again() {
     let mut c = Cluster::new(&[1]);
-    let alone = |r: &mut Role| (r.replicas, r.isr, r.min_isr) = (vec![1], vec![1], 1);
+    let alone = |r: &mut PartitionRole| (r.replicas, r.isr, r.min_isr) = (vec![1], vec![1], 1);
     c.change(alone);
     c.leader().produce("a").unwrap();
     c.leader().sync();
@@ -494,7 +494,7 @@ fn a_leader_whose_log_is_gone_has_nobody_cut_his() {
     assert_eq!(before.len(), 2);
     c.leader().p().log.delete().unwrap();
     let ask = c.broker(2).p().fetch_position().expect("it goes on asking");
-    let fetch = Fetch {
+    let fetch = ReplicaFetch {
         from: 2,
         broker_epoch: 2,
         leader_epoch: ask.leader_epoch,

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use wellhead_base::Code;
-use wellhead_state::replica::Proposal;
+use wellhead_state::replica::IsrProposal;
 use wellhead_wire::messages::alter_partition_request::{BrokerState, PartitionData, TopicData};
 use wellhead_wire::messages::{AlterPartitionRequest, AlterPartitionResponse};
 
@@ -80,7 +80,7 @@ pub(super) async fn run(context: Arc<ReplicationContext>, led: Arc<LedPartitions
     }
 }
 
-fn proposals(context: &ReplicationContext, led: &LedPartitions, keys: &[Key]) -> Vec<(Key, Proposal)> {
+fn proposals(context: &ReplicationContext, led: &LedPartitions, keys: &[Key]) -> Vec<(Key, IsrProposal)> {
     let now = context.clock.mono_ms();
     let propose = |key: &Key| match context.open(*key) {
         Ok(partition) => Some((*key, partition.propose_isr(now, context.config.lag_ms)?)),
@@ -93,7 +93,7 @@ fn proposals(context: &ReplicationContext, led: &LedPartitions, keys: &[Key]) ->
     keys.iter().filter_map(propose).take(PARTITIONS_PER_REQUEST).collect()
 }
 
-async fn submit(context: &ReplicationContext, proposals: &[(Key, Proposal)]) {
+async fn submit(context: &ReplicationContext, proposals: &[(Key, IsrProposal)]) {
     let (begun, mut pause) = (Instant::now(), RETRY_BACKOFF);
     let request = request(proposals);
     loop {
@@ -117,7 +117,7 @@ async fn submit(context: &ReplicationContext, proposals: &[(Key, Proposal)]) {
     }
 }
 
-fn request(proposals: &[(Key, Proposal)]) -> AlterPartitionRequest {
+fn request(proposals: &[(Key, IsrProposal)]) -> AlterPartitionRequest {
     let mut topics: Vec<TopicData> = Vec::new();
     for ((topic_id, partition_index), p) in proposals {
         let member = |(broker_id, broker_epoch): &(i32, i64)| BrokerState {
@@ -139,7 +139,7 @@ fn request(proposals: &[(Key, Proposal)]) -> AlterPartitionRequest {
     AlterPartitionRequest { topics, ..AlterPartitionRequest::default() }
 }
 
-fn apply_response(context: &ReplicationContext, proposals: &[(Key, Proposal)], response: &AlterPartitionResponse) {
+fn apply_response(context: &ReplicationContext, proposals: &[(Key, IsrProposal)], response: &AlterPartitionResponse) {
     let now = context.clock.mono_ms();
     let answers: BTreeMap<Key, Code> = response
         .topics

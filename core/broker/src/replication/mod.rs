@@ -28,7 +28,7 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 use wellhead_base::env::Clock;
 use wellhead_base::{Code, Error, TopicId};
-use wellhead_state::image::Image;
+use wellhead_state::image::MetadataImage;
 use wellhead_wire::messages::fetch_request::ReplicaState;
 use wellhead_wire::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use wellhead_wire::messages::{
@@ -154,7 +154,7 @@ enum ReplicaRole {
 impl ReplicaRole {
     /// `page_cache` is the class of the topic that was looked at last.
     fn of(
-        image: &Image,
+        image: &MetadataImage,
         config: &Config,
         (topic, partition): Key,
         page_cache: &mut (TopicId, bool),

@@ -17,7 +17,7 @@ use wellhead_auth::acl::{Acls, CLUSTER, Kind, Operation};
 use wellhead_auth::{Principal, host};
 use wellhead_base::{Code, Error, Result};
 use wellhead_net::Peer;
-use wellhead_state::image::Image;
+use wellhead_state::image::MetadataImage;
 
 /// An operation on a kind of resource.
 pub type RequiredPermission = (Operation, Kind);
@@ -122,7 +122,7 @@ impl Authorizer {
     }
 
     /// As [`Self::records_applied`], except that the metadata found at startup is not a change.
-    pub(crate) fn image_loaded(&self, image: &Image) {
+    pub(crate) fn image_loaded(&self, image: &MetadataImage) {
         let is_blank = image.first_record().is_some();
         if !is_blank {
             self.had_acls.lock().get_or_insert(!image.acls().is_empty());
@@ -131,7 +131,7 @@ impl Authorizer {
     }
 
     /// Logs when ACL enforcement is switched on or off.
-    pub(crate) fn records_applied(&self, image: &Image) {
+    pub(crate) fn records_applied(&self, image: &MetadataImage) {
         let enforced = !image.acls().is_empty();
         if self.always || self.had_acls.lock().replace(enforced).unwrap_or(false) == enforced {
             return;
@@ -156,7 +156,7 @@ struct AclSubject {
     principal: Principal,
     host: String,
     /// Not a snapshot: holding one would make every ACL change copy all ACLs.
-    image: Arc<RwLock<Image>>,
+    image: Arc<RwLock<MetadataImage>>,
     audit: Arc<AuditLog>,
     always: bool,
     allow_if_no_acl: bool,

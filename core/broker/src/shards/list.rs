@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 use wellhead_base::Code;
-use wellhead_state::group::Listed;
+use wellhead_state::group::GroupOverview;
 use wellhead_state::image::{OFFSETS_TOPIC, Partition};
 
 /// How long a request waits for an election, since librdkafka does not retry ListGroups.
@@ -21,12 +21,12 @@ const HANDOVER_MS: i64 = 500;
 /// so the old one continues to for a moment.
 pub(super) struct Handover {
     until_ms: i64,
-    groups: Vec<Listed>,
+    groups: Vec<GroupOverview>,
 }
 
 impl Shards {
     /// All groups that this cluster member is responsible for, or an error: never some of them.
-    pub async fn list(self: &Arc<Self>, local: &LocalNode) -> CoordinatorResult<Vec<Listed>> {
+    pub async fn list(self: &Arc<Self>, local: &LocalNode) -> CoordinatorResult<Vec<GroupOverview>> {
         let deadline = Instant::now() + ELECTION_WAIT;
         loop {
             match self.try_list(local).await {
@@ -44,7 +44,7 @@ impl Shards {
     }
 
     /// NOT_COORDINATOR while the shards do not match the metadata.
-    async fn try_list(self: &Arc<Self>, local: &LocalNode) -> CoordinatorResult<Vec<Listed>> {
+    async fn try_list(self: &Arc<Self>, local: &LocalNode) -> CoordinatorResult<Vec<GroupOverview>> {
         if self.stopping() {
             return Err(Code::COORDINATOR_NOT_AVAILABLE);
         }
@@ -61,7 +61,7 @@ impl Shards {
             groups.extend(moved.flat_map(|(_, handover)| handover.groups.iter().cloned()));
         }
         for partition in led {
-            let (sender, receiver) = oneshot::channel::<CoordinatorResult<Vec<Listed>>>();
+            let (sender, receiver) = oneshot::channel::<CoordinatorResult<Vec<GroupOverview>>>();
             self.submit(local, partition, read_op(sender, |groups, _| groups.list().collect()));
             groups.extend(receiver.await.unwrap_or(Err(Code::COORDINATOR_NOT_AVAILABLE))?);
         }

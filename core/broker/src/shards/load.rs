@@ -10,7 +10,7 @@ use std::fmt::Write;
 use wellhead_base::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 use wellhead_log::{LogError, PartitionLog, ReadError, ReadUpTo};
 use wellhead_record::{BatchRef, Batches};
-use wellhead_state::group::{Entry, GroupConfig, Groups, Now, decode};
+use wellhead_state::group::{GroupRecord, GroupConfig, GroupMetadataManager, Now, decode};
 
 /// So many of the things lost are named.
 const NAMED_MAX: usize = 10;
@@ -22,8 +22,8 @@ pub(super) fn read(
     config: GroupConfig,
     now: Now,
     bytes_at_once: usize,
-) -> Result<(Groups, i64), String> {
-    let mut groups = Groups::new(config);
+) -> Result<(GroupMetadataManager, i64), String> {
+    let mut groups = GroupMetadataManager::new(config);
     let mut damage = Damage::default();
     let offsets = log.offsets().map_err(|e| e.to_string())?;
     let mut next = offsets.log_start;
@@ -193,10 +193,10 @@ impl Damage {
 
 fn about(key: &[u8]) -> String {
     match decode(key, None) {
-        Ok(Entry::Offset { group, topic, partition, .. }) => {
+        Ok(GroupRecord::Offset { group, topic, partition, .. }) => {
             format!("the offset of group {group} in {topic}-{partition}")
         }
-        Ok(Entry::Group { group, .. }) => format!("the members of group {group}"),
+        Ok(GroupRecord::Group { group, .. }) => format!("the members of group {group}"),
         _ => "a record of another kind".to_owned(),
     }
 }
@@ -236,7 +236,7 @@ mod tests {
 
     /// Writes the commits, damages a byte of these batches (`at` is counted from the batch's
     /// beginning), and loads.
-    fn load(commits: &[(&str, i64)], damaged: &[usize], at: usize) -> Groups {
+    fn load(commits: &[(&str, i64)], damaged: &[usize], at: usize) -> GroupMetadataManager {
         let dir = tempfile::tempdir().unwrap();
         let (open, log) = logs(dir.path());
         let mut begins = Vec::new();
@@ -265,7 +265,7 @@ mod tests {
         std::fs::write(&path, bytes).unwrap();
         read(&log, GroupConfig::default(), Now { mono_ms: 1, wall_ms: 1 }, 1 << 20).unwrap().0
     }
-    fn committed(groups: &Groups, group: &str) -> Option<i64> {
+    fn committed(groups: &GroupMetadataManager, group: &str) -> Option<i64> {
         groups.fetch(group, "t", TopicId::ZERO, 0).map(|c| c.offset)
     }
 
@@ -273,7 +273,7 @@ mod tests {
     fn damage_costs_what_nothing_later_replaced() {
         let commits: Vec<(&str, i64)> =
             (0..60).map(|i| (["g", "h", "i"][i % 3], i as i64)).collect();
-        let all = |groups: &Groups| ["g", "h", "i"].map(|g| committed(groups, g));
+        let all = |groups: &GroupMetadataManager| ["g", "h", "i"].map(|g| committed(groups, g));
         assert_eq!(all(&load(&commits, &[], 0)), [Some(57), Some(58), Some(59)]);
         // A record, and a header behind which nothing can be found but by the index.
         for at in [HEADER_LEN + 9, 8, 16] {

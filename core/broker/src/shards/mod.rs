@@ -39,7 +39,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 use wellhead_base::Code;
 use wellhead_record::Codec;
-use wellhead_state::group::{GroupConfig, Groups, Now};
+use wellhead_state::group::{GroupConfig, GroupMetadataManager, Now};
 use wellhead_state::image::OFFSETS_TOPIC;
 
 /// Threads that load partitions when the node starts.
@@ -315,7 +315,7 @@ impl Shards {
 /// An operation that is answered at once, with what `f` gives.
 pub(crate) fn read_op<T: Send + 'static>(
     sender: oneshot::Sender<CoordinatorResult<T>>,
-    f: impl FnOnce(&mut Groups, Now) -> T + Send + 'static,
+    f: impl FnOnce(&mut GroupMetadataManager, Now) -> T + Send + 'static,
 ) -> Op {
     Box::new(move |r| match r {
         Ok(ready) => {

@@ -19,7 +19,7 @@ use wellhead_base::env::{Clock, Rng};
 use wellhead_log::AppendOrigin;
 use wellhead_record::{BatchBuilder, BuilderOptions, Codec, NO_HEADERS};
 use wellhead_state::group::{
-    Append, Effects, GroupConfig, Groups, Listed, Now, Reply, Stored, Token,
+    Append, Effects, GroupConfig, GroupMetadataManager, GroupOverview, Now, Reply, AfterAppend, Token,
 };
 
 /// A request does not wait longer for its partition to load: the client is told to ask again.
@@ -91,12 +91,12 @@ struct Loading {
     waiting: Vec<Op>,
     /// What the log has up to this offset. It counts once all of that is visible: the leader before
     /// may have acknowledged none of it, and an answer that rests on it must not be taken back.
-    read: Option<(Groups, i64)>,
+    read: Option<(GroupMetadataManager, i64)>,
 }
 
 /// What operations work on.
 pub(crate) struct Ready {
-    groups: Groups,
+    groups: GroupMetadataManager,
     rng: Rng,
     now: Now,
     waiting: HashMap<Token, oneshot::Sender<CoordinatorResult<Reply>>>,
@@ -114,13 +114,13 @@ pub(crate) struct Ready {
 /// An append's last offset, or why it failed, and what follows from it.
 struct Appending {
     last: Result<i64, Code>,
-    stored: Vec<(Arc<str>, Stored)>,
+    stored: Vec<(Arc<str>, AfterAppend)>,
 }
 
 impl Ready {
     fn new(config: GroupConfig, seed: u64) -> Self {
         Self {
-            groups: Groups::new(config),
+            groups: GroupMetadataManager::new(config),
             rng: Rng::seeded(seed),
             now: Now { mono_ms: 0, wall_ms: 0 },
             waiting: HashMap::new(),
@@ -135,7 +135,7 @@ impl Ready {
     pub(crate) fn wait_for(&mut self, token: Token, sender: oneshot::Sender<CoordinatorResult<Reply>>) {
         self.waiting.insert(token, sender);
     }
-    pub(crate) fn with_groups(&mut self, f: impl FnOnce(&mut Groups, Now, &mut Rng, &mut Effects)) {
+    pub(crate) fn with_groups(&mut self, f: impl FnOnce(&mut GroupMetadataManager, Now, &mut Rng, &mut Effects)) {
         f(&mut self.groups, self.now, &mut self.rng, &mut self.fx);
     }
     /// The operation may have changed this group's timers.
@@ -201,7 +201,7 @@ impl Shard {
     }
 
     /// The groups, also after the leadership has ended. Empty unless they are loaded.
-    pub(super) fn list(&self) -> Vec<Listed> {
+    pub(super) fn list(&self) -> Vec<GroupOverview> {
         self.state.lock().ready.groups.list().collect()
     }
 
@@ -291,7 +291,7 @@ impl Shard {
         ready.with_groups(|groups, now, _, fx| {
             groups.loaded(now, fx);
             if shared.outlived.load(Ordering::Acquire) {
-                groups.bury(EMBEDDED_HOST, now, fx);
+                groups.evict_host(EMBEDDED_HOST, now, fx);
             }
         });
         ready.touched = ready.groups.iter().map(|g| g.id.clone()).collect();
@@ -342,7 +342,7 @@ impl Shard {
                     e.code
                 })
             });
-        let stored = appends.into_iter().map(|a| (a.group, a.stored)).collect();
+        let stored = appends.into_iter().map(|a| (a.group, a.after)).collect();
         ready.appended.push_back(Appending { last: result.map(|a| a.last_offset), stored });
     }
 
@@ -369,7 +369,7 @@ impl Shard {
             };
             let Some(done) = ready.appended.pop_front() else { break };
             for (group, s) in done.stored {
-                ready.groups.stored(ready.now, &group, s, result, &mut ready.fx);
+                ready.groups.on_appended(ready.now, &group, s, result, &mut ready.fx);
                 ready.touched.push(group);
             }
         }
@@ -430,7 +430,7 @@ impl Shard {
         } else if matches!(state.load, Load::Loaded) {
             let ready = &mut state.ready;
             ready.now = self.now();
-            ready.with_groups(|groups, _, _, fx| groups.abandon(code, fx));
+            ready.with_groups(|groups, _, _, fx| groups.fail_pending(code, fx));
             self.carry_out(shared, ready);
         }
     }

@@ -34,14 +34,14 @@ impl Bench {
     /// epoch.
     fn led_by(&self, leader: i32, epoch: i32) {
         let both = vec![1, 2];
-        let role = wellhead_state::image::Role {
+        let role = wellhead_state::image::PartitionRole {
             leader,
             leader_epoch: epoch,
             partition_epoch: epoch,
             replicas: both.clone(),
             isr: both,
             min_isr: 1,
-            able: vec![(1, 1), (2, 1)],
+            available: vec![(1, 1), (2, 1)],
             ..Default::default()
         };
         self.partition.assign(self.clock.mono_ms(), 1, role);
@@ -58,7 +58,7 @@ impl Bench {
     /// Node 2 has all that is here.
     fn followed(&self, leader_epoch: i32, last_epoch: i32) {
         let offset = self.partition.log.offsets().unwrap().log_end;
-        let fetch = wellhead_state::replica::Fetch {
+        let fetch = wellhead_state::replica::ReplicaFetch {
             from: 2,
             broker_epoch: 1,
             leader_epoch,

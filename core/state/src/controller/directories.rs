@@ -6,26 +6,26 @@
 //! then; whether pages were lost the next registration says.
 
 use super::isr::find;
-use super::{Controller, fence, known, with_settled};
-use crate::image::{Broker, Decision, Image, Lost, Next, PartitionChange, Record, refuse};
+use super::{Controller, fence, registered_broker, with_partition_changes};
+use crate::image::{Broker, Decision, MetadataImage, DataLoss, PartitionTarget, PartitionChange, Record, api_error};
 use std::collections::BTreeSet;
 use wellhead_base::{Code, Error, TopicId};
 
 /// Kafka's word for a directory that is gone with all that was in it (`DirectoryId.LOST`).
-const GONE: TopicId = TopicId([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
+const LOST_DIR: TopicId = TopicId([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
 
 /// A replica of the broker that asks, and the directory that holds it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Placed {
+pub struct DirAssignment {
     pub topic: TopicId,
     pub partition: i32,
     pub directory: TopicId,
 }
 
-impl Placed {
+impl DirAssignment {
     /// The replica is in no directory any more and will begin anew.
-    pub fn gone(topic: TopicId, partition: i32) -> Self {
-        Self { topic, partition, directory: GONE }
+    pub fn lost(topic: TopicId, partition: i32) -> Self {
+        Self { topic, partition, directory: LOST_DIR }
     }
 }
 
@@ -34,18 +34,18 @@ impl Controller {
     /// sender.
     pub fn assign_directories(
         &self,
-        image: &Image,
+        image: &MetadataImage,
         sender: (i32, i64),
-        placed: &[Placed],
+        placed: &[DirAssignment],
     ) -> Decision<Result<Vec<Result<(), Error>>, Error>> {
-        let id = match known(image, sender) {
+        let id = match registered_broker(image, sender) {
             Ok(broker) => broker.id,
             Err(e) => return Decision { records: Vec::new(), response: Err(e) },
         };
         let (mut records, mut seen) = (Vec::new(), BTreeSet::new());
-        let assign = |p: &Placed| {
+        let assign = |p: &DirAssignment| {
             if !seen.insert((p.topic, p.partition)) {
-                return Err(refuse(
+                return Err(api_error(
                     Code::INVALID_REQUEST,
                     "The request names this partition twice.",
                 ));
@@ -59,17 +59,17 @@ impl Controller {
 }
 
 /// Whether a broker can serve something though these directories are out of service.
-pub(super) fn any_left(broker: &Broker, failed: &[TopicId]) -> bool {
+pub(super) fn has_online_dir(broker: &Broker, failed: &[TopicId]) -> bool {
     broker.directories.is_empty() || broker.directories.iter().any(|d| !failed.contains(d))
 }
 
 /// What follows from these directories of an active broker having failed; nothing where that is
 /// known. One without any other directory is fenced: the second value.
-pub(super) fn failed(image: &Image, broker: &Broker, failed: &[TopicId]) -> (Vec<Record>, bool) {
+pub(super) fn failed(image: &MetadataImage, broker: &Broker, failed: &[TopicId]) -> (Vec<Record>, bool) {
     if !broker.directories.iter().any(|d| failed.contains(d)) {
         return (Vec::new(), false);
     }
-    if !any_left(broker, failed) {
+    if !has_online_dir(broker, failed) {
         return (fence(image, std::iter::once(broker)), true);
     }
     let left = broker.directories.iter().copied().filter(|d| !failed.contains(d)).collect();
@@ -80,12 +80,12 @@ pub(super) fn failed(image: &Image, broker: &Broker, failed: &[TopicId]) -> (Vec
         stopping: false,
         directories: left,
     };
-    (with_settled(image, vec![change], Lost::Nothing), false)
+    (with_partition_changes(image, vec![change], DataLoss::Nothing), false)
 }
 
 /// A broker registers with none of its previous directories. Partitions without another replica
 /// go offline; they become eligible again when the old disk returns, which may have been unmounted.
-pub(super) fn replaced(image: &Image, old: &Broker, new: &Broker) -> Vec<Record> {
+pub(super) fn replaced(image: &MetadataImage, old: &Broker, new: &Broker) -> Vec<Record> {
     let key = format!("node/{}/replaced-directory", old.id);
     let all = image.topics().flat_map(|t| (0..).zip(&t.partitions).map(|(i, p)| (t.id, i, p)));
     let offline = all.filter(|(.., p)| *p.replicas == [old.id] && !p.counts_on(old.id));
@@ -106,15 +106,15 @@ pub(super) fn replaced(image: &Image, old: &Broker, new: &Broker) -> Vec<Record>
     records
 }
 
-fn assign(image: &Image, broker: i32, placed: &Placed) -> Result<Option<Record>, Error> {
+fn assign(image: &MetadataImage, broker: i32, placed: &DirAssignment) -> Result<Option<Record>, Error> {
     let (topic, p) = find(image, placed.topic, placed.partition)?;
     if !p.replicas.contains(&broker) {
-        return Err(refuse(
+        return Err(api_error(
             Code::NOT_LEADER_FOR_PARTITION,
             format!("Broker {broker} holds no replica of this partition."),
         ));
     }
-    let gone = placed.directory == GONE;
+    let gone = placed.directory == LOST_DIR;
     let directory = if gone { TopicId::ZERO } else { placed.directory };
     let same = p.directory_of(broker) == directory;
     if same && !(gone && p.counts_on(broker)) {
@@ -134,8 +134,8 @@ fn assign(image: &Image, broker: i32, placed: &Placed) -> Result<Option<Record>,
     // Whoever may lead now is decided on the partition as it is with this.
     let mut after = p.clone();
     after.change(&only);
-    let next = Next { lost: gone.then_some(broker), damaged: gone, ..Next::of(&after) };
-    Ok(Some(match image.settle(topic.id, placed.partition, &after, &image.rules(topic), next) {
+    let next = PartitionTarget { lost: gone.then_some(broker), damaged: gone, ..PartitionTarget::of(&after) };
+    Ok(Some(match image.partition_change(topic.id, placed.partition, &after, &image.rules(topic), next) {
         Some(Record::PartitionChange(more)) => Record::PartitionChange(PartitionChange {
             directories: more.directories.or(only.directories),
             ..more

@@ -9,9 +9,9 @@
 //! as if it were fenced for this partition alone: whoever counts on it waits a little longer than
 //! needed, and no promise is weaker.
 
-use super::{Controller, known};
+use super::{Controller, registered_broker};
 use crate::bugs::{self, Bug};
-use crate::image::{Decision, Image, Next, Partition, PartitionChange, Record, refuse};
+use crate::image::{Decision, MetadataImage, PartitionTarget, Partition, PartitionChange, Record, api_error};
 use std::collections::BTreeSet;
 use wellhead_base::{Code, Error, TopicId};
 
@@ -31,7 +31,7 @@ pub struct AlterPartition {
 
 /// How the partition is afterwards.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Altered {
+pub struct AlteredPartition {
     pub leader: i32,
     pub leader_epoch: i32,
     pub partition_epoch: i32,
@@ -43,60 +43,60 @@ impl Controller {
     /// One result for each partition, in order; the outer error is about the sender.
     pub fn alter_partitions(
         &self,
-        image: &Image,
+        image: &MetadataImage,
         sender: (i32, i64),
-        asked: &[AlterPartition],
-    ) -> Decision<Result<Vec<Result<Altered, Error>>, Error>> {
-        let id = match known(image, sender) {
+        requests: &[AlterPartition],
+    ) -> Decision<Result<Vec<Result<AlteredPartition, Error>>, Error>> {
+        let id = match registered_broker(image, sender) {
             Ok(broker) => broker.id,
             Err(e) => return Decision { records: Vec::new(), response: Err(e) },
         };
         let (mut records, mut seen) = (Vec::new(), BTreeSet::new());
-        let alter = |ask: &AlterPartition| {
-            if !seen.insert((ask.topic, ask.partition)) {
-                return Err(refuse(
+        let alter = |request: &AlterPartition| {
+            if !seen.insert((request.topic, request.partition)) {
+                return Err(api_error(
                     Code::INVALID_REQUEST,
                     "The request names this partition twice.",
                 ));
             }
-            let (update, altered) = alter(image, id, ask)?;
+            let (update, altered) = alter(image, id, request)?;
             records.push(Record::PartitionChange(update));
-            let leaves = ask.isr.iter().all(|(b, _)| *b != id);
+            let leaves = request.isr.iter().all(|(b, _)| *b != id);
             // The end of a move may hand the partition to another leader.
             if altered.leader == id || leaves {
                 Ok(altered)
             } else {
-                Err(refuse(
+                Err(api_error(
                     Code::NEW_LEADER_ELECTED,
                     "The move has ended, and another broker leads.",
                 ))
             }
         };
-        let response = asked.iter().map(alter).collect();
+        let response = requests.iter().map(alter).collect();
         Decision { records, response: Ok(response) }
     }
 }
 
 pub(super) fn find(
-    image: &Image,
+    image: &MetadataImage,
     topic: TopicId,
     partition: i32,
 ) -> Result<(&crate::image::Topic, &Partition), Error> {
     let t = image
         .topic_by_id(topic)
-        .ok_or_else(|| refuse(Code::UNKNOWN_TOPIC_ID, "There is no topic with this id."))?;
+        .ok_or_else(|| api_error(Code::UNKNOWN_TOPIC_ID, "There is no topic with this id."))?;
     let p = usize::try_from(partition).ok().and_then(|i| t.partitions.get(i));
-    Ok((t, p.ok_or_else(|| refuse(Code::UNKNOWN_TOPIC_OR_PART, "No such partition."))?))
+    Ok((t, p.ok_or_else(|| api_error(Code::UNKNOWN_TOPIC_OR_PART, "No such partition."))?))
 }
 
 fn alter(
-    image: &Image,
+    image: &MetadataImage,
     sender: i32,
-    ask: &AlterPartition,
-) -> Result<(PartitionChange, Altered), Error> {
-    let (topic, p) = find(image, ask.topic, ask.partition)?;
-    let no = |code, why: &str| {
-        Err(refuse(
+    request: &AlterPartition,
+) -> Result<(PartitionChange, AlteredPartition), Error> {
+    let (topic, p) = find(image, request.topic, request.partition)?;
+    let reject = |code, why: &str| {
+        Err(api_error(
             code,
             format!(
                 "{why} The partition has leader {}, leader epoch {} and partition epoch {}.",
@@ -104,48 +104,48 @@ fn alter(
             ),
         ))
     };
-    if ask.leader_epoch > p.leader_epoch || ask.partition_epoch > p.partition_epoch {
-        return no(Code::NOT_CONTROLLER, "The request knows more than this controller.");
+    if request.leader_epoch > p.leader_epoch || request.partition_epoch > p.partition_epoch {
+        return reject(Code::NOT_CONTROLLER, "The request knows more than this controller.");
     }
-    if ask.leader_epoch < p.leader_epoch {
-        return no(Code::FENCED_LEADER_EPOCH, "The request is of an earlier leader epoch.");
+    if request.leader_epoch < p.leader_epoch {
+        return reject(Code::FENCED_LEADER_EPOCH, "The request is of an earlier leader epoch.");
     }
-    let members: BTreeSet<i32> = ask.isr.iter().map(|(b, _)| *b).collect();
+    let members: BTreeSet<i32> = request.isr.iter().map(|(b, _)| *b).collect();
     let leaves = p.isr.contains(&sender)
         && members.len() + 1 == p.isr.len()
         && p.isr.iter().all(|b| (*b == sender) != members.contains(b));
     if sender != p.leader && !leaves {
-        return no(Code::INVALID_REQUEST, "Only the leader may ask for another ISR.");
+        return reject(Code::INVALID_REQUEST, "Only the leader may ask for another ISR.");
     }
-    if ask.partition_epoch < p.partition_epoch {
-        return no(Code::INVALID_UPDATE_VERSION, "The partition has changed since.");
+    if request.partition_epoch < p.partition_epoch {
+        return reject(Code::INVALID_UPDATE_VERSION, "The partition has changed since.");
     }
-    if members.len() != ask.isr.len()
+    if members.len() != request.isr.len()
         || members.is_empty()
         || !(leaves || members.contains(&sender))
         || !members.iter().all(|b| p.replicas.contains(b))
     {
-        return no(
+        return reject(
             Code::INVALID_REQUEST,
             "An ISR has the leader and other replicas of the partition, each once.",
         );
     }
-    if ask.recovering && (!p.recovering || members.len() > 1) {
-        return no(
+    if request.recovering && (!p.recovering || members.len() > 1) {
+        return reject(
             Code::INVALID_REQUEST,
             "A leader that recovers is alone in the ISR, and recovers once.",
         );
     }
     let ineligible = |(b, epoch): &&(i32, i64)| {
         let known = image.node(*b);
-        let fenced = !image.able(p, *b) && !bugs::on(Bug::FencedInIsr);
+        let fenced = !image.replica_available(p, *b) && !bugs::on(Bug::FencedInIsr);
         let other = *epoch != -1
             && known.is_none_or(|n| n.epoch != *epoch)
             && !bugs::on(Bug::OldBrokerEpoch);
         fenced || other
     };
-    if let Some((b, _)) = ask.isr.iter().find(ineligible) {
-        return no(
+    if let Some((b, _)) = request.isr.iter().find(ineligible) {
+        return reject(
             Code::INELIGIBLE_REPLICA,
             &format!(
                 "Broker {b} is fenced, stopping, in another life, or has it in a directory that \
@@ -154,21 +154,21 @@ fn alter(
         );
     }
     let isr: Vec<i32> = members.into_iter().collect();
-    let next = Next { isr, recovering: ask.recovering, ..Next::of(p) };
-    let update = match image.settle(ask.topic, ask.partition, p, &image.rules(topic), next) {
+    let next = PartitionTarget { isr, recovering: request.recovering, ..PartitionTarget::of(p) };
+    let update = match image.partition_change(request.topic, request.partition, p, &image.rules(topic), next) {
         Some(Record::PartitionChange(update)) => update,
         // The leader takes a request back. The new partition epoch makes sure that no copy of it
         // counts any more.
         _ => PartitionChange {
-            topic: ask.topic,
-            partition: ask.partition,
+            topic: request.topic,
+            partition: request.partition,
             isr: Some(p.isr.to_vec()),
             ..PartitionChange::default()
         },
     };
     let mut after = p.clone();
     after.change(&update);
-    let altered = Altered {
+    let altered = AlteredPartition {
         leader: after.leader,
         leader_epoch: after.leader_epoch,
         partition_epoch: after.partition_epoch,

@@ -18,24 +18,24 @@
 
 mod directories;
 mod isr;
-mod moves;
+mod reassignment;
 pub mod reconcile;
 mod recovery;
 #[cfg(test)]
 mod tests;
 
-use crate::image::{Broker, Decision, Endpoint, Image, Levels, Lost, Record, refuse};
+use crate::image::{Broker, Decision, Endpoint, MetadataImage, FeatureRange, DataLoss, Record, api_error};
 use std::collections::BTreeMap;
 use wellhead_base::{Code, Error, TopicId};
 
-pub use directories::Placed;
-pub use isr::{AlterPartition, Altered};
-pub use moves::Move;
-pub use recovery::{DamageReport, LogReport, Recovered};
+pub use directories::DirAssignment;
+pub use isr::{AlterPartition, AlteredPartition};
+pub use reassignment::PartitionReassignment;
+pub use recovery::{DamageReport, LogReport, ReplicaReportResult};
 
 /// Apache Kafka's brokers give signs of life every 2 s, and may be silent for so long (Kafka:
 /// `broker.session.timeout.ms`).
-const KAFKAS_SESSION_MS: i64 = 9_000;
+const KAFKA_SESSION_MS: i64 = 9_000;
 /// Whose last heartbeat is older than this is looked after, and again after as long.
 const SILENCE_MS: i64 = 1_000;
 /// A shorter gap between two ticks is their usual pace and no pause, however short a session is.
@@ -46,7 +46,7 @@ const TEXT_MAX: usize = 1_000;
 
 /// When and where a command is decided.
 #[derive(Debug, Clone, Copy)]
-pub struct At {
+pub struct DecisionContext {
     /// A clock that never goes back.
     pub now_ms: i64,
     /// The offset that the next record of the metadata log gets.
@@ -55,12 +55,12 @@ pub struct At {
 
 /// A broker's request to take part.
 #[derive(Debug, Clone)]
-pub struct Register {
+pub struct BrokerRegistration {
     pub cluster_id: String,
     pub id: i32,
     pub incarnation: TopicId,
     pub endpoints: Vec<Endpoint>,
-    pub features: Vec<Levels>,
+    pub features: Vec<FeatureRange>,
     pub rack: Option<String>,
     pub directories: Vec<TopicId>,
     /// The broker epoch of its last life, if that ended in order; -1 otherwise.
@@ -69,7 +69,7 @@ pub struct Register {
 
 /// A broker's sign of life.
 #[derive(Debug, Clone, Copy)]
-pub struct Heartbeat {
+pub struct BrokerHeartbeat {
     pub id: i32,
     pub epoch: i64,
     /// The last offset of the metadata log that it has replayed.
@@ -80,7 +80,7 @@ pub struct Heartbeat {
 
 /// How a broker stands after its heartbeat.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Standing {
+pub struct HeartbeatResult {
     pub fenced: bool,
     /// Whether it has read its own registration, and if it was fenced since, that too.
     pub caught_up: bool,
@@ -89,28 +89,28 @@ pub struct Standing {
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Contact {
-    heard_ms: i64,
+struct BrokerSession {
+    last_heartbeat_ms: i64,
     /// When it was last looked after.
-    looked_ms: i64,
+    last_probe_ms: i64,
     offset: i64,
     /// While it is fenced: it is active when it has read the log up to here.
-    back_at: Option<i64>,
+    unfence_offset: Option<i64>,
     /// It stops when the others have read the log up to here.
-    stop_at: Option<i64>,
+    shutdown_offset: Option<i64>,
     /// Its process has ended or was told to.
-    gone: bool,
+    exited: bool,
 }
 
-impl Contact {
+impl BrokerSession {
     fn new(now_ms: i64) -> Self {
         Self {
-            heard_ms: now_ms,
-            looked_ms: now_ms,
+            last_heartbeat_ms: now_ms,
+            last_probe_ms: now_ms,
             offset: -1,
-            back_at: None,
-            stop_at: None,
-            gone: false,
+            unfence_offset: None,
+            shutdown_offset: None,
+            exited: false,
         }
     }
 }
@@ -119,50 +119,50 @@ impl Contact {
 #[derive(Debug)]
 pub struct Controller {
     session_ms: i64,
-    contacts: BTreeMap<i32, Contact>,
-    looked_ms: i64,
+    sessions: BTreeMap<i32, BrokerSession>,
+    last_tick_ms: i64,
     /// What the convergence step remembers between ticks.
     reconciler: reconcile::Reconciler,
     recovery: recovery::Recovery,
     /// Why a broker was refused last.
-    refused: BTreeMap<i32, Error>,
+    last_rejections: BTreeMap<i32, Error>,
 }
 
 impl Controller {
     /// `session_ms` is how long a broker may be silent.
-    pub fn new(now_ms: i64, session_ms: i64, image: &Image) -> Self {
-        let contact = |b: &Broker| {
+    pub fn new(now_ms: i64, session_ms: i64, image: &MetadataImage) -> Self {
+        let session = |b: &Broker| {
             (
                 b.id,
-                Contact {
-                    stop_at: b.stopping.then_some(i64::MAX),
-                    gone: b.fenced,
-                    ..Contact::new(now_ms)
+                BrokerSession {
+                    shutdown_offset: b.stopping.then_some(i64::MAX),
+                    exited: b.fenced,
+                    ..BrokerSession::new(now_ms)
                 },
             )
         };
         Self {
             session_ms,
-            contacts: image.nodes().map(contact).collect(),
-            looked_ms: now_ms,
+            sessions: image.nodes().map(session).collect(),
+            last_tick_ms: now_ms,
             reconciler: reconcile::Reconciler::default(),
             recovery: recovery::Recovery::default(),
-            refused: BTreeMap::new(),
+            last_rejections: BTreeMap::new(),
         }
     }
 
     /// BrokerRegistration: the answer is the broker epoch.
     pub fn register(
         &mut self,
-        at: At,
-        image: &Image,
-        new: Register,
+        at: DecisionContext,
+        image: &MetadataImage,
+        new: BrokerRegistration,
     ) -> Decision<Result<i64, Error>> {
         if let Err(e) = self.check(at, image, &new) {
             return Decision { records: Vec::new(), response: Err(e) };
         }
         let known = image.node(new.id);
-        let orderly = known.is_none_or(|b| b.epoch == new.previous_epoch);
+        let clean_shutdown = known.is_none_or(|b| b.epoch == new.previous_epoch);
         let broker = Broker {
             id: new.id,
             incarnation: new.incarnation,
@@ -171,7 +171,7 @@ impl Controller {
             features: new.features,
             rack: new.rack,
             // The first node leads everything already and goes on.
-            fenced: !image.alone() || new.id != image.settings().node_id,
+            fenced: !image.is_standalone() || new.id != image.settings().node_id,
             stopping: false,
             directories: new.directories,
         };
@@ -182,7 +182,7 @@ impl Controller {
             let records = if amended == *b {
                 Vec::new()
             } else {
-                with_settled(image, vec![Record::Broker(amended)], Lost::Nothing)
+                with_partition_changes(image, vec![Record::Broker(amended)], DataLoss::Nothing)
             };
             return Decision { records, response: Ok(b.epoch) };
         }
@@ -191,33 +191,33 @@ impl Controller {
                 && !b.directories.iter().any(|d| broker.directories.contains(d))
         };
         let lost = match known {
-            Some(b) if !broker.directories.is_empty() && others(b) => Lost::All(b.id),
-            _ if orderly => Lost::Nothing,
-            Some(b) if (0..b.epoch).contains(&new.previous_epoch) => Lost::Restored(b.id),
-            _ => Lost::Pages(new.id),
+            Some(b) if !broker.directories.is_empty() && others(b) => DataLoss::All(b.id),
+            _ if clean_shutdown => DataLoss::Nothing,
+            Some(b) if (0..b.epoch).contains(&new.previous_epoch) => DataLoss::Restored(b.id),
+            _ => DataLoss::Unsynced(new.id),
         };
-        let back_at = broker.fenced.then_some(at.offset);
-        self.contacts.insert(new.id, Contact { back_at, ..Contact::new(at.now_ms) });
-        self.refused.remove(&new.id);
+        let unfence_offset = broker.fenced.then_some(at.offset);
+        self.sessions.insert(new.id, BrokerSession { unfence_offset, ..BrokerSession::new(at.now_ms) });
+        self.last_rejections.remove(&new.id);
         let sole = known
-            .filter(|_| matches!(lost, Lost::All(_)))
+            .filter(|_| matches!(lost, DataLoss::All(_)))
             .map(|old| directories::replaced(image, old, &broker));
-        let mut records = with_settled(image, vec![Record::Broker(broker)], lost);
+        let mut records = with_partition_changes(image, vec![Record::Broker(broker)], lost);
         records.extend(sole.into_iter().flatten());
         Decision { records, response: Ok(at.offset) }
     }
 
     /// Whether this is another refusal than the broker's last one: it asks several times a second,
     /// and that is one line of a log.
-    pub fn is_news(&mut self, id: i32, why: &Error) -> bool {
-        self.refused
+    pub fn is_new_rejection(&mut self, id: i32, why: &Error) -> bool {
+        self.last_rejections
             .insert(id, why.clone())
             .is_none_or(|last| (last.code, last.message()) != (why.code, why.message()))
     }
 
     /// Whether this node may take part, and what to do if not.
-    fn check(&self, at: At, image: &Image, new: &Register) -> Result<(), Error> {
-        let no = |code, why: String| Err(refuse(code, why));
+    fn check(&self, at: DecisionContext, image: &MetadataImage, new: &BrokerRegistration) -> Result<(), Error> {
+        let reject = |code, why: String| Err(api_error(code, why));
         let id = new.id;
         if new.cluster_id != image.cluster_id() {
             let why = format!(
@@ -226,17 +226,17 @@ impl Controller {
                 image.cluster_id(),
                 new.cluster_id
             );
-            return no(Code::INCONSISTENT_CLUSTER_ID, why);
+            return reject(Code::INCONSISTENT_CLUSTER_ID, why);
         }
         if id < 0 {
-            return no(
+            return reject(
                 Code::INVALID_REGISTRATION,
                 format!("A broker's id is 0 or above, not {id}."),
             );
         }
-        if image.alone() && id != image.settings().node_id && image.partition_count() > 0 {
+        if image.is_standalone() && id != image.settings().node_id && image.partition_count() > 0 {
             let first = image.settings().node_id;
-            return no(
+            return reject(
                 Code::INVALID_REGISTRATION,
                 format!("Node {first} holds all partitions and registers before any other."),
             );
@@ -254,7 +254,7 @@ impl Controller {
                 "Broker {id} names more than {ITEMS_MAX} addresses, features or directories, or \
                  one with more than {TEXT_MAX} bytes."
             );
-            return no(Code::INVALID_REGISTRATION, why);
+            return reject(Code::INVALID_REGISTRATION, why);
         }
         let taken =
             |b: &Broker| b.id != id && b.directories.iter().any(|d| new.directories.contains(d));
@@ -264,14 +264,14 @@ impl Controller {
                  or give it an empty one.",
                 b.id
             );
-            return no(Code::INVALID_REGISTRATION, why);
+            return reject(Code::INVALID_REGISTRATION, why);
         }
-        if let Some((feature, level)) = image.feature_beyond(&new.features) {
+        if let Some((feature, level)) = image.unsupported_feature(&new.features) {
             let why = format!(
                 "The cluster uses {feature} at level {level}, which broker {id} does not support. \
                  Upgrade it."
             );
-            return no(Code::UNSUPPORTED_VERSION, why);
+            return reject(Code::UNSUPPORTED_VERSION, why);
         }
         let Some(known) = image.node(id).filter(|b| b.incarnation != new.incarnation) else {
             return Ok(());
@@ -282,16 +282,16 @@ impl Controller {
             && known.directories.iter().any(|d| new.directories.contains(d));
         if !follows
             && self
-                .contacts
+                .sessions
                 .get(&id)
-                .is_some_and(|c| !c.gone && at.now_ms - c.heard_ms <= self.session(known))
+                .is_some_and(|c| !c.exited && at.now_ms - c.last_heartbeat_ms <= self.session_timeout_ms(known))
         {
             let why = format!(
                 "Another broker with id {id} is alive. Give this one an id of its own (node.id); \
                  if the other was killed, this works {} ms after its last sign of life.",
-                self.session(known)
+                self.session_timeout_ms(known)
             );
-            return no(Code::DUPLICATE_BROKER_REGISTRATION, why);
+            return reject(Code::DUPLICATE_BROKER_REGISTRATION, why);
         }
         if known.epoch >= at.offset {
             // A log that Kafka once took over from ZooKeeper may hold such epochs.
@@ -300,7 +300,7 @@ impl Controller {
                  be told apart.",
                 known.epoch, at.offset
             );
-            return no(Code::INVALID_REGISTRATION, why);
+            return reject(Code::INVALID_REGISTRATION, why);
         }
         Ok(())
     }
@@ -309,22 +309,22 @@ impl Controller {
     /// of its heartbeats says.
     pub fn heartbeat(
         &mut self,
-        at: At,
-        image: &Image,
-        beat: Heartbeat,
+        at: DecisionContext,
+        image: &MetadataImage,
+        beat: BrokerHeartbeat,
         failed: &[TopicId],
-    ) -> Decision<Result<Standing, Error>> {
-        let broker = match known(image, (beat.id, beat.epoch)) {
+    ) -> Decision<Result<HeartbeatResult, Error>> {
+        let broker = match registered_broker(image, (beat.id, beat.epoch)) {
             Ok(broker) => broker,
             Err(e) => return Decision { records: Vec::new(), response: Err(e) },
         };
-        let contact = self.contacts.entry(beat.id).or_insert(Contact::new(at.now_ms));
-        (contact.heard_ms, contact.offset, contact.gone) = (at.now_ms, beat.offset, false);
+        let session = self.sessions.entry(beat.id).or_insert(BrokerSession::new(at.now_ms));
+        (session.last_heartbeat_ms, session.offset, session.exited) = (at.now_ms, beat.offset, false);
         // Who was cut off takes itself for the leader that it was until it has read otherwise.
-        let back = broker.fenced && !broker.kafkas();
-        contact.back_at = back.then(|| contact.back_at.unwrap_or(at.offset - 1));
-        let caught_up = beat.offset >= contact.back_at.unwrap_or(0).max(broker.epoch);
-        let mut standing = Standing { fenced: broker.fenced, caught_up, stop: false };
+        let back = broker.fenced && !broker.is_apache_kafka();
+        session.unfence_offset = back.then(|| session.unfence_offset.unwrap_or(at.offset - 1));
+        let caught_up = beat.offset >= session.unfence_offset.unwrap_or(0).max(broker.epoch);
+        let mut result = HeartbeatResult { fenced: broker.fenced, caught_up, stop: false };
         let change = |fenced, stopping| Record::BrokerChange {
             id: beat.id,
             epoch: beat.epoch,
@@ -335,72 +335,72 @@ impl Controller {
         let mut records = Vec::new();
         if broker.fenced {
             if beat.want_stop {
-                contact.gone = true;
-                standing.stop = true;
+                session.exited = true;
+                result.stop = true;
             } else if !beat.want_fence
                 && !broker.stopping
-                && standing.caught_up
-                && directories::any_left(broker, failed)
+                && result.caught_up
+                && directories::has_online_dir(broker, failed)
             {
-                (standing.fenced, contact.back_at) = (false, None);
+                (result.fenced, session.unfence_offset) = (false, None);
                 self.reconciler.note_offline(image);
-                records = with_settled(image, vec![change(Some(false), false)], Lost::Nothing);
+                records = with_partition_changes(image, vec![change(Some(false), false)], DataLoss::Nothing);
             }
         } else if beat.want_fence {
-            standing.fenced = true;
-            records = with_settled(image, vec![change(Some(true), false)], Lost::Nothing);
+            result.fenced = true;
+            records = with_partition_changes(image, vec![change(Some(true), false)], DataLoss::Nothing);
         } else if beat.want_stop && !broker.stopping {
-            records = with_settled(image, vec![change(None, true)], Lost::Nothing);
-            contact.stop_at = Some(at.offset + records.len() as i64 - 1);
+            records = with_partition_changes(image, vec![change(None, true)], DataLoss::Nothing);
+            session.shutdown_offset = Some(at.offset + records.len() as i64 - 1);
         } else if beat.want_stop {
             // A controller that took over does not know since when: from now on.
-            let stop_at = contact.stop_at.filter(|o| *o < i64::MAX).unwrap_or(at.offset - 1);
-            contact.stop_at = Some(stop_at);
-            let reads = |b: &Broker| self.contacts.get(&b.id).is_some_and(|c| c.offset >= stop_at);
+            let stop_at = session.shutdown_offset.filter(|o| *o < i64::MAX).unwrap_or(at.offset - 1);
+            session.shutdown_offset = Some(stop_at);
+            let reads = |b: &Broker| self.sessions.get(&b.id).is_some_and(|c| c.offset >= stop_at);
             if image.nodes().filter(|b| b.active()).all(reads) {
-                standing = Standing { fenced: true, stop: true, ..standing };
-                records = with_settled(image, vec![change(Some(true), false)], Lost::Nothing);
-                self.ended(beat.id);
+                result = HeartbeatResult { fenced: true, stop: true, ..result };
+                records = with_partition_changes(image, vec![change(Some(true), false)], DataLoss::Nothing);
+                self.mark_exited(beat.id);
             }
         }
-        if records.is_empty() && !standing.fenced {
-            (records, standing.fenced) = directories::failed(image, broker, failed);
+        if records.is_empty() && !result.fenced {
+            (records, result.fenced) = directories::failed(image, broker, failed);
         }
-        Decision { records, response: Ok(standing) }
+        Decision { records, response: Ok(result) }
     }
 
     /// How long this broker may be silent.
-    fn session(&self, broker: &Broker) -> i64 {
-        if broker.kafkas() { self.session_ms.max(KAFKAS_SESSION_MS) } else { self.session_ms }
+    fn session_timeout_ms(&self, broker: &Broker) -> i64 {
+        if broker.is_apache_kafka() { self.session_ms.max(KAFKA_SESSION_MS) } else { self.session_ms }
     }
 
-    fn ended(&mut self, id: i32) {
-        if let Some(c) = self.contacts.get_mut(&id) {
-            c.gone = true;
+    fn mark_exited(&mut self, id: i32) {
+        if let Some(c) = self.sessions.get_mut(&id) {
+            c.exited = true;
         }
     }
 
     /// The process of this life of a broker has ended: its port refuses connections. It is fenced
     /// without waiting for its session.
-    pub fn died(&mut self, image: &Image, id: i32, epoch: i64) -> Decision<()> {
+    pub fn on_broker_exit(&mut self, image: &MetadataImage, id: i32, epoch: i64) -> Decision<()> {
         let alive = image.node(id).filter(|b| b.epoch == epoch);
         if alive.is_some() {
-            self.ended(id);
+            self.mark_exited(id);
         }
         Decision { records: fence(image, alive.into_iter()), response: () }
     }
 
     /// Brokers that take part and have been silent for a moment: it is worth a look whether their
     /// processes are there.
-    pub fn silent(&mut self, now_ms: i64, image: &Image) -> Vec<i32> {
-        let silent = |c: &Contact| now_ms - c.heard_ms.max(c.looked_ms) > SILENCE_MS;
+    pub fn brokers_to_probe(&mut self, now_ms: i64, image: &MetadataImage) -> Vec<i32> {
+        let silent = |c: &BrokerSession| now_ms - c.last_heartbeat_ms.max(c.last_probe_ms) > SILENCE_MS;
         let mut found = Vec::new();
-        for (id, contact) in self
-            .contacts
+        for (id, session) in self
+            .sessions
             .iter_mut()
             .filter(|(id, c)| silent(c) && image.node(**id).is_some_and(|b| !b.fenced))
         {
-            contact.looked_ms = now_ms;
+            session.last_probe_ms = now_ms;
             found.push(*id);
         }
         found
@@ -409,10 +409,10 @@ impl Controller {
     /// AllocateProducerIds: the first id of a block, and how many it has.
     pub fn allocate_producer_ids(
         &self,
-        image: &Image,
+        image: &MetadataImage,
         sender: (i32, i64),
     ) -> Decision<Result<(i64, i64), Error>> {
-        match known(image, sender) {
+        match registered_broker(image, sender) {
             Ok(_) => image.producer_ids_for(sender.0, sender.1),
             Err(e) => Decision { records: Vec::new(), response: Err(e) },
         }
@@ -421,39 +421,39 @@ impl Controller {
     /// When [`Self::on_time`] is to be called next. Silence counts only while somebody listened, so
     /// that this is often.
     pub fn wake_at(&self) -> i64 {
-        self.looked_ms + self.session_ms / 4
+        self.last_tick_ms + self.session_ms / 4
     }
 
     /// Fences brokers whose sessions are over, and updates the feature level and agreed defaults.
-    pub fn on_time(&mut self, at: At, image: &Image) -> Decision<()> {
+    pub fn on_time(&mut self, at: DecisionContext, image: &MetadataImage) -> Decision<()> {
         // This process stood still: what was sent meanwhile has not been read yet.
-        let gap = at.now_ms - self.looked_ms;
+        let gap = at.now_ms - self.last_tick_ms;
         if gap > (self.session_ms / 2).max(PAUSE_MIN_MS) {
-            for c in self.contacts.values_mut() {
-                c.heard_ms = at.now_ms.min(c.heard_ms + gap);
+            for c in self.sessions.values_mut() {
+                c.last_heartbeat_ms = at.now_ms.min(c.last_heartbeat_ms + gap);
             }
         }
-        self.looked_ms = at.now_ms;
+        self.last_tick_ms = at.now_ms;
         let silent = |b: &&Broker| {
             !b.fenced
-                && self.contacts.get(&b.id).is_none_or(|c| at.now_ms - c.heard_ms > self.session(b))
+                && self.sessions.get(&b.id).is_none_or(|c| at.now_ms - c.last_heartbeat_ms > self.session_timeout_ms(b))
         };
         let mut records = fence(image, image.nodes().filter(silent));
         let outdated =
             image.raise_feature_level().is_some() || !image.agree_on_defaults().is_empty();
         if records.is_empty() && outdated {
-            records = with_settled(image, records, Lost::Nothing);
+            records = with_partition_changes(image, records, DataLoss::Nothing);
         }
         self.recovery.forget_elected(image);
         Decision { records, response: () }
     }
 
     /// UnregisterBroker: takes out a broker that has ended and holds nothing.
-    pub fn remove(&mut self, image: &Image, id: i32) -> Decision<Result<(), Error>> {
-        let no =
-            |code, why: String| Decision { records: Vec::new(), response: Err(refuse(code, why)) };
+    pub fn remove(&mut self, image: &MetadataImage, id: i32) -> Decision<Result<(), Error>> {
+        let reject =
+            |code, why: String| Decision { records: Vec::new(), response: Err(api_error(code, why)) };
         let Some(broker) = image.node(id) else {
-            return no(Code::BROKER_ID_NOT_REGISTERED, format!("Broker {id} is not registered."));
+            return reject(Code::BROKER_ID_NOT_REGISTERED, format!("Broker {id} is not registered."));
         };
         let held =
             image.topics().flat_map(|t| &t.partitions).filter(|p| p.replicas.contains(&id)).count();
@@ -462,9 +462,9 @@ impl Controller {
                 "Broker {id} holds {held} replica(s) and is {}. Move them and stop it first.",
                 if broker.fenced { "stopped" } else { "running" }
             );
-            return no(Code::INVALID_REQUEST, why);
+            return reject(Code::INVALID_REQUEST, why);
         }
-        self.contacts.remove(&id);
+        self.sessions.remove(&id);
         let mut records = vec![Record::RemoveBroker { id, epoch: broker.epoch }];
         let key = format!("node/{id}/decommissioning");
         if image.controller_state(&key).is_some() {
@@ -475,12 +475,12 @@ impl Controller {
 }
 
 /// Whether the broker that asks is in the life that the image knows.
-fn known(image: &Image, (id, epoch): (i32, i64)) -> Result<&Broker, Error> {
+fn registered_broker(image: &MetadataImage, (id, epoch): (i32, i64)) -> Result<&Broker, Error> {
     match image.node(id) {
         None => {
-            Err(refuse(Code::BROKER_ID_NOT_REGISTERED, format!("Broker {id} is not registered.")))
+            Err(api_error(Code::BROKER_ID_NOT_REGISTERED, format!("Broker {id} is not registered.")))
         }
-        Some(b) if b.epoch != epoch => Err(refuse(
+        Some(b) if b.epoch != epoch => Err(api_error(
             Code::STALE_BROKER_EPOCH,
             format!("Broker {id} has epoch {}, not {epoch}.", b.epoch),
         )),
@@ -489,24 +489,24 @@ fn known(image: &Image, (id, epoch): (i32, i64)) -> Result<&Broker, Error> {
 }
 
 /// `records` about brokers, and what follows from them for every partition: one batch.
-fn with_settled(image: &Image, mut records: Vec<Record>, lost: Lost) -> Vec<Record> {
+fn with_partition_changes(image: &MetadataImage, mut records: Vec<Record>, lost: DataLoss) -> Vec<Record> {
     let mut next = image.clone();
     for r in &records {
         next.replay(r).expect("a record that was made from this image fits it");
     }
-    let follow_ups: [fn(&Image) -> Vec<Record>; 2] =
-        [|image| Vec::from_iter(image.raise_feature_level()), Image::agree_on_defaults];
+    let follow_ups: [fn(&MetadataImage) -> Vec<Record>; 2] =
+        [|image| Vec::from_iter(image.raise_feature_level()), MetadataImage::agree_on_defaults];
     for follow_up in follow_ups {
         for r in follow_up(&next) {
             next.replay(&r).expect("a record that was made from this image fits it");
             records.push(r);
         }
     }
-    records.extend(next.settle_all(lost));
+    records.extend(next.partition_changes(lost));
     records
 }
 
-fn fence<'a>(image: &Image, brokers: impl Iterator<Item = &'a Broker>) -> Vec<Record> {
+fn fence<'a>(image: &MetadataImage, brokers: impl Iterator<Item = &'a Broker>) -> Vec<Record> {
     let change = |b: &Broker| Record::BrokerChange {
         id: b.id,
         epoch: b.epoch,
@@ -515,5 +515,5 @@ fn fence<'a>(image: &Image, brokers: impl Iterator<Item = &'a Broker>) -> Vec<Re
         directories: Vec::new(),
     };
     let records: Vec<Record> = brokers.filter(|b| !b.fenced).map(change).collect();
-    if records.is_empty() { records } else { with_settled(image, records, Lost::Nothing) }
+    if records.is_empty() { records } else { with_partition_changes(image, records, DataLoss::Nothing) }
 }

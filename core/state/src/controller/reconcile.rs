@@ -6,8 +6,8 @@
 //! the ISR.
 
 use super::isr::find;
-use super::{At, Controller, moves};
-use crate::image::{Image, Partition, Record};
+use super::{DecisionContext, Controller, reassignment};
+use crate::image::{MetadataImage, Partition, Record};
 use crate::placement::Placer;
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::TopicId;
@@ -25,7 +25,7 @@ const RETURN_DELAY_AFTER_OUTAGE_MS: i64 = 15_000;
 
 /// The controller's settings for convergence.
 #[derive(Debug, Clone, Copy)]
-pub struct Policy {
+pub struct ReconcilePolicy {
     /// Whether a topic grows to `internal_factor` replicas as nodes join.
     pub is_internal: fn(&str) -> bool,
     pub internal_factor: usize,
@@ -53,7 +53,7 @@ struct LeaderReturn {
 
 impl Controller {
     /// The next step towards the wanted state; empty when there is nothing to do yet.
-    pub fn reconcile(&mut self, at: At, image: &Image, policy: &Policy) -> Vec<Record> {
+    pub fn reconcile(&mut self, at: DecisionContext, image: &MetadataImage, policy: &ReconcilePolicy) -> Vec<Record> {
         let leaving = image.decommissioning_nodes();
 
         self.reconciler.restarted.retain(|(topic, index)| {
@@ -76,14 +76,14 @@ impl Controller {
 
 impl Reconciler {
     /// To be called before a broker is unfenced, which may bring offline partitions back.
-    pub(super) fn note_offline(&mut self, image: &Image) {
+    pub(super) fn note_offline(&mut self, image: &MetadataImage) {
         for topic in image.topics() {
             let offline = (0..).zip(&topic.partitions).filter(|(_, p)| p.leader < 0);
             self.restarted.extend(offline.map(|(index, _)| (topic.id, index)));
         }
     }
 
-    fn return_leaders(&mut self, now_ms: i64, image: &Image, leaving: &[i32]) -> Vec<Record> {
+    fn return_leaders(&mut self, now_ms: i64, image: &MetadataImage, leaving: &[i32]) -> Vec<Record> {
         let previous = std::mem::take(&mut self.returns);
         let mut records = Vec::new();
         for topic in image.topics() {
@@ -109,7 +109,7 @@ impl Reconciler {
                 let wait_ms = state.delay_ms.max(minimum_ms);
                 let due = state.in_sync_since_ms.is_some_and(|ms| now_ms - ms >= wait_ms);
                 if due && records.len() < RECORDS_PER_STEP_MAX {
-                    records.extend(moves::preferred(image, topic, index, p));
+                    records.extend(reassignment::preferred(image, topic, index, p));
                     let delay_ms = (state.delay_ms * 2).min(RETURN_DELAY_MAX_MS);
                     state = LeaderReturn { delay_ms, in_sync_since_ms: None, returned_ms: now_ms };
                 }
@@ -121,7 +121,7 @@ impl Reconciler {
 }
 
 /// Starts the reassignments that drain `leaving` and refill partitions that lack replicas.
-fn reassignments(image: &Image, policy: &Policy, leaving: &[i32]) -> Vec<Record> {
+fn reassignments(image: &MetadataImage, policy: &ReconcilePolicy, leaving: &[i32]) -> Vec<Record> {
     // Internal partitions are many and small, so their load is balanced separately.
     let mut placers: [Option<Placer>; 2] = [None, None];
     let mut records = Vec::new();
@@ -162,20 +162,20 @@ fn reassignments(image: &Image, policy: &Policy, leaving: &[i32]) -> Vec<Record>
             if shrinks && remembered != Some(factor) {
                 records.push(Record::replication_factor(topic.id, index, Some(factor)));
             }
-            let next = moves::begin(p, &target);
-            records.extend(image.settle(topic.id, index, p, &image.rules(topic), next));
+            let next = reassignment::begin(p, &target);
+            records.extend(image.partition_change(topic.id, index, p, &image.rules(topic), next));
         }
     }
     records
 }
 
 /// An in-sync replica is not given up while the node that could replace it is merely down.
-fn awaits_replacement(image: &Image, p: &Partition, target: &[i32], leaving: &[i32]) -> bool {
+fn awaits_replacement(image: &MetadataImage, p: &Partition, target: &[i32], leaving: &[i32]) -> bool {
     p.isr.iter().any(|id| leaving.contains(id))
         && image.nodes().any(|b| !leaving.contains(&b.id) && !target.contains(&b.id))
 }
 
-fn placer(image: &Image, policy: &Policy, internal: bool, leaving: &[i32]) -> Placer {
+fn placer(image: &MetadataImage, policy: &ReconcilePolicy, internal: bool, leaving: &[i32]) -> Placer {
     let mut placer = Placer::default();
     for b in image.nodes() {
         placer.add_node(b.id, b.rack.as_deref(), b.active() && !leaving.contains(&b.id));

@@ -6,8 +6,8 @@
 //! - with an eligible replica: that one, unless another log shows that it is incomplete;
 //! - when no replica is eligible any more: the most complete log, once all have reported.
 use super::isr::find;
-use super::{At, Controller, known};
-use crate::image::{Decision, Election, Image, Next, Partition, Record};
+use super::{DecisionContext, Controller, registered_broker};
+use crate::image::{Decision, Election, MetadataImage, PartitionTarget, Partition, Record};
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::{Error, TopicId};
 
@@ -46,7 +46,7 @@ pub struct LogReport {
 
 /// The answer to a broker's reports.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Recovered {
+pub struct ReplicaReportResult {
     /// For each damage report: nothing depends on the replica any more, so it may truncate.
     pub released: Vec<bool>,
     /// Elections that an operator should know of.
@@ -55,10 +55,10 @@ pub struct Recovered {
 
 /// The reports of leaderless partitions.
 #[derive(Debug, Default)]
-pub(super) struct Recovery(BTreeMap<(TopicId, i32), Round>);
+pub(super) struct Recovery(BTreeMap<(TopicId, i32), ElectionRound>);
 
 #[derive(Debug, Default)]
-struct Round {
+struct ElectionRound {
     leader_epoch: i32,
     /// By broker, with its broker epoch.
     logs: BTreeMap<i32, (i64, LogReport)>,
@@ -72,16 +72,16 @@ impl Controller {
     /// Takes damaged replicas out of the ISR and the ELR, and holds the elections that are due.
     pub fn report_replicas(
         &mut self,
-        at: At,
-        image: &Image,
+        at: DecisionContext,
+        image: &MetadataImage,
         sender: (i32, i64),
         damaged: &[DamageReport],
         logs: Vec<LogReport>,
-    ) -> Decision<Result<Recovered, Error>> {
-        if let Err(e) = known(image, sender) {
+    ) -> Decision<Result<ReplicaReportResult, Error>> {
+        if let Err(e) = registered_broker(image, sender) {
             return Decision { records: Vec::new(), response: Err(e) };
         }
-        let (mut records, mut answer) = (Vec::new(), Recovered::default());
+        let (mut records, mut result) = (Vec::new(), ReplicaReportResult::default());
         // Each record is decided on the same image, so a partition gets one at most.
         let mut changed = BTreeSet::new();
         for report in damaged {
@@ -89,26 +89,26 @@ impl Controller {
             let found = find(image, key.0, key.1).ok();
             let found = found
                 .filter(|(_, p)| can_release(image, p, sender.0, report) && changed.insert(key));
-            answer.released.push(found.is_some());
+            result.released.push(found.is_some());
             let Some((topic, p)) = found else { continue };
             if let Some(round) = self.recovery.0.get_mut(&key) {
                 round.logs.remove(&sender.0);
             }
-            let next = Next { lost: Some(sender.0), damaged: true, ..Next::of(p) };
-            records.extend(image.settle(key.0, key.1, p, &image.rules(topic), next));
+            let next = PartitionTarget { lost: Some(sender.0), damaged: true, ..PartitionTarget::of(p) };
+            records.extend(image.partition_change(key.0, key.1, p, &image.rules(topic), next));
         }
         for log in logs {
             let key = (log.topic, log.partition);
             if changed.insert(key) && awaits_leader(image, key, log.leader_epoch) {
                 self.recovery.add(at.now_ms, sender, log);
-                records.extend(self.elect_by_logs(at, image, key, &mut answer.warnings));
+                records.extend(self.elect_by_logs(at, image, key, &mut result.warnings));
             }
         }
-        Decision { records, response: Ok(answer) }
+        Decision { records, response: Ok(result) }
     }
 
     /// The available replica that has reported the most complete log.
-    pub fn best_replica(&self, image: &Image, topic: TopicId, partition: i32) -> Option<i32> {
+    pub fn best_replica(&self, image: &MetadataImage, topic: TopicId, partition: i32) -> Option<i32> {
         let (_, p) = find(image, topic, partition).ok()?;
         let logs = self.recovery.0.get(&(topic, partition))?.candidates(image, p);
         choose(p, &logs, image.unclean_epoch(topic, partition)).map(|(id, _)| id)
@@ -116,8 +116,8 @@ impl Controller {
 
     fn elect_by_logs(
         &self,
-        at: At,
-        image: &Image,
+        at: DecisionContext,
+        image: &MetadataImage,
         key: (TopicId, i32),
         warnings: &mut Vec<String>,
     ) -> Option<Record> {
@@ -125,7 +125,7 @@ impl Controller {
         let (round, rules) = (self.recovery.0.get(&key)?, image.rules(topic));
         let logs = round.candidates(image, p);
         let eligible: Vec<_> = logs.iter().filter(|(id, _)| p.eligible.contains(id)).collect();
-        let available = p.replicas.iter().filter(|b| image.able(p, **b)).count();
+        let available = p.replicas.iter().filter(|b| image.replica_available(p, **b)).count();
         let confident = match eligible[..] {
             [] => rules.unclean,
             [(_, log)] => log.verified,
@@ -168,19 +168,19 @@ impl Controller {
         }
         let election = if eligible.is_empty() { Election::Unclean } else { Election::Any };
         let lost = short.map(|(id, _)| *id);
-        let next = Next { election, candidate: Some(leader), lost, ..Next::of(p) };
-        image.settle(key.0, key.1, p, &rules, next)
+        let next = PartitionTarget { election, candidate: Some(leader), lost, ..PartitionTarget::of(p) };
+        image.partition_change(key.0, key.1, p, &rules, next)
     }
 }
 
 /// A readable replica stays until another one can take over: it may hold the only copy of the
 /// newest records.
-fn can_release(image: &Image, p: &Partition, id: i32, report: &DamageReport) -> bool {
-    let successor = p.isr.iter().chain(&p.eligible).any(|b| *b != id && image.able(p, *b));
+fn can_release(image: &MetadataImage, p: &Partition, id: i32, report: &DamageReport) -> bool {
+    let successor = p.isr.iter().chain(&p.eligible).any(|b| *b != id && image.replica_available(p, *b));
     p.replicas.len() > 1 && p.replicas.contains(&id) && (successor || !report.readable)
 }
 
-fn awaits_leader(image: &Image, (topic, partition): (TopicId, i32), leader_epoch: i32) -> bool {
+fn awaits_leader(image: &MetadataImage, (topic, partition): (TopicId, i32), leader_epoch: i32) -> bool {
     find(image, topic, partition).is_ok_and(|(_, p)| p.leader < 0 && p.leader_epoch == leader_epoch)
 }
 
@@ -228,26 +228,26 @@ impl Recovery {
     fn add(&mut self, now_ms: i64, (id, broker_epoch): (i32, i64), log: LogReport) {
         let round = self.0.entry((log.topic, log.partition)).or_default();
         if round.leader_epoch != log.leader_epoch {
-            *round = Round { leader_epoch: log.leader_epoch, ..Round::default() };
+            *round = ElectionRound { leader_epoch: log.leader_epoch, ..ElectionRound::default() };
         }
         if round.logs.insert(id, (broker_epoch, log)).is_none() {
             round.since_ms = now_ms;
         }
     }
 
-    pub(super) fn forget_elected(&mut self, image: &Image) {
+    pub(super) fn forget_elected(&mut self, image: &MetadataImage) {
         self.0.retain(|key, round| awaits_leader(image, *key, round.leader_epoch));
     }
 }
 
-impl Round {
+impl ElectionRound {
     /// The reports that are current and whose brokers can lead, in the order of the replicas.
-    fn candidates(&self, image: &Image, p: &Partition) -> Vec<Candidate<'_>> {
+    fn candidates(&self, image: &MetadataImage, p: &Partition) -> Vec<Candidate<'_>> {
         let current = |id: &i32| {
             let (broker_epoch, log) = self.logs.get(id)?;
             let fresh =
                 log.leader_epoch == p.leader_epoch && image.node(*id)?.epoch == *broker_epoch;
-            (fresh && image.able(p, *id)).then_some((*id, log))
+            (fresh && image.replica_available(p, *id)).then_some((*id, log))
         };
         p.replicas.iter().filter_map(current).collect()
     }

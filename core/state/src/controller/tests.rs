@@ -8,7 +8,7 @@ mod convergence;
 use super::*;
 use crate::image::{
     AlterConfig, AlterOp, AlterResource, CreateTopics, Election, FeatureUpdate, METADATA_VERSION,
-    NewTopic, Partition, Resource, Settings, UpgradeType, levels,
+    NewTopic, Partition, Resource, ImageSettings, UpgradeType, levels,
 };
 use wellhead_base::env::Rng;
 
@@ -17,20 +17,20 @@ const SESSION_MS: i64 = 3_000;
 /// A controller whose commands are committed at once.
 struct Cluster {
     controller: Controller,
-    image: Image,
+    image: MetadataImage,
     now: i64,
     offset: i64,
 }
 
 impl Cluster {
     fn empty() -> Self {
-        let settings = Settings {
+        let settings = ImageSettings {
             cluster_id: "c".into(),
             node_id: 1,
             default_partitions: 1,
             default_replication_factor: 1,
         };
-        let image = Image::new(settings);
+        let image = MetadataImage::new(settings);
         Self { controller: Controller::new(0, SESSION_MS, &image), image, now: 0, offset: 0 }
     }
     /// Brokers 1 to `n`, active, in racks by turns.
@@ -41,10 +41,10 @@ impl Cluster {
         }
         c
     }
-    fn run<R>(&mut self, command: impl FnOnce(&mut Controller, At, &Image) -> Decision<R>) -> R {
+    fn run<R>(&mut self, command: impl FnOnce(&mut Controller, DecisionContext, &MetadataImage) -> Decision<R>) -> R {
         let d = command(
             &mut self.controller,
-            At { now_ms: self.now, offset: self.offset },
+            DecisionContext { now_ms: self.now, offset: self.offset },
             &self.image,
         );
         for r in &d.records {
@@ -63,12 +63,12 @@ impl Cluster {
         previous_epoch: i64,
         directories: &[u8],
     ) -> Result<i64, Code> {
-        let new = Register {
+        let new = BrokerRegistration {
             cluster_id: "c".into(),
             id,
             incarnation: TopicId([life; 16]),
             endpoints: Vec::new(),
-            features: vec![Levels {
+            features: vec![FeatureRange {
                 feature: METADATA_VERSION.0.into(),
                 min: 1,
                 max: METADATA_VERSION.1,
@@ -80,14 +80,14 @@ impl Cluster {
         self.run(|c, at, image| c.register(at, image, new)).map_err(|e| e.code)
     }
     /// The same with data directories that have failed.
-    fn beat_without(&mut self, id: i32, failed: &[u8]) -> Standing {
+    fn beat_without(&mut self, id: i32, failed: &[u8]) -> HeartbeatResult {
         let (epoch, offset) = (self.image.node(id).unwrap().epoch, self.offset - 1);
         let failed: Vec<TopicId> = failed.iter().map(|d| TopicId([*d; 16])).collect();
         self.run(|c, at, image| {
             c.heartbeat(
                 at,
                 image,
-                Heartbeat { id, epoch, offset, want_fence: false, want_stop: false },
+                BrokerHeartbeat { id, epoch, offset, want_fence: false, want_stop: false },
                 &failed,
             )
         })
@@ -97,21 +97,21 @@ impl Cluster {
         let (epoch, topic) =
             (self.image.node(id).unwrap().epoch, self.image.topic(topic).unwrap().id);
         let placed = match directory {
-            0 => Placed::gone(topic, 0),
-            d => Placed { topic, partition: 0, directory: TopicId([d; 16]) },
+            0 => DirAssignment::lost(topic, 0),
+            d => DirAssignment { topic, partition: 0, directory: TopicId([d; 16]) },
         };
         self.run(|c, _, image| c.assign_directories(image, (id, epoch), &[placed]))
             .unwrap()
             .remove(0)
             .map_err(|e| e.code)
     }
-    fn beat(&mut self, id: i32, want_stop: bool) -> Standing {
+    fn beat(&mut self, id: i32, want_stop: bool) -> HeartbeatResult {
         let (epoch, offset) = (self.image.node(id).unwrap().epoch, self.offset - 1);
         self.run(|c, at, image| {
             c.heartbeat(
                 at,
                 image,
-                Heartbeat { id, epoch, offset, want_fence: false, want_stop },
+                BrokerHeartbeat { id, epoch, offset, want_fence: false, want_stop },
                 &[],
             )
         })
@@ -124,7 +124,7 @@ impl Cluster {
     }
     fn die(&mut self, id: i32) {
         let epoch = self.image.node(id).unwrap().epoch;
-        self.run(|c, _, image| c.died(image, id, epoch));
+        self.run(|c, _, image| c.on_broker_exit(image, id, epoch));
     }
     /// A topic of one partition on these brokers.
     fn topic(&mut self, name: &str, brokers: &[i32], configs: &[(&str, &str)]) {
@@ -173,7 +173,7 @@ impl Cluster {
     }
     fn reassign(&mut self, topic: &str, replicas: Option<&[i32]>) -> Result<(), Code> {
         let moves =
-            [Move { topic: topic.into(), partition: 0, replicas: replicas.map(<[i32]>::to_vec) }];
+            [PartitionReassignment { topic: topic.into(), partition: 0, replicas: replicas.map(<[i32]>::to_vec) }];
         self.run(|c, _, image| c.reassign(image, &moves, false)).remove(0).map_err(|e| e.code)
     }
 }
@@ -205,20 +205,20 @@ fn an_id_has_one_living_broker() {
     c.die(2);
     let second = c.register(2, 9, -1).unwrap();
     assert!(second > first && c.image.node(2).unwrap().fenced);
-    let old = Heartbeat { id: 2, epoch: first, offset: 0, want_fence: false, want_stop: false };
+    let old = BrokerHeartbeat { id: 2, epoch: first, offset: 0, want_fence: false, want_stop: false };
     assert_eq!(
         c.run(|c, at, image| c.heartbeat(at, image, old, &[])).unwrap_err().code,
         Code::STALE_BROKER_EPOCH
     );
-    let early = Heartbeat { epoch: second, offset: second - 1, ..old };
+    let early = BrokerHeartbeat { epoch: second, offset: second - 1, ..old };
     let standing = c.run(|c, at, image| c.heartbeat(at, image, early, &[])).unwrap();
     assert_eq!(
         standing,
-        Standing { fenced: true, caught_up: false, stop: false },
+        HeartbeatResult { fenced: true, caught_up: false, stop: false },
         "it has not read its own registration"
     );
     assert!(!c.beat(2, false).fenced);
-    let unknown = Heartbeat { id: 7, ..old };
+    let unknown = BrokerHeartbeat { id: 7, ..old };
     assert_eq!(
         c.run(|c, at, image| c.heartbeat(at, image, unknown, &[])).unwrap_err().code,
         Code::BROKER_ID_NOT_REGISTERED
@@ -235,7 +235,7 @@ fn who_was_fenced_is_back_when_it_has_read_that() {
         c.die(2);
         let known = c.offset - 1;
         let fenced = |c: &mut Cluster, offset| {
-            let beat = Heartbeat { id: 2, epoch, offset, want_fence: false, want_stop: false };
+            let beat = BrokerHeartbeat { id: 2, epoch, offset, want_fence: false, want_stop: false };
             c.run(|c, at, image| c.heartbeat(at, image, beat, &[])).unwrap().fenced
         };
         assert!(fenced(&mut c, before) && !fenced(&mut c, known));
@@ -249,7 +249,7 @@ fn who_has_the_directory_has_the_id() {
     let mut c = Cluster::of(1);
     let endpoint =
         |port| Endpoint { listener: "PLAINTEXT".into(), host: "here".into(), port, protocol: 0 };
-    let new = |life: u8, port, directory: u8| Register {
+    let new = |life: u8, port, directory: u8| BrokerRegistration {
         cluster_id: "c".into(),
         id: 2,
         incarnation: TopicId([life; 16]),
@@ -260,7 +260,7 @@ fn who_has_the_directory_has_the_id() {
         previous_epoch: -1,
     };
     let mut register =
-        |new: Register| c.run(|c, at, image| c.register(at, image, new)).map_err(|e| e.code);
+        |new: BrokerRegistration| c.run(|c, at, image| c.register(at, image, new)).map_err(|e| e.code);
     let first = register(new(1, 9, 7)).unwrap();
     assert_eq!(
         register(new(2, 9, 8)),
@@ -281,7 +281,7 @@ fn a_silent_broker_is_looked_after_now_and_then() {
     c.now = 1_200;
     c.beat(1, false);
     c.die(3);
-    let silent = |c: &mut Cluster, now| c.controller.silent(now, &c.image);
+    let silent = |c: &mut Cluster, now| c.controller.brokers_to_probe(now, &c.image);
     assert_eq!(silent(&mut c, 1_200), [2], "one is heard, one is known to be dead");
     assert_eq!((silent(&mut c, 1_500), silent(&mut c, 2_201)), (vec![], vec![1, 2]));
 }
@@ -302,7 +302,7 @@ fn producer_ids_are_for_brokers_of_this_life() {
 #[test]
 fn a_node_that_does_not_belong_here_is_told_what_to_do() {
     let mut c = Cluster::of(2);
-    let new = Register {
+    let new = BrokerRegistration {
         cluster_id: "c".into(),
         id: 3,
         incarnation: TopicId([3; 16]),
@@ -315,12 +315,12 @@ fn a_node_that_does_not_belong_here_is_told_what_to_do() {
     c.run(|c, at, image| c.register(at, image, new.clone())).unwrap();
     let cases = [
         (
-            Register { cluster_id: "d".into(), ..new.clone() },
+            BrokerRegistration { cluster_id: "d".into(), ..new.clone() },
             "This is cluster c, and broker 3 belongs to d.",
         ),
-        (Register { id: -3, ..new.clone() }, "A broker's id is 0 or above, not -3."),
+        (BrokerRegistration { id: -3, ..new.clone() }, "A broker's id is 0 or above, not -3."),
         (
-            Register { id: 4, ..new.clone() },
+            BrokerRegistration { id: 4, ..new.clone() },
             "belongs to broker 3. Start it with node.id=3, or give it an empty one.",
         ),
     ];
@@ -334,7 +334,7 @@ fn a_node_that_does_not_belong_here_is_told_what_to_do() {
     let endpoint =
         Endpoint { listener: "PLAINTEXT".into(), host: "there".into(), port: 9, protocol: 0 };
     let epoch = c.image.node(3).unwrap().epoch;
-    let moved = Register { endpoints: vec![endpoint.clone()], ..new };
+    let moved = BrokerRegistration { endpoints: vec![endpoint.clone()], ..new };
     assert_eq!(c.run(|c, at, image| c.register(at, image, moved)).unwrap(), epoch);
     assert_eq!(c.image.node(3).unwrap().endpoints, [endpoint]);
 }
@@ -584,14 +584,14 @@ fn a_member_without_room_leaves_by_itself() {
 fn a_power_cut_takes_from_apache_kafkas_brokers_what_another_class_keeps() {
     let mut c = Cluster::of(1);
     let join = |c: &mut Cluster, life: u8| {
-        let new = Register {
+        let new = BrokerRegistration {
             cluster_id: "c".into(),
             id: 2,
             incarnation: TopicId([life; 16]),
             endpoints: Vec::new(),
             features: vec![
-                Levels { feature: METADATA_VERSION.0.into(), min: 1, max: METADATA_VERSION.1 },
-                Levels::of_kafkas(),
+                FeatureRange { feature: METADATA_VERSION.0.into(), min: 1, max: METADATA_VERSION.1 },
+                FeatureRange::apache_kafka_marker(),
             ],
             rack: None,
             directories: Vec::new(),
@@ -655,7 +655,7 @@ fn a_move_keeps_full_copies_until_it_ends() {
     for bad in [&[][..], &[3, 3], &[9]] {
         assert_eq!(c.reassign("t", Some(bad)), Err(Code::INVALID_REPLICA_ASSIGNMENT), "{bad:?}");
     }
-    let fewer = [Move { topic: "t".into(), partition: 0, replicas: Some(vec![3]) }];
+    let fewer = [PartitionReassignment { topic: "t".into(), partition: 0, replicas: Some(vec![3]) }];
     let kept = c.run(|c, _, image| c.reassign(image, &fewer, true)).remove(0);
     assert_eq!(
         kept.unwrap_err().code,
@@ -788,12 +788,12 @@ fn what_one_broker_cannot_read_is_not_switched_on() {
     let level = |level| vec![Record::Feature { name: METADATA_VERSION.0.into(), level }];
     c.run(|_, _, _| Decision { records: level(27), response: () });
     c.join(1, 1, -1).unwrap();
-    let register = |id: i32, max| Register {
+    let register = |id: i32, max| BrokerRegistration {
         cluster_id: "c".into(),
         id,
         incarnation: TopicId([id as u8; 16]),
         endpoints: Vec::new(),
-        features: vec![Levels { feature: METADATA_VERSION.0.into(), min: 1, max }],
+        features: vec![FeatureRange { feature: METADATA_VERSION.0.into(), min: 1, max }],
         rack: None,
         directories: Vec::new(),
         previous_epoch: -1,

@@ -2,7 +2,7 @@
 //! the states.
 
 use super::{
-    Append, Client, Committed, Effects, Gather, GroupConfig, Joining, Now, Reply, Stored, Token,
+    Append, MemberClient, OffsetAndMetadata, Effects, JoinDelay, GroupConfig, JoinContext, Now, Reply, AfterAppend, Token,
     append_failure,
 };
 use bytes::Bytes;
@@ -28,7 +28,7 @@ const SKIP_ASSIGNMENT_FROM: i16 = 9;
 pub(super) const NEVER: i64 = i64::MAX;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum State {
+pub enum GroupState {
     Empty,
     PreparingRebalance,
     CompletingRebalance,
@@ -36,7 +36,7 @@ pub enum State {
     Dead,
 }
 
-impl State {
+impl GroupState {
     /// Kafka's name of it in responses.
     pub fn name(self) -> &'static str {
         match self {
@@ -47,7 +47,7 @@ impl State {
             Self::Dead => "Dead",
         }
     }
-    fn may_become(self, next: Self) -> bool {
+    fn can_transition_to(self, next: Self) -> bool {
         matches!(
             (self, next),
             (Self::Empty | Self::CompletingRebalance | Self::Stable, Self::PreparingRebalance)
@@ -61,7 +61,7 @@ impl State {
 #[derive(Debug)]
 pub(super) struct Member {
     pub(super) instance_id: Option<String>,
-    pub(super) client: Client,
+    pub(super) client: MemberClient,
     pub(super) session_ms: i32,
     pub(super) rebalance_ms: i32,
     /// In the member's order of preference.
@@ -100,7 +100,7 @@ impl Member {
 
 /// The time an initial rebalance may still be stretched while members keep coming.
 #[derive(Debug)]
-pub(super) struct Initial {
+pub(super) struct InitialDelay {
     pub(super) step_ms: i32,
     pub(super) left_ms: i32,
     pub(super) member_added: bool,
@@ -111,7 +111,7 @@ pub(super) struct Initial {
 pub struct Group {
     pub id: Arc<str>,
     pub(super) incarnation: u64,
-    pub(super) state: State,
+    pub(super) state: GroupState,
     /// Wall clock of the last transition; -1 where a log of old did not say.
     pub(super) state_since_ms: i64,
     pub(super) protocol_type: Option<String>,
@@ -120,14 +120,14 @@ pub struct Group {
     pub(super) leader: Option<String>,
     pub(super) members: BTreeMap<String, Member>,
     /// Instance id to member id.
-    pub(super) statics: BTreeMap<String, String>,
+    pub(super) static_members: BTreeMap<String, String>,
     /// Members that were told their id and have not come back, with their deadlines.
     pub(super) pending: BTreeMap<String, i64>,
     /// Members of this generation that have not synced.
     pub(super) unsynced: BTreeSet<String>,
     pub(super) join_deadline: i64,
     pub(super) sync_deadline: i64,
-    pub(super) initial: Option<Initial>,
+    pub(super) initial: Option<InitialDelay>,
     /// An assignment of this generation is on its way to the log.
     pub(super) storing: bool,
     /// Topics that the members read; None where that cannot be known.
@@ -137,7 +137,7 @@ pub struct Group {
     pub(super) persisted: bool,
     /// Not later than any deadline above; NEVER when there is none.
     pub(super) wake_at: i64,
-    pub(super) offsets: BTreeMap<Arc<str>, BTreeMap<i32, Committed>>,
+    pub(super) offsets: BTreeMap<Arc<str>, BTreeMap<i32, OffsetAndMetadata>>,
     /// Commits on their way to the log.
     pub(super) commits_pending: BTreeMap<(Arc<str>, i32), u32>,
 }
@@ -156,7 +156,7 @@ pub(super) fn sync_error(code: Code) -> SyncGroupResponse {
 }
 
 /// A copy that does not keep the request's whole frame in memory.
-pub(super) fn own(b: &Bytes) -> Bytes {
+pub(super) fn detach(b: &Bytes) -> Bytes {
     Bytes::copy_from_slice(b)
 }
 
@@ -165,14 +165,14 @@ impl Group {
         Self {
             id,
             incarnation,
-            state: State::Empty,
+            state: GroupState::Empty,
             state_since_ms: wall_ms,
             protocol_type: None,
             protocol: None,
             generation: 0,
             leader: None,
             members: BTreeMap::new(),
-            statics: BTreeMap::new(),
+            static_members: BTreeMap::new(),
             pending: BTreeMap::new(),
             unsynced: BTreeSet::new(),
             join_deadline: NEVER,
@@ -188,7 +188,7 @@ impl Group {
         }
     }
 
-    pub fn state(&self) -> State {
+    pub fn state(&self) -> GroupState {
         self.state
     }
     pub fn generation(&self) -> i32 {
@@ -218,7 +218,7 @@ impl Group {
     pub(super) fn is_subscribed(&self, topic: &str) -> bool {
         match &self.subscribed {
             Some(topics) => topics.contains(topic),
-            None => self.is_consumer_group() && self.state != State::Empty,
+            None => self.is_consumer_group() && self.state != GroupState::Empty,
         }
     }
     pub(super) fn has_pending_members(&self) -> bool {
@@ -226,7 +226,7 @@ impl Group {
     }
     /// Nothing here is worth keeping and nothing is in the log.
     pub(super) fn is_blank(&self) -> bool {
-        self.state == State::Empty
+        self.state == GroupState::Empty
             && !self.persisted
             && self.pending.is_empty()
             && self.offsets.is_empty()
@@ -236,19 +236,19 @@ impl Group {
         (self.wake_at != NEVER).then_some(self.wake_at)
     }
     /// Taken out of the map, for its tombstones' way to the log.
-    pub(super) fn die(&mut self) {
-        self.become_state(State::Dead, self.state_since_ms);
+    pub(super) fn mark_dead(&mut self) {
+        self.transition_to(GroupState::Dead, self.state_since_ms);
         self.pending.clear();
         self.wake_at = NEVER;
     }
     /// The tombstones did not reach the log: the group is there after all.
     pub(super) fn revive(&mut self) {
-        self.state = State::Empty;
+        self.state = GroupState::Empty;
         self.commits_pending.clear();
     }
 
-    pub(super) fn become_state(&mut self, next: State, wall_ms: i64) {
-        assert!(self.state.may_become(next), "group {} from {:?} to {next:?}", self.id, self.state);
+    pub(super) fn transition_to(&mut self, next: GroupState, wall_ms: i64) {
+        assert!(self.state.can_transition_to(next), "group {} from {:?} to {next:?}", self.id, self.state);
         self.state = next;
         self.state_since_ms = wall_ms;
     }
@@ -264,18 +264,18 @@ impl Group {
     pub(super) fn join(
         &mut self,
         now: Now,
-        j: &Joining<'_>,
+        j: &JoinContext<'_>,
         config: &GroupConfig,
         rng: &mut Rng,
         fx: &mut Effects,
     ) {
-        let Joining { token, request, version, client, .. } = *j;
+        let JoinContext { token, request, version, client, .. } = *j;
         let id = request.member_id.as_str();
         let instance = request.group_instance_id.as_deref();
         let refuse = |code: Code, member: &str, fx: &mut Effects| {
             fx.reply(token, Reply::Join(join_error(member, code)));
         };
-        if !self.has_room_for(id, config.size_max) {
+        if !self.has_capacity_for(id, config.size_max) {
             self.remove(id);
             return refuse(Code::GROUP_MAX_SIZE_REACHED, "", fx);
         }
@@ -284,9 +284,9 @@ impl Group {
         }
         if id.is_empty() {
             let new_id = member_id(instance.unwrap_or(&client.id), rng);
-            let old = instance.and_then(|i| self.statics.get(i).cloned());
+            let old = instance.and_then(|i| self.static_members.get(i).cloned());
             return match (instance, old) {
-                (Some(_), Some(old)) => self.static_return(now, j, &old, &new_id, fx),
+                (Some(_), Some(old)) => self.replace_static_member(now, j, &old, &new_id, fx),
                 (None, _) if version >= MEMBER_ID_REQUIRED_FROM => {
                     let deadline = now.mono_ms + i64::from(request.session_timeout_ms);
                     self.pending.insert(new_id.clone(), deadline);
@@ -304,33 +304,33 @@ impl Group {
         }
         let same = self.members.get(id).is_some_and(|m| m.matches(&request.protocols));
         match self.state {
-            State::PreparingRebalance => self.rejoin(now, j, config, fx),
+            GroupState::PreparingRebalance => self.rejoin(now, j, config, fx),
             // The same again: the first answer was lost, or a follower asks for the present
             // generation before it syncs.
-            State::CompletingRebalance if same => {
-                let r = self.present(id);
+            GroupState::CompletingRebalance if same => {
+                let r = self.join_response(id);
                 fx.reply(token, Reply::Join(r));
             }
-            State::Stable if same && self.leader() != Some(id) => {
-                let r = self.present(id);
+            GroupState::Stable if same && self.leader() != Some(id) => {
+                let r = self.join_response(id);
                 fx.reply(token, Reply::Join(r));
             }
             // The leader joins anew to make others be assigned anew.
-            State::CompletingRebalance | State::Stable => self.rejoin(now, j, config, fx),
-            State::Empty | State::Dead => refuse(Code::UNKNOWN_MEMBER_ID, id, fx),
+            GroupState::CompletingRebalance | GroupState::Stable => self.rejoin(now, j, config, fx),
+            GroupState::Empty | GroupState::Dead => refuse(Code::UNKNOWN_MEMBER_ID, id, fx),
         }
     }
 
     /// While members gather, those who wait count, so that the last to come are turned away;
     /// otherwise those who are in.
-    fn has_room_for(&self, id: &str, size_max: usize) -> bool {
+    fn has_capacity_for(&self, id: &str, size_max: usize) -> bool {
         match self.state {
-            State::Empty | State::Dead => true,
-            State::PreparingRebalance => {
+            GroupState::Empty | GroupState::Dead => true,
+            GroupState::PreparingRebalance => {
                 self.members.get(id).is_some_and(|m| m.join.is_some())
                     || self.members.values().filter(|m| m.join.is_some()).count() < size_max
             }
-            State::CompletingRebalance | State::Stable => {
+            GroupState::CompletingRebalance | GroupState::Stable => {
                 self.members.contains_key(id) || self.members.len() < size_max
             }
         }
@@ -350,7 +350,7 @@ impl Group {
         match instance {
             None if self.members.contains_key(id) => Ok(()),
             None => Err(Code::UNKNOWN_MEMBER_ID),
-            Some(i) => match self.statics.get(i) {
+            Some(i) => match self.static_members.get(i) {
                 None => Err(Code::UNKNOWN_MEMBER_ID),
                 Some(owner) if owner != id => Err(Code::FENCED_INSTANCE_ID),
                 Some(_) => Ok(()),
@@ -361,7 +361,7 @@ impl Group {
     fn add(
         &mut self,
         now: Now,
-        j: &Joining<'_>,
+        j: &JoinContext<'_>,
         id: String,
         config: &GroupConfig,
         fx: &mut Effects,
@@ -375,7 +375,7 @@ impl Group {
         }
         self.pending.remove(&id);
         if let Some(instance) = &request.group_instance_id {
-            self.statics.insert(instance.clone(), id.clone());
+            self.static_members.insert(instance.clone(), id.clone());
         }
         if self.leader.is_none() {
             self.leader = Some(id.clone());
@@ -390,7 +390,7 @@ impl Group {
             protocols: request
                 .protocols
                 .iter()
-                .map(|p| (p.name.clone(), own(&p.metadata)))
+                .map(|p| (p.name.clone(), detach(&p.metadata)))
                 .collect(),
             assignment: Bytes::new(),
             deadline,
@@ -401,25 +401,25 @@ impl Group {
         };
         self.members.insert(id, member);
         self.wake_by(deadline);
-        let gather = config.gather(j.company, self.rebalance_ms());
-        self.rebalance_or_complete(now, gather, fx);
+        let delay = config.join_delay(j.others_starting, self.rebalance_ms());
+        self.rebalance_or_complete(now, delay, fx);
     }
 
     /// A known member joins the next generation, perhaps with other protocols.
-    fn rejoin(&mut self, now: Now, j: &Joining<'_>, config: &GroupConfig, fx: &mut Effects) {
+    fn rejoin(&mut self, now: Now, j: &JoinContext<'_>, config: &GroupConfig, fx: &mut Effects) {
         if let Some(m) = self.members.get_mut(&j.request.member_id) {
             update(m, j, fx);
         }
-        let gather = config.gather(j.company, self.rebalance_ms());
-        self.rebalance_or_complete(now, gather, fx);
+        let delay = config.join_delay(j.others_starting, self.rebalance_ms());
+        self.rebalance_or_complete(now, delay, fx);
     }
 
     /// A static member comes back under a new member id: it takes its predecessor's place and
     /// assignment, and the predecessor is fenced. In a stable group nobody else notices.
-    fn static_return(
+    fn replace_static_member(
         &mut self,
         now: Now,
-        j: &Joining<'_>,
+        j: &JoinContext<'_>,
         old_id: &str,
         new_id: &str,
         fx: &mut Effects,
@@ -436,7 +436,7 @@ impl Group {
             fx.reply(t, Reply::Sync(sync_error(Code::FENCED_INSTANCE_ID)));
         }
         if let Some(i) = &member.instance_id {
-            self.statics.insert(i.clone(), new_id.to_owned());
+            self.static_members.insert(i.clone(), new_id.to_owned());
         }
         if self.leader.as_deref() == Some(old_id) {
             self.leader = Some(new_id.to_owned());
@@ -451,23 +451,23 @@ impl Group {
         self.members.insert(new_id.to_owned(), member);
 
         match self.state {
-            State::Stable if self.protocol == self.select_protocol() => {
+            GroupState::Stable if self.protocol == self.select_protocol() => {
                 let assignments =
                     self.members.iter().map(|(id, m)| (id.clone(), m.assignment.clone())).collect();
                 let records = vec![self.metadata_record(&assignments)];
-                let stored = Stored::StaticJoin {
+                let after = AfterAppend::StaticJoin {
                     member: new_id.to_owned(),
                     generation: self.generation,
                     leader_before,
                     skip: j.version >= SKIP_ASSIGNMENT_FROM,
                 };
-                fx.appends.push(Append { group: self.id.clone(), records, stored });
+                fx.appends.push(Append { group: self.id.clone(), records, after });
             }
-            State::Stable | State::CompletingRebalance => {
-                self.rebalance_or_complete(now, Gather::default(), fx);
+            GroupState::Stable | GroupState::CompletingRebalance => {
+                self.rebalance_or_complete(now, JoinDelay::default(), fx);
             }
-            State::PreparingRebalance => self.complete_if_all_joined(now, fx),
-            State::Empty | State::Dead => {
+            GroupState::PreparingRebalance => self.complete_if_all_joined(now, fx),
+            GroupState::Empty | GroupState::Dead => {
                 unreachable!("a group with a member is neither empty nor dead")
             }
         }
@@ -482,7 +482,7 @@ impl Group {
         code: Code,
         fx: &mut Effects,
     ) {
-        let stable = self.state == State::Stable && self.generation == generation;
+        let stable = self.state == GroupState::Stable && self.generation == generation;
         let Some(member) = self.members.get_mut(id) else { return };
         if !code.is_ok() {
             if let Some(t) = member.join.take() {
@@ -495,7 +495,7 @@ impl Group {
             return;
         }
         let Some(token) = member.join.take() else { return };
-        let mut r = self.present(id);
+        let mut r = self.join_response(id);
         if skip {
             r.skip_assignment = self.leader() == Some(id);
         } else {
@@ -508,15 +508,15 @@ impl Group {
     }
 
     /// The present generation, as this member is told of it.
-    fn present(&self, id: &str) -> JoinGroupResponse {
-        let leads = self.leader() == Some(id);
+    fn join_response(&self, id: &str) -> JoinGroupResponse {
+        let is_leader = self.leader() == Some(id);
         JoinGroupResponse {
             generation_id: self.generation,
             protocol_type: self.protocol_type.clone(),
             protocol_name: self.protocol.clone(),
             leader: self.leader.clone().unwrap_or_default(),
             member_id: id.to_owned(),
-            members: if leads { self.member_list() } else { Vec::new() },
+            members: if is_leader { self.member_list() } else { Vec::new() },
             ..JoinGroupResponse::default()
         }
     }
@@ -537,29 +537,29 @@ impl Group {
 
     // ---- rebalancing
 
-    fn rebalance_or_complete(&mut self, now: Now, gather: Gather, fx: &mut Effects) {
-        if self.state.may_become(State::PreparingRebalance) {
-            self.prepare_rebalance(now, gather, fx);
+    fn rebalance_or_complete(&mut self, now: Now, delay: JoinDelay, fx: &mut Effects) {
+        if self.state.can_transition_to(GroupState::PreparingRebalance) {
+            self.prepare_rebalance(now, delay, fx);
         } else {
             self.complete_if_all_joined(now, fx);
         }
     }
 
-    pub(super) fn prepare_rebalance(&mut self, now: Now, gather: Gather, fx: &mut Effects) {
-        if self.state == State::CompletingRebalance {
+    pub(super) fn prepare_rebalance(&mut self, now: Now, delay: JoinDelay, fx: &mut Effects) {
+        if self.state == GroupState::CompletingRebalance {
             self.reset_assignment(now, Code::REBALANCE_IN_PROGRESS, fx);
         }
         self.sync_deadline = NEVER;
         self.unsynced.clear();
         self.storing = false;
-        let is_initial = self.state == State::Empty;
-        self.become_state(State::PreparingRebalance, now.wall_ms);
+        let is_initial = self.state == GroupState::Empty;
+        self.transition_to(GroupState::PreparingRebalance, now.wall_ms);
         if is_initial {
-            if gather.step_ms > 0 {
-                let left_ms = (gather.most_ms - gather.step_ms).max(0);
+            if delay.step_ms > 0 {
+                let left_ms = (delay.max_ms - delay.step_ms).max(0);
                 self.initial =
-                    Some(Initial { step_ms: gather.step_ms, left_ms, member_added: false });
-                self.set_join_deadline(now.mono_ms + i64::from(gather.step_ms));
+                    Some(InitialDelay { step_ms: delay.step_ms, left_ms, member_added: false });
+                self.set_join_deadline(now.mono_ms + i64::from(delay.step_ms));
             } else {
                 // The first member need not wait for those who were only told their id.
                 self.complete_join(now, fx);
@@ -577,7 +577,7 @@ impl Group {
 
     pub(super) fn complete_if_all_joined(&mut self, now: Now, fx: &mut Effects) {
         let all = self.pending.is_empty() && self.members.values().all(|m| m.join.is_some());
-        if self.state == State::PreparingRebalance && self.initial.is_none() && all {
+        if self.state == GroupState::PreparingRebalance && self.initial.is_none() && all {
             self.complete_join(now, fx);
         }
     }
@@ -607,17 +607,17 @@ impl Group {
             self.protocol = None;
             self.leader = None;
             self.subscribed = self.is_consumer_group().then(BTreeSet::new);
-            self.become_state(State::Empty, now.wall_ms);
+            self.transition_to(GroupState::Empty, now.wall_ms);
             let records = vec![self.metadata_record(&BTreeMap::new())];
-            fx.appends.push(Append { group: self.id.clone(), records, stored: Stored::Nothing });
+            fx.appends.push(Append { group: self.id.clone(), records, after: AfterAppend::Nothing });
             return;
         }
         self.protocol = self.select_protocol();
         self.subscribed = self.read_subscriptions();
-        self.become_state(State::CompletingRebalance, now.wall_ms);
+        self.transition_to(GroupState::CompletingRebalance, now.wall_ms);
         let ids: Vec<String> = self.members.keys().cloned().collect();
         for id in ids {
-            let r = self.present(&id);
+            let r = self.join_response(&id);
             let m = self.members.get_mut(&id).expect("the ids are those of the members");
             m.is_new = false;
             m.deadline = now.mono_ms + i64::from(m.session_ms);
@@ -696,9 +696,9 @@ impl Group {
         self.unsynced.remove(id);
         let member = self.members.remove(id)?;
         if let Some(i) = &member.instance_id
-            && self.statics.get(i).is_some_and(|owner| owner == id)
+            && self.static_members.get(i).is_some_and(|owner| owner == id)
         {
-            self.statics.remove(i);
+            self.static_members.remove(i);
         }
         if self.leader() == Some(id) {
             self.leader = self.members.iter().min_by_key(|(_, m)| m.seq).map(|(id, _)| id.clone());
@@ -707,7 +707,7 @@ impl Group {
     }
 
     /// Takes a member out and tells its waiting requests that it is no more.
-    pub(super) fn dismiss(&mut self, id: &str, fx: &mut Effects) {
+    pub(super) fn evict(&mut self, id: &str, fx: &mut Effects) {
         if let Some(m) = self.remove(id) {
             if let Some(t) = m.join {
                 fx.reply(t, Reply::Join(join_error("", Code::UNKNOWN_MEMBER_ID)));
@@ -720,11 +720,11 @@ impl Group {
 
     pub(super) fn after_departure(&mut self, now: Now, fx: &mut Effects) {
         match self.state {
-            State::Stable | State::CompletingRebalance => {
-                self.prepare_rebalance(now, Gather::default(), fx);
+            GroupState::Stable | GroupState::CompletingRebalance => {
+                self.prepare_rebalance(now, JoinDelay::default(), fx);
             }
-            State::PreparingRebalance => self.complete_if_all_joined(now, fx),
-            State::Empty | State::Dead => {}
+            GroupState::PreparingRebalance => self.complete_if_all_joined(now, fx),
+            GroupState::Empty | GroupState::Dead => {}
         }
     }
 }
@@ -737,9 +737,9 @@ fn rebalance_timeout(request: &JoinGroupRequest, version: i16) -> i32 {
     }
 }
 
-fn update(m: &mut Member, j: &Joining<'_>, fx: &mut Effects) {
+fn update(m: &mut Member, j: &JoinContext<'_>, fx: &mut Effects) {
     let request = j.request;
-    m.protocols = request.protocols.iter().map(|p| (p.name.clone(), own(&p.metadata))).collect();
+    m.protocols = request.protocols.iter().map(|p| (p.name.clone(), detach(&p.metadata))).collect();
     m.session_ms = request.session_timeout_ms;
     m.rebalance_ms = rebalance_timeout(request, j.version);
     if let Some(earlier) = m.join.replace(j.token) {

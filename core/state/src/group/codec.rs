@@ -1,7 +1,7 @@
 //! Groups and offsets as the records of `__consumer_offsets`, in Kafka's own form: a key begins
 //! with its type (1: offset, 2: group), a value with its version, both 16 bits big-endian.
 
-use super::committed::Committed;
+use super::committed::OffsetAndMetadata;
 use bytes::Bytes;
 use wellhead_wire::records::{
     GroupMetadataKey, GroupMetadataValue, LegacyOffsetCommitKey, LegacyOffsetCommitValue,
@@ -14,12 +14,12 @@ const GROUP_VALUE_VERSION: i16 = 3;
 
 /// One record of the log, read.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Entry {
+pub enum GroupRecord {
     Offset {
         group: String,
         topic: String,
         partition: i32,
-        value: Option<Committed>,
+        value: Option<OffsetAndMetadata>,
     },
     Group {
         group: String,
@@ -43,7 +43,7 @@ pub(super) fn offset_key(group: &str, topic: &str, partition: i32) -> Bytes {
 }
 
 /// An expiry time exists only in version 1, a topic id only in version 4.
-pub(super) fn offset_value(c: &Committed) -> Bytes {
+pub(super) fn offset_value(c: &OffsetAndMetadata) -> Bytes {
     let version = match (c.expire_ms, c.topic_id.is_zero()) {
         (Some(_), _) => 1,
         (None, true) => 3,
@@ -69,13 +69,13 @@ pub(super) fn group_value(value: &GroupMetadataValue) -> Bytes {
 }
 
 /// Reads a record of the log; `value` is None for a tombstone.
-pub fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Entry, DecodeError> {
+pub fn decode(key: &[u8], value: Option<&[u8]>) -> Result<GroupRecord, DecodeError> {
     let mut k = Reader::from_slice(key);
     match k.i16()? {
         0 => {
             let key = LegacyOffsetCommitKey::decode(&mut k, 0)?;
             let value = value.map(legacy_offset).transpose()?;
-            Ok(Entry::Offset {
+            Ok(GroupRecord::Offset {
                 group: key.group,
                 topic: key.topic,
                 partition: key.partition,
@@ -85,7 +85,7 @@ pub fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Entry, DecodeError> {
         1 => {
             let key = OffsetCommitKey::decode(&mut k, 0)?;
             let value = value.map(offset).transpose()?;
-            Ok(Entry::Offset {
+            Ok(GroupRecord::Offset {
                 group: key.group,
                 topic: key.topic,
                 partition: key.partition,
@@ -95,17 +95,17 @@ pub fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Entry, DecodeError> {
         2 => {
             let key = GroupMetadataKey::decode(&mut k, 0)?;
             let value = value.map(group).transpose()?;
-            Ok(Entry::Group { group: key.group, value })
+            Ok(GroupRecord::Group { group: key.group, value })
         }
-        _ => Ok(Entry::Other),
+        _ => Ok(GroupRecord::Other),
     }
 }
 
-fn offset(value: &[u8]) -> Result<Committed, DecodeError> {
+fn offset(value: &[u8]) -> Result<OffsetAndMetadata, DecodeError> {
     let mut r = Reader::from_slice(value);
     let version = r.i16()?;
     let v = OffsetCommitValue::decode(&mut r, version)?;
-    Ok(Committed {
+    Ok(OffsetAndMetadata {
         offset: v.offset,
         leader_epoch: v.leader_epoch,
         metadata: v.metadata.into(),
@@ -115,11 +115,11 @@ fn offset(value: &[u8]) -> Result<Committed, DecodeError> {
     })
 }
 
-fn legacy_offset(value: &[u8]) -> Result<Committed, DecodeError> {
+fn legacy_offset(value: &[u8]) -> Result<OffsetAndMetadata, DecodeError> {
     let mut r = Reader::from_slice(value);
     let version = r.i16()?;
     let v = LegacyOffsetCommitValue::decode(&mut r, version)?;
-    Ok(Committed {
+    Ok(OffsetAndMetadata {
         offset: v.offset,
         leader_epoch: -1,
         metadata: v.metadata.into(),

@@ -5,7 +5,7 @@ use wellhead_base::TopicId;
 
 /// An offset as it was committed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Committed {
+pub struct OffsetAndMetadata {
     pub offset: i64,
     /// Of the last consumed record; -1 where the client did not say.
     pub leader_epoch: i32,

@@ -1,8 +1,8 @@
 //! A group as the log keeps it and as DescribeGroups shows it.
 
-use super::classic::{Group, Member, NEVER, State, own};
+use super::classic::{Group, Member, NEVER, GroupState, detach};
 use super::codec::{group_key, group_value};
-use super::{Client, Effects, GROUP_OPERATIONS, GroupConfig, KeyValue, Now};
+use super::{MemberClient, Effects, GROUP_OPERATIONS, GroupConfig, KeyValue, Now};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_wire::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
@@ -43,28 +43,28 @@ impl Group {
         self.persisted = true;
         self.protocol_type = (!value.protocol_type.is_empty()).then_some(value.protocol_type);
         self.generation = value.generation;
-        self.state = if value.members.is_empty() { State::Empty } else { State::Stable };
+        self.state = if value.members.is_empty() { GroupState::Empty } else { GroupState::Stable };
         self.state_since_ms = value.current_state_timestamp;
         self.leader = value.leader.filter(|_| !value.members.is_empty());
         self.protocol = value.protocol.filter(|_| !value.members.is_empty());
         self.members.clear();
-        self.statics.clear();
+        self.static_members.clear();
         for m in value.members {
             if let Some(i) = &m.group_instance_id {
-                self.statics.insert(i.clone(), m.member_id.clone());
+                self.static_members.insert(i.clone(), m.member_id.clone());
             }
             self.seq_next += 1;
             let member = Member {
                 instance_id: m.group_instance_id,
-                client: Client { id: m.client_id, host: m.client_host },
+                client: MemberClient { id: m.client_id, host: m.client_host },
                 session_ms: m.session_timeout,
                 rebalance_ms: if m.rebalance_timeout < 0 {
                     m.session_timeout
                 } else {
                     m.rebalance_timeout
                 },
-                protocols: vec![(self.protocol.clone().unwrap_or_default(), own(&m.subscription))],
-                assignment: own(&m.assignment),
+                protocols: vec![(self.protocol.clone().unwrap_or_default(), detach(&m.subscription))],
+                assignment: detach(&m.assignment),
                 deadline: NEVER,
                 is_new: false,
                 join: None,
@@ -89,14 +89,14 @@ impl Group {
     pub(super) fn loaded(&mut self, now: Now, config: &GroupConfig, fx: &mut Effects) {
         let ids: Vec<String> = self.members.keys().cloned().collect();
         for id in ids {
-            self.keep_session(now, &id);
+            self.renew_session(now, &id);
         }
-        if self.state == State::Stable && self.members.len() > config.size_max {
-            self.prepare_rebalance(now, super::Gather::default(), fx);
+        if self.state == GroupState::Stable && self.members.len() > config.size_max {
+            self.prepare_rebalance(now, super::JoinDelay::default(), fx);
         }
     }
 
-    pub(super) fn bury(&mut self, host: &str, now: Now, fx: &mut Effects) {
+    pub(super) fn evict_host(&mut self, host: &str, now: Now, fx: &mut Effects) {
         let dead: Vec<String> = self
             .members
             .iter()
@@ -104,7 +104,7 @@ impl Group {
             .map(|(id, _)| id.clone())
             .collect();
         for id in &dead {
-            self.dismiss(id, fx);
+            self.evict(id, fx);
         }
         if !dead.is_empty() {
             self.after_departure(now, fx);
@@ -112,7 +112,7 @@ impl Group {
     }
 
     pub(super) fn describe(&self) -> DescribedGroup {
-        let stable = self.state == State::Stable;
+        let stable = self.state == GroupState::Stable;
         let protocol = self.protocol.as_deref().unwrap_or_default();
         let mut members: Vec<_> = self.members.iter().collect();
         members.sort_by_key(|(_, m)| m.seq);

@@ -50,9 +50,9 @@ use wellhead_wire::messages::{
     SyncGroupRequest, SyncGroupResponse,
 };
 
-pub use classic::{Group, State};
-pub use codec::{Entry, decode};
-pub use committed::Committed;
+pub use classic::{Group, GroupState};
+pub use codec::{GroupRecord, decode};
+pub use committed::OffsetAndMetadata;
 pub use offsets::{NewOffset, OffsetCommit};
 pub use wellhead_wire::messages::describe_groups_response::DescribedGroup;
 
@@ -113,33 +113,33 @@ impl Default for GroupConfig {
 
 impl GroupConfig {
     /// How a group that begins with this join waits for more members.
-    fn gather(&self, company: bool, rebalance_ms: i64) -> Gather {
+    fn join_delay(&self, others_starting: bool, rebalance_ms: i64) -> JoinDelay {
         if self.initial_delay_ms > 0 {
-            return Gather {
+            return JoinDelay {
                 step_ms: self.initial_delay_ms,
-                most_ms: rebalance_ms.min(i64::from(i32::MAX)) as i32,
+                max_ms: rebalance_ms.min(i64::from(i32::MAX)) as i32,
             };
         }
-        let step_ms = if company { self.gather_ms } else { 0 };
-        Gather { step_ms, most_ms: step_ms.saturating_mul(GATHER_STEPS_MAX) }
+        let step_ms = if others_starting { self.gather_ms } else { 0 };
+        JoinDelay { step_ms, max_ms: step_ms.saturating_mul(JOIN_DELAY_STEPS_MAX) }
     }
 }
 
 /// How long a group that begins waits: `step_ms` after each member that came, and `most_ms` in all.
 /// 0: not at all.
 #[derive(Debug, Clone, Copy, Default)]
-struct Gather {
+struct JoinDelay {
     step_ms: i32,
-    most_ms: i32,
+    max_ms: i32,
 }
 
 /// A group that gathers is not kept from its records for longer than so many steps, however many
 /// members keep coming.
-const GATHER_STEPS_MAX: i32 = 4;
+const JOIN_DELAY_STEPS_MAX: i32 = 4;
 
 /// Who sends a request.
 #[derive(Debug, Clone, Default)]
-pub struct Client {
+pub struct MemberClient {
     pub id: String,
     /// Kafka prints it with a leading slash: `/127.0.0.1`.
     pub host: String,
@@ -147,13 +147,13 @@ pub struct Client {
 
 /// A JoinGroup and who sends it.
 #[derive(Debug, Clone, Copy)]
-pub struct Joining<'a> {
+pub struct JoinContext<'a> {
     pub token: Token,
     pub request: &'a JoinGroupRequest,
     pub version: i16,
-    pub client: &'a Client,
+    pub client: &'a MemberClient,
     /// Other clients seem to be starting beside this one.
-    pub company: bool,
+    pub others_starting: bool,
 }
 
 /// The answer of a request that waited.
@@ -176,12 +176,12 @@ pub type KeyValue = (Bytes, Option<Bytes>);
 pub struct Append {
     pub group: Arc<str>,
     pub records: Vec<KeyValue>,
-    pub stored: Stored,
+    pub after: AfterAppend,
 }
 
 /// What follows an append; opaque to the shell.
 #[derive(Debug)]
-pub enum Stored {
+pub enum AfterAppend {
     Nothing,
     Reply {
         token: Token,
@@ -199,7 +199,7 @@ pub enum Stored {
     },
     Offsets {
         incarnation: u64,
-        offsets: Vec<(Arc<str>, i32, Option<Committed>)>,
+        offsets: Vec<(Arc<str>, i32, Option<OffsetAndMetadata>)>,
         token: Option<Token>,
         codes: Vec<Code>,
     },
@@ -223,22 +223,22 @@ impl Effects {
 
 /// One row of ListGroups.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Listed {
+pub struct GroupOverview {
     pub group: Arc<str>,
     pub protocol_type: String,
-    pub state: State,
+    pub state: GroupState,
 }
 
 /// The groups of one offsets partition.
 #[derive(Debug)]
-pub struct Groups {
+pub struct GroupMetadataManager {
     config: GroupConfig,
     /// In an order, so that what is done to all of them repeats.
     groups: BTreeMap<Arc<str>, Group>,
     incarnations: u64,
 }
 
-impl Groups {
+impl GroupMetadataManager {
     pub fn new(config: GroupConfig) -> Self {
         Self { config, groups: BTreeMap::new(), incarnations: 0 }
     }
@@ -265,8 +265,8 @@ impl Groups {
     }
 
     /// JoinGroup. Answers through `fx`, at once or later. `rng` makes member ids.
-    pub fn join(&mut self, now: Now, joining: &Joining<'_>, rng: &mut Rng, fx: &mut Effects) {
-        let Joining { token, request, .. } = *joining;
+    pub fn join(&mut self, now: Now, joining: &JoinContext<'_>, rng: &mut Rng, fx: &mut Effects) {
+        let JoinContext { token, request, .. } = *joining;
         let refuse = |code: Code, fx: &mut Effects| {
             fx.reply(token, Reply::Join(classic::join_error(&request.member_id, code)));
         };
@@ -374,7 +374,7 @@ impl Groups {
         topic: &str,
         topic_id: TopicId,
         partition: i32,
-    ) -> Option<&Committed> {
+    ) -> Option<&OffsetAndMetadata> {
         self.groups.get(group)?.offset(topic, topic_id, partition)
     }
 
@@ -397,7 +397,7 @@ impl Groups {
     /// code is NO_ERROR.
     pub fn delete_group(&mut self, token: Token, group: &str, fx: &mut Effects) -> Code {
         let Some(found) = self.groups.get(group) else { return Code::GROUP_ID_NOT_FOUND };
-        if found.state() != State::Empty {
+        if found.state() != GroupState::Empty {
             return Code::NON_EMPTY_GROUP;
         }
         self.remove(group, Some(token), fx);
@@ -409,11 +409,11 @@ impl Groups {
     fn remove(&mut self, id: &str, token: Option<Token>, fx: &mut Effects) {
         let Some(mut group) = self.groups.remove(id) else { return };
         let records = group.tombstones();
-        group.die();
+        group.mark_dead();
         fx.appends.push(Append {
             group: group.id.clone(),
             records,
-            stored: Stored::Deleted { group: Box::new(group), token },
+            after: AfterAppend::Deleted { group: Box::new(group), token },
         });
     }
 
@@ -432,7 +432,7 @@ impl Groups {
             None => {
                 let mut out = DescribedGroup {
                     group_id: group.to_owned(),
-                    group_state: State::Dead.name().to_owned(),
+                    group_state: GroupState::Dead.name().to_owned(),
                     ..DescribedGroup::default()
                 };
                 if version >= 6 {
@@ -447,8 +447,8 @@ impl Groups {
     }
 
     /// All groups, in no order.
-    pub fn list(&self) -> impl Iterator<Item = Listed> + '_ {
-        self.groups.values().map(|g| Listed {
+    pub fn list(&self) -> impl Iterator<Item = GroupOverview> + '_ {
+        self.groups.values().map(|g| GroupOverview {
             group: g.id.clone(),
             protocol_type: g.protocol_type().to_owned(),
             state: g.state(),
@@ -490,21 +490,21 @@ impl Groups {
     }
 
     /// An append of `group` is durable, or failed with a code. In the order of the appends.
-    pub fn stored(
+    pub fn on_appended(
         &mut self,
         now: Now,
         group: &str,
-        stored: Stored,
+        stored: AfterAppend,
         result: Result<(), Code>,
         fx: &mut Effects,
     ) {
         let code = result.err().unwrap_or(Code::NO_ERROR);
         match stored {
-            Stored::Nothing => {}
-            Stored::Reply { token, reply } => {
+            AfterAppend::Nothing => {}
+            AfterAppend::Reply { token, reply } => {
                 fx.reply(token, if code.is_ok() { reply } else { failed_reply(reply, code) });
             }
-            Stored::Deleted { group: deleted, token } => {
+            AfterAppend::Deleted { group: deleted, token } => {
                 if !code.is_ok() && !self.groups.contains_key(&deleted.id) {
                     let mut deleted = *deleted;
                     deleted.revive();
@@ -514,7 +514,7 @@ impl Groups {
                     fx.reply(token, Reply::Done(code));
                 }
             }
-            Stored::Offsets { incarnation, offsets, token, codes } => {
+            AfterAppend::Offsets { incarnation, offsets, token, codes } => {
                 let is_commit = !codes.is_empty();
                 if let Some(g) = self.groups.get_mut(group).filter(|g| g.incarnation == incarnation)
                 {
@@ -533,12 +533,12 @@ impl Groups {
                 }
                 self.forget_if_blank(group);
             }
-            Stored::Assignment { generation, assignments } => {
+            AfterAppend::Assignment { generation, assignments } => {
                 if let Some(g) = self.groups.get_mut(group) {
                     g.assignment_stored(now, generation, assignments, code, fx);
                 }
             }
-            Stored::StaticJoin { member, generation, leader_before, skip } => {
+            AfterAppend::StaticJoin { member, generation, leader_before, skip } => {
                 if let Some(g) = self.groups.get_mut(group) {
                     g.static_join_stored(&member, generation, &leader_before, skip, code, fx);
                 }
@@ -547,27 +547,27 @@ impl Groups {
     }
 
     /// Applies one record of the log while loading.
-    pub fn replay(&mut self, now: Now, entry: Entry) {
+    pub fn replay(&mut self, now: Now, entry: GroupRecord) {
         match entry {
-            Entry::Offset { group, topic, partition, value: Some(value) } => {
+            GroupRecord::Offset { group, topic, partition, value: Some(value) } => {
                 self.get_or_create(&group, now).replay_offset(topic, partition, Some(value));
             }
-            Entry::Offset { group, topic, partition, value: None } => {
+            GroupRecord::Offset { group, topic, partition, value: None } => {
                 if let Some(g) = self.groups.get_mut(group.as_str()) {
                     g.replay_offset(topic, partition, None);
                 }
                 self.forget_if_blank(&group);
             }
-            Entry::Group { group, value: Some(value) } => {
+            GroupRecord::Group { group, value: Some(value) } => {
                 self.get_or_create(&group, now).replay_metadata(value);
             }
-            Entry::Group { group, value: None } => {
+            GroupRecord::Group { group, value: None } => {
                 if let Some(g) = self.groups.get_mut(group.as_str()) {
                     g.replay_tombstone(now.wall_ms);
                 }
                 self.forget_if_blank(&group);
             }
-            Entry::Other => {}
+            GroupRecord::Other => {}
         }
     }
 
@@ -582,16 +582,16 @@ impl Groups {
     /// Takes out the members that came from `host`, of which it is known that nobody there is
     /// alive; the others of their groups share what they had. Static members too: nobody comes back
     /// as one of them without joining.
-    pub fn bury(&mut self, host: &str, now: Now, fx: &mut Effects) {
+    pub fn evict_host(&mut self, host: &str, now: Now, fx: &mut Effects) {
         for group in self.groups.values_mut() {
-            group.bury(host, now, fx);
+            group.evict_host(host, now, fx);
         }
     }
 
     /// Answers everyone who waits with `code`: the coordinator stops.
-    pub fn abandon(&mut self, code: Code, fx: &mut Effects) {
+    pub fn fail_pending(&mut self, code: Code, fx: &mut Effects) {
         for group in self.groups.values_mut() {
-            group.abandon(code, fx);
+            group.fail_pending(code, fx);
         }
     }
 }

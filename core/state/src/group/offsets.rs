@@ -1,9 +1,9 @@
 //! A group's committed offsets: committing, deleting, expiring.
 
-use super::classic::{Group, State};
+use super::classic::{Group, GroupState};
 use super::codec::{group_key, offset_key, offset_value};
-use super::committed::Committed;
-use super::{Append, Effects, KeyValue, Now, Reply, Stored, Token};
+use super::committed::OffsetAndMetadata;
+use super::{Append, Effects, KeyValue, Now, Reply, AfterAppend, Token};
 use std::sync::Arc;
 use wellhead_base::{Code, TopicId};
 
@@ -38,12 +38,12 @@ impl Group {
         topic: &str,
         topic_id: TopicId,
         partition: i32,
-    ) -> Option<&Committed> {
+    ) -> Option<&OffsetAndMetadata> {
         let c = self.offsets.get(topic)?.get(&partition)?;
         (c.topic_id.is_zero() || topic_id.is_zero() || c.topic_id == topic_id).then_some(c)
     }
     /// All committed and durable offsets, by topic and partition.
-    pub fn offsets(&self) -> impl Iterator<Item = (&Arc<str>, i32, &Committed)> {
+    pub fn offsets(&self) -> impl Iterator<Item = (&Arc<str>, i32, &OffsetAndMetadata)> {
         self.offsets.iter().flat_map(|(t, ps)| ps.iter().map(move |(p, c)| (t, *p, c)))
     }
 
@@ -58,8 +58,8 @@ impl Group {
         if let Err(code) = self.check_commit(request) {
             return fx.reply(token, Reply::Commit(vec![code; request.offsets.len()]));
         }
-        if matches!(self.state(), State::Stable | State::PreparingRebalance) {
-            self.keep_session(now, request.member_id);
+        if matches!(self.state(), GroupState::Stable | GroupState::PreparingRebalance) {
+            self.renew_session(now, request.member_id);
         }
         let expire_ms =
             (request.retention_ms >= 0).then(|| now.wall_ms.saturating_add(request.retention_ms));
@@ -75,7 +75,7 @@ impl Group {
                 continue;
             }
             codes.push(Code::NO_ERROR);
-            let c = Committed {
+            let c = OffsetAndMetadata {
                 offset: new.offset,
                 leader_epoch: new.leader_epoch,
                 metadata: metadata.into(),
@@ -90,13 +90,13 @@ impl Group {
         if records.is_empty() {
             return fx.reply(token, Reply::Commit(codes));
         }
-        let stored =
-            Stored::Offsets { incarnation: self.incarnation, offsets, token: Some(token), codes };
-        fx.appends.push(Append { group: self.id.clone(), records, stored });
+        let after =
+            AfterAppend::Offsets { incarnation: self.incarnation, offsets, token: Some(token), codes };
+        fx.appends.push(Append { group: self.id.clone(), records, after });
     }
 
     fn check_commit(&self, request: &OffsetCommit<'_>) -> Result<(), Code> {
-        if request.generation < 0 && self.state() == State::Empty {
+        if request.generation < 0 && self.state() == GroupState::Empty {
             return Ok(());
         }
         if request.generation >= 0 || !request.member_id.is_empty() || request.instance_id.is_some()
@@ -109,7 +109,7 @@ impl Group {
             // Neither member nor generation: only an empty group takes that.
             return Err(Code::UNKNOWN_MEMBER_ID);
         }
-        if self.state() == State::CompletingRebalance {
+        if self.state() == GroupState::CompletingRebalance {
             return Err(Code::REBALANCE_IN_PROGRESS);
         }
         Ok(())
@@ -118,7 +118,7 @@ impl Group {
     /// An append of offsets (Some) or tombstones (None) came through, or did not.
     pub(super) fn offsets_stored(
         &mut self,
-        offsets: Vec<(Arc<str>, i32, Option<Committed>)>,
+        offsets: Vec<(Arc<str>, i32, Option<OffsetAndMetadata>)>,
         durable: bool,
     ) {
         for (topic, partition, value) in offsets {
@@ -137,7 +137,7 @@ impl Group {
         }
     }
 
-    fn set_offset(&mut self, topic: Arc<str>, partition: i32, value: Option<Committed>) {
+    fn set_offset(&mut self, topic: Arc<str>, partition: i32, value: Option<OffsetAndMetadata>) {
         match value {
             Some(c) => drop(self.offsets.entry(topic).or_default().insert(partition, c)),
             None => {
@@ -155,7 +155,7 @@ impl Group {
         &mut self,
         topic: String,
         partition: i32,
-        value: Option<Committed>,
+        value: Option<OffsetAndMetadata>,
     ) {
         self.set_offset(topic.into(), partition, value);
     }
@@ -178,9 +178,9 @@ impl Group {
     ) {
         let records = gone.iter().map(|(t, p)| self.tombstone(t, *p)).collect();
         let offsets = gone.into_iter().map(|(t, p)| (t, p, None)).collect();
-        let stored =
-            Stored::Offsets { incarnation: self.incarnation, offsets, token, codes: Vec::new() };
-        fx.appends.push(Append { group: self.id.clone(), records, stored });
+        let after =
+            AfterAppend::Offsets { incarnation: self.incarnation, offsets, token, codes: Vec::new() };
+        fx.appends.push(Append { group: self.id.clone(), records, after });
     }
 
     pub(super) fn delete_offsets(
@@ -190,8 +190,8 @@ impl Group {
         fx: &mut Effects,
     ) -> Result<(Vec<Code>, bool), Code> {
         match self.state() {
-            State::Dead => return Err(Code::GROUP_ID_NOT_FOUND),
-            State::Empty => {}
+            GroupState::Dead => return Err(Code::GROUP_ID_NOT_FOUND),
+            GroupState::Empty => {}
             _ if self.is_consumer_group() => {}
             _ => return Err(Code::NON_EMPTY_GROUP),
         }
@@ -246,11 +246,11 @@ impl Group {
     pub(super) fn expire(&mut self, now: Now, retention_ms: i64, fx: &mut Effects) -> bool {
         let since = self.state_since_ms();
         let simple = self.protocol_type().is_empty();
-        let expired = |group: &Self, topic: &str, c: &Committed| {
+        let expired = |group: &Self, topic: &str, c: &OffsetAndMetadata| {
             let base = match group.state() {
                 _ if simple => c.commit_ms,
-                State::Empty => since.max(c.commit_ms),
-                State::Stable
+                GroupState::Empty => since.max(c.commit_ms),
+                GroupState::Stable
                     if group.is_consumer_group()
                         && group.knows_subscription()
                         && !group.is_subscribed(topic) =>
@@ -272,7 +272,7 @@ impl Group {
             .map(|(t, p, _)| (t.clone(), p))
             .collect();
         let left = self.offsets().count() - gone.len();
-        let may_go = self.state() == State::Empty
+        let may_go = self.state() == GroupState::Empty
             && left == 0
             && self.commits_pending.is_empty()
             && !self.has_pending_members();

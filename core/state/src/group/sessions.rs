@@ -1,7 +1,7 @@
 //! A group's syncs, and the sessions of its members: heartbeats, leaves, timeouts.
 
-use super::classic::{Group, NEVER, State, join_error, own, sync_error};
-use super::{Append, Effects, Gather, Now, Reply, Stored, Token, append_failure};
+use super::classic::{Group, NEVER, GroupState, join_error, detach, sync_error};
+use super::{Append, Effects, JoinDelay, Now, Reply, AfterAppend, Token, append_failure};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use wellhead_base::Code;
@@ -21,7 +21,7 @@ impl Group {
     ) {
         let id = request.member_id.as_str();
         let differs =
-            |asked: &Option<String>, have: &Option<String>| asked.is_some() && asked != have;
+            |requested: &Option<String>, have: &Option<String>| requested.is_some() && requested != have;
         let checked = self.check_member(id, request.group_instance_id.as_deref()).and_then(|()| {
             if request.generation_id != self.generation {
                 Err(Code::ILLEGAL_GENERATION)
@@ -35,28 +35,28 @@ impl Group {
         });
         let code = match (checked, self.state) {
             (Err(code), _) => code,
-            (Ok(()), State::Empty) => Code::UNKNOWN_MEMBER_ID,
-            (Ok(()), State::Dead) => Code::COORDINATOR_NOT_AVAILABLE,
-            (Ok(()), State::PreparingRebalance) => Code::REBALANCE_IN_PROGRESS,
-            (Ok(()), State::CompletingRebalance | State::Stable) => Code::NO_ERROR,
+            (Ok(()), GroupState::Empty) => Code::UNKNOWN_MEMBER_ID,
+            (Ok(()), GroupState::Dead) => Code::COORDINATOR_NOT_AVAILABLE,
+            (Ok(()), GroupState::PreparingRebalance) => Code::REBALANCE_IN_PROGRESS,
+            (Ok(()), GroupState::CompletingRebalance | GroupState::Stable) => Code::NO_ERROR,
         };
         if !code.is_ok() {
             return fx.reply(token, Reply::Sync(sync_error(code)));
         }
         self.unsynced.remove(id);
-        if self.state == State::Stable {
+        if self.state == GroupState::Stable {
             let assignment = self.members.get(id).map(|m| m.assignment.clone()).unwrap_or_default();
-            self.keep_session(now, id);
-            return fx.reply(token, Reply::Sync(self.assigned(assignment)));
+            self.renew_session(now, id);
+            return fx.reply(token, Reply::Sync(self.sync_response(assignment)));
         }
-        let leads = self.leader() == Some(id);
+        let is_leader = self.leader() == Some(id);
         if let Some(m) = self.members.get_mut(id)
             && let Some(earlier) = m.sync.replace(token)
         {
             // The request was sent again; nobody reads the first answer any more.
             fx.reply(earlier, Reply::Sync(sync_error(Code::REBALANCE_IN_PROGRESS)));
         }
-        if !leads || self.storing {
+        if !is_leader || self.storing {
             return;
         }
         // Members that the leader forgot get nothing; assignments for those it made up are dropped.
@@ -64,7 +64,7 @@ impl Group {
             self.members.keys().map(|id| (id.clone(), Bytes::new())).collect();
         for a in &request.assignments {
             if let Some(slot) = assignments.get_mut(&a.member_id) {
-                *slot = own(&a.assignment);
+                *slot = detach(&a.assignment);
             }
         }
         let records = vec![self.metadata_record(&assignments)];
@@ -72,11 +72,11 @@ impl Group {
         fx.appends.push(Append {
             group: self.id.clone(),
             records,
-            stored: Stored::Assignment { generation: self.generation, assignments },
+            after: AfterAppend::Assignment { generation: self.generation, assignments },
         });
     }
 
-    fn assigned(&self, assignment: Bytes) -> SyncGroupResponse {
+    fn sync_response(&self, assignment: Bytes) -> SyncGroupResponse {
         SyncGroupResponse {
             protocol_type: self.protocol_type.clone(),
             protocol_name: self.protocol.clone(),
@@ -94,7 +94,7 @@ impl Group {
         code: Code,
         fx: &mut Effects,
     ) {
-        if self.state != State::CompletingRebalance
+        if self.state != GroupState::CompletingRebalance
             || self.generation != generation
             || !self.storing
         {
@@ -103,22 +103,22 @@ impl Group {
         self.storing = false;
         if !code.is_ok() {
             self.reset_assignment(now, append_failure(code), fx);
-            return self.prepare_rebalance(now, Gather::default(), fx);
+            return self.prepare_rebalance(now, JoinDelay::default(), fx);
         }
         for (id, assignment) in assignments {
             if let Some(m) = self.members.get_mut(&id) {
                 m.assignment = assignment;
             }
         }
-        self.become_state(State::Stable, now.wall_ms);
+        self.transition_to(GroupState::Stable, now.wall_ms);
         let waiting: Vec<(String, Token, Bytes)> = self
             .members
             .iter_mut()
             .filter_map(|(id, m)| m.sync.take().map(|t| (id.clone(), t, m.assignment.clone())))
             .collect();
         for (id, token, assignment) in waiting {
-            self.keep_session(now, &id);
-            fx.reply(token, Reply::Sync(self.assigned(assignment)));
+            self.renew_session(now, &id);
+            fx.reply(token, Reply::Sync(self.sync_response(assignment)));
         }
     }
 
@@ -133,13 +133,13 @@ impl Group {
             }
         }
         for id in kept {
-            self.keep_session(now, &id);
+            self.renew_session(now, &id);
         }
     }
 
     // ---- sessions
 
-    pub(super) fn keep_session(&mut self, now: Now, id: &str) {
+    pub(super) fn renew_session(&mut self, now: Now, id: &str) {
         if let Some(m) = self.members.get_mut(id) {
             m.deadline = now.mono_ms + i64::from(m.session_ms);
             let at = m.deadline;
@@ -156,14 +156,14 @@ impl Group {
             return Code::ILLEGAL_GENERATION;
         }
         match self.state {
-            State::Empty => Code::UNKNOWN_MEMBER_ID,
-            State::Dead => Code::COORDINATOR_NOT_AVAILABLE,
-            State::PreparingRebalance => {
-                self.keep_session(now, id);
+            GroupState::Empty => Code::UNKNOWN_MEMBER_ID,
+            GroupState::Dead => Code::COORDINATOR_NOT_AVAILABLE,
+            GroupState::PreparingRebalance => {
+                self.renew_session(now, id);
                 Code::REBALANCE_IN_PROGRESS
             }
-            State::CompletingRebalance | State::Stable => {
-                self.keep_session(now, id);
+            GroupState::CompletingRebalance | GroupState::Stable => {
+                self.renew_session(now, id);
                 Code::NO_ERROR
             }
         }
@@ -177,14 +177,14 @@ impl Group {
         fx: &mut Effects,
     ) {
         let appends_before = fx.appends.len();
-        let mut answer = LeaveGroupResponse::default();
+        let mut response = LeaveGroupResponse::default();
         let mut gone = false;
-        for asked in &request.members {
-            let left = self.leave_one(asked, fx);
+        for requested in &request.members {
+            let left = self.leave_one(requested, fx);
             gone |= left.is_ok();
-            answer.members.push(MemberResponse {
-                member_id: asked.member_id.clone(),
-                group_instance_id: asked.group_instance_id.clone(),
+            response.members.push(MemberResponse {
+                member_id: requested.member_id.clone(),
+                group_instance_id: requested.group_instance_id.clone(),
                 error_code: left.err().unwrap_or(Code::NO_ERROR).get(),
             });
         }
@@ -193,29 +193,29 @@ impl Group {
         }
         // When this emptied the group the answer waits for the record of it, so that a restart does
         // not bring the members back.
-        let reply = Reply::Leave(answer);
-        match fx.appends[appends_before..].iter_mut().find(|a| matches!(a.stored, Stored::Nothing))
+        let reply = Reply::Leave(response);
+        match fx.appends[appends_before..].iter_mut().find(|a| matches!(a.after, AfterAppend::Nothing))
         {
-            Some(append) => append.stored = Stored::Reply { token, reply },
+            Some(append) => append.after = AfterAppend::Reply { token, reply },
             None => fx.reply(token, reply),
         }
     }
 
-    fn leave_one(&mut self, asked: &MemberIdentity, fx: &mut Effects) -> Result<(), Code> {
-        let instance = asked.group_instance_id.as_deref();
-        if asked.member_id.is_empty() {
+    fn leave_one(&mut self, requested: &MemberIdentity, fx: &mut Effects) -> Result<(), Code> {
+        let instance = requested.group_instance_id.as_deref();
+        if requested.member_id.is_empty() {
             // An administrator removes a static member by its instance id.
             let id = instance
-                .and_then(|i| self.statics.get(i).cloned())
+                .and_then(|i| self.static_members.get(i).cloned())
                 .ok_or(Code::UNKNOWN_MEMBER_ID)?;
-            self.dismiss(&id, fx);
+            self.evict(&id, fx);
             return Ok(());
         }
-        if self.pending.remove(&asked.member_id).is_some() {
+        if self.pending.remove(&requested.member_id).is_some() {
             return Ok(());
         }
-        self.check_member(&asked.member_id, instance)?;
-        self.dismiss(&asked.member_id, fx);
+        self.check_member(&requested.member_id, instance)?;
+        self.evict(&requested.member_id, fx);
         Ok(())
     }
 
@@ -224,9 +224,9 @@ impl Group {
         if self.wake_at > at {
             return;
         }
-        let told = self.pending.len();
+        let pending = self.pending.len();
         self.pending.retain(|_, deadline| *deadline > at);
-        let mut gone = self.pending.len() < told;
+        let mut gone = self.pending.len() < pending;
         let due: Vec<String> = self
             .members
             .iter()
@@ -241,7 +241,7 @@ impl Group {
                 // answer.
                 m.deadline = NEVER;
             } else {
-                self.dismiss(&id, fx);
+                self.evict(&id, fx);
                 expired = true;
             }
         }
@@ -251,7 +251,7 @@ impl Group {
         } else if gone {
             self.complete_if_all_joined(now, fx);
         }
-        if self.state == State::PreparingRebalance && self.join_deadline <= at {
+        if self.state == GroupState::PreparingRebalance && self.join_deadline <= at {
             match &mut self.initial {
                 Some(initial) if initial.member_added && initial.left_ms > 0 => {
                     let delay = initial.step_ms.min(initial.left_ms);
@@ -262,19 +262,19 @@ impl Group {
                 _ => self.complete_join(now, fx),
             }
         }
-        if matches!(self.state, State::CompletingRebalance | State::Stable)
+        if matches!(self.state, GroupState::CompletingRebalance | GroupState::Stable)
             && self.sync_deadline <= at
         {
             self.sync_deadline = NEVER;
             let lost: Vec<String> = self.unsynced.iter().cloned().collect();
             if !lost.is_empty() {
                 for id in lost {
-                    self.dismiss(&id, fx);
+                    self.evict(&id, fx);
                 }
-                self.prepare_rebalance(now, Gather::default(), fx);
+                self.prepare_rebalance(now, JoinDelay::default(), fx);
             }
         }
-        if self.state == State::Stable && self.unsynced.is_empty() {
+        if self.state == GroupState::Stable && self.unsynced.is_empty() {
             self.sync_deadline = NEVER;
         }
         self.find_next_wake();
@@ -282,16 +282,16 @@ impl Group {
 
     fn find_next_wake(&mut self) {
         let members = self.members.values().map(|m| m.deadline);
-        let told = self.pending.values().copied();
+        let pending = self.pending.values().copied();
         self.wake_at = members
-            .chain(told)
+            .chain(pending)
             .chain([self.join_deadline, self.sync_deadline])
             .min()
             .unwrap_or(NEVER);
     }
 
     /// Answers everyone who waits.
-    pub(super) fn abandon(&mut self, code: Code, fx: &mut Effects) {
+    pub(super) fn fail_pending(&mut self, code: Code, fx: &mut Effects) {
         for (id, m) in &mut self.members {
             if let Some(t) = m.join.take() {
                 fx.reply(t, Reply::Join(join_error(id, code)));

@@ -1,7 +1,7 @@
 //! Users with their SCRAM credentials, and who may do what. Owns: the commands that change them,
 //! with Kafka's answers. Does not own: what they mean (`auth`).
 
-use super::{Decision, Image, Record, ReplayError, refuse};
+use super::{Decision, MetadataImage, Record, ReplayError, api_error};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use wellhead_auth::Principal;
@@ -39,7 +39,7 @@ impl std::fmt::Debug for NewPassword {
     }
 }
 
-impl Image {
+impl MetadataImage {
     pub fn acls(&self) -> &Acls {
         &self.acls
     }
@@ -58,13 +58,13 @@ impl Image {
     /// is left as it is.
     pub fn create_acls(
         &self,
-        asked: Vec<Result<Acl, Error>>,
+        requests: Vec<Result<Acl, Error>>,
         rng: &mut Rng,
     ) -> Decision<Vec<Result<(), Error>>> {
         let mut added: BTreeSet<&Acl> = BTreeSet::new();
         let mut records = Vec::new();
-        let mut response = Vec::with_capacity(asked.len());
-        for one in &asked {
+        let mut response = Vec::with_capacity(requests.len());
+        for one in &requests {
             let checked = one.as_ref().map_err(Clone::clone).and_then(|a| check(a).map(|()| a));
             if let Ok(acl) = &checked
                 && !self.acls.contains(acl)
@@ -76,14 +76,14 @@ impl Image {
         }
         if records.len() > METADATA_RECORDS_PER_REQUEST_MAX {
             let why = || {
-                refuse(
+                api_error(
                     Code::POLICY_VIOLATION,
                     format!("more than {METADATA_RECORDS_PER_REQUEST_MAX} entries in one request"),
                 )
             };
             return Decision {
                 records: Vec::new(),
-                response: asked.iter().map(|_| Err(why())).collect(),
+                response: requests.iter().map(|_| Err(why())).collect(),
             };
         }
         Decision { records, response }
@@ -105,7 +105,7 @@ impl Image {
                 "more than {METADATA_RECORDS_PER_REQUEST_MAX} {what} in one DeleteAcls request; \
                  nothing was deleted. Use several requests with narrower filters"
             );
-            Decision { records: Vec::new(), response: Err(refuse(Code::POLICY_VIOLATION, why)) }
+            Decision { records: Vec::new(), response: Err(api_error(Code::POLICY_VIOLATION, why)) }
         };
         if filters.len() > METADATA_RECORDS_PER_REQUEST_MAX {
             return too_many("filters");
@@ -127,23 +127,23 @@ impl Image {
     }
 
     /// The outcomes are by user, each once, in the order of the first time that he is named.
-    pub fn alter_users(&self, asked: &[AlterUser]) -> Decision<Vec<(String, Result<(), Error>)>> {
+    pub fn alter_users(&self, requests: &[AlterUser]) -> Decision<Vec<(String, Result<(), Error>)>> {
         let mut response: Vec<(String, Result<(), Error>)> = Vec::new();
         let mut records = Vec::new();
         let mut named: BTreeMap<(&str, i8), usize> = BTreeMap::new();
-        asked.iter().for_each(|a| *named.entry((&a.name, a.mechanism)).or_default() += 1);
-        let mut places: BTreeMap<&str, usize> = BTreeMap::new();
-        for one in asked {
+        requests.iter().for_each(|a| *named.entry((&a.name, a.mechanism)).or_default() += 1);
+        let mut positions: BTreeMap<&str, usize> = BTreeMap::new();
+        for one in requests {
             let outcome = if named[&(one.name.as_str(), one.mechanism)] > 1 {
-                Err(refuse(
+                Err(api_error(
                     Code::DUPLICATE_RESOURCE,
                     "A user credential cannot be altered twice in the same request",
                 ))
             } else {
                 self.alter_user(one)
             };
-            let place = *places.entry(&one.name).or_insert(response.len());
-            match (response.get_mut(place), outcome) {
+            let position = *positions.entry(&one.name).or_insert(response.len());
+            match (response.get_mut(position), outcome) {
                 (None, Ok(record)) => {
                     records.push(record);
                     response.push((one.name.clone(), Ok(())));
@@ -159,7 +159,7 @@ impl Image {
             let (Record::User { name, .. } | Record::RemoveUser { name, .. }) = r else {
                 return true;
             };
-            places.get(name.as_str()).is_some_and(|place| response[*place].1.is_ok())
+            positions.get(name.as_str()).is_some_and(|position| response[*position].1.is_ok())
         });
         records.extend(self.remove_tokens_of_deleted_users(&records));
         Decision { records, response }
@@ -185,7 +185,7 @@ impl Image {
     }
 
     fn alter_user(&self, one: &AlterUser) -> Result<Record, Error> {
-        let bad = |why: &str| Err(refuse(Code::UNACCEPTABLE_CREDENTIAL, why));
+        let bad = |why: &str| Err(api_error(Code::UNACCEPTABLE_CREDENTIAL, why));
         if one.name.is_empty() {
             return bad("Username must not be empty");
         }
@@ -193,13 +193,13 @@ impl Image {
             return bad("This name is the data directory's owner's");
         }
         let Some(mechanism) = Mechanism::from_id(one.mechanism) else {
-            return Err(refuse(Code::UNSUPPORTED_SASL_MECHANISM, "Unknown SCRAM mechanism"));
+            return Err(api_error(Code::UNSUPPORTED_SASL_MECHANISM, "Unknown SCRAM mechanism"));
         };
         let name = one.name.clone();
         let Some(new) = &one.new else {
             return match self.credential(mechanism, &name) {
                 Some(_) => Ok(Record::RemoveUser { name, mechanism }),
-                None => Err(refuse(
+                None => Err(api_error(
                     Code::RESOURCE_NOT_FOUND,
                     "Attempt to delete a user credential that does not exist",
                 )),
@@ -268,7 +268,7 @@ impl Image {
 
 /// Kafka's rules for a new entry, beyond its numbers.
 fn check(a: &Acl) -> Result<(), Error> {
-    let bad = |why: String| Err(refuse(Code::INVALID_REQUEST, why));
+    let bad = |why: String| Err(api_error(Code::INVALID_REQUEST, why));
     if a.name.is_empty() {
         return bad("Resource name should not be empty".into());
     }

@@ -5,14 +5,14 @@ use super::*;
 use wellhead_auth::acl::{Filter, Kind, Operation, Pattern, PatternFilter, Permission};
 use wellhead_base::env::Rng;
 
-fn replayed<R>(image: &mut Image, d: Decision<R>) -> R {
+fn replayed<R>(image: &mut MetadataImage, d: Decision<R>) -> R {
     d.records.iter().for_each(|r| image.replay(r).unwrap());
     d.response
 }
 
 #[test]
 fn entries_are_made_once_and_deleted_by_filter() {
-    let (mut image, mut rng) = (Image::new(settings()), Rng::seeded(1));
+    let (mut image, mut rng) = (MetadataImage::new(settings()), Rng::seeded(1));
     let acl = |principal: &str, name: &str| Acl {
         kind: Kind::Topic,
         name: name.into(),
@@ -66,7 +66,7 @@ fn entries_are_made_once_and_deleted_by_filter() {
 
 #[test]
 fn a_user_is_changed_whole_or_not_at_all() {
-    let mut image = Image::new(settings());
+    let mut image = MetadataImage::new(settings());
     let alter = |name: &str, mechanism: i8, iterations: Option<i32>| AlterUser {
         name: name.into(),
         mechanism,
@@ -116,7 +116,7 @@ fn a_user_is_changed_whole_or_not_at_all() {
 
 #[test]
 fn the_most_special_quota_counts() {
-    let mut image = Image::new(settings());
+    let mut image = MetadataImage::new(settings());
     let entity = |parts: &[(&str, Option<&str>)]| {
         parts.iter().map(|(k, n)| ((*k).to_owned(), n.map(str::to_owned))).collect::<Vec<_>>()
     };
@@ -152,8 +152,8 @@ fn the_most_special_quota_counts() {
 #[test]
 fn an_ipv6_quota_applies_in_any_spelling() {
     for spelling in ["::1", "0:0:0:0:0:0:0:1"] {
-        let mut image = Image::new(settings());
-        let entity = Entity::from([("ip".to_owned(), Some(spelling.to_owned()))]);
+        let mut image = MetadataImage::new(settings());
+        let entity = QuotaEntity::from([("ip".to_owned(), Some(spelling.to_owned()))]);
         image.replay_quota(&entity, "connection_creation_rate", Some(Rate(5.0)));
         assert_eq!(image.quota_of_address("0:0:0:0:0:0:0:1"), Some(5.0));
         assert_eq!(image.quota_of_address("0:0:0:0:0:0:0:2"), None);

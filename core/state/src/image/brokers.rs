@@ -9,7 +9,7 @@
 //! leaders move) → fenced. A new incarnation begins fenced, with a higher epoch.
 
 use super::features::WELLHEAD_VERSION;
-use super::{Image, Partition, Record, ReplayError};
+use super::{MetadataImage, Partition, Record, ReplayError};
 use std::sync::Arc;
 use wellhead_base::TopicId;
 
@@ -25,7 +25,7 @@ pub struct Endpoint {
 
 /// The levels of one feature that a node can read and write.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Levels {
+pub struct FeatureRange {
     pub feature: String,
     pub min: i16,
     pub max: i16,
@@ -34,7 +34,7 @@ pub struct Levels {
 /// The name of a level that the controller notes with the registration of Apache Kafka's brokers,
 /// which acknowledge what they have not synced. It is no feature of Kafka's, whose readers pass
 /// over it.
-const KAFKAS: &str = "wellhead.kafka";
+const APACHE_KAFKA_MARKER: &str = "wellhead.kafka";
 
 /// One registered broker.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -45,7 +45,7 @@ pub struct Broker {
     /// The offset of the record that registered this incarnation: it tells a broker's lives apart.
     pub epoch: i64,
     pub endpoints: Vec<Endpoint>,
-    pub features: Vec<Levels>,
+    pub features: Vec<FeatureRange>,
     pub rack: Option<String>,
     pub fenced: bool,
     /// It wants to stop: it keeps its replicas and leads nothing.
@@ -61,8 +61,8 @@ impl Broker {
     }
     /// Whether it is Apache Kafka's: a power cut may take what it acknowledged, whatever the
     /// topic's class.
-    pub fn kafkas(&self) -> bool {
-        self.features.iter().any(|l| l.feature == KAFKAS)
+    pub fn is_apache_kafka(&self) -> bool {
+        self.features.iter().any(|l| l.feature == APACHE_KAFKA_MARKER)
     }
     /// Whether a partition that is noted to lie in this directory, or nowhere (zero), can be served
     /// by it.
@@ -70,7 +70,7 @@ impl Broker {
         directory.is_zero() || self.directories.is_empty() || self.directories.contains(&directory)
     }
     /// Whether it can read and write what this level of a feature brings.
-    pub fn knows(&self, feature: &str, level: i16) -> bool {
+    pub fn supports(&self, feature: &str, level: i16) -> bool {
         level == 0
             || self
                 .features
@@ -79,21 +79,21 @@ impl Broker {
     }
 }
 
-impl Levels {
+impl FeatureRange {
     /// What is noted with a broker of Apache Kafka's.
-    pub fn of_kafkas() -> Levels {
-        Levels { feature: KAFKAS.to_owned(), min: 1, max: 1 }
+    pub fn apache_kafka_marker() -> FeatureRange {
+        FeatureRange { feature: APACHE_KAFKA_MARKER.to_owned(), min: 1, max: 1 }
     }
 }
 
 impl Record {
     /// Whether it speaks of a broker and not of topics or settings.
-    pub(super) fn of_broker(&self) -> bool {
+    pub(super) fn is_broker_record(&self) -> bool {
         matches!(self, Self::Broker(_) | Self::BrokerChange { .. } | Self::RemoveBroker { .. })
     }
 }
 
-impl Image {
+impl MetadataImage {
     /// The registered brokers in the order of their ids; none on a node that is alone.
     pub fn nodes(&self) -> impl ExactSizeIterator<Item = &Broker> {
         self.nodes.values().map(|b| &**b)
@@ -102,18 +102,18 @@ impl Image {
         self.nodes.get(&id).map(|b| &**b)
     }
     /// A finalised feature that a node of these levels could not take part in, with its level.
-    pub fn feature_beyond(&self, levels: &[Levels]) -> Option<(&str, i16)> {
+    pub fn unsupported_feature(&self, levels: &[FeatureRange]) -> Option<(&str, i16)> {
         let known = |name: &str, level: i16| {
             levels.iter().any(|l| l.feature == name && (l.min..=l.max).contains(&level))
         };
         self.features
             .iter()
-            .filter(|(name, _)| *name != WELLHEAD_VERSION.0 || !known(KAFKAS, 1))
+            .filter(|(name, _)| *name != WELLHEAD_VERSION.0 || !known(APACHE_KAFKA_MARKER, 1))
             .find(|(name, level)| !known(name, **level))
             .map(|(name, level)| (name.as_str(), *level))
     }
     /// Whether no broker ever registered: this node holds and leads everything.
-    pub fn alone(&self) -> bool {
+    pub fn is_standalone(&self) -> bool {
         self.nodes.is_empty()
     }
     /// Whether the broker may lead and be in an ISR now.
@@ -121,7 +121,7 @@ impl Image {
         self.node(id).is_some_and(Broker::active)
     }
     /// Whether this broker may lead this very partition and be in its ISR now.
-    pub fn able(&self, p: &Partition, id: i32) -> bool {
+    pub fn replica_available(&self, p: &Partition, id: i32) -> bool {
         self.node(id).is_some_and(|b| b.active() && b.serves(p.directory_of(id)))
     }
 

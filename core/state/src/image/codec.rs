@@ -2,7 +2,7 @@
 //! which is `frame version: uvarint (1) | record type: uvarint | record version: uvarint | body`.
 
 use super::{
-    Broker, Endpoint, Levels, Partition, PartitionChange, Rate, Record, Resource, Token, noted,
+    Broker, Endpoint, FeatureRange, Partition, PartitionChange, Rate, Record, Resource, Token, normalize_directories,
 };
 use wellhead_auth::acl::{Acl, Kind, Operation, Pattern, Permission};
 use wellhead_auth::scram::{Credential, Mechanism};
@@ -24,7 +24,7 @@ const NO_LEADER_CHANGE: i32 = -2;
 
 /// One value of a metadata log, ours or one that Kafka's controller wrote.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Entry {
+pub enum MetadataEntry {
     Record(Record),
     /// What lies between `Begin` and `End` counts together; `Abort` instead of `End` says that it
     /// does not.
@@ -33,13 +33,13 @@ pub enum Entry {
     Abort,
     /// What must not be ignored: a broker that does not know it would let somebody in, or lack
     /// records. `there: false` takes it back.
-    Guard {
+    Unsupported {
         what: &'static str,
         key: String,
-        there: bool,
+        present: bool,
     },
     /// It says nothing about the image: settings without a meaning here.
-    Nothing,
+    Ignored,
 }
 
 pub(super) const ACLS: &str = "access control lists of a kind that is not known here: without them \
@@ -201,7 +201,7 @@ fn register(b: &Broker) -> RegisterBrokerRecord {
         port: e.port,
         security_protocol: e.protocol,
     };
-    let feature = |l: &Levels| BrokerFeature {
+    let feature = |l: &FeatureRange| BrokerFeature {
         name: l.feature.clone(),
         min_supported_version: l.min,
         max_supported_version: l.max,
@@ -227,7 +227,7 @@ fn registered(b: RegisterBrokerRecord) -> Broker {
         port: e.port,
         protocol: e.security_protocol,
     };
-    let levels = |f: BrokerFeature| Levels {
+    let levels = |f: BrokerFeature| FeatureRange {
         feature: f.name,
         min: f.min_supported_version,
         max: f.max_supported_version,
@@ -277,7 +277,7 @@ fn fence(id: i32, epoch: i64, fenced: bool) -> Record {
 }
 
 /// Reads one value of a metadata log.
-pub fn decode(value: &[u8]) -> Result<Entry, CodecError> {
+pub fn decode(value: &[u8]) -> Result<MetadataEntry, CodecError> {
     let bad = |e: wellhead_wire::DecodeError| CodecError(format!("metadata record: {e}"));
     let mut r = Reader::from_slice(value);
     let frame = r.uvarint().map_err(bad)?;
@@ -292,13 +292,13 @@ pub fn decode(value: &[u8]) -> Result<Entry, CodecError> {
         .map_err(bad)?
         .ok_or_else(|| CodecError(format!("metadata record of the unknown type {key}")))?;
     r.finish().map_err(bad)?;
-    let guard = |what, key: String, there| Entry::Guard { what, key, there };
+    let guard = |what, key: String, present| MetadataEntry::Unsupported { what, key, present };
     // Every type is named: one that is not understood must not be skipped.
     Ok(match m {
-        MetadataRecord::Topic(t) => Entry::Record(Record::Topic { name: t.name, id: t.topic_id }),
+        MetadataRecord::Topic(t) => MetadataEntry::Record(Record::Topic { name: t.name, id: t.topic_id }),
         MetadataRecord::Partition(p) => {
-            let directories = noted(directories(p.directories), p.replicas.len());
-            Entry::Record(Record::Partition {
+            let directories = normalize_directories(directories(p.directories), p.replicas.len());
+            MetadataEntry::Record(Record::Partition {
                 topic: p.topic_id,
                 partition: p.partition_id,
                 state: Partition {
@@ -317,7 +317,7 @@ pub fn decode(value: &[u8]) -> Result<Entry, CodecError> {
             })
         }
         MetadataRecord::PartitionChange(p) => {
-            Entry::Record(Record::PartitionChange(PartitionChange {
+            MetadataEntry::Record(Record::PartitionChange(PartitionChange {
                 topic: p.topic_id,
                 partition: p.partition_id,
                 replicas: p.replicas,
@@ -331,28 +331,28 @@ pub fn decode(value: &[u8]) -> Result<Entry, CodecError> {
                 directories: p.directories.map(directories),
             }))
         }
-        MetadataRecord::RemoveTopic(t) => Entry::Record(Record::RemoveTopic { id: t.topic_id }),
+        MetadataRecord::RemoveTopic(t) => MetadataEntry::Record(Record::RemoveTopic { id: t.topic_id }),
         MetadataRecord::Config(c) => Resource::from_type(c.resource_type, c.resource_name)
-            .map_or(Entry::Nothing, |resource| {
-                Entry::Record(Record::Config { resource, name: c.name, value: c.value })
+            .map_or(MetadataEntry::Ignored, |resource| {
+                MetadataEntry::Record(Record::Config { resource, name: c.name, value: c.value })
             }),
-        MetadataRecord::ProducerIds(p) => Entry::Record(Record::ProducerIds {
+        MetadataRecord::ProducerIds(p) => MetadataEntry::Record(Record::ProducerIds {
             broker: p.broker_id,
             broker_epoch: p.broker_epoch,
             next: p.next_producer_id,
         }),
-        MetadataRecord::BeginTransaction(_) => Entry::Begin,
-        MetadataRecord::EndTransaction(_) => Entry::End,
-        MetadataRecord::AbortTransaction(_) => Entry::Abort,
+        MetadataRecord::BeginTransaction(_) => MetadataEntry::Begin,
+        MetadataRecord::EndTransaction(_) => MetadataEntry::End,
+        MetadataRecord::AbortTransaction(_) => MetadataEntry::Abort,
         MetadataRecord::AccessControlEntry(a) => match acl(&a) {
-            Some(acl) => Entry::Record(Record::Acl { id: a.id, acl }),
+            Some(acl) => MetadataEntry::Record(Record::Acl { id: a.id, acl }),
             None => guard(ACLS, a.id.to_string(), true),
         },
         MetadataRecord::RemoveAccessControlEntry(a) => {
-            Entry::Record(Record::RemoveAcl { id: a.id })
+            MetadataEntry::Record(Record::RemoveAcl { id: a.id })
         }
         MetadataRecord::UserScramCredential(u) => match Mechanism::from_id(u.mechanism) {
-            Some(mechanism) => Entry::Record(Record::User {
+            Some(mechanism) => MetadataEntry::Record(Record::User {
                 name: u.name,
                 mechanism,
                 credential: Credential {
@@ -365,15 +365,15 @@ pub fn decode(value: &[u8]) -> Result<Entry, CodecError> {
             None => guard(SCRAM, format!("{} {}", u.mechanism, u.name), true),
         },
         MetadataRecord::RemoveUserScramCredential(u) => match Mechanism::from_id(u.mechanism) {
-            Some(mechanism) => Entry::Record(Record::RemoveUser { name: u.name, mechanism }),
+            Some(mechanism) => MetadataEntry::Record(Record::RemoveUser { name: u.name, mechanism }),
             None => guard(SCRAM, format!("{} {}", u.mechanism, u.name), false),
         },
-        MetadataRecord::ClientQuota(q) => Entry::Record(Record::Quota {
+        MetadataRecord::ClientQuota(q) => MetadataEntry::Record(Record::Quota {
             entity: q.entity.into_iter().map(|e| (e.entity_type, e.entity_name)).collect(),
             key: q.key,
             value: (!q.remove).then_some(Rate(q.value)),
         }),
-        MetadataRecord::DelegationToken(t) => Entry::Record(Record::Token {
+        MetadataRecord::DelegationToken(t) => MetadataEntry::Record(Record::Token {
             id: t.token_id,
             token: Token {
                 owner: t.owner,
@@ -385,29 +385,29 @@ pub fn decode(value: &[u8]) -> Result<Entry, CodecError> {
             },
         }),
         MetadataRecord::RemoveDelegationToken(t) => {
-            Entry::Record(Record::RemoveToken { id: t.token_id })
+            MetadataEntry::Record(Record::RemoveToken { id: t.token_id })
         }
-        MetadataRecord::RegisterBroker(b) => Entry::Record(Record::Broker(registered(b))),
+        MetadataRecord::RegisterBroker(b) => MetadataEntry::Record(Record::Broker(registered(b))),
         MetadataRecord::UnregisterBroker(b) => {
-            Entry::Record(Record::RemoveBroker { id: b.broker_id, epoch: b.broker_epoch })
+            MetadataEntry::Record(Record::RemoveBroker { id: b.broker_id, epoch: b.broker_epoch })
         }
-        MetadataRecord::FenceBroker(b) => Entry::Record(fence(b.id, b.epoch, true)),
-        MetadataRecord::UnfenceBroker(b) => Entry::Record(fence(b.id, b.epoch, false)),
-        MetadataRecord::BrokerRegistrationChange(b) => Entry::Record(Record::BrokerChange {
+        MetadataRecord::FenceBroker(b) => MetadataEntry::Record(fence(b.id, b.epoch, true)),
+        MetadataRecord::UnfenceBroker(b) => MetadataEntry::Record(fence(b.id, b.epoch, false)),
+        MetadataRecord::BrokerRegistrationChange(b) => MetadataEntry::Record(Record::BrokerChange {
             id: b.broker_id,
             epoch: b.broker_epoch,
             fenced: (b.fenced != 0).then_some(b.fenced == 1),
             stopping: b.in_controlled_shutdown == 1,
             directories: b.log_dirs,
         }),
-        MetadataRecord::ClearElr(c) => Entry::Record(Record::ClearEligible {
+        MetadataRecord::ClearElr(c) => MetadataEntry::Record(Record::ClearEligible {
             topic: Some(c.topic_name).filter(|t| !t.is_empty()),
         }),
         MetadataRecord::FeatureLevel(f) => {
-            Entry::Record(Record::Feature { name: f.name, level: f.feature_level })
+            MetadataEntry::Record(Record::Feature { name: f.name, level: f.feature_level })
         }
         MetadataRecord::NoOp(_)
         | MetadataRecord::RegisterController(_)
-        | MetadataRecord::ZkMigrationState(_) => Entry::Nothing,
+        | MetadataRecord::ZkMigrationState(_) => MetadataEntry::Ignored,
     })
 }

@@ -2,7 +2,7 @@
 //! changes some.
 
 use super::names::name_error;
-use super::{Decision, Image, Lost, Record, refuse};
+use super::{Decision, MetadataImage, DataLoss, Record, api_error};
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::props::{self, Kind, Property, broker};
 use wellhead_base::{Code, Error};
@@ -87,7 +87,7 @@ pub struct ResourceResult {
 const VALUE_LEN_MAX: usize = 32_000;
 
 fn invalid_config(message: impl Into<String>) -> Error {
-    refuse(Code::INVALID_CONFIG, message)
+    api_error(Code::INVALID_CONFIG, message)
 }
 
 /// The row of a topic's config.
@@ -187,7 +187,7 @@ fn check_together(configs: &BTreeMap<String, String>) -> Result<(), Error> {
     Ok(())
 }
 
-impl Image {
+impl MetadataImage {
     /// Decides an AlterConfigs: each resource's configs become exactly those given.
     pub fn alter_configs(
         &self,
@@ -199,7 +199,7 @@ impl Image {
             validate_only,
             |image, resource, configs| {
                 if let Some(dup) = duplicate(configs.iter().map(|(n, _)| n.as_str())) {
-                    return Err(refuse(
+                    return Err(api_error(
                         Code::INVALID_REQUEST,
                         format!("Error due to duplicate config keys: {dup}"),
                     ));
@@ -207,7 +207,7 @@ impl Image {
                 let nulls: Vec<&str> =
                     configs.iter().filter(|(_, v)| v.is_none()).map(|(n, _)| n.as_str()).collect();
                 if !nulls.is_empty() {
-                    return Err(refuse(
+                    return Err(api_error(
                         Code::INVALID_REQUEST,
                         format!("Null value not supported for : {}", nulls.join(",")),
                     ));
@@ -236,7 +236,7 @@ impl Image {
             validate_only,
             |image, resource, configs| {
                 if let Some(dup) = duplicate(configs.iter().map(|c| c.name.as_str())) {
-                    return Err(refuse(
+                    return Err(api_error(
                         Code::INVALID_REQUEST,
                         format!("Error due to duplicate config keys: {dup}"),
                     ));
@@ -247,13 +247,13 @@ impl Image {
                     .map(|c| c.name.as_str())
                     .collect();
                 if !nulls.is_empty() {
-                    return Err(refuse(
+                    return Err(api_error(
                         Code::INVALID_REQUEST,
                         format!("Null value not supported for : {}", nulls.join(",")),
                     ));
                 }
                 if matches!(resource, Resource::Broker(name) if name == Self::CONTROLLER_STATE) {
-                    return image.alter_wanted_state(configs);
+                    return image.alter_desired_state(configs);
                 }
                 image.check_resource(resource)?;
                 let mut next = image.current(resource).clone();
@@ -309,7 +309,7 @@ impl Image {
                 continue;
             }
             let decided = if count[resource] > 1 {
-                Err(refuse(Code::INVALID_REQUEST, "Each resource must appear at most once."))
+                Err(api_error(Code::INVALID_REQUEST, "Each resource must appear at most once."))
             } else {
                 decide(self, resource, configs).and_then(|next| {
                     if matches!(resource, Resource::Topic(_)) {
@@ -325,16 +325,16 @@ impl Image {
             });
             response.push(ResourceResult { resource: (*resource).clone(), result });
         }
-        records.extend(self.settled_by(&records));
+        records.extend(self.elections_after_config_change(&records));
         Decision { records, response }
     }
 
     /// What a change of settings does to elections: where `min.insync.replicas` falls, the
     /// watermark may move from now on, and who is outside the ISR is no longer eligible.
-    fn settled_by(&self, records: &[Record]) -> Vec<Record> {
+    fn elections_after_config_change(&self, records: &[Record]) -> Vec<Record> {
         let rules =
             ["min.insync.replicas", "unclean.leader.election.enable", "wellhead.durability"];
-        if self.alone()
+        if self.is_standalone()
             || !records
                 .iter()
                 .any(|r| matches!(r, Record::Config { name, .. } if rules.contains(&name.as_str())))
@@ -346,7 +346,7 @@ impl Image {
         if records.iter().try_for_each(|r| next.replay(r)).is_err() {
             Vec::new()
         } else {
-            next.settle_all(Lost::Nothing)
+            next.partition_changes(DataLoss::Nothing)
         }
     }
 
@@ -361,22 +361,22 @@ impl Image {
     fn check_resource(&self, resource: &Resource) -> Result<(), Error> {
         match resource {
             Resource::Topic(name) if name.is_empty() => {
-                Err(refuse(Code::INVALID_REQUEST, "Default topic resources are not allowed."))
+                Err(api_error(Code::INVALID_REQUEST, "Default topic resources are not allowed."))
             }
             Resource::Topic(name) if self.topic(name).is_none() => Err(name_error(name)
                 .unwrap_or_else(|| {
-                    refuse(
+                    api_error(
                         Code::UNKNOWN_TOPIC_OR_PART,
                         format!("The topic '{name}' does not exist."),
                     )
                 })),
             Resource::Broker(name) if !name.is_empty() => match name.parse::<i32>() {
-                Err(_) => Err(refuse(
+                Err(_) => Err(api_error(
                     Code::INVALID_REQUEST,
                     "Unable to parse broker name as a base 10 number.",
                 )),
                 Ok(id) if self.node(id).is_some() => Ok(()),
-                Ok(id) if id != self.settings.node_id => Err(refuse(
+                Ok(id) if id != self.settings.node_id => Err(api_error(
                     Code::INVALID_REQUEST,
                     format!(
                         "Unexpected broker id, expected {}, but received {name}",
@@ -398,7 +398,7 @@ fn check_one(resource: &Resource, name: &str, value: &str) -> Result<String, Err
         let of_one_broker = broker::parse_dynamic_listener_property(name).is_some();
         let where_to = if of_one_broker { "at default cluster level" } else { "dynamically" };
         if !of_one_broker || id.is_empty() {
-            return Err(refuse(
+            return Err(api_error(
                 Code::INVALID_REQUEST,
                 format!("Cannot update these configs {where_to}: Set({name})"),
             ));

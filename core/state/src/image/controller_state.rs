@@ -3,7 +3,7 @@
 //! It is stored as ConfigRecords of a broker resource whose name is no broker id. Apache Kafka's
 //! brokers and older nodes keep such records without acting on them, and clients reach only
 //! what `wanted` exposes. Keys that begin with `topic/ID/` are removed with that topic.
-use super::{Image, Record, Resource};
+use super::{MetadataImage, Record, Resource};
 use wellhead_base::TopicId;
 
 const RESOURCE: &str = "wellhead";
@@ -27,7 +27,7 @@ impl Record {
     }
 }
 
-impl Image {
+impl MetadataImage {
     /// The name of the broker resource that holds the controller's state.
     pub const CONTROLLER_STATE: &str = RESOURCE;
 

@@ -3,7 +3,7 @@
 //!
 //! Each node declares the values of its properties when it registers. The controller records the
 //! safest of them, so that editing the nodes' files one at a time never gives two answers.
-use super::{Broker, Image, Levels, Record, Rules};
+use super::{Broker, MetadataImage, FeatureRange, Record, ReplicationRules};
 use crate::bugs::{self, Bug};
 
 const MIN_ISR: &str = "min.insync.replicas";
@@ -12,7 +12,7 @@ const UNCLEAN: &str = "unclean.leader.election.enable";
 /// The settings behind [`Rules`]. Topics and brokers use the same names.
 pub const REPLICATION_SETTINGS: [&str; 3] = [MIN_ISR, DURABILITY, UNCLEAN];
 
-impl Rules {
+impl ReplicationRules {
     /// Reads the three settings; one without a value has its default.
     pub fn read<T: AsRef<str>>(value: impl Fn(&'static str) -> Option<T>) -> Self {
         let is = |name, wanted: &str| value(name).is_some_and(|v| v.as_ref() == wanted);
@@ -42,9 +42,9 @@ impl Rules {
 }
 
 /// A node's values as features `default/NAME=VALUE`: a registration has no other room for them.
-pub fn declared_defaults(own: Rules) -> impl Iterator<Item = Levels> {
+pub fn declared_defaults(own: ReplicationRules) -> impl Iterator<Item = FeatureRange> {
     REPLICATION_SETTINGS.into_iter().filter_map(move |name| {
-        Some(Levels { feature: format!("{}={}", key(name), own.value(name)?), min: 0, max: 0 })
+        Some(FeatureRange { feature: format!("{}={}", key(name), own.value(name)?), min: 0, max: 0 })
     })
 }
 
@@ -52,7 +52,7 @@ fn key(name: &str) -> String {
     format!("default/{name}")
 }
 
-impl Image {
+impl MetadataImage {
     /// The value that the nodes' own settings give one of [`REPLICATION_SETTINGS`].
     pub fn agreed_default(&self, name: &str) -> Option<&str> {
         self.controller_state(&key(name)).filter(|_| !bugs::on(Bug::NodeDefaultsIgnored))
@@ -60,9 +60,9 @@ impl Image {
 
     /// The records that bring the agreed defaults up to date.
     pub fn agree_on_defaults(&self) -> Vec<Record> {
-        let declared = self.nodes().filter(|b| !b.kafkas()).map(|b| self.declared_by(b));
+        let declared = self.nodes().filter(|b| !b.is_apache_kafka()).map(|b| self.declared_by(b));
         // A leader of release 2 would not apply them, while the controller relied on it.
-        let Some(agreed) = declared.reduce(Rules::safest).filter(|_| self.feature_level() > 0)
+        let Some(agreed) = declared.reduce(ReplicationRules::safest).filter(|_| self.feature_level() > 0)
         else {
             return Vec::new();
         };
@@ -74,8 +74,8 @@ impl Image {
         REPLICATION_SETTINGS.into_iter().filter_map(changed).collect()
     }
 
-    fn declared_by(&self, broker: &Broker) -> Rules {
-        Rules::read(|name| {
+    fn declared_by(&self, broker: &Broker) -> ReplicationRules {
+        ReplicationRules::read(|name| {
             let dynamic = self.broker_configs(Some(broker.id)).and_then(|c| c.get(name));
             let prefix = format!("{}=", key(name));
             let in_file = || broker.features.iter().find_map(|l| l.feature.strip_prefix(&prefix));

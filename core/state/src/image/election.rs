@@ -12,7 +12,7 @@
 //! that was acknowledged. The other half of that promise is kept by the leader's machine
 //! (`replica::leader`).
 
-use super::{Broker, Image, Partition, PartitionChange, Record, Topic};
+use super::{Broker, MetadataImage, Partition, PartitionChange, Record, Topic};
 use crate::bugs::{self, Bug};
 use wellhead_base::TopicId;
 
@@ -29,7 +29,7 @@ pub enum Election {
 
 /// What a topic's settings say to its elections and replicas.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Rules {
+pub struct ReplicationRules {
     /// `min.insync.replicas`.
     pub min_isr: usize,
     /// Class `page-cache`: acknowledged is what is written, and a power cut may take it.
@@ -40,7 +40,7 @@ pub struct Rules {
 
 /// How a partition shall be. It begins as it is; what the change is about is then set.
 #[derive(Debug, Clone)]
-pub struct Next {
+pub struct PartitionTarget {
     pub replicas: Vec<i32>,
     pub adding: Vec<i32>,
     pub removing: Vec<i32>,
@@ -57,10 +57,10 @@ pub struct Next {
 
 /// What a broker may have lost, as far as its own word or its registration says it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Lost {
+pub enum DataLoss {
     Nothing,
     /// What it had not synced, which matters to class `page-cache` and to Apache Kafka's brokers.
-    Pages(i32),
+    Unsynced(i32),
     /// Everything: none of its directories is there any more.
     All(i32),
     /// An unknown amount: its directory is a copy from before its last run.
@@ -69,7 +69,7 @@ pub enum Lost {
 
 /// What a node must know of a partition to lead or to follow, as of one offset of the metadata log.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Role {
+pub struct PartitionRole {
     pub leader: i32,
     pub leader_epoch: i32,
     pub partition_epoch: i32,
@@ -80,13 +80,13 @@ pub struct Role {
     pub page_cache: bool,
     pub recovering: bool,
     /// The replicas that may be in the ISR now, with their broker epochs.
-    pub able: Vec<(i32, i64)>,
+    pub available: Vec<(i32, i64)>,
     /// A follower whose last record has at least this epoch never truncates below its high
     /// watermark: no election since then was unclean. None where that is not known.
     pub protected_from_epoch: Option<i32>,
 }
 
-impl Rules {
+impl ReplicationRules {
     /// A partition with fewer replicas than `min.insync.replicas` asks for needs all of them. Those
     /// that a move adds do not count yet: a topic that gets more copies takes writes meanwhile.
     pub fn min_isr_of(&self, replicas: &[i32], adding: &[i32]) -> usize {
@@ -95,7 +95,7 @@ impl Rules {
     }
 }
 
-impl Next {
+impl PartitionTarget {
     pub fn of(p: &Partition) -> Self {
         Self {
             replicas: p.replicas.to_vec(),
@@ -111,7 +111,7 @@ impl Next {
     }
 
     /// Ends a move when everybody who stays is in the ISR.
-    fn end_move(&mut self) {
+    fn complete_reassignment(&mut self) {
         if self.adding.is_empty() && self.removing.is_empty() {
             return;
         }
@@ -129,11 +129,11 @@ impl Next {
     }
 }
 
-impl Image {
+impl MetadataImage {
     /// The rules of a topic: its own settings, then the cluster-wide ones, then the defaults that
     /// the nodes agreed on.
-    pub fn rules(&self, topic: &Topic) -> Rules {
-        Rules::read(|name| {
+    pub fn rules(&self, topic: &Topic) -> ReplicationRules {
+        ReplicationRules::read(|name| {
             let dynamic = topic.configs.get(name).or_else(|| self.broker_configs(None)?.get(name));
             dynamic.map(String::as_str).or_else(|| self.agreed_default(name))
         })
@@ -144,20 +144,20 @@ impl Image {
     pub fn compares_logs(&self, p: &Partition) -> bool {
         self.feature_level() > 0
             && p.replicas.len() > 1
-            && !p.replicas.iter().any(|b| self.node(*b).is_some_and(Broker::kafkas))
+            && !p.replicas.iter().any(|b| self.node(*b).is_some_and(Broker::is_apache_kafka))
             && !bugs::on(Bug::ElectionIgnoresLogs)
     }
 
     /// What this partition's replicas must know.
-    pub fn role(&self, topic: &Topic, partition: i32) -> Option<Role> {
+    pub fn role(&self, topic: &Topic, partition: i32) -> Option<PartitionRole> {
         self.role_under(topic, partition, &self.rules(topic))
     }
 
     /// The same with rules that the caller has resolved.
-    pub fn role_under(&self, topic: &Topic, partition: i32, rules: &Rules) -> Option<Role> {
+    pub fn role_under(&self, topic: &Topic, partition: i32, rules: &ReplicationRules) -> Option<PartitionRole> {
         let p = topic.partitions.get(usize::try_from(partition).ok()?)?;
         let protected = self.compares_logs(p) && !rules.unclean;
-        Some(Role {
+        Some(PartitionRole {
             leader: p.leader,
             leader_epoch: p.leader_epoch,
             partition_epoch: p.partition_epoch,
@@ -167,10 +167,10 @@ impl Image {
             page_cache: rules.page_cache,
             recovering: p.recovering,
             protected_from_epoch: protected.then(|| self.unclean_epoch(topic.id, partition)),
-            able: p
+            available: p
                 .replicas
                 .iter()
-                .filter(|b| self.able(p, **b))
+                .filter(|b| self.replica_available(p, **b))
                 .filter_map(|b| self.node(*b))
                 .map(|b| (b.id, b.epoch))
                 .collect(),
@@ -179,31 +179,31 @@ impl Image {
 
     /// The record that brings a partition from how it is to `next`, with the leader that follows
     /// from it; None where nothing changes.
-    pub fn settle(
+    pub fn partition_change(
         &self,
         topic: TopicId,
         partition: i32,
         p: &Partition,
-        rules: &Rules,
-        mut next: Next,
+        rules: &ReplicationRules,
+        mut next: PartitionTarget,
     ) -> Option<Record> {
         let lost = next.lost;
-        let able = |b: &i32| {
-            (self.able(p, *b) || bugs::on(Bug::FailedDirectoryLeads) && self.active(*b))
+        let available = |b: &i32| {
+            (self.replica_available(p, *b) || bugs::on(Bug::FailedDirectoryLeads) && self.active(*b))
                 && Some(*b) != lost
         };
-        next.isr.retain(|b| next.replicas.contains(b) && (able(b) || bugs::on(Bug::FencedInIsr)));
-        next.end_move();
+        next.isr.retain(|b| next.replicas.contains(b) && (available(b) || bugs::on(Bug::FencedInIsr)));
+        next.complete_reassignment();
         // In the order of the replicas, so that equal sets are equal lists.
         let mut isr: Vec<i32> =
             next.replicas.iter().copied().filter(|b| next.isr.contains(b)).collect();
-        let enough = rules.min_isr_of(&next.replicas, &next.adding);
+        let min_isr = rules.min_isr_of(&next.replicas, &next.adding);
         // The watermark stands still from here on, so that who leaves keeps all that was
         // acknowledged.
         let eligible_beside = |isr: &[i32]| -> Vec<i32> {
             let held = |b: &i32| p.eligible.contains(b) || p.isr.contains(b);
             let may = |b: &i32| held(b) && !isr.contains(b) && Some(*b) != lost;
-            if isr.len() >= enough {
+            if isr.len() >= min_isr {
                 Vec::new()
             } else {
                 next.replicas.iter().copied().filter(may).collect()
@@ -213,13 +213,13 @@ impl Image {
 
         // With an empty ISR the election waits for the comparison of the logs, unless it is forced.
         let waits = self.compares_logs(p) && next.election != Election::Unclean;
-        let candidate = next.candidate.filter(|b| able(b) && next.replicas.contains(b));
+        let candidate = next.candidate.filter(|b| available(b) && next.replicas.contains(b));
         let returns = |b: &i32| match candidate {
             // It has at least what the eligible replicas have.
             Some(best) => *b == best && (waits || eligible.contains(b)),
             None => !waits && eligible.contains(b),
         };
-        let can = |b: &i32| able(b) && (isr.contains(b) || isr.is_empty() && returns(b));
+        let can = |b: &i32| available(b) && (isr.contains(b) || isr.is_empty() && returns(b));
         let first = next.replicas.iter().copied().find(can);
         let wanted = if next.election == Election::Preferred {
             next.replicas.first().copied()
@@ -228,26 +228,26 @@ impl Image {
         };
         let clean = wanted.filter(can).or(Some(p.leader).filter(can)).or(first);
         // With everything synced the last leader is always eligible: who is not has lost its files.
-        let nobody = isr.is_empty() && eligible.is_empty();
+        let no_candidates = isr.is_empty() && eligible.is_empty();
         let last = p.last_known.first().copied().filter(|b| {
-            nobody
-                && self.forgets(rules, *b)
+            no_candidates
+                && self.may_lose_unsynced(rules, *b)
                 && p.last_known.len() == 1
-                && able(b)
+                && available(b)
                 && next.replicas.contains(b)
         });
-        let asked = next.election == Election::Unclean || rules.unclean;
+        let allow_unclean = next.election == Election::Unclean || rules.unclean;
         let unclean = || {
             candidate
                 .or(last)
-                .or_else(|| next.replicas.iter().copied().filter(|_| asked).find(able))
+                .or_else(|| next.replicas.iter().copied().filter(|_| allow_unclean).find(available))
         };
-        let (leader, torn) = match clean {
+        let (leader, is_unclean) = match clean {
             Some(b) => (b, false),
             None if waits => (-1, false),
             None => unclean().map_or((-1, false), |b| (b, true)),
         };
-        if torn {
+        if is_unclean {
             isr = vec![leader];
             eligible = Vec::new();
             next.recovering = true;
@@ -276,8 +276,8 @@ impl Image {
             isr: changed(isr, &p.isr),
             eligible: changed(eligible, &p.eligible),
             last_known: changed(last_known, &p.last_known),
-            leader: (leader != p.leader || torn || fewer || forgets).then_some(leader),
-            recovering: (torn || next.recovering != p.recovering).then_some(next.recovering),
+            leader: (leader != p.leader || is_unclean || fewer || forgets).then_some(leader),
+            recovering: (is_unclean || next.recovering != p.recovering).then_some(next.recovering),
             replicas: changed(next.replicas, &p.replicas),
             adding: changed(next.adding, &p.adding),
             removing: changed(next.removing, &p.removing),
@@ -288,38 +288,38 @@ impl Image {
     }
 
     /// Whether a power cut may take from this broker what it acknowledged.
-    fn forgets(&self, rules: &Rules, broker: i32) -> bool {
-        rules.page_cache || self.node(broker).is_some_and(Broker::kafkas)
+    fn may_lose_unsynced(&self, rules: &ReplicationRules, broker: i32) -> bool {
+        rules.page_cache || self.node(broker).is_some_and(Broker::is_apache_kafka)
     }
 
     /// The records that settle every partition after brokers or settings changed in this image.
-    pub fn settle_all(&self, lost: Lost) -> Vec<Record> {
+    pub fn partition_changes(&self, lost: DataLoss) -> Vec<Record> {
         let mut records = Vec::new();
         for topic in self.topics() {
             let rules = self.rules(topic);
-            let pages = |b: i32| self.forgets(&rules, b) && !bugs::on(Bug::EligibleAfterLoss);
+            let pages = |b: i32| self.may_lose_unsynced(&rules, b) && !bugs::on(Bug::EligibleAfterLoss);
             for (i, p) in topic.partitions.iter().enumerate() {
                 let lost_by = match lost {
-                    Lost::Pages(b) if pages(b) => Some(b),
-                    Lost::Restored(b) if self.compares_logs(p) || pages(b) => Some(b),
-                    Lost::All(b) => Some(b),
+                    DataLoss::Unsynced(b) if pages(b) => Some(b),
+                    DataLoss::Restored(b) if self.compares_logs(p) || pages(b) => Some(b),
+                    DataLoss::All(b) => Some(b),
                     _ => None,
                 };
                 let lost_by = lost_by.filter(|b| p.replicas.contains(b));
-                if lost_by.is_none() && self.settled(p) {
+                if lost_by.is_none() && self.is_healthy(p) {
                     continue;
                 }
                 let next =
-                    Next { lost: lost_by, damaged: matches!(lost, Lost::All(_)), ..Next::of(p) };
-                records.extend(self.settle(topic.id, i as i32, p, &rules, next));
+                    PartitionTarget { lost: lost_by, damaged: matches!(lost, DataLoss::All(_)), ..PartitionTarget::of(p) };
+                records.extend(self.partition_change(topic.id, i as i32, p, &rules, next));
             }
         }
         records
     }
 
     /// Whether a partition needs no look: the most of them, each time.
-    fn settled(&self, p: &Partition) -> bool {
+    fn is_healthy(&self, p: &Partition) -> bool {
         let plain = p.eligible.is_empty() && p.adding.is_empty() && p.removing.is_empty();
-        plain && p.isr.contains(&p.leader) && p.isr.iter().all(|b| self.able(p, *b))
+        plain && p.isr.contains(&p.leader) && p.isr.iter().all(|b| self.replica_available(p, *b))
     }
 }

@@ -2,7 +2,7 @@
 //! levels, and UpdateFeatures. The one that is known is `metadata.version`; others that Kafka wrote
 //! into a directory are kept (`Record::Feature`) and not offered.
 
-use super::{Broker, Decision, Image, Levels, METADATA_VERSION, Record, refuse};
+use super::{Broker, Decision, MetadataImage, FeatureRange, METADATA_VERSION, Record, api_error};
 use wellhead_base::{Code, Error};
 
 /// Our own feature and its newest level. The controller raises it once every node of ours supports
@@ -21,15 +21,15 @@ const SWITCHED_OFF: [&str; 5] = [
 /// What a node of this version says at its registration that it can read and write. Kafka's
 /// features that are switched off mean nothing here, at any level: a directory that Kafka wrote may
 /// have them.
-pub fn levels() -> Vec<Levels> {
+pub fn levels() -> Vec<FeatureRange> {
     let (name, newest) = METADATA_VERSION;
-    let off = SWITCHED_OFF.iter().map(|name| Levels {
+    let off = SWITCHED_OFF.iter().map(|name| FeatureRange {
         feature: (*name).to_owned(),
         min: 0,
         max: i16::MAX,
     });
-    let ours = Levels { feature: WELLHEAD_VERSION.0.to_owned(), min: 0, max: WELLHEAD_VERSION.1 };
-    [Levels { feature: name.to_owned(), min: 1, max: newest }, ours]
+    let ours = FeatureRange { feature: WELLHEAD_VERSION.0.to_owned(), min: 0, max: WELLHEAD_VERSION.1 };
+    [FeatureRange { feature: name.to_owned(), min: 1, max: newest }, ours]
         .into_iter()
         .chain(off)
         .collect()
@@ -37,13 +37,13 @@ pub fn levels() -> Vec<Levels> {
 
 /// What it says to Apache Kafka's controllers. Groups of KIP-848 and transactions would be led
 /// here, too, so that a cluster that has them does not let this node in.
-pub fn levels_under_kafka() -> Vec<Levels> {
+pub fn levels_under_kafka() -> Vec<FeatureRange> {
     let mut levels = levels();
     levels
         .iter_mut()
         .filter(|l| matches!(l.feature.as_str(), "group.version" | "transaction.version"))
         .for_each(|l| l.max = 0);
-    levels.push(Levels { feature: "kraft.version".to_owned(), min: 0, max: 1 });
+    levels.push(FeatureRange { feature: "kraft.version".to_owned(), min: 0, max: 1 });
     levels
 }
 
@@ -74,7 +74,7 @@ pub struct FeatureUpdate {
     pub upgrade: UpgradeType,
 }
 
-impl Image {
+impl MetadataImage {
     /// The finalized level of `wellhead.version`: 0 while a node of release 2 may be a member.
     pub fn feature_level(&self) -> i16 {
         self.features.get(WELLHEAD_VERSION.0).copied().unwrap_or(0)
@@ -85,7 +85,7 @@ impl Image {
         let (name, level) = WELLHEAD_VERSION;
         // A first node stays at level 0, so that a node of the previous release can still join it.
         let supported =
-            self.nodes().len() > 1 && self.nodes().all(|b| b.kafkas() || b.knows(name, level));
+            self.nodes().len() > 1 && self.nodes().all(|b| b.is_apache_kafka() || b.supports(name, level));
         (supported && self.feature_level() < level)
             .then(|| Record::Feature { name: name.to_owned(), level })
     }
@@ -121,7 +121,7 @@ impl Image {
                     );
                     return Decision {
                         records: Vec::new(),
-                        response: Err(refuse(Code::INVALID_UPDATE_VERSION, why)),
+                        response: Err(api_error(Code::INVALID_UPDATE_VERSION, why)),
                     };
                 }
             }
@@ -158,7 +158,7 @@ impl Image {
             ));
         }
         // What one node cannot read must not be written.
-        let behind = |b: &&Broker| !b.knows(&update.name, update.level);
+        let behind = |b: &&Broker| !b.supports(&update.name, update.level);
         if let Some(b) = self.nodes().find(behind) {
             return Err(format!(
                 "Broker {} does not support this level. Upgrade it first, or remove it from the \

@@ -24,13 +24,13 @@ mod defaults;
 mod election;
 mod features;
 mod names;
-mod placement;
+mod standalone;
 mod quotas;
 mod replay;
-mod spread;
+mod assignment;
 mod tokens;
 mod topics;
-mod wanted;
+mod desired;
 
 #[cfg(test)]
 mod access_tests;
@@ -45,15 +45,15 @@ use wellhead_base::ids::topic_name_valid;
 use wellhead_base::{Code, Error, TopicId};
 
 pub use access::{AlterUser, NewPassword, OWNER};
-pub use brokers::{Broker, Endpoint, Levels};
-pub use codec::{CodecError, Entry, decode, encode_records};
+pub use brokers::{Broker, Endpoint, FeatureRange};
+pub use codec::{CodecError, MetadataEntry, decode, encode_records};
 pub use configs::{AlterConfig, AlterOp, AlterResource, NewConfigs, Resource, ResourceResult};
 pub use defaults::{REPLICATION_SETTINGS, declared_defaults};
-pub use election::{Election, Lost, Next, Role, Rules};
+pub use election::{Election, DataLoss, PartitionTarget, PartitionRole, ReplicationRules};
 pub use features::{Feature, FeatureUpdate, UpgradeType, levels, levels_under_kafka};
-pub use quotas::{AlterQuota, Entity, Rate};
-pub use replay::{Refusal, Replay};
-pub use tokens::{Lifetimes, NewToken, OfToken, Token};
+pub use quotas::{AlterQuota, QuotaEntity, Rate};
+pub use replay::{UnsupportedMetadata, ImageLoader};
+pub use tokens::{TokenLifetimes, NewToken, TokenRequest, Token};
 pub use topics::{
     CreateTopics, CreatedTopic, DeleteTopic, DeletedTopic, GrowTopic, GrownTopic, NewTopic,
     TopicCreated,
@@ -171,7 +171,7 @@ pub enum Record {
     },
     /// `value: None` removes it.
     Quota {
-        entity: Entity,
+        entity: QuotaEntity,
         key: String,
         value: Option<Rate>,
     },
@@ -237,7 +237,7 @@ pub struct Partition {
 }
 
 /// Directories of so many replicas, in the one form that is kept of them.
-fn noted(directories: Vec<TopicId>, replicas: usize) -> Arc<[TopicId]> {
+fn normalize_directories(directories: Vec<TopicId>, replicas: usize) -> Arc<[TopicId]> {
     let any = directories.len() == replicas && directories.iter().any(|d| !d.is_zero());
     if any { directories.into() } else { Arc::default() }
 }
@@ -271,7 +271,7 @@ impl Partition {
         if let Some(new) = &change.replicas {
             // Who stays has it where it was.
             self.directories =
-                noted(new.iter().map(|b| self.directory_of(*b)).collect(), new.len());
+                normalize_directories(new.iter().map(|b| self.directory_of(*b)).collect(), new.len());
         }
         shared(&change.replicas, &mut self.replicas);
         shared(&change.isr, &mut self.isr);
@@ -286,7 +286,7 @@ impl Partition {
             }
         }
         if let Some(directories) = &change.directories {
-            self.directories = noted(directories.clone(), self.replicas.len());
+            self.directories = normalize_directories(directories.clone(), self.replicas.len());
         }
         self.recovering = change.recovering.unwrap_or(self.recovering);
         if let Some(leader) = change.leader {
@@ -309,7 +309,7 @@ pub struct Topic {
 
 /// What the machine must know of the node it runs on.
 #[derive(Debug, Clone)]
-pub struct Settings {
+pub struct ImageSettings {
     pub cluster_id: String,
     pub node_id: i32,
     /// `num.partitions`: for a topic created with -1 partitions.
@@ -321,8 +321,8 @@ pub struct Settings {
 /// The cluster's metadata. A clone is cheap per topic (one `Arc` each), so that the shell may
 /// publish copies to readers.
 #[derive(Debug, Clone)]
-pub struct Image {
-    settings: Arc<Settings>,
+pub struct MetadataImage {
+    settings: Arc<ImageSettings>,
     topics: BTreeMap<Arc<str>, Arc<Topic>>,
     by_id: HashMap<TopicId, Arc<str>>,
     /// Names with `.` read as `_`, for those that have either.
@@ -338,12 +338,12 @@ pub struct Image {
     users: BTreeMap<String, BTreeMap<Mechanism, Credential>>,
     /// Delegation tokens by id.
     tokens: BTreeMap<String, Token>,
-    quotas: BTreeMap<Entity, BTreeMap<String, Rate>>,
+    quotas: BTreeMap<QuotaEntity, BTreeMap<String, Rate>>,
 }
 
-impl Image {
+impl MetadataImage {
     /// An empty cluster.
-    pub fn new(settings: Settings) -> Self {
+    pub fn new(settings: ImageSettings) -> Self {
         Self {
             settings: Arc::new(settings),
             topics: BTreeMap::new(),
@@ -360,7 +360,7 @@ impl Image {
             quotas: BTreeMap::new(),
         }
     }
-    pub fn settings(&self) -> &Settings {
+    pub fn settings(&self) -> &ImageSettings {
         &self.settings
     }
     pub fn cluster_id(&self) -> &str {
@@ -421,7 +421,7 @@ impl Image {
             },
             None => Decision {
                 records: Vec::new(),
-                response: Err(refuse(Code::UNKNOWN, "Exhausted all producerIds")),
+                response: Err(api_error(Code::UNKNOWN, "Exhausted all producerIds")),
             },
         }
     }
@@ -585,7 +585,7 @@ impl Image {
     }
 
     /// An image from a snapshot's records.
-    pub fn restore(settings: Settings, records: &[Record]) -> Result<Self, ReplayError> {
+    pub fn restore(settings: ImageSettings, records: &[Record]) -> Result<Self, ReplayError> {
         let mut image = Self::new(settings);
         records.iter().try_for_each(|r| image.replay(r))?;
         Ok(image)
@@ -676,7 +676,7 @@ impl Image {
 
 /// A refusal with a message for a person, which may quote what the client sent, but not so much of
 /// it that the answer has no room.
-pub(crate) fn refuse(code: Code, message: impl Into<String>) -> Error {
+pub(crate) fn api_error(code: Code, message: impl Into<String>) -> Error {
     let mut message = message.into();
     if message.len() > MESSAGE_LEN_MAX {
         message.truncate(crate::clip(&message, MESSAGE_LEN_MAX).len());
@@ -692,7 +692,7 @@ fn set_or_remove(configs: &mut BTreeMap<String, String>, name: &str, value: Opti
     };
 }
 
-impl PartialEq for Image {
+impl PartialEq for MetadataImage {
     /// Equal in what was replayed; the settings are the node's own.
     fn eq(&self, other: &Self) -> bool {
         self.topics == other.topics

@@ -1,6 +1,6 @@
 //! Names of topics: which are none, in Kafka's words, and which would be taken for each other.
 
-use super::refuse;
+use super::api_error;
 use wellhead_base::ids::topic_name_valid;
 use wellhead_base::limits::TOPIC_NAME_LEN_MAX;
 use wellhead_base::{Code, Error};
@@ -29,5 +29,5 @@ pub(super) fn name_error(name: &str) -> Option<Error> {
              '-'"
         ),
     };
-    Some(refuse(Code::TOPIC_EXCEPTION, format!("Topic name is invalid: {why}")))
+    Some(api_error(Code::TOPIC_EXCEPTION, format!("Topic name is invalid: {why}")))
 }

@@ -2,7 +2,7 @@
 //! Owns: the commands that change it, with Kafka's answers, and which quota counts for whom. Does
 //! not own: how it is kept (the broker's `quotas`).
 
-use super::{Decision, Image, Record, refuse};
+use super::{Decision, MetadataImage, Record, api_error};
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_auth::host;
 use wellhead_base::limits::METADATA_RECORDS_PER_REQUEST_MAX;
@@ -10,7 +10,7 @@ use wellhead_base::{Code, Error};
 
 /// Whom a quota is for: types of Kafka's (`user`, `client-id`, `ip`) with a name, or None for
 /// everybody without one of his own.
-pub type Entity = BTreeMap<String, Option<String>>;
+pub type QuotaEntity = BTreeMap<String, Option<String>>;
 
 /// A number that is compared by its bits.
 #[derive(Debug, Clone, Copy)]
@@ -32,28 +32,28 @@ pub struct AlterQuota {
 /// The parts of an entity as a client names them, and what is to change of its quotas.
 pub type AlterEntity = (Vec<(String, Option<String>)>, Vec<AlterQuota>);
 
-const OF_CLIENTS: [&str; 4] =
+const CLIENT_QUOTA_KEYS: [&str; 4] =
     ["producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate"];
-const OF_ADDRESSES: [&str; 1] = ["connection_creation_rate"];
+const IP_QUOTA_KEYS: [&str; 1] = ["connection_creation_rate"];
 
-impl Image {
-    pub fn quotas(&self) -> &BTreeMap<Entity, BTreeMap<String, Rate>> {
+impl MetadataImage {
+    pub fn quotas(&self) -> &BTreeMap<QuotaEntity, BTreeMap<String, Rate>> {
         &self.quotas
     }
 
     /// All changes of an entity, or none and the error.
     pub fn alter_quotas(
         &self,
-        asked: &[AlterEntity],
+        requests: &[AlterEntity],
         validate_only: bool,
     ) -> Decision<Vec<Result<(), Error>>> {
         let (mut records, mut seen) = (Vec::new(), BTreeSet::new());
-        let response = asked
+        let response = requests
             .iter()
             .map(|(parts, changes)| {
                 let entity = entity(parts)?;
                 if !seen.insert(entity.clone()) {
-                    return Err(refuse(
+                    return Err(api_error(
                         Code::INVALID_REQUEST,
                         "An entity comes twice in the request.",
                     ));
@@ -76,14 +76,14 @@ impl Image {
             .collect();
         if records.len() > METADATA_RECORDS_PER_REQUEST_MAX {
             let why = || {
-                refuse(
+                api_error(
                     Code::POLICY_VIOLATION,
                     format!("more than {METADATA_RECORDS_PER_REQUEST_MAX} quotas in one request"),
                 )
             };
             return Decision {
                 records: Vec::new(),
-                response: asked.iter().map(|_| Err(why())).collect(),
+                response: requests.iter().map(|_| Err(why())).collect(),
             };
         }
         if validate_only {
@@ -92,7 +92,7 @@ impl Image {
         Decision { records, response }
     }
 
-    pub(super) fn replay_quota(&mut self, entity: &Entity, key: &str, value: Option<Rate>) {
+    pub(super) fn replay_quota(&mut self, entity: &QuotaEntity, key: &str, value: Option<Rate>) {
         let own = self.quotas.entry(entity.clone()).or_default();
         match value {
             Some(rate) => drop(own.insert(key.to_owned(), rate)),
@@ -117,13 +117,13 @@ impl Image {
     pub fn quota_of_address(&self, ip: &str) -> Option<f64> {
         let of = |name: Option<String>| {
             self.quotas
-                .get(&Entity::from([("ip".to_owned(), name)]))?
-                .get(OF_ADDRESSES[0])
+                .get(&QuotaEntity::from([("ip".to_owned(), name)]))?
+                .get(IP_QUOTA_KEYS[0])
                 .map(|r| r.0)
         };
         // IPv6 addresses are stored as the administrator spelled them.
         let other_spelling = || {
-            let first = ip.contains(':').then(|| Entity::from([("ip".to_owned(), None)]))?;
+            let first = ip.contains(':').then(|| QuotaEntity::from([("ip".to_owned(), None)]))?;
             let names = self.quotas.range(first..).map_while(|(entity, _)| entity.get("ip"));
             of(Some(names.flatten().find(|name| host::canonical(name) == ip)?.clone()))
         };
@@ -157,7 +157,7 @@ impl Image {
             let part = |kind: &str, name: Option<Option<&str>>| {
                 name.map(|n| (kind.to_owned(), n.map(str::to_owned)))
             };
-            let entity: Entity = part("user", u).into_iter().chain(part("client-id", c)).collect();
+            let entity: QuotaEntity = part("user", u).into_iter().chain(part("client-id", c)).collect();
             let rate = self.quotas.get(&entity)?.get(key)?.0;
             // Each user has a default for himself.
             let shared = [u.map(|_| user.to_owned()), c.map(|_| client.to_owned())];
@@ -166,9 +166,9 @@ impl Image {
     }
 }
 
-fn entity(parts: &[(String, Option<String>)]) -> Result<Entity, Error> {
-    let bad = |why: String| Err(refuse(Code::INVALID_REQUEST, why));
-    let mut entity = Entity::new();
+fn entity(parts: &[(String, Option<String>)]) -> Result<QuotaEntity, Error> {
+    let bad = |why: String| Err(api_error(Code::INVALID_REQUEST, why));
+    let mut entity = QuotaEntity::new();
     for (kind, name) in parts {
         if !["user", "client-id", "ip"].contains(&kind.as_str()) {
             return bad(format!("Unhandled client quota entity type: {kind}"));
@@ -198,9 +198,9 @@ fn entity(parts: &[(String, Option<String>)]) -> Result<Entity, Error> {
     Ok(entity)
 }
 
-fn check(entity: &Entity, c: &AlterQuota) -> Result<(), Error> {
-    let bad = |why: String| Err(refuse(Code::INVALID_REQUEST, why));
-    let known: &[&str] = if entity.contains_key("ip") { &OF_ADDRESSES } else { &OF_CLIENTS };
+fn check(entity: &QuotaEntity, c: &AlterQuota) -> Result<(), Error> {
+    let bad = |why: String| Err(api_error(Code::INVALID_REQUEST, why));
+    let known: &[&str] = if entity.contains_key("ip") { &IP_QUOTA_KEYS } else { &CLIENT_QUOTA_KEYS };
     if !known.contains(&c.key.as_str()) {
         return bad(format!("Invalid configuration key {}", c.key));
     }

@@ -11,82 +11,82 @@
 //! of a cluster reads its log with [`Replay::of_cluster`]: then registrations count, and leaders
 //! are whom the log names.
 
-use super::{CodecError, Entry, Image, Record, codec, decode};
+use super::{CodecError, MetadataEntry, MetadataImage, Record, codec, decode};
 use std::collections::BTreeSet;
 use wellhead_base::TopicId;
 
 /// Why an image cannot be served although its log can be read.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Refusal(pub String);
-impl std::fmt::Display for Refusal {
+pub struct UnsupportedMetadata(pub String);
+impl std::fmt::Display for UnsupportedMetadata {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(&self.0)
     }
 }
-impl std::error::Error for Refusal {}
+impl std::error::Error for UnsupportedMetadata {}
 
 /// An image in the making.
-pub struct Replay {
-    image: Image,
+pub struct ImageLoader {
+    image: MetadataImage,
     /// The records of a transaction that has begun.
     pending: Option<Vec<Record>>,
     /// What must not be ignored, by kind and key.
-    guards: BTreeSet<(&'static str, String)>,
-    kafkas: bool,
+    unsupported: BTreeSet<(&'static str, String)>,
+    written_by_kafka: bool,
     directories: BTreeSet<TopicId>,
-    alone: bool,
+    standalone: bool,
 }
 
-impl Replay {
+impl ImageLoader {
     /// For a node that is alone, from an image that is empty.
-    pub fn new(image: Image) -> Self {
+    pub fn new(image: MetadataImage) -> Self {
         Self {
             image,
             pending: None,
-            guards: BTreeSet::new(),
-            kafkas: false,
+            unsupported: BTreeSet::new(),
+            written_by_kafka: false,
             directories: BTreeSet::new(),
-            alone: true,
+            standalone: true,
         }
     }
     /// For a member of a cluster, from an image that is empty.
-    pub fn of_cluster(image: Image) -> Self {
-        Self { alone: false, ..Self::new(image) }
+    pub fn for_cluster(image: MetadataImage) -> Self {
+        Self { standalone: false, ..Self::new(image) }
     }
 
     /// Takes the next value of the snapshot or the log.
     pub fn value(&mut self, value: &[u8]) -> Result<(), CodecError> {
         match decode(value)? {
-            Entry::Record(r)
-                if self.alone && (r.of_broker() || matches!(r, Record::ClearEligible { .. })) =>
+            MetadataEntry::Record(r)
+                if self.standalone && (r.is_broker_record() || matches!(r, Record::ClearEligible { .. })) =>
             {
-                self.kafkas = true;
+                self.written_by_kafka = true;
                 if let Record::Broker(b) = r {
                     self.directories = b.directories.into_iter().collect();
                 }
             }
-            Entry::Record(Record::RemoveAcl { id })
-                if self.guards.remove(&(codec::ACLS, id.to_string())) => {}
-            Entry::Record(r) => match &mut self.pending {
+            MetadataEntry::Record(Record::RemoveAcl { id })
+                if self.unsupported.remove(&(codec::ACLS, id.to_string())) => {}
+            MetadataEntry::Record(r) => match &mut self.pending {
                 Some(pending) => pending.push(r),
                 None => self.apply(&r)?,
             },
-            Entry::Begin => self.pending = Some(Vec::new()),
-            Entry::End => {
+            MetadataEntry::Begin => self.pending = Some(Vec::new()),
+            MetadataEntry::End => {
                 for r in self.pending.take().unwrap_or_default() {
                     self.apply(&r)?;
                 }
             }
-            Entry::Abort => self.pending = None,
-            Entry::Guard { what, key, there: true } => {
-                self.kafkas = true;
-                self.guards.insert((what, key));
+            MetadataEntry::Abort => self.pending = None,
+            MetadataEntry::Unsupported { what, key, present: true } => {
+                self.written_by_kafka = true;
+                self.unsupported.insert((what, key));
             }
-            Entry::Guard { what, key, there: false } => {
-                self.kafkas = true;
-                self.guards.remove(&(what, key));
+            MetadataEntry::Unsupported { what, key, present: false } => {
+                self.written_by_kafka = true;
+                self.unsupported.remove(&(what, key));
             }
-            Entry::Nothing => self.kafkas = true,
+            MetadataEntry::Ignored => self.written_by_kafka = true,
         }
         Ok(())
     }
@@ -96,8 +96,8 @@ impl Replay {
     }
 
     /// Whether Kafka's controller wrote some of it.
-    pub fn kafkas(&self) -> bool {
-        self.kafkas
+    pub fn written_by_kafka(&self) -> bool {
+        self.written_by_kafka
     }
 
     /// The data directories that Kafka's broker had at its last start; none where it never ran.
@@ -107,13 +107,13 @@ impl Replay {
 
     /// The image that the log comes to; on a node that is alone with this node as the leader of
     /// every partition. A transaction without an end did not happen.
-    pub fn finish(mut self) -> Result<Image, Refusal> {
-        if let Some((what, _)) = self.guards.first() {
-            return Err(Refusal(format!("Kafka's metadata holds {what}")));
+    pub fn finish(mut self) -> Result<MetadataImage, UnsupportedMetadata> {
+        if let Some((what, _)) = self.unsupported.first() {
+            return Err(UnsupportedMetadata(format!("Kafka's metadata holds {what}")));
         }
-        if self.alone {
+        if self.standalone {
             self.image.lead_all().map_err(|why| {
-                Refusal(format!("{why}; only the directory of a cluster of one node can be opened"))
+                UnsupportedMetadata(format!("{why}; only the directory of a cluster of one node can be opened"))
             })?;
         }
         Ok(self.image)

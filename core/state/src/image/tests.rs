@@ -5,8 +5,8 @@ use super::*;
 use wellhead_base::Code;
 use wellhead_base::env::Rng;
 
-pub(super) fn settings() -> Settings {
-    Settings {
+pub(super) fn settings() -> ImageSettings {
+    ImageSettings {
         cluster_id: "c".into(),
         node_id: 1,
         default_partitions: 3,
@@ -24,13 +24,13 @@ fn topic(name: &str, partitions: i32) -> NewTopic {
 
 /// An image with the records it lived through, as bytes.
 struct World {
-    image: Image,
+    image: MetadataImage,
     log: Vec<Vec<u8>>,
     rng: Rng,
 }
 impl World {
     fn new(seed: u64) -> Self {
-        Self { image: Image::new(settings()), log: Vec::new(), rng: Rng::seeded(seed) }
+        Self { image: MetadataImage::new(settings()), log: Vec::new(), rng: Rng::seeded(seed) }
     }
     fn apply<R>(&mut self, decision: Decision<R>) -> R {
         for r in &decision.records {
@@ -48,17 +48,17 @@ impl World {
             .collect()
     }
     /// The image that a restart would read.
-    fn replayed(&self) -> Image {
-        let mut image = Image::new(settings());
+    fn replayed(&self) -> MetadataImage {
+        let mut image = MetadataImage::new(settings());
         for v in &self.log {
-            let Entry::Record(r) = decode(v).unwrap() else { panic!("a record") };
+            let MetadataEntry::Record(r) = decode(v).unwrap() else { panic!("a record") };
             image.replay(&r).unwrap();
         }
         image
     }
     fn check(&self) {
         assert_eq!(self.replayed(), self.image);
-        assert_eq!(Image::restore(settings(), &self.image.snapshot()).unwrap(), self.image);
+        assert_eq!(MetadataImage::restore(settings(), &self.image.snapshot()).unwrap(), self.image);
     }
 }
 
@@ -457,8 +457,8 @@ fn kafkas(
     records.into_iter().map(value).collect()
 }
 
-fn replay(values: &[Vec<u8>]) -> Result<Image, String> {
-    let mut replay = Replay::new(Image::new(settings()));
+fn replay(values: &[Vec<u8>]) -> Result<MetadataImage, String> {
+    let mut replay = ImageLoader::new(MetadataImage::new(settings()));
     for v in values {
         replay.value(v).map_err(|e| e.to_string())?;
     }
@@ -533,7 +533,7 @@ fn kafkas_own_metadata_makes_an_image() {
         image.snapshot().starts_with(&[feature]) && image.first_record().is_none(),
         "Kafka's own level stays"
     );
-    assert!(Image::new(settings()).first_record().is_some());
+    assert!(MetadataImage::new(settings()).first_record().is_some());
 
     for (more, why) in [
         (vec![MetadataRecord::from(entry(9, 99))], "access control lists of a kind"),
@@ -662,7 +662,7 @@ fn the_directory_of_a_partition_is_kept() {
         }
         .into(),
     ];
-    let mut read = Replay::new(Image::new(settings()));
+    let mut read = ImageLoader::new(MetadataImage::new(settings()));
     for value in kafkas(log) {
         read.value(&value).unwrap();
     }
@@ -672,7 +672,7 @@ fn the_directory_of_a_partition_is_kept() {
         "the last start counts"
     );
     let image = read.finish().unwrap();
-    let directories = |image: &Image| {
+    let directories = |image: &MetadataImage| {
         image.topic("t").unwrap().partitions.iter().map(|p| p.directory_of(1)).collect::<Vec<_>>()
     };
     assert_eq!(directories(&image), [id(6), TopicId::ZERO, TopicId::ZERO, id(7)]);
@@ -685,7 +685,7 @@ fn the_directory_of_a_partition_is_kept() {
         ..PartitionChange::default()
     });
     for value in encode_records(&[change]) {
-        let Ok(Entry::Record(r)) = decode(&value) else { panic!("no record") };
+        let Ok(MetadataEntry::Record(r)) = decode(&value) else { panic!("no record") };
         ours.replay(&r).unwrap();
     }
     assert_eq!(directories(&ours), [id(6), id(7), TopicId::ZERO, id(7)]);
@@ -806,13 +806,13 @@ fn registrations_count_in_a_cluster_alone() {
         TopicRecord { name: "t".into(), topic_id: id }.into(),
         partition.into(),
     ];
-    let read = |mut replay: Replay, more: Vec<MetadataRecord>| {
+    let read = |mut replay: ImageLoader, more: Vec<MetadataRecord>| {
         for value in kafkas(log.iter().cloned().chain(more)) {
             replay.value(&value).unwrap();
         }
         replay.finish().unwrap()
     };
-    let alone = read(Replay::new(Image::new(settings())), Vec::new());
+    let alone = read(ImageLoader::new(MetadataImage::new(settings())), Vec::new());
     let plain = Partition {
         replicas: [1].into(),
         isr: [1].into(),
@@ -822,25 +822,25 @@ fn registrations_count_in_a_cluster_alone() {
         ..Partition::default()
     };
     assert_eq!((alone.partition("t", 0).unwrap(), alone.nodes().len()), (&plain, 0));
-    let member = read(Replay::of_cluster(Image::new(settings())), Vec::new());
+    let member = read(ImageLoader::for_cluster(MetadataImage::new(settings())), Vec::new());
     let p = member.partition("t", 0).unwrap();
     assert_eq!(
         (p.leader, &p.eligible[..], &p.last_known[..], p.recovering),
         (-1, &[1][..], &[1][..], true)
     );
     assert!(member.active(1) && member.node(1).unwrap().rack.as_deref() == Some("r"));
-    assert_eq!(Image::restore(settings(), &member.snapshot()).unwrap(), member);
+    assert_eq!(MetadataImage::restore(settings(), &member.snapshot()).unwrap(), member);
     // The older records for the same.
     let fence = FenceBrokerRecord { id: 1, epoch: 4 };
     let fenced = read(
-        Replay::of_cluster(Image::new(settings())),
+        ImageLoader::for_cluster(MetadataImage::new(settings())),
         vec![fence.into(), ClearElrRecord::default().into()],
     );
     assert!(
         fenced.node(1).unwrap().fenced && fenced.partition("t", 0).unwrap().eligible.is_empty()
     );
     let gone = UnregisterBrokerRecord { broker_id: 1, broker_epoch: 4 };
-    assert!(read(Replay::of_cluster(Image::new(settings())), vec![gone.into()]).alone());
+    assert!(read(ImageLoader::for_cluster(MetadataImage::new(settings())), vec![gone.into()]).is_standalone());
     let mut again = member.clone();
     assert!(
         again.replay(&Record::RemoveBroker { id: 1, epoch: 3 }).is_err()

@@ -2,7 +2,7 @@
 
 use super::configs::check_topic_configs;
 use super::names::{has_collision_chars, name_error, unify};
-use super::{Decision, Image, METADATA_TOPIC, Partition, Record, Resource, refuse};
+use super::{Decision, MetadataImage, METADATA_TOPIC, Partition, Record, Resource, api_error};
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 use wellhead_base::env::Rng;
@@ -85,14 +85,14 @@ fn too_many(size: usize) -> Error {
          partitions come to {size}, and a request may make {METADATA_RECORDS_PER_REQUEST_MAX}. \
          Several requests can make more."
     );
-    refuse(Code::POLICY_VIOLATION, why)
+    api_error(Code::POLICY_VIOLATION, why)
 }
 
 fn unknown_topic() -> Error {
-    refuse(Code::UNKNOWN_TOPIC_OR_PART, "This server does not host this topic-partition.")
+    api_error(Code::UNKNOWN_TOPIC_OR_PART, "This server does not host this topic-partition.")
 }
 
-impl Image {
+impl MetadataImage {
     /// Decides a CreateTopics. `rng` makes the topic ids; one result per distinct name, in the
     /// request's order.
     pub fn create_topics(
@@ -112,7 +112,7 @@ impl Image {
                 continue;
             }
             let result = if named[new.name.as_str()] > 1 {
-                Err(refuse(Code::INVALID_REQUEST, "Duplicate topic name."))
+                Err(api_error(Code::INVALID_REQUEST, "Duplicate topic name."))
             } else {
                 self.create_topic(new, rng, &mut size, &mut taken).map(|(mut created, made)| {
                     if command.validate_only {
@@ -144,13 +144,13 @@ impl Image {
     ) -> Result<(TopicCreated, Vec<Record>), Error> {
         let name = new.name.as_str();
         if name == METADATA_TOPIC {
-            return Err(refuse(
+            return Err(api_error(
                 Code::INVALID_REQUEST,
                 format!("Creation of internal topic {METADATA_TOPIC} is prohibited."),
             ));
         }
         if self.topic(name).is_some() {
-            return Err(refuse(
+            return Err(api_error(
                 Code::TOPIC_ALREADY_EXISTS,
                 format!("Topic '{name}' already exists."),
             ));
@@ -166,7 +166,7 @@ impl Image {
                 .map(|n| n.to_string())
                 .or_else(|| taken.get(&unified).cloned());
             if let Some(other) = other {
-                return Err(refuse(
+                return Err(api_error(
                     Code::TOPIC_EXCEPTION,
                     format!("Topic '{name}' collides with existing topic: {other}"),
                 ));
@@ -174,7 +174,7 @@ impl Image {
         }
         let configs = check_topic_configs(&new.configs)?;
         let before = *size;
-        *size = before.saturating_add(1 + configs.len()).saturating_add(self.partitions_asked(new));
+        *size = before.saturating_add(1 + configs.len()).saturating_add(self.requested_partitions(new));
         if *size > METADATA_RECORDS_PER_REQUEST_MAX {
             return Err(too_many(*size));
         }
@@ -216,7 +216,7 @@ impl Image {
         }
     }
 
-    fn partitions_asked(&self, new: &NewTopic) -> usize {
+    fn requested_partitions(&self, new: &NewTopic) -> usize {
         let count = if new.num_partitions == -1 {
             self.settings.default_partitions
         } else {
@@ -233,14 +233,14 @@ impl Image {
     fn place_new(&self, new: &NewTopic, rng: &mut Rng) -> Result<Vec<Arc<[i32]>>, Error> {
         if !new.assignments.is_empty() {
             if new.replication_factor != -1 {
-                return Err(refuse(
+                return Err(api_error(
                     Code::INVALID_REQUEST,
                     "A manual partition assignment was specified, but replication factor was not \
                      set to -1.",
                 ));
             }
             if new.num_partitions != -1 {
-                return Err(refuse(
+                return Err(api_error(
                     Code::INVALID_REQUEST,
                     "A manual partition assignment was specified, but numPartitions was not set to \
                      -1.",
@@ -250,7 +250,7 @@ impl Image {
             let mut factor = None;
             for (index, brokers) in &new.assignments {
                 if by_index.contains_key(index) {
-                    return Err(refuse(
+                    return Err(api_error(
                         Code::INVALID_REPLICA_ASSIGNMENT,
                         format!(
                             "Found multiple manual partition assignments for partition {index}"
@@ -258,12 +258,12 @@ impl Image {
                     ));
                 }
                 self.check_assignment(brokers, factor)?;
-                self.check_led(*index, brokers)?;
+                self.check_has_leader(*index, brokers)?;
                 factor = Some(brokers.len());
                 by_index.insert(*index, brokers.as_slice().into());
             }
             if !by_index.keys().copied().eq(0..by_index.len() as i32) {
-                return Err(refuse(
+                return Err(api_error(
                     Code::INVALID_REPLICA_ASSIGNMENT,
                     "partitions should be a consecutive 0-based integer sequence",
                 ));
@@ -271,13 +271,13 @@ impl Image {
             return Ok(by_index.into_values().collect());
         }
         if new.replication_factor < -1 || new.replication_factor == 0 {
-            return Err(refuse(
+            return Err(api_error(
                 Code::INVALID_REPLICATION_FACTOR,
                 "Replication factor must be larger than 0, or -1 to use the default value.",
             ));
         }
         if new.num_partitions < -1 || new.num_partitions == 0 {
-            return Err(refuse(
+            return Err(api_error(
                 Code::INVALID_PARTITIONS,
                 "Number of partitions was set to an invalid non-positive value.",
             ));
@@ -303,11 +303,11 @@ impl Image {
         existing: &[Partition],
         rng: &mut Rng,
     ) -> Result<Vec<Arc<[i32]>>, Error> {
-        if !self.alone() {
-            return self.spread(factor, count, existing, rng);
+        if !self.is_standalone() {
+            return self.assign_replicas(factor, count, existing, rng);
         }
         if factor != 1 {
-            return Err(refuse(
+            return Err(api_error(
                 Code::INVALID_REPLICATION_FACTOR,
                 format!(
                     "Unable to replicate the partition {factor} time(s): The target replication \
@@ -323,11 +323,11 @@ impl Image {
         brokers: &[i32],
         factor: Option<usize>,
     ) -> Result<(), Error> {
-        if !self.alone() {
+        if !self.is_standalone() {
             return self.check_brokers(brokers, factor);
         }
         let bad = |why: String| {
-            Err(refuse(
+            Err(api_error(
                 Code::INVALID_REPLICA_ASSIGNMENT,
                 format!("The manual partition assignment includes {why}"),
             ))
@@ -361,16 +361,16 @@ impl Image {
             *asked.entry(t).or_default() += 1;
         }
         let look_up = |t: &DeleteTopic| match (&t.name, t.id.is_zero()) {
-            (Some(_), false) => Err(refuse(
+            (Some(_), false) => Err(api_error(
                 Code::INVALID_REQUEST,
                 "You may not specify both topic name and topic id.",
             )),
             (None, true) => {
-                Err(refuse(Code::INVALID_REQUEST, "Neither topic name nor id were specified."))
+                Err(api_error(Code::INVALID_REQUEST, "Neither topic name nor id were specified."))
             }
             (Some(name), true) => self.topic(name).ok_or_else(unknown_topic),
             (None, false) => self.topic_by_id(t.id).ok_or_else(|| {
-                refuse(Code::UNKNOWN_TOPIC_ID, "This server does not host this topic ID.")
+                api_error(Code::UNKNOWN_TOPIC_ID, "This server does not host this topic ID.")
             }),
         };
         for t in topics {
@@ -382,7 +382,7 @@ impl Image {
             let by_one = t.name.is_some() == t.id.is_zero();
             if by_one && times > 1 {
                 let what = if t.name.is_some() { "name" } else { "id" };
-                response.push(out(Err(refuse(
+                response.push(out(Err(api_error(
                     Code::INVALID_REQUEST,
                     format!("Duplicate topic {what}."),
                 ))));
@@ -400,7 +400,7 @@ impl Image {
                         });
                     }
                     Some(&at) => {
-                        response[at].result = Err(refuse(
+                        response[at].result = Err(api_error(
                             Code::INVALID_REQUEST,
                             "The topic is named by its name and by its id.",
                         ));
@@ -427,7 +427,7 @@ impl Image {
                 continue;
             }
             let result = if topics.iter().filter(|t| t.name == grow.name).count() > 1 {
-                Err(refuse(Code::INVALID_REQUEST, "Duplicate topic name."))
+                Err(api_error(Code::INVALID_REQUEST, "Duplicate topic name."))
             } else {
                 self.grow(grow, &mut left).map(|made| {
                     if !validate_only {
@@ -444,13 +444,13 @@ impl Image {
         let topic = self.topic(&grow.name).ok_or_else(unknown_topic)?;
         let have = topic.partitions.len() as i32;
         if grow.count == have {
-            return Err(refuse(
+            return Err(api_error(
                 Code::INVALID_PARTITIONS,
                 format!("Topic already has {have} partition(s)."),
             ));
         }
         if grow.count < have {
-            return Err(refuse(
+            return Err(api_error(
                 Code::INVALID_PARTITIONS,
                 format!(
                     "The topic {} currently has {have} partition(s); {} would not be an increase.",
@@ -465,7 +465,7 @@ impl Image {
                  where a request may make {METADATA_RECORDS_PER_REQUEST_MAX} and {left} of them \
                  are left. Several requests can make more."
             );
-            return Err(refuse(Code::POLICY_VIOLATION, why));
+            return Err(api_error(Code::POLICY_VIOLATION, why));
         }
         let factor = topic.partitions.first().map_or(1, |p| p.target().len());
         let placement = match &grow.assignments {
@@ -478,7 +478,7 @@ impl Image {
             }
             Some(assignments) => {
                 if assignments.len() != more as usize {
-                    return Err(refuse(
+                    return Err(api_error(
                         Code::INVALID_REPLICA_ASSIGNMENT,
                         format!(
                             "Attempted to add {more} additional partition(s), but only {} \
@@ -489,7 +489,7 @@ impl Image {
                 }
                 for (i, brokers) in assignments.iter().enumerate() {
                     self.check_assignment(brokers, Some(factor))?;
-                    self.check_led(have + i as i32, brokers)?;
+                    self.check_has_leader(have + i as i32, brokers)?;
                 }
                 assignments.iter().map(|b| b.as_slice().into()).collect()
             }

@@ -4,17 +4,17 @@
 //! where the epochs part and nowhere else (KIP-101, KIP-279), before it takes a watermark; its
 //! watermark goes back only by such a cut.
 
-use super::{Ends, EpochEnd, Fetched};
+use super::{ReplicaEnds, EpochEnd, LogMatch};
 use crate::bugs::{self, Bug};
-use crate::image::Role;
+use crate::image::PartitionRole;
 
 /// What the shell does with the leader's answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Step {
+pub enum FollowerStep {
     /// Append the records, then call [`Follower::appended`].
     Append,
     /// Cut the log at this offset and ask again.
-    Cut(i64),
+    Truncate(i64),
     /// The answer is of another leader epoch, or does not fit this log: ask again.
     Ignore,
     /// The leader lacks committed records from this offset on, though its election was clean.
@@ -34,7 +34,7 @@ pub struct Follower {
 }
 
 impl Follower {
-    pub fn new(role: &Role, watermark: i64) -> Self {
+    pub fn new(role: &PartitionRole, watermark: i64) -> Self {
         Self {
             leader: role.leader,
             leader_epoch: role.leader_epoch,
@@ -45,7 +45,7 @@ impl Follower {
         }
     }
     /// Another state of the partition within the same leader epoch: its class may have changed.
-    pub fn assign(&mut self, role: &Role) {
+    pub fn assign(&mut self, role: &PartitionRole) {
         self.page_cache = role.page_cache;
         self.protected_from_epoch = role.protected_from_epoch;
     }
@@ -67,7 +67,7 @@ impl Follower {
     }
 
     /// The offset to ask from; None while the last records are not synced under class `fsync`.
-    pub fn ask(&self, ends: Ends) -> Option<i64> {
+    pub fn fetch_offset(&self, ends: ReplicaEnds) -> Option<i64> {
         let waits =
             !self.page_cache && ends.durable < ends.appended && !bugs::on(Bug::FetchBeforeSync);
         (!waits).then_some(ends.appended)
@@ -75,36 +75,36 @@ impl Follower {
 
     /// The answer of the leader of `leader_epoch`. `end_of` asks this replica's own log where an
     /// epoch ended.
-    pub fn answered(
+    pub fn on_fetch_response(
         &mut self,
         leader_epoch: i32,
-        answer: Fetched,
-        ends: Ends,
+        response: LogMatch,
+        ends: ReplicaEnds,
         end_of: impl Fn(i32) -> EpochEnd,
-    ) -> Step {
+    ) -> FollowerStep {
         if leader_epoch != self.leader_epoch {
-            return Step::Ignore;
+            return FollowerStep::Ignore;
         }
-        let Fetched::Diverges(theirs) = answer else {
+        let LogMatch::Diverges(theirs) = response else {
             self.matched = true;
-            return Step::Append;
+            return FollowerStep::Append;
         };
         let ours = end_of(theirs.epoch);
-        let mut cut = if ours.epoch < 0 { theirs.end } else { theirs.end.min(ours.end) };
+        let mut truncate_at = if ours.epoch < 0 { theirs.end } else { theirs.end.min(ours.end) };
         if bugs::on(Bug::CutAtWatermark) {
-            cut = cut.min(self.watermark);
+            truncate_at = truncate_at.min(self.watermark);
         }
-        if !(0..ends.appended).contains(&cut) {
-            return Step::Ignore;
+        if !(0..ends.appended).contains(&truncate_at) {
+            return FollowerStep::Ignore;
         }
         // The leader's end decides, not the cut: compaction can move this log's epoch boundaries.
         // Where the older epochs end before this log does, it has records of a protected one.
         let protected = |from: i32| from <= 0 || (0..ends.appended).contains(&end_of(from - 1).end);
         if theirs.end < self.watermark && self.protected_from_epoch.is_some_and(protected) {
-            return Step::Refuse(theirs.end);
+            return FollowerStep::Refuse(theirs.end);
         }
-        self.watermark = self.watermark.min(cut);
-        Step::Cut(cut)
+        self.watermark = self.watermark.min(truncate_at);
+        FollowerStep::Truncate(truncate_at)
     }
 
     /// The records of an answer are written up to `end`; the leader's watermark came with them.

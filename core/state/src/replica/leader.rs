@@ -5,9 +5,9 @@
 //! the controller may elect has everything below it, also when a request for another ISR arrives
 //! late or its answer never does.
 
-use super::{Ends, EpochEnd};
+use super::{ReplicaEnds, EpochEnd};
 use crate::bugs::{self, Bug};
-use crate::image::Role;
+use crate::image::PartitionRole;
 use std::collections::BTreeMap;
 use wellhead_base::Code;
 
@@ -17,7 +17,7 @@ const RETRY_MS: i64 = 1_000;
 
 /// A follower's request, as far as the leader's machine goes by it.
 #[derive(Debug, Clone, Copy)]
-pub struct Fetch {
+pub struct ReplicaFetch {
     pub from: i32,
     /// The life of the follower's broker; -1 from brokers that do not say it.
     pub broker_epoch: i64,
@@ -31,7 +31,7 @@ pub struct Fetch {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Fetched {
+pub enum LogMatch {
     /// The logs are equal up to the offset: records follow from there.
     Matches,
     /// They part after this epoch's end; the follower cuts its log and asks again.
@@ -40,7 +40,7 @@ pub enum Fetched {
 
 /// What to ask of the controller by AlterPartition.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Proposal {
+pub struct IsrProposal {
     pub leader_epoch: i32,
     pub partition_epoch: i32,
     /// The members with their broker epochs.
@@ -48,7 +48,7 @@ pub struct Proposal {
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Held {
+struct FollowerProgress {
     broker_epoch: i64,
     /// -1 until it is heard.
     end: i64,
@@ -64,38 +64,38 @@ struct Held {
 #[derive(Debug)]
 pub struct Leader {
     me: i32,
-    role: Role,
+    role: PartitionRole,
     /// The log's end when the leader epoch began.
-    began: i64,
-    ends: Ends,
+    epoch_start_offset: i64,
+    ends: ReplicaEnds,
     watermark: i64,
-    followers: BTreeMap<i32, Held>,
+    followers: BTreeMap<i32, FollowerProgress>,
     /// Everybody who was proposed under this partition epoch: the controller may have agreed
     /// already.
     proposed: Vec<i32>,
-    asked_ms: Option<i64>,
+    proposed_at_ms: Option<i64>,
     /// A refusal: the ISR is asked for as it is, so that no late copy of the proposal counts.
-    take_back: bool,
-    quiet_until_ms: i64,
+    retract: bool,
+    backoff_until_ms: i64,
     /// A follower joins the ISR only when it has deleted the records below this offset, too.
     log_start: i64,
 }
 
 impl Leader {
     /// `watermark` is what this replica knew as a follower.
-    pub fn new(now_ms: i64, me: i32, role: Role, ends: Ends, watermark: i64) -> Self {
-        let watermark = watermark.min(ends.held(role.page_cache));
+    pub fn new(now_ms: i64, me: i32, role: PartitionRole, ends: ReplicaEnds, watermark: i64) -> Self {
+        let watermark = watermark.min(ends.acknowledged(role.page_cache));
         let mut leader = Self {
             me,
-            role: Role::default(),
-            began: ends.appended,
+            role: PartitionRole::default(),
+            epoch_start_offset: ends.appended,
             ends,
             watermark,
             followers: BTreeMap::new(),
             proposed: Vec::new(),
-            asked_ms: None,
-            take_back: false,
-            quiet_until_ms: 0,
+            proposed_at_ms: None,
+            retract: false,
+            backoff_until_ms: 0,
             log_start: -1,
         };
         leader.assign(now_ms, role);
@@ -108,20 +108,20 @@ impl Leader {
     pub fn watermark(&self) -> i64 {
         self.watermark
     }
-    pub fn role(&self) -> &Role {
+    pub fn role(&self) -> &PartitionRole {
         &self.role
     }
 
     /// Another state of the partition within the same leader epoch.
-    pub fn assign(&mut self, now_ms: i64, role: Role) {
+    pub fn assign(&mut self, now_ms: i64, role: PartitionRole) {
         if role.partition_epoch != self.role.partition_epoch {
             self.proposed.clear();
-            self.asked_ms = None;
-            self.take_back = false;
+            self.proposed_at_ms = None;
+            self.retract = false;
         }
         self.followers.retain(|b, _| role.replicas.contains(b));
         for b in role.replicas.iter().filter(|b| **b != self.me) {
-            let new = Held {
+            let new = FollowerProgress {
                 broker_epoch: -1,
                 end: -1,
                 log_start: -1,
@@ -132,17 +132,17 @@ impl Leader {
             self.followers.entry(*b).or_insert(new);
         }
         self.role = role;
-        self.advance();
+        self.advance_watermark();
     }
 
     /// The log has grown or was synced.
-    pub fn wrote(&mut self, ends: Ends) {
+    pub fn on_log_advanced(&mut self, ends: ReplicaEnds) {
         self.ends = ends;
-        self.advance();
+        self.advance_watermark();
     }
 
     /// The log starts at this offset now.
-    pub fn starts_at(&mut self, offset: i64) {
+    pub fn set_log_start(&mut self, offset: i64) {
         self.log_start = self.log_start.max(offset);
     }
 
@@ -172,7 +172,7 @@ impl Leader {
     /// The end of what readers may see, for ListOffsets. Before the watermark has reached the
     /// epoch's beginning it may be lower than what an earlier leader has shown (KIP-207).
     pub fn latest(&self) -> Result<i64, Code> {
-        if self.watermark >= self.began {
+        if self.watermark >= self.epoch_start_offset {
             Ok(self.watermark)
         } else {
             Err(Code::OFFSET_NOT_AVAILABLE)
@@ -181,52 +181,52 @@ impl Leader {
 
     /// Which of these replicas serves a reader who goes on at `offset`: one in sync that holds all
     /// before it, and of several the one that has the most (KIP-392).
-    pub fn serves(&self, among: &[i32], offset: i64) -> Option<i32> {
+    pub fn preferred_read_replica(&self, among: &[i32], offset: i64) -> Option<i32> {
         let in_sync = among.iter().filter(|b| self.role.isr.contains(b));
-        let held = in_sync.filter_map(|b| self.followers.get(b).map(|held| (*b, held)));
+        let follower = in_sync.filter_map(|b| self.followers.get(b).map(|follower| (*b, follower)));
         let can =
-            held.filter(|(_, held)| held.end >= offset && (0..=offset).contains(&held.log_start));
-        can.min_by_key(|(b, held)| (std::cmp::Reverse(held.end), *b)).map(|(b, _)| b)
+            follower.filter(|(_, follower)| follower.end >= offset && (0..=offset).contains(&follower.log_start));
+        can.min_by_key(|(b, follower)| (std::cmp::Reverse(follower.end), *b)).map(|(b, _)| b)
     }
 
     /// A follower asks for records. `end_of` asks the log where an epoch ended.
     pub fn fetch(
         &mut self,
         now_ms: i64,
-        fetch: &Fetch,
+        fetch: &ReplicaFetch,
         end_of: impl Fn(i32) -> EpochEnd,
-    ) -> Result<Fetched, Code> {
+    ) -> Result<LogMatch, Code> {
         match fetch.leader_epoch.cmp(&self.role.leader_epoch) {
             std::cmp::Ordering::Less => return Err(Code::FENCED_LEADER_EPOCH),
             std::cmp::Ordering::Greater => return Err(Code::UNKNOWN_LEADER_EPOCH),
             std::cmp::Ordering::Equal => {}
         }
-        let held = self.followers.get_mut(&fetch.from).ok_or(Code::NOT_LEADER_FOR_PARTITION)?;
-        if fetch.broker_epoch != -1 && fetch.broker_epoch < held.broker_epoch {
+        let follower = self.followers.get_mut(&fetch.from).ok_or(Code::NOT_LEADER_FOR_PARTITION)?;
+        if fetch.broker_epoch != -1 && fetch.broker_epoch < follower.broker_epoch {
             return Err(Code::STALE_BROKER_EPOCH);
         }
         if fetch.last_epoch >= 0 && !bugs::on(Bug::DivergenceIgnored) {
             let ours = end_of(fetch.last_epoch);
             if ours.epoch != fetch.last_epoch || ours.end < fetch.offset {
-                return Ok(Fetched::Diverges(ours));
+                return Ok(LogMatch::Diverges(ours));
             }
         }
         if fetch.offset > self.ends.appended {
             return Err(Code::OFFSET_OUT_OF_RANGE);
         }
         if fetch.offset >= self.ends.appended {
-            held.caught_up_ms = now_ms;
-        } else if fetch.offset >= held.fetch_end {
-            held.caught_up_ms = held.caught_up_ms.max(held.fetch_ms);
+            follower.caught_up_ms = now_ms;
+        } else if fetch.offset >= follower.fetch_end {
+            follower.caught_up_ms = follower.caught_up_ms.max(follower.fetch_ms);
         }
-        (held.fetch_ms, held.fetch_end) = (now_ms, self.ends.appended);
-        (held.broker_epoch, held.end, held.log_start) =
+        (follower.fetch_ms, follower.fetch_end) = (now_ms, self.ends.appended);
+        (follower.broker_epoch, follower.end, follower.log_start) =
             (fetch.broker_epoch, fetch.offset, fetch.log_start);
-        self.advance();
-        Ok(Fetched::Matches)
+        self.advance_watermark();
+        Ok(LogMatch::Matches)
     }
 
-    fn advance(&mut self) {
+    fn advance_watermark(&mut self) {
         if self.role.isr.len() < self.role.min_isr && !bugs::on(Bug::WatermarkBelowMinIsr) {
             return;
         }
@@ -238,52 +238,52 @@ impl Leader {
         if bugs::on(Bug::WatermarkWithoutFollower) {
             ends.pop();
         }
-        let own = self.ends.held(self.role.page_cache);
+        let own = self.ends.acknowledged(self.role.page_cache);
         let all = ends.into_iter().min().unwrap_or(own).min(own);
         self.watermark = self.watermark.max(all);
     }
 
     /// The ISR that this leader wants, if it is another; to be asked for now and then, and after
     /// each fetch that may matter. `lag_ms` is `replica.lag.time.max.ms`.
-    pub fn propose(&mut self, now_ms: i64, lag_ms: i64) -> Option<Proposal> {
-        if self.asked_ms.is_some_and(|since| now_ms - since < RETRY_MS) {
+    pub fn shrink_or_expand_isr(&mut self, now_ms: i64, lag_ms: i64) -> Option<IsrProposal> {
+        if self.proposed_at_ms.is_some_and(|since| now_ms - since < RETRY_MS) {
             return None;
         }
-        let able = |b: i32| self.role.able.iter().find(|(id, _)| *id == b).map(|(_, epoch)| *epoch);
+        let available = |b: i32| self.role.available.iter().find(|(id, _)| *id == b).map(|(_, epoch)| *epoch);
         // The same for both ways, else who joined would leave again at once.
-        let keeps_up = |held: &Held| now_ms - held.caught_up_ms <= lag_ms;
-        let joins = |b: i32, held: &Held| {
-            let begun = held.end >= self.began || bugs::on(Bug::JoinsBeforeEpoch);
-            let life =
-                able(b).is_some_and(|epoch| held.broker_epoch == -1 || held.broker_epoch == epoch);
-            now_ms >= self.quiet_until_ms
-                && !self.take_back
-                && life
+        let keeps_up = |follower: &FollowerProgress| now_ms - follower.caught_up_ms <= lag_ms;
+        let joins = |b: i32, follower: &FollowerProgress| {
+            let begun = follower.end >= self.epoch_start_offset || bugs::on(Bug::JoinsBeforeEpoch);
+            let current_epoch =
+                available(b).is_some_and(|epoch| follower.broker_epoch == -1 || follower.broker_epoch == epoch);
+            now_ms >= self.backoff_until_ms
+                && !self.retract
+                && current_epoch
                 && begun
-                && held.end >= self.watermark
-                && (held.log_start >= self.log_start || self.role.protected_from_epoch.is_none())
-                && keeps_up(held)
+                && follower.end >= self.watermark
+                && (follower.log_start >= self.log_start || self.role.protected_from_epoch.is_none())
+                && keeps_up(follower)
         };
         let wanted = |b: &i32| match self.followers.get(b) {
             None => *b == self.me,
-            Some(held) if self.role.isr.contains(b) => keeps_up(held),
-            Some(held) => joins(*b, held),
+            Some(follower) if self.role.isr.contains(b) => keeps_up(follower),
+            Some(follower) => joins(*b, follower),
         };
         let isr: Vec<i32> = self.role.replicas.iter().copied().filter(wanted).collect();
         let same =
             isr.len() == self.role.isr.len() && isr.iter().all(|b| self.role.isr.contains(b));
-        if same && !self.take_back && !self.role.recovering {
+        if same && !self.retract && !self.role.recovering {
             return None;
         }
         let epoch = |b: i32| match self.followers.get(&b) {
             // One who stays in the ISR and was not heard yet is known by its registration.
-            Some(held) if held.broker_epoch >= 0 => held.broker_epoch,
-            _ => able(b).unwrap_or(-1),
+            Some(follower) if follower.broker_epoch >= 0 => follower.broker_epoch,
+            _ => available(b).unwrap_or(-1),
         };
         let members = isr.iter().map(|b| (*b, epoch(*b))).collect();
         self.proposed.extend(isr.iter().filter(|b| !self.role.isr.contains(b)));
-        self.asked_ms = Some(now_ms);
-        Some(Proposal {
+        self.proposed_at_ms = Some(now_ms);
+        Some(IsrProposal {
             leader_epoch: self.role.leader_epoch,
             partition_epoch: self.role.partition_epoch,
             isr: members,
@@ -292,17 +292,17 @@ impl Leader {
 
     /// The controller's answer to a proposal of `partition_epoch`. What it agreed to is read in the
     /// metadata log.
-    pub fn answered(&mut self, now_ms: i64, partition_epoch: i32, answer: Result<(), Code>) {
-        let Err(code) = answer else { return };
+    pub fn on_alter_partition_response(&mut self, now_ms: i64, partition_epoch: i32, response: Result<(), Code>) {
+        let Err(code) = response else { return };
         if partition_epoch != self.role.partition_epoch {
             return;
         }
-        self.asked_ms = None;
+        self.proposed_at_ms = None;
         if code == Code::INELIGIBLE_REPLICA || code == Code::INVALID_REQUEST {
-            self.take_back = !self.proposed.is_empty();
-            self.quiet_until_ms = now_ms + RETRY_MS;
+            self.retract = !self.proposed.is_empty();
+            self.backoff_until_ms = now_ms + RETRY_MS;
             // Nothing to take back: the metadata log will say what this leader does not know yet.
-            self.asked_ms = (!self.take_back).then_some(now_ms);
+            self.proposed_at_ms = (!self.retract).then_some(now_ms);
         }
     }
 }

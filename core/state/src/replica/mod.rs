@@ -18,24 +18,24 @@ mod repair;
 #[cfg(test)]
 mod tests;
 
-use crate::image::Role;
+use crate::image::PartitionRole;
 
-pub use follower::{Follower, Step};
-pub use leader::{Fetch, Fetched, Leader, Proposal};
+pub use follower::{Follower, FollowerStep};
+pub use leader::{ReplicaFetch, LogMatch, Leader, IsrProposal};
 pub use repair::{Repair, RepairInput, RepairStep, damaged_leader_resigns};
 
 /// How far a replica's log is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Ends {
+pub struct ReplicaEnds {
     /// The offset after the last record that is written.
     pub appended: i64,
     /// The offset after the last record that is synced.
     pub durable: i64,
 }
 
-impl Ends {
+impl ReplicaEnds {
     /// The offset after the last record that counts.
-    pub fn held(self, page_cache: bool) -> i64 {
+    pub fn acknowledged(self, page_cache: bool) -> i64 {
         if page_cache { self.appended } else { self.durable }
     }
 }
@@ -73,7 +73,7 @@ impl Replica {
     /// log notes it at its end before the next record (Kafka's `leader-epoch-checkpoint`), so that
     /// it can say where every earlier epoch ended.
     #[must_use]
-    pub fn assign(&mut self, now_ms: i64, me: i32, role: Role, ends: Ends) -> bool {
+    pub fn assign(&mut self, now_ms: i64, me: i32, role: PartitionRole, ends: ReplicaEnds) -> bool {
         let watermark = self.watermark();
         if role.leader != me {
             match self {

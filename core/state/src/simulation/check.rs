@@ -1,9 +1,9 @@
 //! What must hold after each step, and what must be whole when all faults are over.
 
 use super::network::Key;
-use super::truth::same_visible;
+use super::oracle::same_visible;
 use super::world::World;
-use crate::image::Image;
+use crate::image::MetadataImage;
 use std::collections::BTreeMap;
 
 impl World {
@@ -44,7 +44,7 @@ impl World {
             let page_cache = self.image.rules(topic).page_cache;
             for (i, p) in topic.partitions.iter().enumerate() {
                 let key = (topic.id, i as i32);
-                if let Some(b) = p.isr.iter().find(|b| !self.image.able(p, **b)) {
+                if let Some(b) = p.isr.iter().find(|b| !self.image.replica_available(p, **b)) {
                     return Err(format!(
                         "broker {b} is in the ISR of {key:?} and is fenced, stopping, unknown, or \
                          has it on a disk that failed"
@@ -68,7 +68,7 @@ impl World {
                         )
                     };
                     let Some(part) = node.parts.get_mut(&key) else { return Err(missing(0)) };
-                    let held = part.log.ends().held(page_cache);
+                    let held = part.log.ends().acknowledged(page_cache);
                     if held < all as i64 {
                         return Err(missing(held));
                     }
@@ -123,7 +123,7 @@ impl World {
                 return Err(format!("broker {} has another image", node.id));
             }
         }
-        let restored = Image::restore(self.image.settings().clone(), &self.image.snapshot())
+        let restored = MetadataImage::restore(self.image.settings().clone(), &self.image.snapshot())
             .map_err(|e| e.to_string())?;
         if restored == self.image { Ok(()) } else { Err("the snapshot gives another image".into()) }
     }

@@ -13,7 +13,7 @@
 mod check;
 mod network;
 mod node;
-mod truth;
+mod oracle;
 mod world;
 
 use crate::bugs::{self, Bug};

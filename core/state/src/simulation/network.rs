@@ -1,7 +1,7 @@
 //! The messages between the model's nodes, and what becomes of them on the way.
 
-use crate::controller::{AlterPartition, Heartbeat, Placed, Register, Standing};
-use crate::replica::{Fetch, Fetched};
+use crate::controller::{AlterPartition, BrokerHeartbeat, DirAssignment, BrokerRegistration, HeartbeatResult};
+use crate::replica::{ReplicaFetch, LogMatch};
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::env::Rng;
 use wellhead_base::{Code, TopicId};
@@ -13,21 +13,21 @@ pub(super) const CONTROLLER: i32 = -1;
 
 #[derive(Debug, Clone)]
 pub(super) enum Message {
-    Register(Register),
+    Register(BrokerRegistration),
     Registered {
         incarnation: TopicId,
         answer: Result<i64, Code>,
     },
     /// With the directories that have failed.
-    Beat(Heartbeat, Vec<TopicId>),
+    Beat(BrokerHeartbeat, Vec<TopicId>),
     /// Which directory has which replica.
     Place {
         epoch: i64,
-        placed: Vec<Placed>,
+        placed: Vec<DirAssignment>,
     },
     Stands {
         epoch: i64,
-        answer: Result<Standing, Code>,
+        answer: Result<HeartbeatResult, Code>,
     },
     /// What the sender has of the metadata log, and up to where it may read now.
     ReadLog {
@@ -48,13 +48,13 @@ pub(super) enum Message {
     Fetch {
         key: Key,
         number: u64,
-        fetch: Fetch,
+        fetch: ReplicaFetch,
     },
     Records {
         key: Key,
         number: u64,
         leader_epoch: i32,
-        answer: Fetched,
+        answer: LogMatch,
         watermark: i64,
         records: Vec<(i32, u64)>,
     },

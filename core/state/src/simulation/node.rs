@@ -2,9 +2,9 @@
 //! synced.
 
 use super::network::{CONTROLLER, Key, Message, Network};
-use crate::controller::{AlterPartition, Heartbeat, Placed, Register};
-use crate::image::{Image, Levels, METADATA_VERSION, Record, Settings};
-use crate::replica::{Ends, EpochEnd, Fetch, Fetched, Replica, Step};
+use crate::controller::{AlterPartition, BrokerHeartbeat, DirAssignment, BrokerRegistration};
+use crate::image::{MetadataImage, FeatureRange, METADATA_VERSION, Record, ImageSettings};
+use crate::replica::{ReplicaEnds, EpochEnd, ReplicaFetch, LogMatch, Replica, FollowerStep};
 use std::collections::BTreeMap;
 use wellhead_base::env::Rng;
 use wellhead_base::{Code, TopicId};
@@ -25,8 +25,8 @@ impl Log {
     pub fn end(&self) -> i64 {
         self.records.len() as i64
     }
-    pub fn ends(&self) -> Ends {
-        Ends { appended: self.end(), durable: self.durable }
+    pub fn ends(&self) -> ReplicaEnds {
+        ReplicaEnds { appended: self.end(), durable: self.durable }
     }
     pub fn begin_epoch(&mut self, epoch: i32) {
         if self.epochs.last().is_none_or(|(e, _)| *e < epoch) {
@@ -91,7 +91,7 @@ pub(super) struct Node {
     /// Until then no disk has room for records.
     pub full_until: i64,
     pub applied: usize,
-    pub image: Image,
+    pub image: MetadataImage,
     pub parts: BTreeMap<Key, Part>,
     /// A fetch returns fewer records than this: newcomers take their time.
     pub batch: u64,
@@ -103,7 +103,7 @@ pub(super) struct Node {
 
 impl Node {
     pub fn new(id: i32, batch: u64) -> Self {
-        let settings = Settings {
+        let settings = ImageSettings {
             cluster_id: "c".into(),
             node_id: id,
             default_partitions: 1,
@@ -122,7 +122,7 @@ impl Node {
             disk_failed: false,
             full_until: 0,
             applied: 0,
-            image: Image::new(settings),
+            image: MetadataImage::new(settings),
             parts: BTreeMap::new(),
             batch,
             next_ms: 0,
@@ -131,14 +131,14 @@ impl Node {
         }
     }
 
-    pub fn registration(&self) -> Register {
+    pub fn registration(&self) -> BrokerRegistration {
         let (feature, max) = METADATA_VERSION;
-        Register {
+        BrokerRegistration {
             cluster_id: "c".into(),
             id: self.id,
             incarnation: self.incarnation,
             endpoints: Vec::new(),
-            features: vec![Levels { feature: feature.into(), min: 1, max }],
+            features: vec![FeatureRange { feature: feature.into(), min: 1, max }],
             rack: Some(format!("r{}", self.id % 2)),
             // Only by a directory a new process is known to follow the one of before, whose session
             // may not be over.
@@ -164,14 +164,14 @@ impl Node {
         self.disk_failed && key.1 % 2 == 1
     }
     /// The replicas of which the controller does not know yet where they lie.
-    fn misplaced(&self) -> Vec<Placed> {
+    fn misplaced(&self) -> Vec<DirAssignment> {
         let noted = |key: &Key| {
             self.image
                 .topic_by_id(key.0)
                 .map(|t| t.partitions[key.1 as usize].directory_of(self.id))
         };
         let place =
-            |key: &Key| Placed { topic: key.0, partition: key.1, directory: self.directory(key) };
+            |key: &Key| DirAssignment { topic: key.0, partition: key.1, directory: self.directory(key) };
         self.parts
             .keys()
             .filter(|key| noted(key).is_some_and(|d| d != self.directory(key)))
@@ -280,7 +280,7 @@ impl Node {
                 let failed =
                     if self.disk_failed { self.directories().split_off(1) } else { Vec::new() };
                 Message::Beat(
-                    Heartbeat {
+                    BrokerHeartbeat {
                         id: self.id,
                         epoch: self.epoch,
                         offset,
@@ -326,8 +326,8 @@ impl Node {
             match &mut part.replica {
                 Replica::Idle { .. } => {}
                 Replica::Leader(leader) => {
-                    leader.wrote(ends);
-                    if let Some(p) = leader.propose(now, LAG_MS) {
+                    leader.on_log_advanced(ends);
+                    if let Some(p) = leader.shrink_or_expand_isr(now, LAG_MS) {
                         let (topic, partition) = *key;
                         let ask = AlterPartition {
                             topic,
@@ -348,10 +348,10 @@ impl Node {
                 }
                 Replica::Follower(follower) => {
                     let waits = full || part.asked.is_some_and(|(_, since)| now - since < 200);
-                    let Some(offset) = follower.ask(ends).filter(|_| !waits) else { continue };
+                    let Some(offset) = follower.fetch_offset(ends).filter(|_| !waits) else { continue };
                     self.numbers += 1;
                     part.asked = Some((self.numbers, now));
-                    let fetch = Fetch {
+                    let fetch = ReplicaFetch {
                         from: self.id,
                         broker_epoch: self.epoch,
                         leader_epoch: follower.leader_epoch(),
@@ -424,7 +424,7 @@ impl Node {
                 if let Some(Part { replica: Replica::Leader(leader), .. }) =
                     self.parts.get_mut(&key)
                 {
-                    leader.answered(now, partition_epoch, answer);
+                    leader.on_alter_partition_response(now, partition_epoch, answer);
                 }
             }
             Message::Fetch { key, number, fetch } => {
@@ -435,7 +435,7 @@ impl Node {
                 };
                 let first = (fetch.offset as usize).min(part.log.records.len());
                 let count =
-                    if answer == Fetched::Matches { rng.below(self.batch) as usize } else { 0 };
+                    if answer == LogMatch::Matches { rng.below(self.batch) as usize } else { 0 };
                 let records = part.log.records[first..].iter().take(count).copied().collect();
                 let (leader_epoch, watermark) = (leader.epoch(), leader.watermark());
                 net.send(
@@ -456,19 +456,19 @@ impl Node {
                 part.asked = None;
                 let Replica::Follower(follower) = &mut part.replica else { return };
                 match follower
-                    .answered(leader_epoch, answer, part.log.ends(), |epoch| part.log.end_of(epoch))
+                    .on_fetch_response(leader_epoch, answer, part.log.ends(), |epoch| part.log.end_of(epoch))
                 {
-                    Step::Ignore | Step::Refuse(_) => {}
+                    FollowerStep::Ignore | FollowerStep::Refuse(_) => {}
                     // Its disk takes neither.
-                    Step::Cut(_) if failed => {}
-                    Step::Append if failed && !records.is_empty() => {}
-                    Step::Cut(end) => {
+                    FollowerStep::Truncate(_) if failed => {}
+                    FollowerStep::Append if failed && !records.is_empty() => {}
+                    FollowerStep::Truncate(end) => {
                         part.log.cut(end);
                         part.good = part.good.min(end as usize);
                         // The checkpoint is lowered first.
                         part.saved = part.saved.min(end);
                     }
-                    Step::Append => {
+                    FollowerStep::Append => {
                         for (epoch, value) in records {
                             part.log.append(epoch, value);
                         }

@@ -2,10 +2,10 @@
 
 use super::network::{CONTROLLER, Key, Message, Network};
 use super::node::{HEARTBEAT_MS, Node};
-use super::truth::{Truth, same_visible};
-use crate::controller::{At, Controller, Heartbeat, Move};
+use super::oracle::{Truth, same_visible};
+use crate::controller::{DecisionContext, Controller, BrokerHeartbeat, PartitionReassignment};
 use crate::image::{
-    AlterConfig, AlterOp, AlterResource, CreateTopics, Decision, Election, Entry, Image, NewTopic,
+    AlterConfig, AlterOp, AlterResource, CreateTopics, Decision, Election, MetadataEntry, MetadataImage, NewTopic,
     Record, Resource, decode, encode_records,
 };
 use crate::replica::Replica;
@@ -41,7 +41,7 @@ pub(super) struct World {
     rng: Rng,
     plan: Plan,
     pub net: Network,
-    pub image: Image,
+    pub image: MetadataImage,
     pub history: Vec<Record>,
     controller: Option<Controller>,
     /// When the next controller has taken over.
@@ -128,7 +128,7 @@ impl World {
                 .decide(|c, at, image| c.register(at, image, registration))
                 .expect("first")
                 .expect("registered");
-            let beat = Heartbeat { id, epoch, offset: epoch, want_fence: false, want_stop: false };
+            let beat = BrokerHeartbeat { id, epoch, offset: epoch, want_fence: false, want_stop: false };
             self.decide(|c, at, image| c.heartbeat(at, image, beat, &[]))
                 .expect("first")
                 .expect("active");
@@ -163,12 +163,12 @@ impl World {
     /// One command of the controller: decided, committed, replayed. None without a controller.
     fn decide<R>(
         &mut self,
-        command: impl FnOnce(&mut Controller, At, &Image) -> Decision<R>,
+        command: impl FnOnce(&mut Controller, DecisionContext, &MetadataImage) -> Decision<R>,
     ) -> Option<R> {
-        let at = At { now_ms: self.now, offset: self.history.len() as i64 };
+        let at = DecisionContext { now_ms: self.now, offset: self.history.len() as i64 };
         let Decision { records, response } = command(self.controller.as_mut()?, at, &self.image);
         for (value, record) in encode_records(&records).iter().zip(records) {
-            let Ok(Entry::Record(read)) = decode(value) else {
+            let Ok(MetadataEntry::Record(read)) = decode(value) else {
                 panic!("{record:?} is not read again")
             };
             let offset = self.history.len();
@@ -212,7 +212,7 @@ impl World {
         let held = self.nodes[&leader]
             .parts
             .get(&key)
-            .map_or(&[][..], |part| &part.log.records[..part.log.ends().held(page_cache) as usize]);
+            .map_or(&[][..], |part| &part.log.records[..part.log.ends().acknowledged(page_cache) as usize]);
         let equal = truth.records.iter().zip(held).take_while(|(a, b)| a == b).count();
         truth.before.push(truth.records.clone());
         truth.records.truncate(equal);
@@ -360,7 +360,7 @@ impl World {
                 if takes && self.rng.below(6) == 0 {
                     self.values += 1;
                     part.log.append(leader.epoch(), self.values);
-                    leader.wrote(part.log.ends());
+                    leader.on_log_advanced(part.log.ends());
                 }
             }
         }
@@ -461,7 +461,7 @@ impl World {
             format!("broker {id} ends, {}", if power { "without power" } else { "killed" })
         });
         if noticed {
-            self.decide(|c, _, image| c.died(image, id, epoch));
+            self.decide(|c, _, image| c.on_broker_exit(image, id, epoch));
         }
     }
 
@@ -474,7 +474,7 @@ impl World {
             replicas.push(all.swap_remove(self.rng.below(all.len() as u64) as usize));
         }
         let replicas = (self.rng.below(4) > 0).then_some(replicas);
-        let moves = [Move { topic, partition, replicas }];
+        let moves = [PartitionReassignment { topic, partition, replicas }];
         self.decide(|c, _, image| c.reassign(image, &moves, false));
     }
 

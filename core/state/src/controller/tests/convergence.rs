@@ -1,22 +1,22 @@
 //! Decommissioning, refills and the return of leadership.
 
 use super::*;
-use crate::controller::reconcile::Policy;
+use crate::controller::reconcile::ReconcilePolicy;
 use crate::image::GrowTopic;
 
-const POLICY: Policy =
-    Policy { is_internal: |name| name == "internal", internal_factor: 3, return_leaders: true };
+const POLICY: ReconcilePolicy =
+    ReconcilePolicy { is_internal: |name| name == "internal", internal_factor: 3, return_leaders: true };
 
 impl Cluster {
     /// Raises the feature level; the brokers of these tests cannot register after that.
-    fn upgraded(&self) -> Image {
+    fn upgraded(&self) -> MetadataImage {
         let mut image = self.image.clone();
         image.replay(&Record::Feature { name: "wellhead.version".into(), level: 1 }).unwrap();
         image
     }
     fn set_state(&mut self, key: &str, value: &str) -> Result<(), Code> {
         let change = AlterConfig { name: key.into(), op: AlterOp::Set, value: Some(value.into()) };
-        let resource = Resource::Broker(Image::CONTROLLER_STATE.into());
+        let resource = Resource::Broker(MetadataImage::CONTROLLER_STATE.into());
         let request = [AlterResource { resource, configs: vec![change] }];
         let decision = self.upgraded().incremental_alter_configs(&request, false);
         self.run(|_, _, _| decision).remove(0).result.map_err(|e| e.code)
@@ -24,7 +24,7 @@ impl Cluster {
     fn decommission(&mut self, id: i32) {
         self.set_state(&format!("node/{id}/decommissioning"), "true").unwrap();
     }
-    fn step(&mut self, policy: Policy) {
+    fn step(&mut self, policy: ReconcilePolicy) {
         self.run(|c, at, image| Decision {
             records: c.reconcile(at, image, &policy),
             response: (),
@@ -61,7 +61,7 @@ fn a_partition_gets_its_factor_back_unless_it_was_reassigned() {
     c.run(|c, _, image| c.remove(image, 3)).unwrap();
     assert!(!c.image.decommissioning(3));
     c.reassign("lowered", Some(&[1, 2])).unwrap();
-    let rebalance = [Move { topic: "kept".into(), partition: 0, replicas: Some(vec![2, 1]) }];
+    let rebalance = [PartitionReassignment { topic: "kept".into(), partition: 0, replicas: Some(vec![2, 1]) }];
     c.run(|c, _, image| c.reassign(image, &rebalance, true)).remove(0).unwrap();
     let grow = [GrowTopic { name: "kept".into(), count: 2, assignments: None }];
     c.run(|_, _, image| image.create_partitions(&grow, false)).remove(0).result.unwrap();
@@ -99,7 +99,7 @@ fn a_drain_keeps_good_replicas_while_their_replacement_is_down() {
 #[test]
 fn only_decommissioning_can_be_set_and_never_for_the_last_node() {
     let mut c = Cluster::of(2);
-    assert!(c.image.describe_wanted_state().is_err(), "not before the upgrade");
+    assert!(c.image.describe_desired_state().is_err(), "not before the upgrade");
     c.decommission(1);
     for (key, value, code) in [
         ("node/2/decommissioning", "true", Code::INVALID_REQUEST),
@@ -118,7 +118,7 @@ fn internal_topics_grow_into_other_racks() {
     c.topic("internal", &[2], &[]);
     c.topic("other", &[2], &[]);
     c.die(1);
-    c.step(Policy { internal_factor: 2, ..POLICY });
+    c.step(ReconcilePolicy { internal_factor: 2, ..POLICY });
     assert_eq!(c.p("internal").adding, [3]);
     assert_eq!((c.converge("internal"), c.converge("other")), (vec![2, 3, 4], vec![2]));
 }
@@ -143,7 +143,7 @@ fn leadership_returns_promptly_and_backs_off_from_a_flapping_node() {
     c.now += 60_000;
     c.step(POLICY);
     assert_eq!(seconds_until_return(&mut c, 14, POLICY), Some(1));
-    assert_eq!(seconds_until_return(&mut c, 15, Policy { return_leaders: false, ..POLICY }), None);
+    assert_eq!(seconds_until_return(&mut c, 15, ReconcilePolicy { return_leaders: false, ..POLICY }), None);
 }
 
 #[test]

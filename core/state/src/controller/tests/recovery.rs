@@ -1,6 +1,6 @@
 //! Damaged replicas, elections by logs, agreed defaults and the feature level.
 use super::*;
-use crate::image::{Rules, declared_defaults, levels};
+use crate::image::{ReplicationRules, declared_defaults, levels};
 use crate::replica::{Repair, RepairInput, RepairStep, damaged_leader_resigns};
 
 /// Restarts a broker with these features.
@@ -8,10 +8,10 @@ fn start_with(
     c: &mut Cluster,
     id: i32,
     previous_epoch: i64,
-    features: Vec<Levels>,
+    features: Vec<FeatureRange>,
 ) -> Result<i64, Code> {
     c.die(id);
-    let new = Register {
+    let new = BrokerRegistration {
         cluster_id: "c".into(),
         id,
         incarnation: TopicId([c.offset as u8 + 100; 16]),
@@ -134,13 +134,13 @@ fn after_a_restore_of_the_only_eligible_replica_all_logs_are_compared() {
     assert_eq!(report(&mut c, 1, 7, 7, &[(0, 0)]), -1);
     start(&mut c, 2);
     assert_eq!(report(&mut c, 2, 7, 9, &[(0, 0)]), 2);
-    let restored = Image::restore(c.image.settings().clone(), &c.image.snapshot()).unwrap();
+    let restored = MetadataImage::restore(c.image.settings().clone(), &c.image.snapshot()).unwrap();
     assert_eq!(restored.unclean_epoch(topic_id(&c), 0), c.p("t").leader_epoch);
 }
 
 #[test]
 fn the_safest_defaults_apply_once_all_nodes_are_upgraded() {
-    let rules = |min_isr, page_cache, unclean| Rules { min_isr, page_cache, unclean };
+    let rules = |min_isr, page_cache, unclean| ReplicationRules { min_isr, page_cache, unclean };
     let mut c = Cluster::of(2);
     c.topic("t", &[1, 2], &[]);
     let mut declare = |id, own| {

@@ -46,7 +46,7 @@ fn the_first_join_needs_an_id_from_version_4_on_and_none_before() {
 fn the_longest_names_fit_the_log_and_the_answers() {
     let mut w = World::new();
     let long = "é".repeat(16_383);
-    let client = Client { id: long.clone(), host: "/127.0.0.1".into() };
+    let client = MemberClient { id: long.clone(), host: "/127.0.0.1".into() };
     for (instance, version) in [(None, 3), (Some(long.clone()), 9)] {
         let request = JoinGroupRequest {
             group_id: long.clone(),
@@ -60,10 +60,10 @@ fn the_longest_names_fit_the_log_and_the_answers() {
             ..JoinGroupRequest::default()
         };
         let (token, mut fx, mut rng) = (w.token(), Effects::default(), Rng::seeded(1));
-        w.groups = Groups::new(GroupConfig::default());
+        w.groups = GroupMetadataManager::new(GroupConfig::default());
         w.groups.join(
             w.now,
-            &Joining { token, request: &request, version, client: &client, company: false },
+            &JoinContext { token, request: &request, version, client: &client, others_starting: false },
             &mut rng,
             &mut fx,
         );
@@ -85,7 +85,7 @@ fn the_longest_names_fit_the_log_and_the_answers() {
         w.groups.describe(&long, 6);
     }
     let mut answer = wellhead_wire::messages::DescribeGroupsResponse::default();
-    answer.groups.push(Groups::new(GroupConfig::default()).describe(&long, 6));
+    answer.groups.push(GroupMetadataManager::new(GroupConfig::default()).describe(&long, 6));
     answer.encode(&mut Writer::with_capacity(64), 6).unwrap();
 }
 
@@ -129,10 +129,10 @@ fn the_assignment_is_told_only_when_it_is_durable() {
     w.auto = false;
     let t = w.sync(&id, generation, &[(&id, "a")]);
     assert!(!w.replies.contains_key(&t));
-    assert_eq!(w.state(), State::CompletingRebalance);
+    assert_eq!(w.state(), GroupState::CompletingRebalance);
     w.durable(Ok(()));
     assert_eq!(w.synced(t), Ok("a".into()));
-    assert_eq!(w.state(), State::Stable);
+    assert_eq!(w.state(), GroupState::Stable);
 }
 
 #[test]
@@ -145,7 +145,7 @@ fn an_assignment_that_cannot_be_stored_starts_over() {
     let t = w.sync(&id, generation, &[(&id, "a")]);
     w.durable(Err(Code::KAFKA_STORAGE_ERROR));
     assert_eq!(w.synced(t), Err(Code::NOT_COORDINATOR));
-    assert_eq!(w.state(), State::PreparingRebalance);
+    assert_eq!(w.state(), GroupState::PreparingRebalance);
 }
 
 #[test]
@@ -160,7 +160,7 @@ fn a_group_that_moved_on_ignores_the_late_assignment() {
     let t2 = w.join(Join { member: &second, ..Join::default() });
     assert_eq!(w.synced(t_sync), Err(Code::REBALANCE_IN_PROGRESS));
     w.durable(Ok(()));
-    assert_eq!(w.state(), State::PreparingRebalance);
+    assert_eq!(w.state(), GroupState::PreparingRebalance);
     let t1 = w.join(Join { member: &first, ..Join::default() });
     assert_eq!(w.joined(t1).generation_id, generation + 1);
     assert_eq!(w.joined(t2).generation_id, generation + 1);
@@ -212,10 +212,10 @@ fn silence_ends_a_session_and_beats_keep_it() {
         w.pass(3_000);
         w.beat(&ids[0], generation);
     }
-    assert_eq!(w.state(), State::PreparingRebalance, "the silent one is gone, the other must join");
+    assert_eq!(w.state(), GroupState::PreparingRebalance, "the silent one is gone, the other must join");
     assert_eq!(w.beat(&ids[1], generation), Code::UNKNOWN_MEMBER_ID);
     w.pass(60_000);
-    assert_eq!(w.state(), State::Empty);
+    assert_eq!(w.state(), GroupState::Empty);
     assert_eq!(World::view(&w.restarted()), World::view(&w.groups));
 }
 
@@ -249,7 +249,7 @@ fn a_static_member_returns_without_a_rebalance() {
         let back = w.joined(t);
         assert_eq!((back.error_code, back.generation_id), (0, generation));
         assert_ne!(back.member_id, r2.member_id);
-        assert_eq!(w.state(), State::Stable);
+        assert_eq!(w.state(), GroupState::Stable);
         let s = w.sync_as(&r2.member_id, Some("i2"), generation, &[]);
         assert_eq!(w.synced(s), Err(Code::FENCED_INSTANCE_ID));
         let s = w.sync_as(&back.member_id, Some("i2"), generation, &[]);
@@ -276,7 +276,7 @@ fn a_static_member_returns_without_a_rebalance() {
             w.leave(&[("", Some("i1")), ("", Some("nope"))]),
             [Code::NO_ERROR, Code::UNKNOWN_MEMBER_ID]
         );
-        assert_eq!(w.state(), State::PreparingRebalance);
+        assert_eq!(w.state(), GroupState::PreparingRebalance);
     }
 }
 
@@ -324,10 +324,10 @@ fn a_follower_that_joins_again_unchanged_gets_the_present_generation() {
     let generation = w.generation();
     let t = w.join(Join { member: &ids[1], ..Join::default() });
     assert_eq!(w.joined(t).generation_id, generation);
-    assert_eq!(w.state(), State::Stable);
+    assert_eq!(w.state(), GroupState::Stable);
     let t = w.join(Join { member: &ids[0], ..Join::default() });
     assert!(!w.replies.contains_key(&t), "the leader forces a rebalance");
-    assert_eq!(w.state(), State::PreparingRebalance);
+    assert_eq!(w.state(), GroupState::PreparingRebalance);
 }
 
 #[test]

@@ -4,7 +4,7 @@
 mod classic;
 mod model;
 mod offsets;
-mod outlived;
+mod embedded_members;
 
 use super::*;
 use std::collections::VecDeque;
@@ -19,12 +19,12 @@ const G: &str = "g";
 
 /// The machine with its shell: a log, and the appends that are not durable yet.
 struct World {
-    groups: Groups,
+    groups: GroupMetadataManager,
     now: Now,
     rng: Rng,
     token: Token,
     replies: BTreeMap<Token, Reply>,
-    waiting: VecDeque<(Arc<str>, Stored)>,
+    waiting: VecDeque<(Arc<str>, AfterAppend)>,
     log: Vec<KeyValue>,
     /// Appends become durable at once.
     auto: bool,
@@ -40,7 +40,7 @@ impl World {
     }
     fn with(config: GroupConfig) -> Self {
         Self {
-            groups: Groups::new(config),
+            groups: GroupMetadataManager::new(config),
             now: Now { mono_ms: 1_000, wall_ms: 1_700_000_000_000 },
             rng: Rng::seeded(1),
             token: 0,
@@ -62,7 +62,7 @@ impl World {
         }
         for a in fx.appends {
             self.log.extend(a.records);
-            self.waiting.push_back((a.group, a.stored));
+            self.waiting.push_back((a.group, a.after));
         }
         if self.auto {
             self.durable(Ok(()));
@@ -72,7 +72,7 @@ impl World {
     fn durable(&mut self, result: Result<(), Code>) {
         while let Some((group, stored)) = self.waiting.pop_front() {
             let mut fx = Effects::default();
-            self.groups.stored(self.now, &group, stored, result, &mut fx);
+            self.groups.on_appended(self.now, &group, stored, result, &mut fx);
             self.absorb(fx);
         }
     }
@@ -114,16 +114,16 @@ impl World {
             reason: None,
         };
         let mut fx = Effects::default();
-        let client = Client { id: "cl".into(), host: self.host.into() };
+        let client = MemberClient { id: "cl".into(), host: self.host.into() };
         let mut rng = self.rng.clone();
         self.groups.join(
             self.now,
-            &Joining {
+            &JoinContext {
                 token,
                 request: &request,
                 version: j.version,
                 client: &client,
-                company: self.company,
+                others_starting: self.company,
             },
             &mut rng,
             &mut fx,
@@ -242,8 +242,8 @@ impl World {
     fn offset(&self, topic: &str) -> Option<i64> {
         self.groups.fetch(G, topic, TopicId::ZERO, 0).map(|c| c.offset)
     }
-    fn state(&self) -> State {
-        self.groups.get(G).map_or(State::Dead, Group::state)
+    fn state(&self) -> GroupState {
+        self.groups.get(G).map_or(GroupState::Dead, Group::state)
     }
     /// A new dynamic member's id, by a refused first join.
     fn new_id(&mut self) -> String {
@@ -277,21 +277,21 @@ impl World {
         for (i, t) in followers.into_iter().enumerate() {
             assert_eq!(self.synced(t), Ok((i + 1).to_string()));
         }
-        assert_eq!(self.state(), State::Stable);
+        assert_eq!(self.state(), GroupState::Stable);
         ids
     }
     fn generation(&self) -> i32 {
         self.groups.get(G).unwrap().generation()
     }
     /// The machine that a restart would build from the log.
-    fn restarted(&self) -> Groups {
-        let mut groups = Groups::new(GroupConfig::default());
+    fn restarted(&self) -> GroupMetadataManager {
+        let mut groups = GroupMetadataManager::new(GroupConfig::default());
         for (k, v) in &self.log {
             groups.replay(self.now, decode(k, v.as_deref()).unwrap());
         }
         groups
     }
-    fn view(groups: &Groups) -> BTreeMap<String, String> {
+    fn view(groups: &GroupMetadataManager) -> BTreeMap<String, String> {
         groups.iter().map(|g| (g.id.to_string(), g.durable_view())).collect()
     }
 }

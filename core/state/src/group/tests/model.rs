@@ -125,7 +125,7 @@ proptest! {
                     }
                 }
             }
-            let rests = |g: &Group| matches!(g.state(), State::Stable | State::Empty);
+            let rests = |g: &Group| matches!(g.state(), GroupState::Stable | GroupState::Empty);
             let at_rest = w.waiting.is_empty() && w.groups.get(G).is_none_or(rests);
             if at_rest && !failed {
                 let mut known = World::view(&w.groups);

@@ -43,7 +43,7 @@ fn a_simple_group_commits_without_members_and_is_deleted_with_its_offsets() {
     let mut w = World::new();
     let t = w.commit("", -1, "t", 5);
     assert_eq!(w.committed(t), Code::NO_ERROR);
-    assert_eq!((w.state(), w.offset("t")), (State::Empty, Some(5)));
+    assert_eq!((w.state(), w.offset("t")), (GroupState::Empty, Some(5)));
     assert_eq!(World::view(&w.restarted()), World::view(&w.groups));
     // A commit that is on its way when the group is deleted is covered by the tombstones.
     w.auto = false;
@@ -70,7 +70,7 @@ fn a_deletion_that_fails_leaves_the_group() {
     w.absorb(fx);
     w.durable(Err(Code::KAFKA_STORAGE_ERROR));
     assert_eq!(w.replies.remove(&token), Some(Reply::Done(Code::KAFKA_STORAGE_ERROR)));
-    assert_eq!((w.state(), w.offset("t")), (State::Empty, Some(5)));
+    assert_eq!((w.state(), w.offset("t")), (GroupState::Empty, Some(5)));
 }
 
 #[test]
@@ -232,7 +232,7 @@ fn stopping_answers_everyone() {
     let ids = w.stable(2);
     let t = w.join(Join { member: &ids[0], ..Join::default() });
     let mut fx = Effects::default();
-    w.groups.abandon(Code::COORDINATOR_NOT_AVAILABLE, &mut fx);
+    w.groups.fail_pending(Code::COORDINATOR_NOT_AVAILABLE, &mut fx);
     w.absorb(fx);
     assert_eq!(Code(w.joined(t).error_code), Code::COORDINATOR_NOT_AVAILABLE);
 }
@@ -243,7 +243,7 @@ fn stopping_answers_everyone() {
 fn records_have_kafkas_bytes() {
     let key = codec::offset_key("g", "t", 2);
     assert_eq!(&key[..], [0, 1, 0, 1, b'g', 0, 1, b't', 0, 0, 0, 2]);
-    let c = Committed {
+    let c = OffsetAndMetadata {
         offset: 5,
         leader_epoch: 1,
         metadata: "m".into(),
@@ -256,6 +256,6 @@ fn records_have_kafkas_bytes() {
         [0, 3, 0, 0, 0, 0, 0, 0, 0, 5, 0, 0, 0, 1, 0, 1, b'm', 0, 0, 0, 0, 0, 0, 0, 9]
     );
     assert_eq!(&codec::group_key("g")[..], [0, 2, 0, 1, b'g']);
-    assert_eq!(decode(&[0, 3, 0, 1, b'g'], None), Ok(Entry::Other));
+    assert_eq!(decode(&[0, 3, 0, 1, b'g'], None), Ok(GroupRecord::Other));
     assert!(decode(&[0], None).is_err() && decode(&key, Some(&[0, 9])).is_err());
 }

@@ -3,20 +3,20 @@
 //! changes; what is asked for is checked as Kafka's controller does. The messages do not repeat the
 //! topic's name, as Kafka's do: a request may name 250,000 partitions of a topic with a long name.
 
-use super::{Image, refuse};
+use super::{MetadataImage, api_error};
 use wellhead_base::{Code, Error};
 
-impl Image {
+impl MetadataImage {
     /// ElectLeaders for one partition: the error says that there is no such partition, or that it
     /// has the leader that it should have.
     pub fn elect_leader(&self, topic: &str, partition: i32) -> Error {
         if self.topic(topic).is_none() {
-            return refuse(Code::UNKNOWN_TOPIC_OR_PART, "No such topic.");
+            return api_error(Code::UNKNOWN_TOPIC_OR_PART, "No such topic.");
         }
         match self.partition(topic, partition) {
-            None => refuse(Code::UNKNOWN_TOPIC_OR_PART, "No such partition."),
+            None => api_error(Code::UNKNOWN_TOPIC_OR_PART, "No such partition."),
             Some(_) => {
-                refuse(Code::ELECTION_NOT_NEEDED, "Leader election not needed for topic partition.")
+                api_error(Code::ELECTION_NOT_NEEDED, "Leader election not needed for topic partition.")
             }
         }
     }
@@ -30,13 +30,13 @@ impl Image {
         replicas: Option<&[i32]>,
     ) -> Result<(), Error> {
         if self.topic(topic).is_none() {
-            return Err(refuse(Code::UNKNOWN_TOPIC_OR_PART, "Unable to find the topic."));
+            return Err(api_error(Code::UNKNOWN_TOPIC_OR_PART, "Unable to find the topic."));
         }
         if self.partition(topic, partition).is_none() {
-            return Err(refuse(Code::UNKNOWN_TOPIC_OR_PART, "Unable to find the partition."));
+            return Err(api_error(Code::UNKNOWN_TOPIC_OR_PART, "Unable to find the partition."));
         }
         match replicas {
-            None => Err(refuse(
+            None => Err(api_error(
                 Code::NO_REASSIGNMENT_IN_PROGRESS,
                 "No partition reassignment is in progress.",
             )),

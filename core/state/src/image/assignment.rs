@@ -1,7 +1,7 @@
 //! Which brokers may hold new partitions, and what a manual assignment must fulfil. The choice
 //! among those brokers is `crate::placement`'s.
 
-use super::{Broker, Image, Partition, refuse};
+use super::{Broker, MetadataImage, Partition, api_error};
 use crate::placement::Placer;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,12 +12,12 @@ use wellhead_base::{Code, Error};
 /// slip of a program must not fill them.
 pub const REPLICAS_PER_BROKER_MAX: usize = 20_000;
 
-impl Image {
+impl MetadataImage {
     /// The replicas of `count` new partitions. Brokers that are fenced get some only where the
     /// others are too few; also those that were stopped in order, so that topics can be made while
     /// a node restarts. Kafka takes a killed one and refuses a stopped one. `existing` are the
     /// topic's other partitions.
-    pub(super) fn spread(
+    pub(super) fn assign_replicas(
         &self,
         factor: i16,
         count: usize,
@@ -30,7 +30,7 @@ impl Image {
         let active = staying.iter().filter(|b| !b.fenced).count();
         let factor = usize::try_from(factor).unwrap_or(0).max(1);
         let fail = |why: String| {
-            Err(refuse(
+            Err(api_error(
                 Code::INVALID_REPLICATION_FACTOR,
                 format!("Unable to replicate the partition {factor} time(s): {why}"),
             ))
@@ -57,23 +57,23 @@ impl Image {
             all.add_partition(&replicas);
             all.resize(&replicas, factor, &[])
         };
-        let made: Vec<Vec<i32>> = (0..count).map(place).collect();
-        self.check_bound(&made)?;
-        Ok(made.into_iter().map(Arc::from).collect())
+        let assigned: Vec<Vec<i32>> = (0..count).map(place).collect();
+        self.check_bound(&assigned)?;
+        Ok(assigned.into_iter().map(Arc::from).collect())
     }
 
-    fn check_bound(&self, made: &[Vec<i32>]) -> Result<(), Error> {
+    fn check_bound(&self, assigned: &[Vec<i32>]) -> Result<(), Error> {
         let mut held: BTreeMap<i32, usize> = BTreeMap::new();
         let there = self.topics().flat_map(|t| &t.partitions).flat_map(|p| p.replicas.iter());
-        for b in there.chain(made.iter().flatten()) {
+        for b in there.chain(assigned.iter().flatten()) {
             *held.entry(*b).or_default() += 1;
         }
         match held
             .into_iter()
-            .find(|(b, n)| *n > REPLICAS_PER_BROKER_MAX && made.iter().any(|p| p.contains(b)))
+            .find(|(b, n)| *n > REPLICAS_PER_BROKER_MAX && assigned.iter().any(|p| p.contains(b)))
         {
             None => Ok(()),
-            Some((b, n)) => Err(refuse(
+            Some((b, n)) => Err(api_error(
                 Code::POLICY_VIOLATION,
                 format!(
                     "Broker {b} would hold {n} replicas, and at most {REPLICAS_PER_BROKER_MAX} are \
@@ -92,7 +92,7 @@ impl Image {
         factor: Option<usize>,
     ) -> Result<(), Error> {
         let bad = |why: String| {
-            Err(refuse(
+            Err(api_error(
                 Code::INVALID_REPLICA_ASSIGNMENT,
                 format!("The manual partition assignment includes {why}"),
             ))
@@ -125,7 +125,7 @@ impl Image {
     /// A partition that begins with these replicas: the active ones are its ISR and the first of
     /// them leads.
     pub(super) fn new_partition(&self, replicas: Arc<[i32]>) -> Partition {
-        if self.alone() {
+        if self.is_standalone() {
             return Partition {
                 isr: replicas.clone(),
                 leader: replicas[0],
@@ -143,14 +143,14 @@ impl Image {
     }
 
     /// A manual choice that nobody could lead now.
-    pub(super) fn check_led(&self, partition: i32, replicas: &[i32]) -> Result<(), Error> {
-        if self.alone() || replicas.iter().any(|b| self.active(*b)) {
+    pub(super) fn check_has_leader(&self, partition: i32, replicas: &[i32]) -> Result<(), Error> {
+        if self.is_standalone() || replicas.iter().any(|b| self.active(*b)) {
             return Ok(());
         }
         let why = format!(
             "All brokers specified in the manual partition assignment for partition {partition} \
              are fenced or in controlled shutdown."
         );
-        Err(refuse(Code::INVALID_REPLICA_ASSIGNMENT, why))
+        Err(api_error(Code::INVALID_REPLICA_ASSIGNMENT, why))
     }
 }

@@ -24,7 +24,7 @@ fn restarted(instance: Option<&'static str>, other: bool) -> (World, Vec<String>
     w.groups = w.restarted();
     let mut fx = Effects::default();
     w.groups.loaded(w.now, &mut fx);
-    w.groups.bury("/embedded", w.now, &mut fx);
+    w.groups.evict_host("/embedded", w.now, &mut fx);
     w.absorb(fx);
     (w, ids)
 }
@@ -35,7 +35,7 @@ fn restarted(instance: Option<&'static str>, other: bool) -> (World, Vec<String>
 fn who_shared_the_process_is_not_waited_for() {
     for instance in [None, Some("static")] {
         let (mut w, _) = restarted(instance, false);
-        assert_eq!(w.state(), State::Empty);
+        assert_eq!(w.state(), GroupState::Empty);
         assert_eq!(World::view(&w.restarted()), World::view(&w.groups), "the log knows it, too");
         w.host = "/embedded";
         let t = w.join(Join { version: 3, ..Join::default() });
@@ -46,7 +46,7 @@ fn who_shared_the_process_is_not_waited_for() {
 #[test]
 fn who_came_from_elsewhere_keeps_its_membership_and_gets_the_rest() {
     let (mut w, ids) = restarted(None, true);
-    assert_eq!(w.state(), State::PreparingRebalance);
+    assert_eq!(w.state(), GroupState::PreparingRebalance);
     assert_eq!(w.beat(&ids[0], w.generation()), Code::UNKNOWN_MEMBER_ID);
     assert_eq!(w.beat(&ids[1], w.generation()), Code::REBALANCE_IN_PROGRESS);
     let t = w.join(Join { member: &ids[1], version: 3, ..Join::default() });

@@ -4,7 +4,7 @@
 //!
 //! Both are keys of the controller's state. A partition has a key only while it lacks replicas.
 
-use super::{AlterConfig, AlterOp, Image, Partition, Record, Topic, refuse};
+use super::{AlterConfig, AlterOp, MetadataImage, Partition, Record, Topic, api_error};
 use std::collections::BTreeMap;
 use wellhead_base::{Code, Error, TopicId};
 
@@ -27,7 +27,7 @@ impl Record {
     }
 }
 
-impl Image {
+impl MetadataImage {
     /// Whether this node is being decommissioned.
     pub fn decommissioning(&self, node: i32) -> bool {
         self.controller_state(&decommissioning_key(node)).is_some()
@@ -57,7 +57,7 @@ impl Image {
 
     /// What DescribeConfigs shows of the controller's state. It includes the racks, which Metadata
     /// omits for nodes that are down.
-    pub fn describe_wanted_state(&self) -> Result<Vec<(String, String)>, Error> {
+    pub fn describe_desired_state(&self) -> Result<Vec<(String, String)>, Error> {
         self.check_upgraded()?;
         let mut entries = Vec::new();
         for node in self.nodes() {
@@ -78,20 +78,20 @@ impl Image {
 
     /// The controller's state after an IncrementalAlterConfigs, which may only start and cancel
     /// decommissioning.
-    pub(super) fn alter_wanted_state(
+    pub(super) fn alter_desired_state(
         &self,
         changes: &[AlterConfig],
     ) -> Result<BTreeMap<String, String>, Error> {
         self.check_upgraded()?;
         let mut state = self.brokers.get(Self::CONTROLLER_STATE).cloned().unwrap_or_default();
         let invalid =
-            || refuse(Code::INVALID_CONFIG, "Only node/ID/decommissioning=true|false can be set.");
+            || api_error(Code::INVALID_CONFIG, "Only node/ID/decommissioning=true|false can be set.");
         for change in changes {
             let id = change.name.split('/').nth(1).and_then(|id| id.parse().ok());
             let id = id.filter(|id| decommissioning_key(*id) == change.name).ok_or_else(invalid)?;
             if self.node(id).is_none() {
                 let why = format!("Broker {id} is not registered.");
-                return Err(refuse(Code::BROKER_ID_NOT_REGISTERED, why));
+                return Err(api_error(Code::BROKER_ID_NOT_REGISTERED, why));
             }
             match (change.op, change.value.as_deref()) {
                 (AlterOp::Set, Some("true")) => state.insert(change.name.clone(), "true".into()),
@@ -99,9 +99,9 @@ impl Image {
                 _ => return Err(invalid()),
             };
         }
-        if self.nodes().all(|b| b.kafkas() || state.contains_key(&decommissioning_key(b.id))) {
+        if self.nodes().all(|b| b.is_apache_kafka() || state.contains_key(&decommissioning_key(b.id))) {
             let why = "No node would be left to keep the cluster's metadata. Add a node first.";
-            return Err(refuse(Code::INVALID_REQUEST, why));
+            return Err(api_error(Code::INVALID_REQUEST, why));
         }
         Ok(state)
     }
@@ -109,7 +109,7 @@ impl Image {
     /// An older node that became the controller would ignore the wanted state.
     fn check_upgraded(&self) -> Result<(), Error> {
         let why = "Decommissioning needs a cluster at wellhead.version 1. Upgrade all nodes.";
-        if self.feature_level() < 1 { Err(refuse(Code::INVALID_REQUEST, why)) } else { Ok(()) }
+        if self.feature_level() < 1 { Err(api_error(Code::INVALID_REQUEST, why)) } else { Ok(()) }
     }
 }
 

@@ -5,14 +5,14 @@
 //! the AlterPartition with everybody who stays in the ISR ends it (`image::election`).
 
 use super::Controller;
-use crate::image::{Decision, Election, Image, Next, Partition, Record, Topic, refuse};
+use crate::image::{Decision, Election, MetadataImage, PartitionTarget, Partition, Record, Topic, api_error};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use wellhead_base::{Code, Error};
 
 /// One partition of a reassignment.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Move {
+pub struct PartitionReassignment {
     pub topic: String,
     pub partition: i32,
     /// None takes a move back.
@@ -23,36 +23,36 @@ impl Controller {
     /// ElectLeaders: one result for each partition, in order.
     pub fn elect(
         &self,
-        image: &Image,
+        image: &MetadataImage,
         partitions: &[(String, i32)],
         election: Election,
     ) -> Decision<Vec<Result<(), Error>>> {
-        let asked = partitions.iter().map(|(topic, partition)| (topic.as_str(), *partition));
-        each(image, asked, |_, topic, at, p| {
+        let requested = partitions.iter().map(|(topic, partition)| (topic.as_str(), *partition));
+        each(image, requested, |_, topic, at, p| {
             let preferred = p.replicas.first() == Some(&p.leader);
             let there = if election == Election::Preferred { preferred } else { p.leader >= 0 };
             if there {
-                return Err(refuse(
+                return Err(api_error(
                     Code::ELECTION_NOT_NEEDED,
                     "Leader election not needed for topic partition.",
                 ));
             }
             let unclean = election == Election::Unclean;
             let candidate = self.best_replica(image, topic.id, at).filter(|_| unclean);
-            let record = image.settle(
+            let record = image.partition_change(
                 topic.id,
                 at,
                 p,
                 &image.rules(topic),
-                Next { election, candidate, ..Next::of(p) },
+                PartitionTarget { election, candidate, ..PartitionTarget::of(p) },
             );
-            let leader = led_after(p, record.as_ref());
+            let leader = leader_after(p, record.as_ref());
             match election {
-                Election::Preferred if p.replicas.first() != Some(&leader) => Err(refuse(
+                Election::Preferred if p.replicas.first() != Some(&leader) => Err(api_error(
                     Code::PREFERRED_LEADER_NOT_AVAILABLE,
                     "The first replica is not in the ISR.",
                 )),
-                _ if leader < 0 => Err(refuse(
+                _ if leader < 0 => Err(api_error(
                     Code::ELIGIBLE_LEADERS_NOT_AVAILABLE,
                     "No replica that may lead is there.",
                 )),
@@ -65,12 +65,12 @@ impl Controller {
     /// move changes no number of replicas; without it, its length is the new replication factor.
     pub fn reassign(
         &self,
-        image: &Image,
-        moves: &[Move],
+        image: &MetadataImage,
+        moves: &[PartitionReassignment],
         same_factor: bool,
     ) -> Decision<Vec<Result<(), Error>>> {
-        let asked = moves.iter().map(|m| (m.topic.as_str(), m.partition));
-        each(image, asked, |i, topic, at, p| {
+        let requested = moves.iter().map(|m| (m.topic.as_str(), m.partition));
+        each(image, requested, |i, topic, at, p| {
             let next = match &moves[i].replicas {
                 Some(target) => {
                     image.check_brokers(target, None)?;
@@ -81,45 +81,45 @@ impl Controller {
                              does not allow.",
                             target.len()
                         );
-                        return Err(refuse(Code::INVALID_REPLICATION_FACTOR, why));
+                        return Err(api_error(Code::INVALID_REPLICATION_FACTOR, why));
                     }
                     begin(p, target)
                 }
-                None => take_back(p)?,
+                None => cancel(p)?,
             };
             let sets_factor = !same_factor && moves[i].replicas.is_some();
             let outdated = image.remembered_factor(topic.id, at).filter(|_| sets_factor);
             let forget = outdated.map(|_| Record::replication_factor(topic.id, at, None));
-            Ok(image.settle(topic.id, at, p, &image.rules(topic), next).into_iter().chain(forget))
+            Ok(image.partition_change(topic.id, at, p, &image.rules(topic), next).into_iter().chain(forget))
         })
     }
 }
 
 /// Decides about each partition by itself; one named twice is refused the second time.
 fn each<'a, R: IntoIterator<Item = Record>>(
-    image: &Image,
-    asked: impl Iterator<Item = (&'a str, i32)>,
+    image: &MetadataImage,
+    requested: impl Iterator<Item = (&'a str, i32)>,
     decide: impl Fn(usize, &Arc<Topic>, i32, &Partition) -> Result<R, Error>,
 ) -> Decision<Vec<Result<(), Error>>> {
     let (mut records, mut seen) = (Vec::new(), BTreeSet::new());
     let one = |(i, (name, at)): (usize, (&'a str, i32))| {
         let topic = image
             .topic(name)
-            .ok_or_else(|| refuse(Code::UNKNOWN_TOPIC_OR_PART, "No such topic."))?;
+            .ok_or_else(|| api_error(Code::UNKNOWN_TOPIC_OR_PART, "No such topic."))?;
         let p = image
             .partition(name, at)
-            .ok_or_else(|| refuse(Code::UNKNOWN_TOPIC_OR_PART, "No such partition."))?;
+            .ok_or_else(|| api_error(Code::UNKNOWN_TOPIC_OR_PART, "No such partition."))?;
         if !seen.insert((name, at)) {
-            return Err(refuse(Code::INVALID_REQUEST, "The request names this partition twice."));
+            return Err(api_error(Code::INVALID_REQUEST, "The request names this partition twice."));
         }
         records.extend(decide(i, topic, at, p)?);
         Ok(())
     };
-    let response = asked.enumerate().map(one).collect();
+    let response = requested.enumerate().map(one).collect();
     Decision { records, response }
 }
 
-fn led_after(p: &Partition, record: Option<&Record>) -> i32 {
+fn leader_after(p: &Partition, record: Option<&Record>) -> i32 {
     match record {
         Some(Record::PartitionChange(u)) => u.leader.unwrap_or(p.leader),
         _ => p.leader,
@@ -128,20 +128,20 @@ fn led_after(p: &Partition, record: Option<&Record>) -> i32 {
 
 /// Towards `target`. A replica that an earlier move was adding and this one does not want stays
 /// until the end, as it may hold the only full copy.
-pub(super) fn begin(p: &Partition, target: &[i32]) -> Next {
+pub(super) fn begin(p: &Partition, target: &[i32]) -> PartitionTarget {
     let before = |b: &&i32| p.replicas.contains(b) && !p.adding.contains(b);
     let removing: Vec<i32> = p.replicas.iter().copied().filter(|b| !target.contains(b)).collect();
-    Next {
+    PartitionTarget {
         replicas: target.iter().chain(&removing).copied().collect(),
         adding: target.iter().filter(|b| !before(b)).copied().collect(),
         removing,
-        ..Next::of(p)
+        ..PartitionTarget::of(p)
     }
 }
 
-fn take_back(p: &Partition) -> Result<Next, Error> {
+fn cancel(p: &Partition) -> Result<PartitionTarget, Error> {
     if p.adding.is_empty() && p.removing.is_empty() {
-        return Err(refuse(
+        return Err(api_error(
             Code::NO_REASSIGNMENT_IN_PROGRESS,
             "No partition reassignment is in progress.",
         ));
@@ -154,14 +154,14 @@ fn take_back(p: &Partition) -> Result<Next, Error> {
     if !full.is_empty() && full.iter().all(|b| p.adding.contains(b)) {
         let why = "Only replicas that this move has added hold all records. Bring one of the \
                    earlier ones back first.";
-        return Err(refuse(Code::INVALID_REPLICA_ASSIGNMENT, why));
+        return Err(api_error(Code::INVALID_REPLICA_ASSIGNMENT, why));
     }
     let replicas = p.replicas.iter().copied().filter(|b| !p.adding.contains(b)).collect();
-    Ok(Next { replicas, adding: Vec::new(), removing: Vec::new(), ..Next::of(p) })
+    Ok(PartitionTarget { replicas, adding: Vec::new(), removing: Vec::new(), ..PartitionTarget::of(p) })
 }
 
 /// Elects the partition's first replica, if that is in the ISR.
-pub(super) fn preferred(image: &Image, topic: &Topic, at: i32, p: &Partition) -> Option<Record> {
-    let next = Next { election: Election::Preferred, ..Next::of(p) };
-    image.settle(topic.id, at, p, &image.rules(topic), next)
+pub(super) fn preferred(image: &MetadataImage, topic: &Topic, at: i32, p: &Partition) -> Option<Record> {
+    let next = PartitionTarget { election: Election::Preferred, ..PartitionTarget::of(p) };
+    image.partition_change(topic.id, at, p, &image.rules(topic), next)
 }
