@@ -51,7 +51,7 @@ impl IntoExpr for &str {
 }
 
 #[derive(Default)]
-struct Inner {
+struct BuilderState {
     plan: Plan,
     catalog: sql::Catalog,
     error: Option<Error>,
@@ -59,13 +59,13 @@ struct Inner {
 
 /// Collects a plan. Streams and tables made from it belong to it.
 #[derive(Clone, Default)]
-pub struct Builder(Rc<RefCell<Inner>>);
+pub struct Builder(Rc<RefCell<BuilderState>>);
 
 impl Builder {
     pub fn new() -> Builder {
         Builder::default()
     }
-    fn note<T>(&self, r: Result<T>) -> Option<T> {
+    fn record_error<T>(&self, r: Result<T>) -> Option<T> {
         match r {
             Ok(v) => Some(v),
             Err(e) => {
@@ -113,7 +113,7 @@ impl Builder {
     pub fn sql(&self, text: &str) -> Result<Ran> {
         let answers = {
             let mut inner = self.0.borrow_mut();
-            let Inner { plan, catalog, error } = &mut *inner;
+            let BuilderState { plan, catalog, error } = &mut *inner;
             if let Some(e) = error {
                 return Err(e.clone());
             }
@@ -129,14 +129,14 @@ impl Builder {
     /// A name for SQL.
     pub fn name(&self, name: &str, rows: &impl HasNode) -> Result<()> {
         let mut inner = self.0.borrow_mut();
-        let Inner { plan, catalog, .. } = &mut *inner;
+        let BuilderState { plan, catalog, .. } = &mut *inner;
         catalog.name(plan, name, rows.node_id())
     }
     /// What SQL knows by this name.
     pub fn named(&self, name: &str) -> Result<Rows> {
         let id = {
             let mut inner = self.0.borrow_mut();
-            let Inner { plan, catalog, .. } = &mut *inner;
+            let BuilderState { plan, catalog, .. } = &mut *inner;
             catalog.node(plan, name)?.0
         };
         self.rows(id)
@@ -200,7 +200,7 @@ impl Ran {
             Some(Rows::Stream(s)) => Ok(s),
             other => Err(Error::invalid_arg(format!(
                 "the statements made {}, and no stream",
-                made(other.as_ref())
+                describe_rows(other.as_ref())
             ))),
         }
     }
@@ -210,12 +210,12 @@ impl Ran {
             Some(Rows::Table(t)) => Ok(t),
             other => Err(Error::invalid_arg(format!(
                 "the statements made {}, and no table",
-                made(other.as_ref())
+                describe_rows(other.as_ref())
             ))),
         }
     }
 }
-fn made(rows: Option<&Rows>) -> &'static str {
+fn describe_rows(rows: Option<&Rows>) -> &'static str {
     match rows {
         None => "nothing",
         Some(Rows::Stream(_)) => "a stream",
@@ -419,8 +419,8 @@ pub fn bool_or(name: &str, of: impl IntoExpr) -> Column {
     column(name, "bool_or", Some(of.into_expr()))
 }
 /// Texts joined with another one between them.
-pub fn string_agg(name: &str, of: impl IntoExpr, between: &str) -> Column {
-    Column { reduce: Some(Ok(between.into())), ..column(name, "string_agg", Some(of.into_expr())) }
+pub fn string_agg(name: &str, of: impl IntoExpr, separator: &str) -> Column {
+    Column { reduce: Some(Ok(separator.into())), ..column(name, "string_agg", Some(of.into_expr())) }
 }
 /// Folds values by an expression over `acc` and `value`.
 pub fn reduce(name: &str, of: impl IntoExpr, by: impl IntoExpr) -> Column {
@@ -441,7 +441,7 @@ impl Node {
     }
     /// An expression; after a mistake one that stands for it.
     fn expr(&self, e: impl IntoExpr) -> Expr {
-        self.builder.note(e.into_expr()).unwrap_or(Expr::Lit(crate::expr::Scalar::Null))
+        self.builder.record_error(e.into_expr()).unwrap_or(Expr::Lit(crate::expr::Scalar::Null))
     }
     fn exprs<E: IntoExpr>(
         &self,
@@ -766,7 +766,7 @@ impl Grouped {
     pub fn agg(mut self, columns: &[Column]) -> Table {
         let b = &self.from.builder;
         for c in columns {
-            let of = |e: &Option<Result<Expr>>| e.as_ref().and_then(|r| b.note(r.clone()));
+            let of = |e: &Option<Result<Expr>>| e.as_ref().and_then(|r| b.record_error(r.clone()));
             let (arg, reduce) = (of(&c.arg), of(&c.reduce));
             self.spec.columns.push((
                 c.name.clone(),

@@ -13,14 +13,14 @@ const ERA_DAYS: i64 = 146_097;
 const EPOCH: i64 = 719_163;
 
 /// The first day of a month in the first era. A month that there is not is the nearest one.
-fn first_of(year: i64, month: i64) -> NaiveDate {
+fn first_of_month(year: i64, month: i64) -> NaiveDate {
     let (year, month) = (year.rem_euclid(ERA_YEARS) as i32, month.clamp(1, 12) as u32);
     NaiveDate::from_ymd_opt(year, month, 1).expect("every month has a first day")
 }
 
 /// Days since the epoch of a date (month 1 to 12).
 pub fn days_of(year: i64, month: i64, day: i64) -> i64 {
-    let first = i64::from(first_of(year, month).num_days_from_ce());
+    let first = i64::from(first_of_month(year, month).num_days_from_ce());
     year.div_euclid(ERA_YEARS) * ERA_DAYS + first + day - 1 - EPOCH
 }
 
@@ -33,11 +33,11 @@ pub fn date_of(days: i64) -> (i64, i64, i64) {
 }
 
 pub fn days_in(year: i64, month: i64) -> i64 {
-    first_of(year, month).num_days_in_month().into()
+    first_of_month(year, month).num_days_in_month().into()
 }
 
-struct Text<'a>(&'a [u8]);
-impl Text<'_> {
+struct TextCursor<'a>(&'a [u8]);
+impl TextCursor<'_> {
     fn digits(&mut self, n: usize) -> Option<i64> {
         let (head, rest) = self.0.split_at_checked(n)?;
         if !head.iter().all(u8::is_ascii_digit) {
@@ -47,8 +47,8 @@ impl Text<'_> {
         Some(head.iter().fold(0, |x, d| x * 10 + i64::from(d - b'0')))
     }
     /// Two digits; as somebody typed it, also one.
-    fn field(&mut self, typed: bool) -> Option<i64> {
-        self.digits(2).or_else(|| if typed { self.digits(1) } else { None })
+    fn field(&mut self, lenient: bool) -> Option<i64> {
+        self.digits(2).or_else(|| if lenient { self.digits(1) } else { None })
     }
     fn eat(&mut self, any: &[u8]) -> Option<u8> {
         let (first, rest) = self.0.split_first()?;
@@ -74,13 +74,13 @@ pub fn parse_typed(text: &str) -> Option<i64> {
 }
 
 #[inline]
-fn read(text: &str, typed: bool) -> Option<i64> {
-    let mut t = Text(text.trim_ascii().as_bytes());
+fn read(text: &str, lenient: bool) -> Option<i64> {
+    let mut t = TextCursor(text.trim_ascii().as_bytes());
     let year = t.digits(4)?;
     t.eat(b"-")?;
-    let month = t.field(typed)?;
+    let month = t.field(lenient)?;
     t.eat(b"-")?;
-    let day = t.field(typed)?;
+    let day = t.field(lenient)?;
     if !(1..=12).contains(&month) || !(1..=days_in(year, month)).contains(&day) {
         return None;
     }
@@ -94,23 +94,23 @@ fn read(text: &str, typed: bool) -> Option<i64> {
     let clock = t.0.first().is_some_and(u8::is_ascii_digit);
     let (mut hour, mut minute, mut second, mut ms) = (0, 0, 0, 0);
     if clock {
-        hour = t.field(typed)?;
+        hour = t.field(lenient)?;
     }
     if clock && t.eat(b":").is_some() {
-        minute = t.field(typed)?;
+        minute = t.field(lenient)?;
         if t.eat(b":").is_some() {
-            second = t.field(typed)?;
+            second = t.field(lenient)?;
             if t.eat(b".,").is_some() {
                 let n = t.0.iter().take_while(|b| b.is_ascii_digit()).count();
                 let digit = |i: usize| if i < n { i64::from(t.0[i] - b'0') } else { 0 };
                 ms = digit(0) * 100 + digit(1) * 10 + digit(2);
-                if n == 0 && !typed {
+                if n == 0 && !lenient {
                     return None;
                 }
                 t.0 = &t.0[n..];
             }
         }
-    } else if !typed {
+    } else if !lenient {
         return None;
     }
     // A leap second is the last millisecond of its minute's end: the epoch does not count it.

@@ -172,7 +172,7 @@ impl Chunk {
         });
         let mut c = Chunk::new(self.schema.clone(), columns, times).with_ops(ops);
         c.origin = origin;
-        c.with_headers(self.headers.as_ref().and_then(|h| h.pick(rows.iter().map(|r| Some(*r)))))
+        c.with_headers(self.headers.as_ref().and_then(|h| h.take(rows.iter().map(|r| Some(*r)))))
     }
     /// The first `n` rows, and the others.
     pub fn split_at(&self, n: usize) -> (Chunk, Chunk) {
@@ -206,7 +206,7 @@ impl Chunk {
         let ops = chunks.iter().any(|c| c.ops.is_some()).then(|| {
             chunks.iter().flat_map(|c| (0..c.len()).map(|i| c.op(i))).collect::<Arc<[Op]>>()
         });
-        let headers = Headers::join(chunks.iter().map(|c| (c.headers.as_ref(), c.len())));
+        let headers = Headers::concat(chunks.iter().map(|c| (c.headers.as_ref(), c.len())));
         Ok(Some(
             Chunk::new(first.schema.clone(), columns, times).with_ops(ops).with_headers(headers),
         ))

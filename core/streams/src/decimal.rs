@@ -10,25 +10,25 @@ use std::fmt::{self, Write};
 pub const DIGITS_MAX: u8 = 38;
 
 /// Ten to the power of `n`, which is at most 38.
-pub(crate) fn power(n: u8) -> i128 {
+pub(crate) fn pow10(n: u8) -> i128 {
     10i128.pow(u32::from(n.min(DIGITS_MAX)))
 }
 /// Whether so many units have no more digits than the precision allows.
 pub(crate) fn fits(units: i128, precision: u8) -> bool {
-    units.unsigned_abs() < power(precision).unsigned_abs()
+    units.unsigned_abs() < pow10(precision).unsigned_abs()
 }
 
 /// Why a text is no decimal of a scale.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Fault {
-    NoNumber,
+pub(crate) enum ParseError {
+    NotANumber,
     TooLarge,
 }
 
 /// A number's text in units of the scale, halves away from zero, and whether that is all of it.
 /// Exponents are understood; blanks are not.
-pub(crate) fn read(text: &[u8], scale: u8) -> Result<(i128, bool), Fault> {
-    let parts = Parts::of(text).ok_or(Fault::NoNumber)?;
+pub(crate) fn read(text: &[u8], scale: u8) -> Result<(i128, bool), ParseError> {
+    let parts = NumberParts::of(text).ok_or(ParseError::NotANumber)?;
     // So many of the digits stand before the last place that the scale has; there may be fewer
     // digits than that, or a negative number.
     let keep = parts.point.saturating_add(i64::from(scale));
@@ -38,37 +38,37 @@ pub(crate) fn read(text: &[u8], scale: u8) -> Result<(i128, bool), Fault> {
     while taken < keep
         && let Some(d) = rest.next()
     {
-        units = units.checked_mul(10).and_then(|x| x.checked_add(d)).ok_or(Fault::TooLarge)?;
+        units = units.checked_mul(10).and_then(|x| x.checked_add(d)).ok_or(ParseError::TooLarge)?;
         taken += 1;
     }
     if units != 0 {
-        let missing = u32::try_from(keep - taken).map_err(|_| Fault::TooLarge)?;
+        let missing = u32::try_from(keep - taken).map_err(|_| ParseError::TooLarge)?;
         units = 10i128
             .checked_pow(missing)
             .and_then(|p| units.checked_mul(p))
-            .ok_or(Fault::TooLarge)?;
+            .ok_or(ParseError::TooLarge)?;
     }
     // Before the first digit there are zeros, so that only a place right behind what was kept can
     // round up.
     let next = if keep < 0 { None } else { rest.next() };
-    let whole = next.is_none_or(|d| d == 0)
+    let exact = next.is_none_or(|d| d == 0)
         && rest.all(|d| d == 0)
         && (keep >= 0 || parts.digits().all(|d| d == 0));
     if next.is_some_and(|d| d >= 5) {
         units += 1;
     }
-    Ok((if parts.negative { -units } else { units }, whole))
+    Ok((if parts.negative { -units } else { units }, exact))
 }
 
 /// A number's text, looked at but not yet read.
-struct Parts<'a> {
+struct NumberParts<'a> {
     negative: bool,
     mantissa: &'a [u8],
     /// How many of the digits stand before the point, exponent and all.
     point: i64,
 }
-impl<'a> Parts<'a> {
-    fn of(text: &'a [u8]) -> Option<Parts<'a>> {
+impl<'a> NumberParts<'a> {
+    fn of(text: &'a [u8]) -> Option<NumberParts<'a>> {
         let (negative, text) = match text.split_first()? {
             (b'-', rest) => (true, rest),
             (b'+', rest) => (false, rest),
@@ -102,7 +102,7 @@ impl<'a> Parts<'a> {
                 if down { -n } else { n }
             }
         };
-        Some(Parts { negative, mantissa, point: point as i64 + exponent })
+        Some(NumberParts { negative, mantissa, point: point as i64 + exponent })
     }
     fn digits(&self) -> impl Iterator<Item = i128> + 'a {
         self.mantissa.iter().filter(|b| **b != b'.').map(|b| i128::from(b - b'0'))
@@ -149,9 +149,9 @@ pub(crate) fn from_float(x: f64, scale: u8) -> Option<i128> {
 /// The units at another scale, halves away from zero; none where they do not fit 128 bits.
 pub(crate) fn rescale(units: i128, from: u8, to: u8) -> Option<i128> {
     if to >= from {
-        return units.checked_mul(power(to - from));
+        return units.checked_mul(pow10(to - from));
     }
-    Some(divide(units, power(from - to)))
+    Some(divide(units, pow10(from - to)))
 }
 /// Halves go away from zero.
 fn divide(units: i128, by: i128) -> i128 {
@@ -162,19 +162,19 @@ fn divide(units: i128, by: i128) -> i128 {
 /// `a * 10^up / b`, cut toward zero; none for a division by zero and for what does not fit 128
 /// bits.
 pub(crate) fn ratio(a: i128, up: u8, b: i128) -> Option<i128> {
-    match a.checked_mul(power(up)) {
+    match a.checked_mul(pow10(up)) {
         Some(a) if up <= DIGITS_MAX => a.checked_div(b),
         _ => wide(a, up)?.checked_div(i256::from_i128(b))?.to_i128(),
     }
 }
 /// `x * 10^up`, where `up` may be more than 38.
 fn wide(x: i128, up: u8) -> Option<i256> {
-    let first = i256::from_i128(x).checked_mul(i256::from_i128(power(up)))?;
-    first.checked_mul(i256::from_i128(power(up.saturating_sub(DIGITS_MAX))))
+    let first = i256::from_i128(x).checked_mul(i256::from_i128(pow10(up)))?;
+    first.checked_mul(i256::from_i128(pow10(up.saturating_sub(DIGITS_MAX))))
 }
 /// What remains of `a * 10^up_a` over `b * 10^up_b`.
 pub(crate) fn remainder(a: i128, up_a: u8, b: i128, up_b: u8) -> Option<i128> {
-    match (a.checked_mul(power(up_a)), b.checked_mul(power(up_b))) {
+    match (a.checked_mul(pow10(up_a)), b.checked_mul(pow10(up_b))) {
         (Some(a), Some(b)) => a.checked_rem(b),
         _ => wide(a, up_a)?.checked_rem(wide(b, up_b)?)?.to_i128(),
     }
@@ -195,7 +195,7 @@ impl Decimal {
     /// Reads `-12.50`; none for what is no number, or one of more than 38 digits.
     pub fn parse(text: &str) -> Option<Decimal> {
         let text = text.trim().as_bytes();
-        let parts = Parts::of(text)?;
+        let parts = NumberParts::of(text)?;
         let digits = parts.digits().count() as i64;
         let scale = u8::try_from(digits.saturating_sub(parts.point).max(0))
             .ok()
@@ -205,7 +205,7 @@ impl Decimal {
     }
     /// A double by its digits. None where it has more than the 15 of which a double is sure: there
     /// its text may have said others.
-    pub(crate) fn of_float(x: f64) -> Option<Decimal> {
+    pub(crate) fn from_exact_float(x: f64) -> Option<Decimal> {
         let text = x.to_string();
         let digits = text.bytes().filter(u8::is_ascii_digit).skip_while(|d| *d == b'0').count();
         if digits > 15 { None } else { Decimal::parse(&text) }
@@ -275,22 +275,22 @@ mod tests {
             ("125E-3", 2, Ok((13, false))),
             ("1e-99999999999999999999", 2, Ok((0, false))),
             ("0e99999999999999999999", 2, Ok((0, true))),
-            ("1e99999999999999999999", 2, Err(Fault::TooLarge)),
+            ("1e99999999999999999999", 2, Err(ParseError::TooLarge)),
             ("0.1000000000000000055511151231257827021181583404541015625", 1, Ok((1, false))),
             (
                 "123456789012345678901234567890.12345678",
                 8,
                 Ok((12_345_678_901_234_567_890_123_456_789_012_345_678, true)),
             ),
-            ("1234567890123456789012345678901234567890", 0, Err(Fault::TooLarge)),
-            ("", 2, Err(Fault::NoNumber)),
-            ("-", 2, Err(Fault::NoNumber)),
-            (".", 2, Err(Fault::NoNumber)),
-            ("1e", 2, Err(Fault::NoNumber)),
-            ("1.2.3", 2, Err(Fault::NoNumber)),
-            ("1,5", 2, Err(Fault::NoNumber)),
-            ("NaN", 2, Err(Fault::NoNumber)),
-            (" 1", 2, Err(Fault::NoNumber)),
+            ("1234567890123456789012345678901234567890", 0, Err(ParseError::TooLarge)),
+            ("", 2, Err(ParseError::NotANumber)),
+            ("-", 2, Err(ParseError::NotANumber)),
+            (".", 2, Err(ParseError::NotANumber)),
+            ("1e", 2, Err(ParseError::NotANumber)),
+            ("1.2.3", 2, Err(ParseError::NotANumber)),
+            ("1,5", 2, Err(ParseError::NotANumber)),
+            ("NaN", 2, Err(ParseError::NotANumber)),
+            (" 1", 2, Err(ParseError::NotANumber)),
         ] {
             assert_eq!(read(text.as_bytes(), scale), want, "{text} at {scale}");
         }
@@ -316,10 +316,10 @@ mod tests {
     fn a_double_is_sure_of_fifteen_digits() {
         for text in ["0.1", "12.5", "123456789012345", "0.00123456789012345", "-7"] {
             let x: f64 = text.parse().unwrap();
-            assert_eq!(Decimal::of_float(x).map(|d| d.to_string()).as_deref(), Some(text));
+            assert_eq!(Decimal::from_exact_float(x).map(|d| d.to_string()).as_deref(), Some(text));
         }
         for x in [0.1 + 0.2, 12_345_678_901_234_567.89, f64::NAN, f64::INFINITY] {
-            assert_eq!(Decimal::of_float(x), None, "{x}");
+            assert_eq!(Decimal::from_exact_float(x), None, "{x}");
         }
     }
     #[test]
@@ -330,10 +330,10 @@ mod tests {
         );
         assert_eq!(rescale(5, 0, 38), None);
         assert_eq!(ratio(10, 4, 3), Some(33_333));
-        assert_eq!(ratio(power(37), 10, power(20)), Some(power(27)));
-        assert_eq!(ratio(3, 42, power(10)), Some(3 * power(32)));
+        assert_eq!(ratio(pow10(37), 10, pow10(20)), Some(pow10(27)));
+        assert_eq!(ratio(3, 42, pow10(10)), Some(3 * pow10(32)));
         assert_eq!((ratio(1, 0, 0), remainder(1, 0, 0, 5)), (None, None));
-        assert_eq!(remainder(power(37) + 7, 3, 10, 2), Some(0));
+        assert_eq!(remainder(pow10(37) + 7, 3, 10, 2), Some(0));
         assert_eq!((to_float(110, 2), to_float(-5, 38)), (1.1, -5e-38));
         assert_eq!(
             (from_float(1.1, 2), from_float(1e300, 0), from_float(f64::NAN, 0)),
@@ -343,7 +343,7 @@ mod tests {
     proptest! {
         #[test]
         fn what_is_written_is_read(units in any::<i128>(), scale in 0..=DIGITS_MAX) {
-            let units = units % power(DIGITS_MAX);
+            let units = units % pow10(DIGITS_MAX);
             let mut text = String::new();
             write(units, scale, &mut text);
             prop_assert_eq!(read(text.as_bytes(), scale), Ok((units, true)), "{}", text);
@@ -359,7 +359,7 @@ mod tests {
         fn any_text(text in "[-+.eE0-9 ]{0,12}", scale in 0..=DIGITS_MAX) {
             let text = text.as_bytes();
             let read_by_std = std::str::from_utf8(text).unwrap().parse::<f64>().is_ok();
-            prop_assert_eq!(read(text, scale) != Err(Fault::NoNumber), read_by_std);
+            prop_assert_eq!(read(text, scale) != Err(ParseError::NotANumber), read_by_std);
         }
     }
 }

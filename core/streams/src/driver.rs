@@ -5,8 +5,8 @@
 //! is; nothing sleeps.
 
 use crate::chunk::Chunk;
-use crate::engine::{Engine, Input, Moves, Options, TaskId};
-use crate::evolve::{self, Change};
+use crate::engine::{Engine, InputBatch, RepartitionMode, EngineOptions, TaskId};
+use crate::evolve::{self, StoreChange};
 use crate::headers::{Header, Headers};
 use crate::keys::Keys;
 use crate::ops::{Counters, Functions};
@@ -34,7 +34,7 @@ pub type Headed = (Record, Vec<(String, Option<Vec<u8>>)>);
 
 pub struct TestDriver {
     engine: Engine,
-    counts: BTreeMap<String, i32>,
+    partition_counts: BTreeMap<String, i32>,
     offsets: HashMap<(String, i32), i64>,
     written: HashMap<String, VecDeque<Headed>>,
     wall_ms: i64,
@@ -53,7 +53,7 @@ impl TestDriver {
         partitions: &BTreeMap<String, i32>,
     ) -> Result<TestDriver> {
         let driver = Self::open(plan, functions, partitions)?;
-        partitions.keys().try_for_each(|t| driver.reads(t))?;
+        partitions.keys().try_for_each(|t| driver.check_source_topic(t))?;
         Ok(driver)
     }
     fn open(
@@ -63,16 +63,16 @@ impl TestDriver {
     ) -> Result<TestDriver> {
         let checked = Arc::new(plan.check()?);
         checked.log_warnings();
-        let counts: BTreeMap<String, i32> = checked
+        let partition_counts: BTreeMap<String, i32> = checked
             .sources()
             .map(|(_, s)| (s.topic.clone(), partitions.get(&s.topic).copied().unwrap_or(1)))
             .collect();
         let mut engine =
-            Engine::new(checked, functions, Options::new("test"), &counts, Moves::Local)?;
+            Engine::new(checked, functions, EngineOptions::new("test"), &partition_counts, RepartitionMode::Local)?;
         engine.open_all()?;
         Ok(TestDriver {
             engine,
-            counts,
+            partition_counts,
             offsets: HashMap::new(),
             written: HashMap::new(),
             wall_ms: 0,
@@ -103,8 +103,8 @@ impl TestDriver {
         records: &[Piped<'_>],
         headers: &[&[Header<'_>]],
     ) -> Result<()> {
-        self.reads(topic)?;
-        let n = self.counts[topic];
+        self.check_source_topic(topic)?;
+        let n = self.partition_counts[topic];
         if !(0..n).contains(&partition) {
             return Err(Error::new(
                 Code::UNKNOWN_PARTITION,
@@ -121,7 +121,7 @@ impl TestDriver {
         let headers = Headers::of(
             (0..records.len()).map(|i| headers.get(i).copied().unwrap_or_default().iter().copied()),
         );
-        let input = Input {
+        let input = InputBatch {
             keys: &keys,
             values: &values,
             times: &times,
@@ -129,22 +129,22 @@ impl TestDriver {
             headers: headers.as_ref(),
         };
         self.engine.feed(topic, partition, &input, self.wall_ms)?;
-        self.settle()
+        self.run_until_idle()
     }
-    fn reads(&self, topic: &str) -> Result<()> {
-        if self.counts.contains_key(topic) {
+    fn check_source_topic(&self, topic: &str) -> Result<()> {
+        if self.partition_counts.contains_key(topic) {
             return Ok(());
         }
-        let topics: Vec<&str> = self.counts.keys().map(String::as_str).collect();
-        let near =
+        let topics: Vec<&str> = self.partition_counts.keys().map(String::as_str).collect();
+        let suggestion =
             nearest(topic, &topics).map(|n| format!("; did you mean {n}?")).unwrap_or_default();
         Err(Error::new(
             Code::UNKNOWN_TOPIC_OR_PART,
-            format!("the plan does not read {topic}, but {}{near}", topics.join(", ")),
+            format!("the plan does not read {topic}, but {}{suggestion}", topics.join(", ")),
         ))
     }
-    fn settle(&mut self) -> Result<()> {
-        self.engine.turn(true, None)?;
+    fn run_until_idle(&mut self) -> Result<()> {
+        self.engine.step(true, None)?;
         self.collect();
         Ok(())
     }
@@ -218,11 +218,11 @@ impl TestDriver {
         } else {
             format!("does not write {topic}, but {}", topics.join(", "))
         };
-        let Some(near) = nearest(topic, &topics) else {
+        let Some(suggestion) = nearest(topic, &topics) else {
             tracing::warn!("reading {topic} never returns a record: the plan {writes}");
             return Ok(Vec::new());
         };
-        let text = format!("the plan {writes}; did you mean {near}?");
+        let text = format!("the plan {writes}; did you mean {suggestion}?");
         Err(Error::new(Code::UNKNOWN_TOPIC_OR_PART, text))
     }
     /// What a table of the plan holds.
@@ -249,31 +249,31 @@ impl TestDriver {
     }
     /// What is in no answer, and why: rows that could not be read, were late or were skipped.
     pub fn told(&self) -> Told {
-        self.engine.told()
+        self.engine.dropped_records()
     }
     /// Stops the program and starts it again from its changelogs, as after a crash right behind a
     /// commit. If the plan was edited, its state is migrated. The driver keeps no input, so an edit
     /// that needs history is an error; a store that is only added starts empty, with a warning.
     pub fn restart(&mut self, plan: &Plan, functions: Functions) -> Result<()> {
-        let mut next = TestDriver::open(plan, functions, &self.counts)?;
+        let mut next = TestDriver::open(plan, functions, &self.partition_counts)?;
         self.engine.drain(&mut |_, _, _, _| {});
         let changes = evolve::compare_plans(self.engine.plan(), next.engine.plan());
-        let continued = changes.iter().filter(|(_, c)| !matches!(c, Change::Rebuild(_))).count();
+        let continued = changes.iter().filter(|(_, c)| !matches!(c, StoreChange::Rebuild(_))).count();
         let stores = self.engine.plan().nodes.iter().filter(|n| n.store.is_some()).count();
         for (store, change) in &changes {
             let migration = match change {
-                Change::Unchanged => None,
-                Change::Migrate(migration) => Some(migration),
-                Change::Rebuild(_) if self.offsets.is_empty() => continue,
-                Change::Rebuild(why) if continued == stores => {
-                    tracing::warn!("store {store} starts empty: {why}");
+                StoreChange::Unchanged => None,
+                StoreChange::Migrate(migration) => Some(migration),
+                StoreChange::Rebuild(_) if self.offsets.is_empty() => continue,
+                StoreChange::Rebuild(reason) if continued == stores => {
+                    tracing::warn!("store {store} starts empty: {reason}");
                     continue;
                 }
-                Change::Rebuild(why) => {
+                StoreChange::Rebuild(reason) => {
                     return Err(Error::new(
                         Code::STATE,
                         format!(
-                            "store {store} must be rebuilt from its input, because {why}. A test \
+                            "store {store} must be rebuilt from its input, because {reason}. A test \
                          driver keeps no input: create a new one and pipe the records again"
                         ),
                     ));
@@ -289,7 +289,7 @@ impl TestDriver {
             }
             for (old, new) in old.into_iter().zip(new) {
                 if let Some(time) = self.engine.store_time(old, from) {
-                    next.engine.set_time(new, store, time, self.engine.store_since(old, from))?;
+                    next.engine.set_time(new, store, time, self.engine.store_retained_since(old, from))?;
                 }
                 let mut entries = Vec::new();
                 self.engine.scan(old, from, &mut |k, v| entries.push((k.to_vec(), v.to_vec())))?;

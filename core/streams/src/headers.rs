@@ -23,7 +23,7 @@ pub struct Headers(LargeBinaryArray);
 
 /// Appends a header: the length of its name (4 bytes, little-endian), the name, that of its value
 /// and one (0: null), the value.
-fn put(to: &mut Vec<u8>, (name, value): Header<'_>) {
+fn encode_header(to: &mut Vec<u8>, (name, value): Header<'_>) {
     let len = |n: usize| u32::try_from(n).expect("a record is smaller than 4 GiB").to_le_bytes();
     to.extend_from_slice(&len(name.len()));
     to.extend_from_slice(name.as_bytes());
@@ -32,7 +32,7 @@ fn put(to: &mut Vec<u8>, (name, value): Header<'_>) {
 }
 
 /// The headers that `put` wrote. What is damaged ends them.
-fn each(mut bytes: &[u8]) -> impl Iterator<Item = Header<'_>> {
+fn decode_headers(mut bytes: &[u8]) -> impl Iterator<Item = Header<'_>> {
     #[expect(clippy::option_option, reason = "the outer one is an end, the inner one a null")]
     fn part<'a>(bytes: &mut &'a [u8], less: usize) -> Option<Option<&'a [u8]>> {
         let (len, rest) = bytes.split_first_chunk::<4>()?;
@@ -51,8 +51,8 @@ fn each(mut bytes: &[u8]) -> impl Iterator<Item = Header<'_>> {
 }
 
 /// Whether these are headers to their last byte.
-pub(crate) fn whole(bytes: &[u8]) -> bool {
-    each(bytes).map(|(name, value)| 8 + name.len() + value.map_or(0, <[u8]>::len)).sum::<usize>()
+pub(crate) fn is_well_formed(bytes: &[u8]) -> bool {
+    decode_headers(bytes).map(|(name, value)| 8 + name.len() + value.map_or(0, <[u8]>::len)).sum::<usize>()
         == bytes.len()
 }
 
@@ -64,20 +64,20 @@ impl Headers {
         let (mut all, mut row) = (LargeBinaryBuilder::new(), Vec::new());
         for headers in rows {
             row.clear();
-            headers.into_iter().for_each(|h| put(&mut row, h));
+            headers.into_iter().for_each(|h| encode_header(&mut row, h));
             all.append_option((!row.is_empty()).then_some(&row));
         }
-        Headers::some(all)
+        Headers::non_empty(all)
     }
     /// Of what `bytes` gave.
-    pub(crate) fn of_bytes<'a>(
+    pub(crate) fn from_encoded<'a>(
         rows: impl IntoIterator<Item = Option<&'a [u8]>>,
     ) -> Option<Headers> {
         let mut all = LargeBinaryBuilder::new();
         rows.into_iter().for_each(|r| all.append_option(r.filter(|r| !r.is_empty())));
-        Headers::some(all)
+        Headers::non_empty(all)
     }
-    fn some(mut all: LargeBinaryBuilder) -> Option<Headers> {
+    fn non_empty(mut all: LargeBinaryBuilder) -> Option<Headers> {
         let all = all.finish();
         (all.null_count() < all.len()).then_some(Headers(all))
     }
@@ -89,7 +89,7 @@ impl Headers {
         self.0.is_empty()
     }
     pub fn get(&self, row: usize) -> impl Iterator<Item = Header<'_>> {
-        each(self.bytes(row).unwrap_or_default())
+        decode_headers(self.bytes(row).unwrap_or_default())
     }
     /// A row's headers as state keeps them; None where it has none.
     pub(crate) fn bytes(&self, row: usize) -> Option<&[u8]> {
@@ -99,7 +99,7 @@ impl Headers {
     /// base64 where a value is none. Of headers of one name the last counts.
     pub(crate) fn json(&self) -> StringArray {
         let text =
-            |v: &[u8]| std::str::from_utf8(v).map_or_else(|_| format::base64_of(v), str::to_owned);
+            |v: &[u8]| std::str::from_utf8(v).map_or_else(|_| format::to_base64(v), str::to_owned);
         let one = |row| {
             let members = self.get(row).map(|(name, v)| (name.to_owned(), v.map(text).into()));
             self.0.is_valid(row).then(|| Value::Object(members.collect()).to_string())
@@ -108,7 +108,7 @@ impl Headers {
     }
     /// What a program made of them, in a column of that name: where it has an object, its members
     /// in place of the row's own.
-    pub(crate) fn given(own: Option<&Headers>, column: &StringArray) -> Result<Option<Headers>> {
+    pub(crate) fn with_overrides(own: Option<&Headers>, column: &StringArray) -> Result<Option<Headers>> {
         let mut rows = Vec::with_capacity(column.len());
         for row in 0..column.len() {
             if column.is_null(row) {
@@ -127,40 +127,40 @@ impl Headers {
             let mut bytes = Vec::new();
             for (name, v) in &members {
                 match v {
-                    Value::Null => put(&mut bytes, (name, None)),
-                    Value::String(s) => put(&mut bytes, (name, Some(s.as_bytes()))),
+                    Value::Null => encode_header(&mut bytes, (name, None)),
+                    Value::String(s) => encode_header(&mut bytes, (name, Some(s.as_bytes()))),
                     _ => return Err(wrong()),
                 }
             }
             rows.push(Some(bytes));
         }
-        Ok(Headers::of_bytes(rows.iter().map(Option::as_deref)))
+        Ok(Headers::from_encoded(rows.iter().map(Option::as_deref)))
     }
     /// Those of some rows, in that order; none for None.
-    pub(crate) fn pick(&self, rows: impl IntoIterator<Item = Option<usize>>) -> Option<Headers> {
-        Headers::of_bytes(rows.into_iter().map(|r| self.bytes(r?)))
+    pub(crate) fn take(&self, rows: impl IntoIterator<Item = Option<usize>>) -> Option<Headers> {
+        Headers::from_encoded(rows.into_iter().map(|r| self.bytes(r?)))
     }
     pub(crate) fn slice(&self, from: usize, len: usize) -> Option<Headers> {
         let part = self.0.slice(from, len);
         (part.null_count() < len).then_some(Headers(part))
     }
     /// Those of several chunks, which come with their numbers of rows.
-    pub(crate) fn join<'a>(
+    pub(crate) fn concat<'a>(
         parts: impl Iterator<Item = (Option<&'a Headers>, usize)> + Clone,
     ) -> Option<Headers> {
         let some = parts.clone().any(|(h, _)| h.is_some());
         some.then(|| {
-            Headers::of_bytes(parts.flat_map(|(h, rows)| (0..rows).map(move |i| h?.bytes(i))))
+            Headers::from_encoded(parts.flat_map(|(h, rows)| (0..rows).map(move |i| h?.bytes(i))))
         })?
     }
 }
 
 /// Rows' headers while a chunk is made, where few have some or all come out of state.
 #[derive(Default)]
-pub(crate) struct Sparse(Vec<(usize, Vec<u8>)>);
-impl Sparse {
+pub(crate) struct SparseHeaders(Vec<(usize, Vec<u8>)>);
+impl SparseHeaders {
     /// Row `row`, which comes behind those before, has these.
-    pub fn put(&mut self, row: usize, headers: Option<&[u8]>) {
+    pub fn encode_header(&mut self, row: usize, headers: Option<&[u8]>) {
         if let Some(h) = headers.filter(|h| !h.is_empty()) {
             self.0.push((row, h.to_vec()));
         }
@@ -170,7 +170,7 @@ impl Sparse {
             return None;
         }
         let mut some = self.0.iter().peekable();
-        Headers::of_bytes(
+        Headers::from_encoded(
             (0..rows).map(|i| some.next_if(|(at, _)| *at == i).map(|(_, h)| h.as_slice())),
         )
     }
@@ -196,27 +196,27 @@ mod tests {
             .collect();
         assert_eq!(of(&h), want);
         assert_eq!(
-            of(&h.pick([Some(2), None, Some(0)]).unwrap()),
+            of(&h.take([Some(2), None, Some(0)]).unwrap()),
             [want[2].clone(), vec![], want[0].clone()]
         );
-        assert_eq!(of(&Headers::join([(None, 1), (Some(&h), 4)].into_iter()).unwrap())[1..], want);
+        assert_eq!(of(&Headers::concat([(None, 1), (Some(&h), 4)].into_iter()).unwrap())[1..], want);
         // Nothing is kept of rows without headers.
         assert!(
             h.slice(1, 1).is_none()
-                && h.pick([Some(1), Some(3)]).is_none()
+                && h.take([Some(1), Some(3)]).is_none()
                 && Headers::of([[]; 3]).is_none()
         );
-        assert!(Headers::join([(None, 3)].into_iter()).is_none());
+        assert!(Headers::concat([(None, 3)].into_iter()).is_none());
     }
 
     #[test]
     fn damaged_bytes_end_the_headers() {
         let mut bytes = Vec::new();
-        put(&mut bytes, ("k", Some(b"v")));
-        put(&mut bytes, ("l", None));
+        encode_header(&mut bytes, ("k", Some(b"v")));
+        encode_header(&mut bytes, ("l", None));
         for n in 0..bytes.len() {
-            assert!(each(&bytes[..n]).count() < 2, "{n}");
+            assert!(decode_headers(&bytes[..n]).count() < 2, "{n}");
         }
-        assert_eq!(each(&bytes).collect::<Vec<_>>(), [("k", Some(&b"v"[..])), ("l", None)]);
+        assert_eq!(decode_headers(&bytes).collect::<Vec<_>>(), [("k", Some(&b"v"[..])), ("l", None)]);
     }
 }

@@ -16,7 +16,7 @@
 
 #[doc(hidden)]
 pub mod agg;
-mod avro_text;
+mod avro_schema;
 pub mod build;
 pub mod calendar;
 pub mod chunk;
@@ -32,7 +32,7 @@ pub mod headers;
 #[doc(hidden)]
 pub mod keys;
 pub mod limits;
-mod looks;
+mod search_steps;
 pub mod ops;
 pub mod plan;
 pub mod registry;

@@ -2,7 +2,7 @@
 
 use crate::build::*;
 use crate::driver::{Record, TestDriver};
-use crate::engine::{Engine, Input, Moves, Options, TaskId};
+use crate::engine::{Engine, InputBatch, RepartitionMode, EngineOptions, TaskId};
 use crate::ops::Functions;
 use crate::plan::{Emit, How, Plan};
 use crate::types::Type;
@@ -250,14 +250,14 @@ fn a_group_takes_back_only_what_went_out() {
         let plan = Arc::new(b.plan().expect("a plan").check().expect("it is right"));
         let counts = BTreeMap::from([("clicks".to_owned(), 1)]);
         let mut e =
-            Engine::new(plan, Functions::default(), Options::new("test"), &counts, Moves::Local)
+            Engine::new(plan, Functions::default(), EngineOptions::new("test"), &counts, RepartitionMode::Local)
                 .expect("an engine");
         for subtopology in 0..e.partitions().len() {
             e.open(TaskId { subtopology, partition: 0 }).expect("a task");
         }
         let feed = |e: &mut Engine, user: &str, n: i64, at: i64| {
             let value = format!("{{\"user\":\"{user}\",\"n\":{n},\"ts\":{at}}}");
-            let input = Input {
+            let input = InputBatch {
                 keys: &[None],
                 values: &[Some(value.as_bytes())],
                 times: &[at],
@@ -271,12 +271,12 @@ fn a_group_takes_back_only_what_went_out() {
             feed(&mut e, user, n, at);
         }
         e.run(true).expect("it runs");
-        e.round().expect("a round");
+        e.flush().expect("a round");
         feed(&mut e, "a", 4, 5);
         e.run(true).expect("it runs");
-        e.round().expect("a round");
+        e.flush().expect("a round");
         e.advance(1_000).expect("windows close");
-        e.round().expect("a round");
+        e.flush().expect("a round");
         let last = e.take_outputs().pop().expect("a result");
         let value =
             String::from_utf8_lossy(last.value(last.len() - 1).expect("a value")).into_owned();
@@ -410,7 +410,7 @@ fn partitions_of_a_backlog_stay_together_in_event_time() {
         let plan = Arc::new(b.plan().expect("a plan").check().expect("it is right"));
         let counts = BTreeMap::from([("clicks".to_owned(), 3)]);
         let mut e =
-            Engine::new(plan, Functions::default(), Options::new("test"), &counts, Moves::Local)
+            Engine::new(plan, Functions::default(), EngineOptions::new("test"), &counts, RepartitionMode::Local)
                 .expect("an engine");
         for subtopology in 0..e.partitions().len() {
             for partition in 0..3 {
@@ -418,7 +418,7 @@ fn partitions_of_a_backlog_stay_together_in_event_time() {
             }
         }
         for partition in order {
-            e.expect_more("clicks", partition, true).expect("it is known");
+            e.set_has_unread("clicks", partition, true).expect("it is known");
         }
         let mut worked_off = 0;
         for partition in order {
@@ -432,7 +432,7 @@ fn partitions_of_a_backlog_stay_together_in_event_time() {
             let times: Vec<i64> = rows.iter().map(|(_, at)| *at).collect();
             let offsets: Vec<i64> = (0..2_000).collect();
             let keys = vec![None; 2_000];
-            let input = Input {
+            let input = InputBatch {
                 keys: &keys,
                 values: &values,
                 times: &times,
@@ -444,7 +444,7 @@ fn partitions_of_a_backlog_stay_together_in_event_time() {
                 "while another partition is not there yet, none is worked off"
             );
             e.feed("clicks", partition, &input, 0).expect("it is fed");
-            e.expect_more("clicks", partition, false).expect("it is known");
+            e.set_has_unread("clicks", partition, false).expect("it is known");
             e.run(false).expect("it runs");
             worked_off = 2_000
                 - e.waiting()
@@ -453,7 +453,7 @@ fn partitions_of_a_backlog_stay_together_in_event_time() {
         }
         assert!(e.is_idle(), "all is worked off");
         e.advance(1_000_000).expect("windows close");
-        e.round().expect("a round");
+        e.flush().expect("a round");
         let mut counted = 0;
         for out in e.take_outputs() {
             for i in 0..out.len() {

@@ -164,7 +164,7 @@ impl fmt::Display for Example {
 }
 
 /// A time between rows, in the largest unit that it has two of.
-pub(crate) fn span(ms: i64) -> String {
+pub(crate) fn format_duration(ms: i64) -> String {
     let units =
         [(86_400_000, "days"), (3_600_000, "hours"), (60_000, "minutes"), (1000, "seconds")];
     match units.iter().find(|(size, _)| ms / size >= 2) {
@@ -228,7 +228,7 @@ mod tests {
     #[test]
     fn a_span_has_a_unit_that_people_read() {
         assert_eq!(
-            [1, 1999, 2000, 7_200_000, 200_000_000].map(span),
+            [1, 1999, 2000, 7_200_000, 200_000_000].map(format_duration),
             ["1 ms", "1999 ms", "2 seconds", "2 hours", "2 days"]
         );
     }

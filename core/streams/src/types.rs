@@ -160,7 +160,7 @@ impl Type {
             if let Some(rest) = lower.strip_prefix(name)
                 && (rest.is_empty() || rest.trim_start().starts_with('('))
             {
-                return digits(t, rest.trim());
+                return parse_decimal_arguments(t, rest.trim());
             }
         }
         Ok(match lower.as_str() {
@@ -185,7 +185,7 @@ impl Type {
 
 /// The `(10, 2)` of a decimal: without it 38 digits, 10 of them behind the point; with one number
 /// none behind it.
-fn digits(t: &str, rest: &str) -> Result<Type> {
+fn parse_decimal_arguments(t: &str, rest: &str) -> Result<Type> {
     if rest.is_empty() {
         return Type::decimal(DIGITS_MAX, 10);
     }

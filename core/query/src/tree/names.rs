@@ -56,12 +56,12 @@ fn default_name(e: &Expr, place: usize, relations: &[Relation]) -> Option<String
         }
         Expr::Function(f) => {
             let name = called(f)?;
-            if agg::named(&name).is_none() && functions::lookup(&name).is_some() {
+            if agg::resolve_name(&name).is_none() && functions::lookup(&name).is_some() {
                 return Some(format!("col{place}"));
             }
             let distinct = matches!(&f.args, FunctionArguments::List(l)
                 if matches!(l.duplicate_treatment, Some(DuplicateTreatment::Distinct)));
-            let name = match agg::named(&name) {
+            let name = match agg::resolve_name(&name) {
                 Some("count") if distinct => "count_distinct",
                 // Released queries get this column name.
                 Some(_) if name == "percentile_cont" => &name,

@@ -8,7 +8,7 @@ use super::encoded;
 use crate::chunk::Chunk;
 use crate::expr::{Bound, Expr, Scalar, call, json_order, lit};
 use crate::plan::Agg;
-use crate::state::rows::{Layout, Rows, damaged};
+use crate::state::rows::{Layout, Rows, corrupt_row};
 use crate::types::{Schema, Type};
 use arrow_array::builder::BinaryBuilder;
 use arrow_array::{Array, ArrayRef};
@@ -208,7 +208,7 @@ impl Argument {
 
 /// The encoded value of a sort entry.
 pub(super) fn entry_value(entry: &[u8]) -> Result<&[u8]> {
-    let (rest, len) = entry.split_last_chunk().ok_or_else(damaged)?;
-    let start = rest.len().checked_sub(u32::from_be_bytes(*len) as usize).ok_or_else(damaged)?;
+    let (rest, len) = entry.split_last_chunk().ok_or_else(corrupt_row)?;
+    let start = rest.len().checked_sub(u32::from_be_bytes(*len) as usize).ok_or_else(corrupt_row)?;
     Ok(&rest[start..])
 }

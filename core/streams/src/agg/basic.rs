@@ -1,8 +1,8 @@
 //! count, min and max: a number or a value per slot.
 
 use super::Accumulator;
-use super::column::{Column, Function, only_in};
-use crate::state::rows::{damaged, take, take_len};
+use super::column::{PerGroupAccumulator, AggregateFunction, reject_retraction};
+use crate::state::rows::{corrupt_row, take, take_len};
 use crate::types::Type;
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Decimal128Type, Float64Type, Int64Type, TimestampMillisecondType};
@@ -24,20 +24,20 @@ fn take_f64(from: &mut &[u8]) -> Result<f64> {
 /// Rows, or with an argument the rows where it is not null.
 pub struct Count {
     counts: Vec<i64>,
-    of_arg: bool,
+    skip_nulls: bool,
 }
 impl Count {
-    pub fn new(of_arg: bool) -> Self {
-        Count { counts: Vec::new(), of_arg }
+    pub fn new(skip_nulls: bool) -> Self {
+        Count { counts: Vec::new(), skip_nulls }
     }
-    fn add(&mut self, slots: &[u32], arg: Option<&ArrayRef>, by: i64) {
-        match arg.filter(|a| self.of_arg && a.null_count() > 0) {
-            None => slots.iter().for_each(|s| self.counts[*s as usize] += by),
+    fn add(&mut self, slots: &[u32], arg: Option<&ArrayRef>, sign: i64) {
+        match arg.filter(|a| self.skip_nulls && a.null_count() > 0) {
+            None => slots.iter().for_each(|s| self.counts[*s as usize] += sign),
             Some(a) => slots
                 .iter()
                 .enumerate()
                 .filter(|(i, _)| a.is_valid(*i))
-                .for_each(|(_, s)| self.counts[*s as usize] += by),
+                .for_each(|(_, s)| self.counts[*s as usize] += sign),
         }
     }
 }
@@ -76,14 +76,14 @@ impl Accumulator for Count {
 }
 
 /// The least or the greatest value of a type with a copy in a few bytes.
-struct Extreme<T> {
+struct MinMax<T> {
     max: bool,
     ty: Type,
-    of: PhantomData<T>,
+    marker: PhantomData<T>,
 }
 
 /// What min and max need to know of a type.
-trait Value: Clone + Send + 'static {
+trait MinMaxValue: Clone + Send + 'static {
     fn rows(a: &ArrayRef) -> impl Fn(usize) -> Self + '_;
     fn less(&self, other: &Self) -> bool;
     fn column(values: impl Iterator<Item = Option<Self>>, ty: &Type) -> ArrayRef;
@@ -91,7 +91,7 @@ trait Value: Clone + Send + 'static {
     fn read(from: &mut &[u8]) -> Result<Self>;
 }
 
-impl Value for i64 {
+impl MinMaxValue for i64 {
     fn rows(a: &ArrayRef) -> impl Fn(usize) -> i64 + '_ {
         let a = a.as_primitive::<Int64Type>();
         |i| a.value(i)
@@ -111,7 +111,7 @@ impl Value for i64 {
 }
 #[derive(Clone)]
 struct Time(i64);
-impl Value for Time {
+impl MinMaxValue for Time {
     fn rows(a: &ArrayRef) -> impl Fn(usize) -> Time + '_ {
         let a = a.as_primitive::<TimestampMillisecondType>();
         |i| Time(a.value(i))
@@ -130,7 +130,7 @@ impl Value for Time {
     }
 }
 /// NaN is the greatest, as in SQL's order of floats.
-impl Value for f64 {
+impl MinMaxValue for f64 {
     fn rows(a: &ArrayRef) -> impl Fn(usize) -> f64 + '_ {
         let a = a.as_primitive::<Float64Type>();
         |i| a.value(i)
@@ -148,7 +148,7 @@ impl Value for f64 {
         take_f64(from)
     }
 }
-impl Value for i128 {
+impl MinMaxValue for i128 {
     fn rows(a: &ArrayRef) -> impl Fn(usize) -> i128 + '_ {
         let a = a.as_primitive::<Decimal128Type>();
         |i| a.value(i)
@@ -166,7 +166,7 @@ impl Value for i128 {
         Ok(i128::from_be_bytes(take(from, 16)?.try_into().expect("sixteen bytes were taken")))
     }
 }
-impl Value for bool {
+impl MinMaxValue for bool {
     fn rows(a: &ArrayRef) -> impl Fn(usize) -> bool + '_ {
         let a = a.as_boolean();
         |i| a.value(i)
@@ -184,7 +184,7 @@ impl Value for bool {
         Ok(take(from, 1)?[0] != 0)
     }
 }
-impl Value for String {
+impl MinMaxValue for String {
     fn rows(a: &ArrayRef) -> impl Fn(usize) -> String + '_ {
         let a = a.as_string::<i32>();
         |i| a.value(i).to_owned()
@@ -201,10 +201,10 @@ impl Value for String {
     }
     fn read(from: &mut &[u8]) -> Result<Self> {
         let n = take_len(from)?;
-        String::from_utf8(take(from, n)?.to_vec()).map_err(|_| damaged())
+        String::from_utf8(take(from, n)?.to_vec()).map_err(|_| corrupt_row())
     }
 }
-impl Value for Vec<u8> {
+impl MinMaxValue for Vec<u8> {
     fn rows(a: &ArrayRef) -> impl Fn(usize) -> Vec<u8> + '_ {
         let a = a.as_binary::<i32>();
         |i| a.value(i).to_vec()
@@ -225,24 +225,24 @@ impl Value for Vec<u8> {
     }
 }
 
-impl<T: Value> Extreme<T> {
+impl<T: MinMaxValue> MinMax<T> {
     fn offer(&self, best: &mut Option<T>, v: T) {
         if best.as_ref().is_none_or(|b| if self.max { b.less(&v) } else { v.less(b) }) {
             *best = Some(v);
         }
     }
 }
-impl<T: Value> Function for Extreme<T> {
+impl<T: MinMaxValue> AggregateFunction for MinMax<T> {
     type State = Option<T>;
-    fn rows(
+    fn accumulate(
         &self,
         states: &mut [Option<T>],
         slots: &[u32],
         arg: Option<&ArrayRef>,
         _: &[i64],
-        by: i64,
+        sign: i64,
     ) -> Result<()> {
-        only_in(by)?;
+        reject_retraction(sign)?;
         let a = arg.expect("min and max have an argument");
         let row = T::rows(a);
         for (i, s) in slots.iter().enumerate() {
@@ -275,9 +275,9 @@ impl<T: Value> Function for Extreme<T> {
 }
 
 /// min or max of a type.
-pub fn extreme(t: &Type, max: bool) -> Box<dyn Accumulator> {
-    fn of<T: Value>(t: &Type, max: bool) -> Box<dyn Accumulator> {
-        Box::new(Column::new(Extreme::<T> { max, ty: t.clone(), of: PhantomData }))
+pub fn min_max(t: &Type, max: bool) -> Box<dyn Accumulator> {
+    fn of<T: MinMaxValue>(t: &Type, max: bool) -> Box<dyn Accumulator> {
+        Box::new(PerGroupAccumulator::new(MinMax::<T> { max, ty: t.clone(), marker: PhantomData }))
     }
     match t {
         Type::Float => of::<f64>(t, max),

@@ -4,15 +4,15 @@
 //! Owns what those functions have in common: a state for each slot, that a group begins with an
 //! empty one, and what is left of a group that went into another (nothing).
 
-use super::{Accumulator, no_retract};
+use super::{Accumulator, retraction_unsupported};
 use arrow_array::ArrayRef;
 use wellhead_base::Result;
 
-pub trait Function: Send {
+pub trait AggregateFunction: Send {
     type State: Default + Send + 'static;
     /// Row i goes into `states[slots[i]]`, or where `by` is -1 out of it again; then there are no
     /// times.
-    fn rows(
+    fn accumulate(
         &self,
         states: &mut [Self::State],
         slots: &[u32],
@@ -31,21 +31,21 @@ pub trait Function: Send {
         false
     }
     /// What a state has beside its own size.
-    fn more_bytes(&self, _: &[Self::State]) -> usize {
+    fn heap_bytes(&self, _: &[Self::State]) -> usize {
         0
     }
 }
 
-pub struct Column<F: Function> {
-    of: F,
+pub struct PerGroupAccumulator<F: AggregateFunction> {
+    function: F,
     states: Vec<F::State>,
 }
-impl<F: Function> Column<F> {
-    pub fn new(of: F) -> Column<F> {
-        Column { of, states: Vec::new() }
+impl<F: AggregateFunction> PerGroupAccumulator<F> {
+    pub fn new(function: F) -> PerGroupAccumulator<F> {
+        PerGroupAccumulator { function, states: Vec::new() }
     }
 }
-impl<F: Function> Accumulator for Column<F> {
+impl<F: AggregateFunction> Accumulator for PerGroupAccumulator<F> {
     fn resize(&mut self, slots: usize) {
         self.states.resize_with(slots, F::State::default);
     }
@@ -53,35 +53,35 @@ impl<F: Function> Accumulator for Column<F> {
         self.states[slot as usize] = F::State::default();
     }
     fn update(&mut self, slots: &[u32], arg: Option<&ArrayRef>, times: &[i64]) -> Result<()> {
-        self.of.rows(&mut self.states, slots, arg, times, 1)
+        self.function.accumulate(&mut self.states, slots, arg, times, 1)
     }
     fn retract(&mut self, slots: &[u32], arg: Option<&ArrayRef>) -> Result<()> {
-        self.of.rows(&mut self.states, slots, arg, &[], -1)
+        self.function.accumulate(&mut self.states, slots, arg, &[], -1)
     }
     fn merge(&mut self, into: u32, from: u32) -> Result<()> {
         let from = std::mem::take(&mut self.states[from as usize]);
-        self.of.merge(&mut self.states[into as usize], from);
+        self.function.merge(&mut self.states[into as usize], from);
         Ok(())
     }
     fn output(&self, slots: &[u32]) -> Result<ArrayRef> {
-        self.of.output(slots.iter().map(|s| &self.states[*s as usize]))
+        self.function.output(slots.iter().map(|s| &self.states[*s as usize]))
     }
     fn write(&self, slot: u32, out: &mut Vec<u8>) {
-        self.of.write(&self.states[slot as usize], out);
+        self.function.write(&self.states[slot as usize], out);
     }
     fn read(&mut self, slot: u32, from: &mut &[u8]) -> Result<()> {
-        self.states[slot as usize] = self.of.read(from)?;
+        self.states[slot as usize] = self.function.read(from)?;
         Ok(())
     }
     fn inherited_estimate(&self, slot: u32) -> bool {
-        self.of.inherited_estimate(&self.states[slot as usize])
+        self.function.inherited_estimate(&self.states[slot as usize])
     }
     fn bytes(&self) -> usize {
-        self.states.capacity() * size_of::<F::State>() + self.of.more_bytes(&self.states)
+        self.states.capacity() * size_of::<F::State>() + self.function.heap_bytes(&self.states)
     }
 }
 
 /// For functions that cannot take rows back.
-pub fn only_in(by: i64) -> Result<()> {
-    if by > 0 { Ok(()) } else { Err(no_retract()) }
+pub fn reject_retraction(sign: i64) -> Result<()> {
+    if sign > 0 { Ok(()) } else { Err(retraction_unsupported()) }
 }

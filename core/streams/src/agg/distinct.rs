@@ -3,8 +3,8 @@
 //! Releases 1 and 2 stored a sketch. Its list of hashes (up to 256 values) continues exactly: a
 //! value replaces its hash when it recurs. Its HyperLogLog registers stay an estimate.
 
-use super::column::{Function, only_in};
-use super::sketch::{CountDistinct, Distinct, hash};
+use super::column::{AggregateFunction, reject_retraction};
+use super::sketch::{ApproxCountDistinct, HyperLogLog, hash};
 use super::{encoded, put_bytes, take_bytes, take_count};
 use crate::state::rows::{Layout, put_len};
 use arrow_array::{Array, ArrayRef, Int64Array};
@@ -18,15 +18,15 @@ pub(super) const WITH_VALUES: u8 = 2;
 pub struct DistinctValues {
     values: hashbrown::HashSet<Box<[u8]>, foldhash::fast::RandomState>,
     /// Counts the values that are not in `values`.
-    inherited: Distinct,
+    inherited: HyperLogLog,
 }
 
 impl DistinctValues {
     fn add(&mut self, value: &[u8]) {
         match &mut self.inherited {
-            Distinct::Estimate(_) => self.inherited.add(hash(value)),
-            Distinct::Exact(_) if self.values.contains(value) => {}
-            Distinct::Exact(hashes) => {
+            HyperLogLog::Estimate(_) => self.inherited.add(hash(value)),
+            HyperLogLog::Exact(_) if self.values.contains(value) => {}
+            HyperLogLog::Exact(hashes) => {
                 if !hashes.is_empty()
                     && let Ok(at) = hashes.binary_search(&hash(value))
                 {
@@ -39,19 +39,19 @@ impl DistinctValues {
 }
 
 /// Wraps the approximate function, which reads and writes the inherited sketch.
-pub struct ExactDistinct(pub CountDistinct);
+pub struct ExactDistinct(pub ApproxCountDistinct);
 
-impl Function for ExactDistinct {
+impl AggregateFunction for ExactDistinct {
     type State = DistinctValues;
-    fn rows(
+    fn accumulate(
         &self,
         states: &mut [DistinctValues],
         slots: &[u32],
         arg: Option<&ArrayRef>,
         _: &[i64],
-        by: i64,
+        sign: i64,
     ) -> Result<()> {
-        only_in(by)?;
+        reject_retraction(sign)?;
         let values = encoded(&self.0.ty, arg, Layout::Plain);
         let column = arg.expect("count_distinct has an argument");
         for (i, s) in slots.iter().enumerate().filter(|(i, _)| column.is_valid(*i)) {
@@ -99,12 +99,12 @@ impl Function for ExactDistinct {
         Ok(state)
     }
     fn inherited_estimate(&self, state: &DistinctValues) -> bool {
-        matches!(state.inherited, Distinct::Estimate(_))
+        matches!(state.inherited, HyperLogLog::Estimate(_))
     }
-    fn more_bytes(&self, states: &[DistinctValues]) -> usize {
+    fn heap_bytes(&self, states: &[DistinctValues]) -> usize {
         let one = |s: &DistinctValues| {
             s.values.len() * s.values.iter().next().map_or(0, |v| v.len() + 40)
-                + self.0.more_bytes(std::slice::from_ref(&s.inherited))
+                + self.0.heap_bytes(std::slice::from_ref(&s.inherited))
         };
         states.iter().map(one).sum()
     }

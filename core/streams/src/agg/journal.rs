@@ -10,7 +10,7 @@
 
 use super::{Accumulator, put_bytes, take_bytes};
 use crate::state::OnKey;
-use crate::state::rows::{self, Layout, Rows, damaged, put_len, take, take_len, take_u64};
+use crate::state::rows::{self, Layout, Rows, corrupt_row, put_len, take, take_len, take_u64};
 use crate::types::Type;
 use arrow_array::{Array, ArrayRef};
 use parking_lot::Mutex;
@@ -148,11 +148,11 @@ impl Journals {
         self.all.entry(id).or_default()
     }
 
-    fn reference(&mut self, id: JournalId, segments: usize, tail: Tail) -> Reference {
-        Reference { id, segments, tail, _lease: self.open(id).lease.clone() }
+    fn reference(&mut self, id: JournalId, segments: usize, tail: JournalTail) -> JournalRef {
+        JournalRef { id, segments, tail, _lease: self.open(id).lease.clone() }
     }
 
-    fn append(&mut self, to: &mut Reference, segment: Vec<u8>) {
+    fn append(&mut self, to: &mut JournalRef, segment: Vec<u8>) {
         self.open(to.id).segments.insert(to.segments, segment);
         self.unwritten.push(SegmentKey { journal: to.id.0, column: to.id.1, index: to.segments });
         to.segments += 1;
@@ -160,15 +160,15 @@ impl Journals {
 }
 
 /// A group's reference to its journal.
-struct Reference {
+struct JournalRef {
     id: JournalId,
     segments: usize,
-    tail: Tail,
+    tail: JournalTail,
     _lease: Arc<()>,
 }
 
 /// How a group's state in memory relates to its journal.
-enum Tail {
+enum JournalTail {
     /// The journal has not been replayed.
     Unloaded,
     /// They are equal. The journal's age is unknown, so the next change replaces it.
@@ -212,7 +212,7 @@ impl<'a> JournalRow<'a> {
                 RETRACT => (false, None),
                 ADD => (true, None),
                 ADD_WITH_TIME => (true, Some(take_u64(from)? as i64)),
-                _ => return Err(damaged()),
+                _ => return Err(corrupt_row()),
             };
             all.push(JournalRow { adds, time, value: take_bytes(from)? });
         }
@@ -231,28 +231,28 @@ pub struct JournaledColumn {
 }
 
 /// An accumulator whose large states are logged incrementally.
-pub struct Journaled {
+pub struct JournaledAccumulator {
     column: JournaledColumn,
     journals: Arc<Mutex<Journals>>,
     // Both are cells because a query, through `&self`, may be the first use of a restored group.
     inner: RefCell<Box<dyn Accumulator>>,
-    references: RefCell<hashbrown::HashMap<u32, Reference, foldhash::fast::RandomState>>,
+    references: RefCell<hashbrown::HashMap<u32, JournalRef, foldhash::fast::RandomState>>,
 }
 
-impl Journaled {
+impl JournaledAccumulator {
     pub fn new(
         inner: Box<dyn Accumulator>,
         column: JournaledColumn,
         journals: Arc<Mutex<Journals>>,
-    ) -> Journaled {
-        Journaled { column, journals, inner: RefCell::new(inner), references: RefCell::default() }
+    ) -> JournaledAccumulator {
+        JournaledAccumulator { column, journals, inner: RefCell::new(inner), references: RefCell::default() }
     }
 
     /// Replays the journals of those slots that are restored but not loaded.
     fn load(&self, slots: &[u32]) -> Result<()> {
         let mut references = self.references.borrow_mut();
         for slot in slots {
-            if let Some(reference @ Reference { tail: Tail::Unloaded, .. }) =
+            if let Some(reference @ JournalRef { tail: JournalTail::Unloaded, .. }) =
                 references.get_mut(slot)
             {
                 let journals = self.journals.lock();
@@ -263,7 +263,7 @@ impl Journaled {
                         journals.store, self.column.name, e.message()
                     ))
                 })?;
-                reference.tail = Tail::Loaded;
+                reference.tail = JournalTail::Loaded;
             }
         }
         Ok(())
@@ -307,7 +307,7 @@ impl Journaled {
         let mut values = Rows::default();
         for (i, slot) in slots.iter().enumerate() {
             let Some(reference) = self.references.get_mut().get_mut(slot) else { continue };
-            if let Tail::Open { rows: tail, budget_bytes, first_time } = &mut reference.tail {
+            if let JournalTail::Open { rows: tail, budget_bytes, first_time } = &mut reference.tail {
                 if values.is_empty() {
                     let columns = std::slice::from_ref(arg);
                     rows::encode(
@@ -326,7 +326,7 @@ impl Journaled {
                     continue;
                 }
             }
-            reference.tail = Tail::Outdated;
+            reference.tail = JournalTail::Outdated;
         }
         Ok(())
     }
@@ -355,7 +355,7 @@ impl Journaled {
     }
 }
 
-impl Accumulator for Journaled {
+impl Accumulator for JournaledAccumulator {
     fn resize(&mut self, slots: usize) {
         self.inner.get_mut().resize(slots);
     }
@@ -384,10 +384,10 @@ impl Accumulator for Journaled {
         self.inner.borrow().output(slots)
     }
     fn write(&self, slot: u32, out: &mut Vec<u8>) {
-        let current = |reference: &&Reference| match &reference.tail {
-            Tail::Unloaded | Tail::Loaded => true,
-            Tail::Open { rows, .. } => rows.is_empty(),
-            Tail::Outdated => false,
+        let current = |reference: &&JournalRef| match &reference.tail {
+            JournalTail::Unloaded | JournalTail::Loaded => true,
+            JournalTail::Open { rows, .. } => rows.is_empty(),
+            JournalTail::Outdated => false,
         };
         match self.references.borrow().get(&slot).filter(current) {
             Some(reference) => {
@@ -400,7 +400,7 @@ impl Accumulator for Journaled {
     }
     fn commit(&mut self, slot: u32, out: &mut Vec<u8>) {
         match self.references.get_mut().get_mut(&slot) {
-            None | Some(Reference { tail: Tail::Outdated, .. }) => {
+            None | Some(JournalRef { tail: JournalTail::Outdated, .. }) => {
                 self.supersede(slot);
                 let (inner, start) = (self.inner.get_mut(), out.len());
                 inner.write(slot, out);
@@ -410,13 +410,13 @@ impl Accumulator for Journaled {
                 }
                 let mut journals = self.journals.lock();
                 let id = (journals.last_id.wrapping_add(1), self.column.index);
-                let tail = Tail::Open { rows: Vec::new(), budget_bytes, first_time: None };
+                let tail = JournalTail::Open { rows: Vec::new(), budget_bytes, first_time: None };
                 let mut reference = journals.reference(id, 0, tail);
                 journals.append(&mut reference, out.split_off(start));
                 self.references.get_mut().insert(slot, reference);
             }
             Some(reference) => {
-                if let Tail::Open { rows, budget_bytes, .. } = &mut reference.tail
+                if let JournalTail::Open { rows, budget_bytes, .. } = &mut reference.tail
                     && !rows.is_empty()
                 {
                     *budget_bytes =
@@ -432,7 +432,7 @@ impl Accumulator for Journaled {
         self.reset(slot);
         if let Some((journal, segments)) = take_reference(from)? {
             let id = (journal, self.column.index);
-            let reference = self.journals.lock().reference(id, segments, Tail::Unloaded);
+            let reference = self.journals.lock().reference(id, segments, JournalTail::Unloaded);
             self.references.get_mut().insert(slot, reference);
         } else {
             self.inner.get_mut().read(slot, from)?;

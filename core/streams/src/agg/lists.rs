@@ -1,7 +1,7 @@
 //! collect, string_agg and reduce: aggregates whose results are what they keep.
 
-use super::column::{Function, only_in};
-use super::{Accumulator, NULL, encoded, no_retract, take_bytes, take_count};
+use super::column::{AggregateFunction, reject_retraction};
+use super::{Accumulator, NULL, encoded, retraction_unsupported, take_bytes, take_count};
 use crate::chunk::{Chunk, kernel};
 use crate::expr::Bound;
 use crate::state::rows::{self, Layout, Rows, put_len, take, take_len};
@@ -41,7 +41,7 @@ pub(super) fn list_column<'a>(
 pub struct Collect {
     pub ty: [Type; 1],
     /// The texts that are not null, with this one between them, in place of a list.
-    pub between: Option<String>,
+    pub separator: Option<String>,
     pub ignore_nulls: bool,
 }
 impl Collect {
@@ -49,17 +49,17 @@ impl Collect {
         !self.ignore_nulls || value != NULL
     }
 }
-impl Function for Collect {
+impl AggregateFunction for Collect {
     type State = Rows;
-    fn rows(
+    fn accumulate(
         &self,
         states: &mut [Rows],
         slots: &[u32],
         arg: Option<&ArrayRef>,
         _: &[i64],
-        by: i64,
+        sign: i64,
     ) -> Result<()> {
-        only_in(by)?;
+        reject_retraction(sign)?;
         let values = encoded(&self.ty, arg, Layout::Plain);
         for (value, s) in values.iter().zip(slots).filter(|(value, _)| self.admits(value)) {
             states[*s as usize].push(value);
@@ -70,7 +70,7 @@ impl Function for Collect {
         from.iter().for_each(|v| into.push(v));
     }
     fn output<'a>(&self, lists: impl Iterator<Item = &'a Rows> + Clone) -> Result<ArrayRef> {
-        list_column(&self.ty, self.between.as_deref(), lists.map(Rows::iter))
+        list_column(&self.ty, self.separator.as_deref(), lists.map(Rows::iter))
     }
     fn write(&self, list: &Rows, out: &mut Vec<u8>) {
         put_len(out, list.len());
@@ -89,7 +89,7 @@ impl Function for Collect {
         }
         Ok(list)
     }
-    fn more_bytes(&self, lists: &[Rows]) -> usize {
+    fn heap_bytes(&self, lists: &[Rows]) -> usize {
         lists.iter().map(|r| r.bytes.capacity() + r.ends.capacity() * 8).sum()
     }
 }
@@ -173,7 +173,7 @@ impl Accumulator for Reduce {
         Ok(())
     }
     fn retract(&mut self, _slots: &[u32], _arg: Option<&ArrayRef>) -> Result<()> {
-        Err(no_retract())
+        Err(retraction_unsupported())
     }
     fn merge(&mut self, into: u32, from: u32) -> Result<()> {
         let Some(value) = self.slots[from as usize].clone() else { return Ok(()) };

@@ -2,9 +2,9 @@
 
 use super::distinct::WITH_VALUES;
 use super::journal::{JournalRow, take_reference};
-use super::percentile::Number;
+use super::percentile::PercentileValue;
 use super::{
-    Accumulator, Modifiers, SortKey, accumulator, family, grows, put_bytes, sums, take_bytes,
+    Accumulator, Modifiers, SortKey, accumulator, family, has_unbounded_state, put_bytes, sums, take_bytes,
     take_count,
 };
 use crate::chunk::kernel;
@@ -31,7 +31,7 @@ enum Widening {
     Unchanged,
     Sum,
     /// The state is the result.
-    Extreme,
+    MinMax,
     /// A count, then encoded values, each between fields of these sizes in bytes.
     Values {
         before: usize,
@@ -67,7 +67,7 @@ impl StateFormat<'_> {
             "min" | "max" if self.table => {
                 Widening::Values { before: 0, after: 8, layout: Layout::Ordered }
             }
-            "min" | "max" => Widening::Extreme,
+            "min" | "max" => Widening::MinMax,
             "first" | "last" => values(if self.table { 16 } else { 8 }, 0),
             "collect" => values(0, 0),
             "count_distinct" if self.table => values(0, 8),
@@ -117,7 +117,7 @@ impl<'a> StateConverter<'a> {
     }
 
     fn skip_reference(&self, from: &mut &[u8]) -> Result<bool> {
-        Ok(grows(self.format.function, self.format.table) && take_reference(from)?.is_some())
+        Ok(has_unbounded_state(self.format.function, self.format.table) && take_reference(from)?.is_some())
     }
 
     /// Appends a state, converted for an argument of type `to`.
@@ -156,16 +156,16 @@ impl<'a> StateConverter<'a> {
                 }
                 // What remains is the inherited sketch, which must be empty.
                 if **state != [0, 0] {
-                    let why = "an earlier release kept only hashes of the distinct values";
-                    return Err(Error::new(Code::STATE, why));
+                    let reason = "an earlier release kept only hashes of the distinct values";
+                    return Err(Error::new(Code::STATE, reason));
                 }
             }
             Widening::Sum => sums::widen(state, from, to, factor(from, to), out)?,
-            Widening::Extreme => {
+            Widening::MinMax => {
                 self.reader.read(0, state)?;
                 let value =
                     arrow_cast::cast(&self.reader.output(&[0])?, &to.arrow()).map_err(kernel)?;
-                let mut writer = super::basic::extreme(to, true);
+                let mut writer = super::basic::min_max(to, true);
                 writer.resize(1);
                 writer.update(&[0], Some(&value), &[0])?;
                 writer.write(0, out);
@@ -178,7 +178,7 @@ impl<'a> StateConverter<'a> {
                     match to {
                         Type::Float => (units as f64).put(out),
                         _ => {
-                            units.checked_mul(factor(from, to)).ok_or_else(rows::damaged)?.put(out);
+                            units.checked_mul(factor(from, to)).ok_or_else(rows::corrupt_row)?.put(out);
                         }
                     }
                 }
@@ -209,7 +209,7 @@ fn scale(ty: &Type) -> u8 {
 
 /// How many units of the wider type make one of the narrower.
 fn factor(from: &Type, to: &Type) -> i128 {
-    decimal::power(scale(to) - scale(from))
+    decimal::pow10(scale(to) - scale(from))
 }
 
 fn widen_value(value: &[u8], from: &Type, to: &Type, layout: Layout) -> Result<Vec<u8>> {

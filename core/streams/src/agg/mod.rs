@@ -11,14 +11,14 @@ pub(crate) mod journal;
 mod lists;
 pub(crate) mod migrate;
 #[cfg(test)]
-mod more_tests;
+mod duckdb_tests;
 mod multiset;
 mod names;
 mod ordered;
 mod percentile;
 mod ranked;
 mod sketch;
-mod spread;
+mod variance;
 #[cfg(test)]
 mod sql_tests;
 mod sums;
@@ -26,19 +26,19 @@ mod sums;
 mod tests;
 
 pub use argument::{Argument, Modifiers, SortKey};
-pub use names::{FUNCTIONS, arg_extreme, arguments, family, is_percentile, named, skips_nulls};
+pub use names::{FUNCTIONS, arg_extreme, arity, family, is_percentile, resolve_name, skips_nulls};
 pub use percentile::{RANK_TOLERANCE, interpolate};
 
 use crate::decimal::{self, DIGITS_MAX};
 use crate::expr::{Bound, Expr, Scalar};
 use crate::plan::Agg;
-use crate::state::rows::{self, Layout, Rows, damaged, put_len, take, take_len};
+use crate::state::rows::{self, Layout, Rows, corrupt_row, put_len, take, take_len};
 use crate::types::{Schema, Type, nearest};
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Decimal128Type, Float64Type, Int64Type};
 use arrow_array::{Array, ArrayRef, Float64Array};
 use arrow_schema::DataType;
-use multiset::{MultisetAggregate, Report};
+use multiset::{MultisetAggregate, MultisetOutput};
 use percentile::Percentile;
 use wellhead_base::{Code, Error, Result};
 
@@ -213,8 +213,8 @@ pub(crate) fn reduce_schema(t: &Type) -> Result<std::sync::Arc<Schema>> {
     Schema::new(vec![Field::new("acc", t.clone()), Field::new("value", t.clone())], 0)
 }
 
-fn column<F: column::Function + 'static>(of: F) -> Box<dyn Accumulator> {
-    Box::new(column::Column::new(of))
+fn column<F: column::AggregateFunction + 'static>(of: F) -> Box<dyn Accumulator> {
+    Box::new(column::PerGroupAccumulator::new(of))
 }
 
 /// An accumulator for a checked aggregate.
@@ -225,46 +225,46 @@ pub fn accumulator(a: &Agg, schema: &Schema, table: bool) -> Result<Box<dyn Accu
     let sorted = Argument::new(a, schema)?.is_some_and(|arg| !arg.key_types().is_empty());
     let multiset = |t, report| column(MultisetAggregate { ty: [t], report, sorted, table });
     let by_arrival = a.function.ends_with("_by_offset");
-    let choice = ordered::Choice { last: family(&a.function) == "last", by_arrival, ignore_nulls };
+    let choice = ordered::FirstLastOptions { last: family(&a.function) == "last", by_arrival, ignore_nulls };
     let approximate = a.function.starts_with("approx_");
     let fraction = a.param.filter(|_| is_percentile(&a.function)).unwrap_or(0.5);
     Ok(match (family(&a.function), arg) {
         ("count", arg) => Box::new(basic::Count::new(arg.is_some())),
-        ("sum", Some(Type::Int)) => Box::new(sums::SumWhole::<i64>::new(out, None)),
-        ("sum", Some(Type::Decimal { .. })) => Box::new(sums::SumWhole::<i128>::new(out, None)),
+        ("sum", Some(Type::Int)) => Box::new(sums::SumInteger::<i64>::new(out, None)),
+        ("sum", Some(Type::Decimal { .. })) => Box::new(sums::SumInteger::<i128>::new(out, None)),
         ("mean", Some(Type::Decimal { scale, .. })) => {
-            Box::new(sums::SumWhole::<i128>::new(out, Some(scale)))
+            Box::new(sums::SumInteger::<i128>::new(out, Some(scale)))
         }
         ("sum" | "mean", _) => Box::new(sums::SumFloat::new(a.function == "mean")),
         ("stddev" | "stddev_pop", _) => {
-            column(spread::Spread { sample: a.function == "stddev", root: true })
+            column(variance::Variance { sample: a.function == "stddev", sqrt: true })
         }
         ("variance" | "var_pop", _) => {
-            column(spread::Spread { sample: a.function == "variance", root: false })
+            column(variance::Variance { sample: a.function == "variance", sqrt: false })
         }
-        ("bool_and" | "bool_or", _) => column(spread::Truth { and: a.function == "bool_and" }),
+        ("bool_and" | "bool_or", _) => column(variance::BoolAggregate { and: a.function == "bool_and" }),
         ("collect" | "string_agg", Some(t)) if sorted => {
             let limit = limit.map_or(usize::MAX, |n| n as usize);
-            multiset(t, Report::List { limit, separator: separator(a) })
+            multiset(t, MultisetOutput::List { limit, separator: separator(a) })
         }
         ("collect" | "string_agg", Some(t)) => {
-            let list = lists::Collect { ty: [t], between: separator(a), ignore_nulls };
-            if table { column(ordered::CollectOfTable(list)) } else { column(list) }
+            let list = lists::Collect { ty: [t], separator: separator(a), ignore_nulls };
+            if table { column(ordered::RetractableCollect(list)) } else { column(list) }
         }
-        ("min", Some(t)) if table || sorted => multiset(t, Report::Least),
-        ("max", Some(t)) if table || sorted => multiset(t, Report::Greatest),
-        ("min" | "max", Some(t)) => basic::extreme(&t, a.function == "max"),
-        ("first", Some(t)) if sorted => multiset(t, Report::Least),
-        ("last", Some(t)) if sorted => multiset(t, Report::Greatest),
-        ("first" | "last", Some(t)) if table => column(ordered::ByTimeOfTable { ty: [t], choice }),
-        ("first" | "last", Some(t)) => Box::new(ordered::ByTime::new(t, choice)),
-        ("count_distinct", Some(t)) if table => multiset(t, Report::DistinctCount),
+        ("min", Some(t)) if table || sorted => multiset(t, MultisetOutput::Least),
+        ("max", Some(t)) if table || sorted => multiset(t, MultisetOutput::Greatest),
+        ("min" | "max", Some(t)) => basic::min_max(&t, a.function == "max"),
+        ("first", Some(t)) if sorted => multiset(t, MultisetOutput::Least),
+        ("last", Some(t)) if sorted => multiset(t, MultisetOutput::Greatest),
+        ("first" | "last", Some(t)) if table => column(ordered::RetractableFirstLast { ty: [t], choice }),
+        ("first" | "last", Some(t)) => Box::new(ordered::FirstLast::new(t, choice)),
+        ("count_distinct", Some(t)) if table => multiset(t, MultisetOutput::DistinctCount),
         ("count_distinct", Some(t)) => {
-            let sketch = sketch::CountDistinct { ty: [t] };
+            let sketch = sketch::ApproxCountDistinct { ty: [t] };
             if approximate { column(sketch) } else { column(distinct::ExactDistinct(sketch)) }
         }
         ("quantile", _) if !table && approximate => {
-            column(sketch::Quantile { q: fraction, interpolates: a.function.ends_with("_cont") })
+            column(sketch::ApproxQuantile { q: fraction, interpolates: a.function.ends_with("_cont") })
         }
         ("quantile", _) if !table => {
             column(percentile::StreamQuantile(Percentile::new(out, fraction, true)))
@@ -289,7 +289,7 @@ pub fn accumulator(a: &Agg, schema: &Schema, table: bool) -> Result<Box<dyn Accu
 }
 
 /// Whether a group's state grows with its rows, and so may have a journal.
-pub(crate) fn grows(function: &str, table: bool) -> bool {
+pub(crate) fn has_unbounded_state(function: &str, table: bool) -> bool {
     match family(function) {
         "collect" | "string_agg" | "median" | "quantile_disc" => true,
         "count_distinct" | "quantile" => table || !function.starts_with("approx_"),
@@ -326,7 +326,7 @@ pub(crate) fn take_bytes<'a>(from: &mut &'a [u8]) -> Result<&'a [u8]> {
 /// A count of things that each take a byte or more.
 fn take_count(from: &mut &[u8]) -> Result<usize> {
     let n = take_len(from)?;
-    if n > from.len() { Err(damaged()) } else { Ok(n) }
+    if n > from.len() { Err(corrupt_row()) } else { Ok(n) }
 }
 
 /// A column of numbers as floats.
@@ -351,6 +351,6 @@ fn encoded(ty: &[Type; 1], arg: Option<&ArrayRef>, layout: Layout) -> Rows {
     out
 }
 
-fn no_retract() -> Error {
+fn retraction_unsupported() -> Error {
     Error::new(Code::FAIL, "an aggregate that cannot take rows back was asked to")
 }

@@ -2,7 +2,7 @@
 //! counts over tables, and aggregates with ORDER BY.
 
 use super::argument::entry_value;
-use super::column::Function;
+use super::column::AggregateFunction;
 use super::lists::list_column;
 use super::{encoded, put_bytes, take_bytes, take_count};
 use crate::state::rows::{self, Layout, put_len, take_u64};
@@ -17,7 +17,7 @@ use wellhead_base::Result;
 type Multiset = BTreeMap<Box<[u8]>, i64>;
 
 /// What an aggregate reports of its multiset.
-pub enum Report {
+pub enum MultisetOutput {
     Least,
     Greatest,
     DistinctCount,
@@ -30,7 +30,7 @@ pub enum Report {
 
 pub struct MultisetAggregate {
     pub ty: [Type; 1],
-    pub report: Report,
+    pub report: MultisetOutput,
     /// The input are sort entries (`Argument::eval`), not plain values.
     pub sorted: bool,
     /// Rows may be retracted, so values outside the current result must be kept too.
@@ -39,7 +39,7 @@ pub struct MultisetAggregate {
 
 impl MultisetAggregate {
     fn layout(&self) -> Layout {
-        let by_value = !self.sorted && matches!(self.report, Report::Least | Report::Greatest);
+        let by_value = !self.sorted && matches!(self.report, MultisetOutput::Least | MultisetOutput::Greatest);
         if by_value { Layout::Ordered } else { Layout::Plain }
     }
 
@@ -54,9 +54,9 @@ impl MultisetAggregate {
         set.insert(value.into(), by);
         match self.report {
             _ if self.table => None,
-            Report::Least if set.len() > 1 => set.pop_last(),
-            Report::Greatest if set.len() > 1 => set.pop_first(),
-            Report::List { limit, .. } if set.len() > limit => set.pop_last(),
+            MultisetOutput::Least if set.len() > 1 => set.pop_last(),
+            MultisetOutput::Greatest if set.len() > 1 => set.pop_first(),
+            MultisetOutput::List { limit, .. } if set.len() > limit => set.pop_last(),
             _ => None,
         };
     }
@@ -66,9 +66,9 @@ impl MultisetAggregate {
     }
 }
 
-impl Function for MultisetAggregate {
+impl AggregateFunction for MultisetAggregate {
     type State = Multiset;
-    fn rows(
+    fn accumulate(
         &self,
         states: &mut [Multiset],
         slots: &[u32],
@@ -95,10 +95,10 @@ impl Function for MultisetAggregate {
     }
     fn output<'a>(&self, states: impl Iterator<Item = &'a Multiset> + Clone) -> Result<ArrayRef> {
         match &self.report {
-            Report::DistinctCount => {
+            MultisetOutput::DistinctCount => {
                 Ok(Arc::new(Int64Array::from_iter_values(states.map(|s| s.len() as i64))))
             }
-            Report::List { limit, separator } => {
+            MultisetOutput::List { limit, separator } => {
                 let list = |set: &'a Multiset| {
                     let all =
                         set.iter().flat_map(|(element, count)| (0..*count).map(move |_| element));
@@ -109,7 +109,7 @@ impl Function for MultisetAggregate {
             }
             end => {
                 let one = |set: &'a Multiset| {
-                    let least = matches!(end, Report::Least);
+                    let least = matches!(end, MultisetOutput::Least);
                     let element = if least { set.keys().next() } else { set.keys().next_back() };
                     element.map(|e| self.value(e)).transpose()
                 };
@@ -132,7 +132,7 @@ impl Function for MultisetAggregate {
         }
         Ok(set)
     }
-    fn more_bytes(&self, states: &[Multiset]) -> usize {
+    fn heap_bytes(&self, states: &[Multiset]) -> usize {
         states.iter().map(|s| s.len() * s.keys().next().map_or(0, |v| v.len() + 48)).sum()
     }
 }

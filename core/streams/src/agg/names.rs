@@ -33,7 +33,7 @@ pub const FUNCTIONS: &[&str] = &[
 ];
 
 /// Resolves a name or an alias, ignoring case. An alias has exactly its function's meaning.
-pub fn named(name: &str) -> Option<&'static str> {
+pub fn resolve_name(name: &str) -> Option<&'static str> {
     let lower = name.to_ascii_lowercase();
     let name = match lower.as_str() {
         "avg" => "mean",
@@ -77,7 +77,7 @@ pub fn skips_nulls(function: &str) -> bool {
 }
 
 /// How many arguments an aggregate has.
-pub fn arguments(name: &str) -> RangeInclusive<usize> {
+pub fn arity(name: &str) -> RangeInclusive<usize> {
     match family(name) {
         "count" => 0..=1,
         "quantile" | "quantile_disc" | "reduce" => 2..=2,

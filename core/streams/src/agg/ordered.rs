@@ -1,9 +1,9 @@
 //! Aggregates that depend on the order of rows: first and last by event time or by arrival, and
 //! lists over tables. Over a table they keep every value, since any row may be retracted.
 
-use super::column::Function;
+use super::column::AggregateFunction;
 use super::lists::{Collect, list_column};
-use super::{Accumulator, NULL, encoded, no_retract, put_bytes, take_bytes, take_count};
+use super::{Accumulator, NULL, encoded, retraction_unsupported, put_bytes, take_bytes, take_count};
 use crate::state::rows::{self, Layout, put_len, take, take_u64};
 use crate::types::Type;
 use arrow_array::ArrayRef;
@@ -12,13 +12,13 @@ use wellhead_base::Result;
 
 /// Which row of a group `first`, `last` and their variants choose.
 #[derive(Clone, Copy)]
-pub struct Choice {
+pub struct FirstLastOptions {
     pub last: bool,
     /// Arrival alone orders the rows, as in ksqlDB's `latest_by_offset`.
     pub by_arrival: bool,
     pub ignore_nulls: bool,
 }
-impl Choice {
+impl FirstLastOptions {
     fn admits(self, value: &[u8]) -> bool {
         !self.ignore_nulls || value != NULL
     }
@@ -26,23 +26,23 @@ impl Choice {
 
 /// The value of the row with the least or greatest event time; among equal times that of the first
 /// or last to arrive.
-pub struct ByTime {
+pub struct FirstLast {
     ty: [Type; 1],
-    choice: Choice,
+    choice: FirstLastOptions,
     /// Stands in for the event time when rows are ordered by arrival. No stored time exceeds it.
     arrivals: i64,
     times: Vec<Option<i64>>,
     values: Vec<Vec<u8>>,
 }
-impl ByTime {
-    pub fn new(ty: Type, choice: Choice) -> ByTime {
-        ByTime { ty: [ty], choice, arrivals: 0, times: Vec::new(), values: Vec::new() }
+impl FirstLast {
+    pub fn new(ty: Type, choice: FirstLastOptions) -> FirstLast {
+        FirstLast { ty: [ty], choice, arrivals: 0, times: Vec::new(), values: Vec::new() }
     }
     fn wins(&self, slot: usize, time: i64) -> bool {
         self.times[slot].is_none_or(|t| if self.choice.last { time >= t } else { time < t })
     }
 }
-impl Accumulator for ByTime {
+impl Accumulator for FirstLast {
     fn resize(&mut self, slots: usize) {
         self.times.resize(slots, None);
         self.values.resize_with(slots, Vec::new);
@@ -66,7 +66,7 @@ impl Accumulator for ByTime {
         Ok(())
     }
     fn retract(&mut self, _slots: &[u32], _arg: Option<&ArrayRef>) -> Result<()> {
-        Err(no_retract())
+        Err(retraction_unsupported())
     }
     fn merge(&mut self, into: u32, from: u32) -> Result<()> {
         let (into, from) = (into as usize, from as usize);
@@ -107,84 +107,84 @@ impl Accumulator for ByTime {
 }
 
 /// When a value came: its event time, and its place in the order of arrival.
-type Place = (i64, u64);
+type OrderKey = (i64, u64);
 
 #[derive(Default)]
-pub struct Timed {
+pub struct OrderedValues {
     next: u64,
-    values: BTreeMap<Place, Box<[u8]>>,
-    places: HashMap<Box<[u8]>, BTreeSet<Place>>,
+    values: BTreeMap<OrderKey, Box<[u8]>>,
+    positions: HashMap<Box<[u8]>, BTreeSet<OrderKey>>,
 }
-impl Timed {
-    fn put(&mut self, place: Place, value: &[u8]) {
-        self.values.insert(place, value.into());
-        match self.places.get_mut(value) {
-            Some(p) => p.insert(place),
-            None => self.places.entry(value.into()).or_default().insert(place),
+impl OrderedValues {
+    fn put(&mut self, position: OrderKey, value: &[u8]) {
+        self.values.insert(position, value.into());
+        match self.positions.get_mut(value) {
+            Some(p) => p.insert(position),
+            None => self.positions.entry(value.into()).or_default().insert(position),
         };
-        self.next = self.next.max(place.1 + 1);
+        self.next = self.next.max(position.1 + 1);
     }
     /// Puts the value after all others.
     fn append(&mut self, value: &[u8]) {
-        let time = self.values.last_key_value().map_or(0, |(place, _)| place.0);
+        let time = self.values.last_key_value().map_or(0, |(position, _)| position.0);
         self.put((time, self.next), value);
     }
     fn bytes(&self) -> usize {
-        (self.values.len() + self.places.len())
+        (self.values.len() + self.positions.len())
             * self.values.values().next().map_or(0, |v| v.len() + 80)
     }
-    fn take_back(&mut self, value: &[u8]) {
-        let Some(places) = self.places.get_mut(value) else { return };
-        if let Some(first) = places.pop_first() {
+    fn retract(&mut self, value: &[u8]) {
+        let Some(positions) = self.positions.get_mut(value) else { return };
+        if let Some(first) = positions.pop_first() {
             self.values.remove(&first);
         }
-        if places.is_empty() {
-            self.places.remove(value);
+        if positions.is_empty() {
+            self.positions.remove(value);
         }
     }
 }
 
 /// The same of a table. A row that is taken back is known by its value alone: of equal ones the
 /// earliest goes.
-pub struct ByTimeOfTable {
+pub struct RetractableFirstLast {
     pub ty: [Type; 1],
-    pub choice: Choice,
+    pub choice: FirstLastOptions,
 }
-impl Function for ByTimeOfTable {
-    type State = Timed;
-    fn rows(
+impl AggregateFunction for RetractableFirstLast {
+    type State = OrderedValues;
+    fn accumulate(
         &self,
-        states: &mut [Timed],
+        states: &mut [OrderedValues],
         slots: &[u32],
         arg: Option<&ArrayRef>,
         times: &[i64],
-        by: i64,
+        sign: i64,
     ) -> Result<()> {
         let values = encoded(&self.ty, arg, Layout::Plain);
         for (i, s) in slots.iter().enumerate().filter(|(i, _)| self.choice.admits(values.get(*i))) {
             let s = &mut states[*s as usize];
-            if by > 0 && self.choice.by_arrival {
+            if sign > 0 && self.choice.by_arrival {
                 s.append(values.get(i));
-            } else if by > 0 {
+            } else if sign > 0 {
                 s.put((times[i], s.next), values.get(i));
             } else {
-                s.take_back(values.get(i));
+                s.retract(values.get(i));
             }
         }
         Ok(())
     }
-    fn merge(&self, into: &mut Timed, from: Timed) {
-        let behind = into.next;
-        from.values.iter().for_each(|((t, n), v)| into.put((*t, behind + n), v));
+    fn merge(&self, into: &mut OrderedValues, from: OrderedValues) {
+        let base_sequence = into.next;
+        from.values.iter().for_each(|((t, n), v)| into.put((*t, base_sequence + n), v));
     }
-    fn output<'a>(&self, states: impl Iterator<Item = &'a Timed> + Clone) -> Result<ArrayRef> {
-        let one = |s: &'a Timed| {
+    fn output<'a>(&self, states: impl Iterator<Item = &'a OrderedValues> + Clone) -> Result<ArrayRef> {
+        let one = |s: &'a OrderedValues| {
             if self.choice.last { s.values.last_key_value() } else { s.values.first_key_value() }
                 .map(|(_, v)| &**v)
         };
         Ok(rows::decode(&self.ty, states.map(one), Layout::Plain)?.remove(0))
     }
-    fn write(&self, s: &Timed, out: &mut Vec<u8>) {
+    fn write(&self, s: &OrderedValues, out: &mut Vec<u8>) {
         put_len(out, s.values.len());
         for ((time, n), v) in &s.values {
             out.extend_from_slice(&time.to_be_bytes());
@@ -192,63 +192,63 @@ impl Function for ByTimeOfTable {
             put_bytes(out, v);
         }
     }
-    fn read(&self, from: &mut &[u8]) -> Result<Timed> {
-        let mut s = Timed::default();
+    fn read(&self, from: &mut &[u8]) -> Result<OrderedValues> {
+        let mut s = OrderedValues::default();
         for _ in 0..take_count(from)? {
-            let place = (take_u64(from)? as i64, take_u64(from)?);
+            let position = (take_u64(from)? as i64, take_u64(from)?);
             let value = take_bytes(from)?;
             if self.choice.admits(value) {
-                s.put(place, value);
+                s.put(position, value);
             }
         }
         Ok(s)
     }
-    fn more_bytes(&self, states: &[Timed]) -> usize {
-        states.iter().map(Timed::bytes).sum()
+    fn heap_bytes(&self, states: &[OrderedValues]) -> usize {
+        states.iter().map(OrderedValues::bytes).sum()
     }
 }
 
 /// A list over a table. It is stored like a stream's, and indexed so that a retraction is cheap.
-pub struct CollectOfTable(pub Collect);
+pub struct RetractableCollect(pub Collect);
 
-impl Function for CollectOfTable {
-    type State = Timed;
-    fn rows(
+impl AggregateFunction for RetractableCollect {
+    type State = OrderedValues;
+    fn accumulate(
         &self,
-        states: &mut [Timed],
+        states: &mut [OrderedValues],
         slots: &[u32],
         arg: Option<&ArrayRef>,
         _: &[i64],
-        by: i64,
+        sign: i64,
     ) -> Result<()> {
         let values = encoded(&self.0.ty, arg, Layout::Plain);
         for (value, s) in values.iter().zip(slots).filter(|(value, _)| self.0.admits(value)) {
             let list = &mut states[*s as usize];
-            if by > 0 {
+            if sign > 0 {
                 list.append(value);
             } else {
-                list.take_back(value);
+                list.retract(value);
             }
         }
         Ok(())
     }
-    fn merge(&self, into: &mut Timed, from: Timed) {
+    fn merge(&self, into: &mut OrderedValues, from: OrderedValues) {
         from.values.values().for_each(|value| into.append(value));
     }
-    fn output<'a>(&self, states: impl Iterator<Item = &'a Timed> + Clone) -> Result<ArrayRef> {
+    fn output<'a>(&self, states: impl Iterator<Item = &'a OrderedValues> + Clone) -> Result<ArrayRef> {
         let lists = states.map(|list| list.values.values().map(|value| &**value));
-        list_column(&self.0.ty, self.0.between.as_deref(), lists)
+        list_column(&self.0.ty, self.0.separator.as_deref(), lists)
     }
-    fn write(&self, list: &Timed, out: &mut Vec<u8>) {
+    fn write(&self, list: &OrderedValues, out: &mut Vec<u8>) {
         put_len(out, list.values.len());
         list.values.values().for_each(|value| put_bytes(out, value));
     }
-    fn read(&self, from: &mut &[u8]) -> Result<Timed> {
-        let mut list = Timed::default();
+    fn read(&self, from: &mut &[u8]) -> Result<OrderedValues> {
+        let mut list = OrderedValues::default();
         self.0.read(from)?.iter().for_each(|value| list.append(value));
         Ok(list)
     }
-    fn more_bytes(&self, states: &[Timed]) -> usize {
-        states.iter().map(Timed::bytes).sum()
+    fn heap_bytes(&self, states: &[OrderedValues]) -> usize {
+        states.iter().map(OrderedValues::bytes).sum()
     }
 }

@@ -1,8 +1,8 @@
 //! Exact percentiles and the median. They keep every value of a group, in order.
 
-use super::column::{Function, only_in};
-use super::ranked::Ranked;
-use super::sketch::{Quantile, Sketch};
+use super::column::{AggregateFunction, reject_retraction};
+use super::ranked::RankedList;
+use super::sketch::{ApproxQuantile, DdSketch};
 use super::{floats, take_count};
 use crate::expr::decimal_column;
 use crate::state::rows::{put_len, take, take_u64};
@@ -16,7 +16,7 @@ use std::sync::Arc;
 use wellhead_base::Result;
 
 /// A number of a group.
-pub trait Number: Copy + Default + Send + Sync + 'static {
+pub trait PercentileValue: Copy + Default + Send + Sync + 'static {
     fn column(arg: Option<&ArrayRef>) -> Vec<Option<Self>>;
     fn order(&self, other: &Self) -> Ordering;
     /// Interpolates towards a greater number.
@@ -25,7 +25,7 @@ pub trait Number: Copy + Default + Send + Sync + 'static {
     fn put(self, out: &mut Vec<u8>);
     fn take(from: &mut &[u8]) -> Result<Self>;
 }
-impl Number for f64 {
+impl PercentileValue for f64 {
     fn column(arg: Option<&ArrayRef>) -> Vec<Option<f64>> {
         // A NaN with its sign bit set would sort first.
         floats(arg).iter().map(|x| x.map(|x| if x.is_nan() { f64::NAN } else { x })).collect()
@@ -47,7 +47,7 @@ impl Number for f64 {
     }
 }
 /// An integer, or the units of a decimal.
-impl Number for i128 {
+impl PercentileValue for i128 {
     fn column(arg: Option<&ArrayRef>) -> Vec<Option<i128>> {
         let arg = arg.expect("the function has an argument");
         match arg.as_primitive_opt::<Int64Type>() {
@@ -97,13 +97,13 @@ pub struct Percentile<N> {
     result: Type,
     fraction: f64,
     interpolates: bool,
-    of: PhantomData<N>,
+    marker: PhantomData<N>,
 }
-impl<N: Number> Percentile<N> {
+impl<N: PercentileValue> Percentile<N> {
     pub fn new(result: Type, fraction: f64, interpolates: bool) -> Self {
-        Percentile { result, fraction, interpolates, of: PhantomData }
+        Percentile { result, fraction, interpolates, marker: PhantomData }
     }
-    fn value(&self, all: &Ranked<N>) -> Option<N> {
+    fn value(&self, all: &RankedList<N>) -> Option<N> {
         let last = all.len().checked_sub(1)?;
         if !self.interpolates {
             let count = (self.fraction * all.len() as f64 * RANK_TOLERANCE).ceil() as usize;
@@ -115,46 +115,46 @@ impl<N: Number> Percentile<N> {
         Some(if rest > 0.0 { lower.interpolate(all.get(rank + 1), rest) } else { lower })
     }
 }
-impl<N: Number> Function for Percentile<N> {
-    type State = Ranked<N>;
-    fn rows(
+impl<N: PercentileValue> AggregateFunction for Percentile<N> {
+    type State = RankedList<N>;
+    fn accumulate(
         &self,
-        states: &mut [Ranked<N>],
+        states: &mut [RankedList<N>],
         slots: &[u32],
         arg: Option<&ArrayRef>,
         _: &[i64],
-        by: i64,
+        sign: i64,
     ) -> Result<()> {
         for (s, value) in slots.iter().zip(N::column(arg)) {
             match value {
-                Some(value) if by > 0 => states[*s as usize].insert(value),
+                Some(value) if sign > 0 => states[*s as usize].insert(value),
                 Some(value) => states[*s as usize].remove(value),
                 None => {}
             }
         }
         Ok(())
     }
-    fn merge(&self, into: &mut Ranked<N>, mut from: Ranked<N>) {
+    fn merge(&self, into: &mut RankedList<N>, mut from: RankedList<N>) {
         if from.len() > into.len() {
             std::mem::swap(into, &mut from);
         }
         from.iter().for_each(|value| into.insert(value));
     }
-    fn output<'a>(&self, states: impl Iterator<Item = &'a Ranked<N>> + Clone) -> Result<ArrayRef> {
+    fn output<'a>(&self, states: impl Iterator<Item = &'a RankedList<N>> + Clone) -> Result<ArrayRef> {
         Ok(N::output(states.map(|all| self.value(all)).collect(), &self.result))
     }
-    fn write(&self, all: &Ranked<N>, out: &mut Vec<u8>) {
+    fn write(&self, all: &RankedList<N>, out: &mut Vec<u8>) {
         put_len(out, all.len());
         all.iter().for_each(|v| v.put(out));
     }
-    fn read(&self, from: &mut &[u8]) -> Result<Ranked<N>> {
-        let mut all = Ranked::default();
+    fn read(&self, from: &mut &[u8]) -> Result<RankedList<N>> {
+        let mut all = RankedList::default();
         for _ in 0..take_count(from)? {
             all.insert(N::take(from)?);
         }
         Ok(all)
     }
-    fn more_bytes(&self, states: &[Ranked<N>]) -> usize {
+    fn heap_bytes(&self, states: &[RankedList<N>]) -> usize {
         states.iter().map(|s| s.len() * size_of::<N>() * 2).sum()
     }
 }
@@ -164,30 +164,30 @@ const EXACT: u8 = 1;
 
 #[derive(Default)]
 pub struct QuantileState {
-    values: Ranked<f64>,
+    values: RankedList<f64>,
     /// The sketch of release 1 or 2. A group that has one adds all its values to it.
-    inherited: Option<Box<Sketch>>,
+    inherited: Option<Box<DdSketch>>,
 }
 
 /// `quantile` over a stream: exact, except for groups that an earlier release began.
 pub struct StreamQuantile(pub Percentile<f64>);
 
 impl StreamQuantile {
-    fn approximate(&self) -> Quantile {
-        Quantile { q: self.0.fraction, interpolates: true }
+    fn approximate(&self) -> ApproxQuantile {
+        ApproxQuantile { q: self.0.fraction, interpolates: true }
     }
 }
-impl Function for StreamQuantile {
+impl AggregateFunction for StreamQuantile {
     type State = QuantileState;
-    fn rows(
+    fn accumulate(
         &self,
         states: &mut [QuantileState],
         slots: &[u32],
         arg: Option<&ArrayRef>,
         _: &[i64],
-        by: i64,
+        sign: i64,
     ) -> Result<()> {
-        only_in(by)?;
+        reject_retraction(sign)?;
         for (s, value) in slots.iter().zip(f64::column(arg)) {
             let (state, Some(value)) = (&mut states[*s as usize], value) else { continue };
             match &mut state.inherited {
@@ -231,12 +231,12 @@ impl Function for StreamQuantile {
         }
         let sketch = self.approximate().read(from)?;
         let inherited = (sketch.count() > 0).then(|| Box::new(sketch));
-        Ok(QuantileState { values: Ranked::default(), inherited })
+        Ok(QuantileState { values: RankedList::default(), inherited })
     }
     fn inherited_estimate(&self, state: &QuantileState) -> bool {
         state.inherited.is_some()
     }
-    fn more_bytes(&self, states: &[QuantileState]) -> usize {
-        states.iter().map(|s| self.0.more_bytes(std::slice::from_ref(&s.values))).sum()
+    fn heap_bytes(&self, states: &[QuantileState]) -> usize {
+        states.iter().map(|s| self.0.heap_bytes(std::slice::from_ref(&s.values))).sum()
     }
 }

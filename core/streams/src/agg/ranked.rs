@@ -3,14 +3,14 @@
 //! An insertion or removal moves at most one block's values. A cursor remembers the block of the
 //! last access, so following a percentile as values arrive takes constant time per value.
 
-use super::percentile::Number;
-use crate::looks::look;
+use super::percentile::PercentileValue;
+use crate::search_steps::record;
 use std::cell::Cell;
 
 const BLOCK_VALUES_MAX: usize = 512;
 
 #[derive(Default)]
-pub struct Ranked<N> {
+pub struct RankedList<N> {
     /// No block is empty.
     blocks: Vec<Vec<N>>,
     len: usize,
@@ -18,7 +18,7 @@ pub struct Ranked<N> {
     cursor: Cell<(usize, usize)>,
 }
 
-impl<N: Number> Ranked<N> {
+impl<N: PercentileValue> RankedList<N> {
     pub fn len(&self) -> usize {
         self.len
     }
@@ -74,12 +74,12 @@ impl<N: Number> Ranked<N> {
         assert!(rank < self.len, "the rank is in range");
         let (mut at, mut before) = self.cursor.get();
         while rank < before {
-            look();
+            record();
             at -= 1;
             before -= self.blocks[at].len();
         }
         while rank >= before + self.blocks[at].len() {
-            look();
+            record();
             before += self.blocks[at].len();
             at += 1;
         }
@@ -95,8 +95,8 @@ mod tests {
     #[test]
     fn follows_the_median_in_constant_time_per_value() {
         let values = || (0..10_000i128).map(|i| i * 7919 % 1009 * (i % 3));
-        let (mut list, mut model) = (Ranked::default(), Vec::new());
-        let steps = crate::looks::during(|| {
+        let (mut list, mut model) = (RankedList::default(), Vec::new());
+        let steps = crate::search_steps::count_during(|| {
             for value in values() {
                 list.insert(value);
                 model.insert(model.partition_point(|x| *x < value), value);

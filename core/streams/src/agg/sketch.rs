@@ -1,9 +1,9 @@
 //! Approximate distinct counts (HyperLogLog) and percentiles (DDSketch), in bounded memory.
 
-use super::column::{Function, only_in};
-use super::percentile::Number;
+use super::column::{AggregateFunction, reject_retraction};
+use super::percentile::PercentileValue;
 use super::{encoded, floats};
-use crate::state::rows::{Layout, damaged, put_len, take, take_len, take_u64};
+use crate::state::rows::{Layout, corrupt_row, put_len, take, take_len, take_u64};
 use crate::types::Type;
 use arrow_array::{Array, ArrayRef, Float64Array, Int64Array};
 
@@ -11,11 +11,11 @@ use std::sync::Arc;
 use wellhead_base::Result;
 
 /// Up to so many different values are counted exactly.
-const EXACT: usize = 256;
+const EXACT_VALUES_MAX: usize = 256;
 /// HyperLogLog's registers: 2 to the power of this, one byte each. The standard error is 1.04 / 64
 /// = 1.6 %.
-const P: u32 = 12;
-const REGISTERS: usize = 1 << P;
+const PRECISION: u32 = 12;
+const REGISTERS: usize = 1 << PRECISION;
 
 /// FNV-1a, mixed once more: hashes stand in changelogs, so they must be the same for ever.
 pub fn hash(bytes: &[u8]) -> u64 {
@@ -27,50 +27,50 @@ pub fn hash(bytes: &[u8]) -> u64 {
 
 /// The values' hashes, sorted, or registers once there are too many. Which of the two it is follows
 /// from the values alone, not from their order or from what was merged.
-pub enum Distinct {
+pub enum HyperLogLog {
     Exact(Vec<u64>),
     Estimate(Box<[u8; REGISTERS]>),
 }
-impl Default for Distinct {
-    fn default() -> Distinct {
-        Distinct::Exact(Vec::new())
+impl Default for HyperLogLog {
+    fn default() -> HyperLogLog {
+        HyperLogLog::Exact(Vec::new())
     }
 }
-impl Distinct {
+impl HyperLogLog {
     pub fn add(&mut self, h: u64) {
         match self {
-            Distinct::Exact(v) => {
+            HyperLogLog::Exact(v) => {
                 if let Err(at) = v.binary_search(&h) {
                     v.insert(at, h);
-                    if v.len() > EXACT {
+                    if v.len() > EXACT_VALUES_MAX {
                         let all = std::mem::take(v);
-                        *self = Distinct::Estimate(Box::new([0; REGISTERS]));
+                        *self = HyperLogLog::Estimate(Box::new([0; REGISTERS]));
                         for h in all {
                             self.add(h);
                         }
                     }
                 }
             }
-            Distinct::Estimate(r) => {
-                let at = (h >> (64 - P)) as usize;
+            HyperLogLog::Estimate(r) => {
+                let at = (h >> (64 - PRECISION)) as usize;
                 // How many zeros lead the rest, and one.
-                let rank = ((h << P) | 1 << (P - 1)).leading_zeros() as u8 + 1;
+                let rank = ((h << PRECISION) | 1 << (PRECISION - 1)).leading_zeros() as u8 + 1;
                 r[at] = r[at].max(rank);
             }
         }
     }
-    pub fn merge(&mut self, other: &Distinct) {
+    pub fn merge(&mut self, other: &HyperLogLog) {
         match other {
-            Distinct::Exact(v) => v.iter().for_each(|h| self.add(*h)),
-            Distinct::Estimate(o) => {
-                if let Distinct::Exact(v) = self {
+            HyperLogLog::Exact(v) => v.iter().for_each(|h| self.add(*h)),
+            HyperLogLog::Estimate(o) => {
+                if let HyperLogLog::Exact(v) = self {
                     let mine = std::mem::take(v);
-                    *self = Distinct::Estimate(Box::new([0; REGISTERS]));
+                    *self = HyperLogLog::Estimate(Box::new([0; REGISTERS]));
                     for h in mine {
                         self.add(h);
                     }
                 }
-                if let Distinct::Estimate(r) = self {
+                if let HyperLogLog::Estimate(r) = self {
                     r.iter_mut().zip(o.iter()).for_each(|(a, b)| *a = (*a).max(*b));
                 }
             }
@@ -78,8 +78,8 @@ impl Distinct {
     }
     pub fn count(&self) -> i64 {
         match self {
-            Distinct::Exact(v) => v.len() as i64,
-            Distinct::Estimate(r) => estimate(r).round() as i64,
+            HyperLogLog::Exact(v) => v.len() as i64,
+            HyperLogLog::Estimate(r) => estimate(r).round() as i64,
         }
     }
 }
@@ -87,7 +87,7 @@ impl Distinct {
 /// Ertl's estimator ("New cardinality estimation algorithms for HyperLogLog sketches", 2017): it
 /// needs no table of corrections and is good over the whole range.
 fn estimate(registers: &[u8; REGISTERS]) -> f64 {
-    const Q: usize = 64 - P as usize;
+    const Q: usize = 64 - PRECISION as usize;
     let m = REGISTERS as f64;
     let mut counts = [0u32; Q + 2];
     for r in registers {
@@ -137,20 +137,20 @@ fn tau(mut x: f64) -> f64 {
 
 /// Different values, without null. Up to 256 of them the count is exact; beyond, it is estimated
 /// with a standard error of 1.6 % in 4 KiB per group.
-pub struct CountDistinct {
+pub struct ApproxCountDistinct {
     pub ty: [Type; 1],
 }
-impl Function for CountDistinct {
-    type State = Distinct;
-    fn rows(
+impl AggregateFunction for ApproxCountDistinct {
+    type State = HyperLogLog;
+    fn accumulate(
         &self,
-        states: &mut [Distinct],
+        states: &mut [HyperLogLog],
         slots: &[u32],
         arg: Option<&ArrayRef>,
         _: &[i64],
-        by: i64,
+        sign: i64,
     ) -> Result<()> {
-        only_in(by)?;
+        reject_retraction(sign)?;
         let values = encoded(&self.ty, arg, Layout::Plain);
         let a = arg.expect("count_distinct has an argument");
         for (i, s) in slots.iter().enumerate().filter(|(i, _)| a.is_valid(*i)) {
@@ -158,46 +158,46 @@ impl Function for CountDistinct {
         }
         Ok(())
     }
-    fn merge(&self, into: &mut Distinct, from: Distinct) {
+    fn merge(&self, into: &mut HyperLogLog, from: HyperLogLog) {
         into.merge(&from);
     }
-    fn output<'a>(&self, states: impl Iterator<Item = &'a Distinct> + Clone) -> Result<ArrayRef> {
-        Ok(Arc::new(Int64Array::from_iter_values(states.map(Distinct::count))))
+    fn output<'a>(&self, states: impl Iterator<Item = &'a HyperLogLog> + Clone) -> Result<ArrayRef> {
+        Ok(Arc::new(Int64Array::from_iter_values(states.map(HyperLogLog::count))))
     }
-    fn write(&self, state: &Distinct, out: &mut Vec<u8>) {
+    fn write(&self, state: &HyperLogLog, out: &mut Vec<u8>) {
         match state {
-            Distinct::Exact(v) => {
+            HyperLogLog::Exact(v) => {
                 out.push(0);
                 put_len(out, v.len());
                 for h in v {
                     out.extend_from_slice(&h.to_be_bytes());
                 }
             }
-            Distinct::Estimate(r) => {
+            HyperLogLog::Estimate(r) => {
                 out.push(1);
                 out.extend_from_slice(&r[..]);
             }
         }
     }
-    fn read(&self, from: &mut &[u8]) -> Result<Distinct> {
+    fn read(&self, from: &mut &[u8]) -> Result<HyperLogLog> {
         Ok(match take(from, 1)?[0] {
             0 => {
                 let n = take_len(from)?;
-                if n > EXACT {
-                    return Err(damaged());
+                if n > EXACT_VALUES_MAX {
+                    return Err(corrupt_row());
                 }
-                Distinct::Exact((0..n).map(|_| take_u64(from)).collect::<Result<_>>()?)
+                HyperLogLog::Exact((0..n).map(|_| take_u64(from)).collect::<Result<_>>()?)
             }
-            1 => Distinct::Estimate(Box::new(
+            1 => HyperLogLog::Estimate(Box::new(
                 take(from, REGISTERS)?.try_into().expect("so many were taken"),
             )),
-            _ => return Err(damaged()),
+            _ => return Err(corrupt_row()),
         })
     }
-    fn more_bytes(&self, states: &[Distinct]) -> usize {
-        let one = |d: &Distinct| match d {
-            Distinct::Exact(v) => v.capacity() * 8,
-            Distinct::Estimate(_) => REGISTERS,
+    fn heap_bytes(&self, states: &[HyperLogLog]) -> usize {
+        let one = |d: &HyperLogLog| match d {
+            HyperLogLog::Exact(v) => v.capacity() * 8,
+            HyperLogLog::Estimate(_) => REGISTERS,
         };
         states.iter().map(one).sum()
     }
@@ -205,8 +205,8 @@ impl Function for CountDistinct {
 
 /// Half of the relative width of a bucket: an answer is at most this much off the value at its
 /// rank.
-const ERROR: f64 = 0.01;
-const GAMMA: f64 = (1.0 + ERROR) / (1.0 - ERROR);
+const RELATIVE_ERROR: f64 = 0.01;
+const GAMMA: f64 = (1.0 + RELATIVE_ERROR) / (1.0 - RELATIVE_ERROR);
 
 /// How many values of a sign are between gamma^(i-1) and gamma^i, by i in order. Doubles have at
 /// most 71,800 such buckets.
@@ -225,23 +225,23 @@ impl Buckets {
 }
 
 #[derive(Clone)]
-pub struct Sketch {
+pub struct DdSketch {
     negative: Buckets,
     zeros: u64,
     positive: Buckets,
     /// Greater than all others, as in SQL's order.
-    not_numbers: u64,
+    nans: u64,
     min: f64,
     max: f64,
 }
-impl Default for Sketch {
+impl Default for DdSketch {
     fn default() -> Self {
         let none = Buckets::default;
-        Sketch {
+        DdSketch {
             negative: none(),
             zeros: 0,
             positive: none(),
-            not_numbers: 0,
+            nans: 0,
             min: f64::INFINITY,
             max: f64::NEG_INFINITY,
         }
@@ -254,17 +254,17 @@ fn bucket(v: f64) -> i32 {
     if v.is_infinite() { INFINITE } else { (v.ln() / GAMMA.ln()).ceil() as i32 }
 }
 /// The value whose relative distance to both ends of the bucket is the same.
-fn middle(bucket: i32) -> f64 {
+fn bucket_value(bucket: i32) -> f64 {
     if bucket == INFINITE {
         f64::INFINITY
     } else {
         2.0 * (f64::from(bucket) * GAMMA.ln()).exp() / (GAMMA + 1.0)
     }
 }
-impl Sketch {
+impl DdSketch {
     pub fn add(&mut self, v: f64) {
         if v.is_nan() {
-            self.not_numbers += 1;
+            self.nans += 1;
             return;
         }
         self.min = self.min.min(v);
@@ -277,20 +277,20 @@ impl Sketch {
             self.zeros += 1;
         }
     }
-    pub fn merge(&mut self, o: &Sketch) {
+    pub fn merge(&mut self, o: &DdSketch) {
         o.negative.0.iter().for_each(|(b, n)| self.negative.add(*b, *n));
         o.positive.0.iter().for_each(|(b, n)| self.positive.add(*b, *n));
         self.zeros += o.zeros;
-        self.not_numbers += o.not_numbers;
+        self.nans += o.nans;
         self.min = self.min.min(o.min);
         self.max = self.max.max(o.max);
     }
     pub fn count(&self) -> u64 {
-        self.negative.total() + self.zeros + self.positive.total() + self.not_numbers
+        self.negative.total() + self.zeros + self.positive.total() + self.nans
     }
     fn at_rank(&self, mut rank: u64) -> f64 {
-        let below = self.negative.0.iter().rev().map(|(b, n)| (-middle(*b), *n));
-        let above = self.positive.0.iter().map(|(b, n)| (middle(*b), *n));
+        let below = self.negative.0.iter().rev().map(|(b, n)| (-bucket_value(*b), *n));
+        let above = self.positive.0.iter().map(|(b, n)| (bucket_value(*b), *n));
         for (v, n) in below.chain([(0.0, self.zeros)]).chain(above) {
             if rank < n {
                 return v.max(self.min).min(self.max);
@@ -303,13 +303,13 @@ impl Sketch {
 
 /// The value below which a part of the values is, without nulls: of n values that at rank floor(q *
 /// (n - 1)), at most 1 % off.
-pub struct Quantile {
+pub struct ApproxQuantile {
     pub q: f64,
     /// Interpolates between that rank and the next.
     pub interpolates: bool,
 }
-impl Quantile {
-    pub fn value(&self, sketch: &Sketch) -> Option<f64> {
+impl ApproxQuantile {
+    pub fn value(&self, sketch: &DdSketch) -> Option<f64> {
         let position = self.q * sketch.count().checked_sub(1)? as f64;
         let (rank, rest) = (position as u64, position.fract());
         let lower = sketch.at_rank(rank);
@@ -317,31 +317,31 @@ impl Quantile {
         Some(if between { lower.interpolate(sketch.at_rank(rank + 1), rest) } else { lower })
     }
 }
-impl Function for Quantile {
-    type State = Sketch;
-    fn rows(
+impl AggregateFunction for ApproxQuantile {
+    type State = DdSketch;
+    fn accumulate(
         &self,
-        states: &mut [Sketch],
+        states: &mut [DdSketch],
         slots: &[u32],
         arg: Option<&ArrayRef>,
         _: &[i64],
-        by: i64,
+        sign: i64,
     ) -> Result<()> {
-        only_in(by)?;
+        reject_retraction(sign)?;
         let a = floats(arg);
         for (i, s) in slots.iter().enumerate().filter(|(i, _)| a.is_valid(*i)) {
             states[*s as usize].add(a.value(i));
         }
         Ok(())
     }
-    fn merge(&self, into: &mut Sketch, from: Sketch) {
+    fn merge(&self, into: &mut DdSketch, from: DdSketch) {
         into.merge(&from);
     }
-    fn output<'a>(&self, states: impl Iterator<Item = &'a Sketch> + Clone) -> Result<ArrayRef> {
+    fn output<'a>(&self, states: impl Iterator<Item = &'a DdSketch> + Clone) -> Result<ArrayRef> {
         Ok(Arc::new(states.map(|s| self.value(s)).collect::<Float64Array>()))
     }
-    fn write(&self, s: &Sketch, out: &mut Vec<u8>) {
-        for n in [s.zeros, s.not_numbers, s.min.to_bits(), s.max.to_bits()] {
+    fn write(&self, s: &DdSketch, out: &mut Vec<u8>) {
+        for n in [s.zeros, s.nans, s.min.to_bits(), s.max.to_bits()] {
             out.extend_from_slice(&n.to_be_bytes());
         }
         for b in [&s.negative, &s.positive] {
@@ -352,9 +352,9 @@ impl Function for Quantile {
             }
         }
     }
-    fn read(&self, from: &mut &[u8]) -> Result<Sketch> {
+    fn read(&self, from: &mut &[u8]) -> Result<DdSketch> {
         let mut s =
-            Sketch { zeros: take_u64(from)?, not_numbers: take_u64(from)?, ..Sketch::default() };
+            DdSketch { zeros: take_u64(from)?, nans: take_u64(from)?, ..DdSketch::default() };
         s.min = f64::from_bits(take_u64(from)?);
         s.max = f64::from_bits(take_u64(from)?);
         for b in [&mut s.negative, &mut s.positive] {
@@ -366,7 +366,7 @@ impl Function for Quantile {
         }
         Ok(s)
     }
-    fn more_bytes(&self, states: &[Sketch]) -> usize {
+    fn heap_bytes(&self, states: &[DdSketch]) -> usize {
         states.iter().map(|s| (s.negative.0.capacity() + s.positive.0.capacity()) * 16).sum()
     }
 }

@@ -18,18 +18,18 @@ use hashbrown::HashMap;
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
 
-type Rest<T> = HashMap<u32, T, foldhash::fast::RandomState>;
+type SparseSlots<T> = HashMap<u32, T, foldhash::fast::RandomState>;
 
 /// No count is so large that this bit differs from its sign.
-const MORE: i64 = 1 << 62;
+const EXTENSION_FLAG: i64 = 1 << 62;
 
-fn put_count(out: &mut Vec<u8>, count: i64, more: bool) {
-    out.extend_from_slice(&(if more { count ^ MORE } else { count }).to_be_bytes());
+fn put_count(out: &mut Vec<u8>, count: i64, extended: bool) {
+    out.extend_from_slice(&(if extended { count ^ EXTENSION_FLAG } else { count }).to_be_bytes());
 }
 fn take_count(from: &mut &[u8]) -> Result<(i64, bool)> {
     let count = take_u64(from)? as i64;
-    let more = (count < 0) != (count & MORE != 0);
-    Ok((if more { count ^ MORE } else { count }, more))
+    let extended = (count < 0) != (count & EXTENSION_FLAG != 0);
+    Ok((if extended { count ^ EXTENSION_FLAG } else { count }, extended))
 }
 pub(super) fn take_f64(from: &mut &[u8]) -> Result<f64> {
     take_u64(from).map(f64::from_bits)
@@ -39,14 +39,14 @@ pub(super) fn take_i64(from: &mut &[u8]) -> Result<i64> {
 }
 
 /// A whole number that sums wrap around in.
-pub trait Whole: Copy + Default + Send + Sync + PartialOrd {
+pub trait WrappingInteger: Copy + Default + Send + Sync + PartialOrd {
     type Arrow: ArrowPrimitiveType<Native = Self>;
     fn plus(self, v: Self) -> (Self, bool);
     fn minus(self, v: Self) -> (Self, bool);
     fn put(self, out: &mut Vec<u8>);
     fn take(from: &mut &[u8]) -> Result<Self>;
 }
-impl Whole for i64 {
+impl WrappingInteger for i64 {
     type Arrow = Int64Type;
     fn plus(self, v: i64) -> (i64, bool) {
         self.overflowing_add(v)
@@ -61,7 +61,7 @@ impl Whole for i64 {
         take_u64(from).map(|x| x as i64)
     }
 }
-impl Whole for i128 {
+impl WrappingInteger for i128 {
     type Arrow = Decimal128Type;
     fn plus(self, v: i128) -> (i128, bool) {
         self.overflowing_add(v)
@@ -79,13 +79,13 @@ impl Whole for i128 {
 
 /// A sum of whole numbers and how many are in it.
 #[derive(Default)]
-struct Sums<N> {
+struct WrappingSums<N> {
     sums: Vec<N>,
     counts: Vec<i64>,
     /// How often a slot's sum went around, up less down, where it is not zero.
-    turns: Rest<i64>,
+    wraps: SparseSlots<i64>,
 }
-impl<N: Whole> Sums<N> {
+impl<N: WrappingInteger> WrappingSums<N> {
     fn resize(&mut self, slots: usize) {
         self.sums.resize(slots, N::default());
         self.counts.resize(slots, 0);
@@ -93,27 +93,27 @@ impl<N: Whole> Sums<N> {
     fn reset(&mut self, slot: u32) {
         self.sums[slot as usize] = N::default();
         self.counts[slot as usize] = 0;
-        if !self.turns.is_empty() {
-            self.turns.remove(&slot);
+        if !self.wraps.is_empty() {
+            self.wraps.remove(&slot);
         }
     }
     #[cold]
-    fn turn(&mut self, slot: u32, by: i64) {
-        let turns = self.turns.entry(slot).or_insert(0);
-        *turns = turns.wrapping_add(by);
-        if *turns == 0 {
-            self.turns.remove(&slot);
+    fn add_wraps(&mut self, slot: u32, by: i64) {
+        let wraps = self.wraps.entry(slot).or_insert(0);
+        *wraps = wraps.wrapping_add(by);
+        if *wraps == 0 {
+            self.wraps.remove(&slot);
         }
     }
     fn update(&mut self, slots: &[u32], arg: Option<&ArrayRef>) {
         let a = arg.expect("sum has an argument").as_primitive::<N::Arrow>();
         for (i, s) in slots.iter().enumerate().filter(|(i, _)| a.is_valid(*i)) {
             let v = a.value(i);
-            let (sum, around) = self.sums[*s as usize].plus(v);
+            let (sum, overflowed) = self.sums[*s as usize].plus(v);
             self.sums[*s as usize] = sum;
             self.counts[*s as usize] += 1;
-            if around {
-                self.turn(*s, if v < N::default() { -1 } else { 1 });
+            if overflowed {
+                self.add_wraps(*s, if v < N::default() { -1 } else { 1 });
             }
         }
     }
@@ -121,81 +121,81 @@ impl<N: Whole> Sums<N> {
         let a = arg.expect("sum has an argument").as_primitive::<N::Arrow>();
         for (i, s) in slots.iter().enumerate().filter(|(i, _)| a.is_valid(*i)) {
             let v = a.value(i);
-            let (sum, around) = self.sums[*s as usize].minus(v);
+            let (sum, overflowed) = self.sums[*s as usize].minus(v);
             self.sums[*s as usize] = sum;
             self.counts[*s as usize] -= 1;
-            if around {
-                self.turn(*s, if v < N::default() { 1 } else { -1 });
+            if overflowed {
+                self.add_wraps(*s, if v < N::default() { 1 } else { -1 });
             }
         }
     }
     fn merge(&mut self, into: u32, from: u32) {
         let v = self.sums[from as usize];
-        let (sum, around) = self.sums[into as usize].plus(v);
+        let (sum, overflowed) = self.sums[into as usize].plus(v);
         self.sums[into as usize] = sum;
         self.counts[into as usize] += self.counts[from as usize];
-        let turns = self.turns.get(&from).copied().unwrap_or(0)
-            + if around { if v < N::default() { -1 } else { 1 } } else { 0 };
-        if turns != 0 {
-            self.turn(into, turns);
+        let wraps = self.wraps.get(&from).copied().unwrap_or(0)
+            + if overflowed { if v < N::default() { -1 } else { 1 } } else { 0 };
+        if wraps != 0 {
+            self.add_wraps(into, wraps);
         }
     }
     /// The sum, where it is one of the type's numbers.
     fn get(&self, slot: u32) -> Option<N> {
-        (self.counts[slot as usize] != 0 && !self.turns.contains_key(&slot))
+        (self.counts[slot as usize] != 0 && !self.wraps.contains_key(&slot))
             .then(|| self.sums[slot as usize])
     }
     fn write(&self, slot: u32, out: &mut Vec<u8>) {
-        let turns = self.turns.get(&slot);
+        let wraps = self.wraps.get(&slot);
         self.sums[slot as usize].put(out);
-        put_count(out, self.counts[slot as usize], turns.is_some());
-        turns.into_iter().for_each(|t| t.put(out));
+        put_count(out, self.counts[slot as usize], wraps.is_some());
+        wraps.into_iter().for_each(|t| t.put(out));
     }
     fn read(&mut self, slot: u32, from: &mut &[u8]) -> Result<()> {
         self.reset(slot);
         self.sums[slot as usize] = N::take(from)?;
-        let (count, more) = take_count(from)?;
+        let (count, extended) = take_count(from)?;
         self.counts[slot as usize] = count;
-        if more {
-            self.turn(slot, i64::take(from)?);
+        if extended {
+            self.add_wraps(slot, i64::take(from)?);
         }
         Ok(())
     }
     fn bytes(&self) -> usize {
-        self.sums.capacity() * (size_of::<N>() + 8) + self.turns.capacity() * 16
+        self.sums.capacity() * (size_of::<N>() + 8) + self.wraps.capacity() * 16
     }
 }
 
 /// The sum of ints or of decimals, null where it has more digits than its type; or the mean of
 /// decimals, cut and not rounded behind its last place, as DataFusion has it.
-pub struct SumWhole<N> {
-    all: Sums<N>,
+pub struct SumInteger<N> {
+    all: WrappingSums<N>,
     /// That of the result.
     ty: Type,
     /// Of a mean: the places that the numbers have.
-    mean_of: Option<u8>,
+    mean_input_scale: Option<u8>,
 }
-impl<N: Whole> SumWhole<N> {
-    pub fn new(ty: Type, mean_of: Option<u8>) -> SumWhole<N> {
-        SumWhole { all: Sums::default(), ty, mean_of }
+impl<N: WrappingInteger> SumInteger<N> {
+    pub fn new(ty: Type, mean_input_scale: Option<u8>) -> SumInteger<N> {
+        SumInteger { all: WrappingSums::default(), ty, mean_input_scale }
     }
 }
-impl<N: Whole + Into<i128>> SumWhole<N> {
-    fn mean(&self, slot: u32, places: u8) -> Option<i128> {
+impl<N: WrappingInteger + Into<i128>> SumInteger<N> {
+    fn mean(&self, slot: u32, input_scale: u8) -> Option<i128> {
         let (count, sum) = (self.all.counts[slot as usize], self.all.sums[slot as usize].into());
-        let turns = i256::from_parts(0, self.all.turns.get(&slot).copied().unwrap_or(0).into());
+        let wraps = i256::from_parts(0, self.all.wraps.get(&slot).copied().unwrap_or(0).into());
         let Type::Decimal { scale, .. } = self.ty else {
             unreachable!("a mean of decimals is one")
         };
-        let up = i256::from_i128(decimal::power(scale - places));
+        let up = i256::from_i128(decimal::pow10(scale - input_scale));
         i256::from_i128(sum)
-            .wrapping_add(turns)
+            .wrapping_add(wraps)
             .checked_mul(up)?
             .checked_div(i256::from_i128(count.into()))?
             .to_i128()
     }
 }
-impl<N: Whole + Into<i128>> Accumulator for SumWhole<N> {
+impl<N: WrappingInteger + Into<i128>> Accumulator for SumInteger<N> {
     fn resize(&mut self, slots: usize) {
         self.all.resize(slots);
     }
@@ -215,8 +215,8 @@ impl<N: Whole + Into<i128>> Accumulator for SumWhole<N> {
         Ok(())
     }
     fn output(&self, slots: &[u32]) -> Result<ArrayRef> {
-        let one = |s: &u32| match self.mean_of {
-            Some(places) => self.mean(*s, places),
+        let one = |s: &u32| match self.mean_input_scale {
+            Some(input_scale) => self.mean(*s, input_scale),
             None => self.all.get(*s).map(Into::into),
         };
         let results = slots.iter().map(one);
@@ -239,18 +239,18 @@ impl<N: Whole + Into<i128>> Accumulator for SumWhole<N> {
 /// A float sum with its error carried along (Neumaier), so that the order of rows changes a result
 /// by less than a unit in its last place in all but contrived cases.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(super) struct Exact {
+pub(super) struct CompensatedSum {
     pub sum: f64,
     pub error: f64,
 }
-impl Exact {
+impl CompensatedSum {
     pub fn add(&mut self, v: f64) {
         let next = self.sum + v;
         self.error +=
             if self.sum.abs() >= v.abs() { (self.sum - next) + v } else { (v - next) + self.sum };
         self.sum = next;
     }
-    pub fn merge(&mut self, o: Exact) {
+    pub fn merge(&mut self, o: CompensatedSum) {
         self.add(o.sum);
         self.error += o.error;
     }
@@ -273,43 +273,43 @@ impl Exact {
 /// Numbers from here on are summed apart, in units of `FAR`: neither their sum nor that of the
 /// others can overflow then.
 const HUGE: f64 = f64::from_bits((1023 + 960) << 52);
-const FAR: f64 = (1u128 << 64) as f64;
+const HUGE_UNIT: f64 = (1u128 << 64) as f64;
 
 /// What a slot has in it that is no common number.
 #[derive(Clone, Copy, Default, PartialEq)]
-struct Odd {
+struct SpecialValues {
     infinite: i64,
     minus_infinite: i64,
-    not_numbers: i64,
-    huge: Exact,
+    nans: i64,
+    huge: CompensatedSum,
 }
 
 /// The sum of floats, or their mean.
 #[derive(Default)]
 pub struct SumFloat {
     mean: bool,
-    sums: Vec<Exact>,
+    sums: Vec<CompensatedSum>,
     counts: Vec<i64>,
-    odd: Rest<Odd>,
+    special: SparseSlots<SpecialValues>,
 }
 impl SumFloat {
     pub fn new(mean: bool) -> SumFloat {
         SumFloat { mean, ..SumFloat::default() }
     }
     #[cold]
-    fn add_odd(&mut self, slot: u32, v: f64, sign: i64) {
-        let odd = self.odd.entry(slot).or_default();
+    fn add_special(&mut self, slot: u32, v: f64, sign: i64) {
+        let special = self.special.entry(slot).or_default();
         if v.is_nan() {
-            odd.not_numbers += sign;
+            special.nans += sign;
         } else if v == f64::INFINITY {
-            odd.infinite += sign;
+            special.infinite += sign;
         } else if v == f64::NEG_INFINITY {
-            odd.minus_infinite += sign;
+            special.minus_infinite += sign;
         } else {
-            odd.huge.add(v / FAR * sign as f64);
+            special.huge.add(v / HUGE_UNIT * sign as f64);
         }
-        if *odd == Odd::default() {
-            self.odd.remove(&slot);
+        if *special == SpecialValues::default() {
+            self.special.remove(&slot);
         }
     }
     fn add(&mut self, slots: &[u32], a: &Float64Array, sign: i64) {
@@ -318,33 +318,33 @@ impl SumFloat {
             if v.abs() < HUGE {
                 self.sums[*s as usize].add(v * sign as f64);
             } else {
-                self.add_odd(*s, v, sign);
+                self.add_special(*s, v, sign);
             }
             self.counts[*s as usize] += sign;
         }
     }
     /// The sum over `n`, which may be a number where the sum is too large for one.
-    fn over(&self, slot: u32, n: i64) -> f64 {
+    fn divided_by(&self, slot: u32, n: i64) -> f64 {
         let (common, n) = (self.sums[slot as usize].total(), n as f64);
-        match self.odd.get(&slot) {
+        match self.special.get(&slot) {
             None => common / n,
-            Some(o) if o.not_numbers > 0 || (o.infinite > 0 && o.minus_infinite > 0) => f64::NAN,
+            Some(o) if o.nans > 0 || (o.infinite > 0 && o.minus_infinite > 0) => f64::NAN,
             Some(o) if o.infinite > 0 => f64::INFINITY,
             Some(o) if o.minus_infinite > 0 => f64::NEG_INFINITY,
-            Some(o) => (o.huge.total() + common / FAR) / n * FAR,
+            Some(o) => (o.huge.total() + common / HUGE_UNIT) / n * HUGE_UNIT,
         }
     }
 }
 impl Accumulator for SumFloat {
     fn resize(&mut self, slots: usize) {
-        self.sums.resize(slots, Exact::default());
+        self.sums.resize(slots, CompensatedSum::default());
         self.counts.resize(slots, 0);
     }
     fn reset(&mut self, slot: u32) {
-        self.sums[slot as usize] = Exact::default();
+        self.sums[slot as usize] = CompensatedSum::default();
         self.counts[slot as usize] = 0;
-        if !self.odd.is_empty() {
-            self.odd.remove(&slot);
+        if !self.special.is_empty() {
+            self.special.remove(&slot);
         }
     }
     fn update(&mut self, slots: &[u32], arg: Option<&ArrayRef>, _times: &[i64]) -> Result<()> {
@@ -359,11 +359,11 @@ impl Accumulator for SumFloat {
         let sum = self.sums[from as usize];
         self.sums[into as usize].merge(sum);
         self.counts[into as usize] += self.counts[from as usize];
-        if let Some(o) = self.odd.get(&from).copied() {
-            let to = self.odd.entry(into).or_default();
+        if let Some(o) = self.special.get(&from).copied() {
+            let to = self.special.entry(into).or_default();
             to.infinite += o.infinite;
             to.minus_infinite += o.minus_infinite;
-            to.not_numbers += o.not_numbers;
+            to.nans += o.nans;
             to.huge.merge(o.huge);
         }
         Ok(())
@@ -371,34 +371,34 @@ impl Accumulator for SumFloat {
     fn output(&self, slots: &[u32]) -> Result<ArrayRef> {
         let one = |s: &u32| {
             let n = self.counts[*s as usize];
-            (n != 0).then(|| self.over(*s, if self.mean { n } else { 1 }))
+            (n != 0).then(|| self.divided_by(*s, if self.mean { n } else { 1 }))
         };
         Ok(Arc::new(slots.iter().map(one).collect::<Float64Array>()))
     }
     fn write(&self, slot: u32, out: &mut Vec<u8>) {
-        let odd = self.odd.get(&slot);
+        let special = self.special.get(&slot);
         self.sums[slot as usize].put(out);
-        put_count(out, self.counts[slot as usize], odd.is_some());
-        if let Some(o) = odd {
-            [o.infinite, o.minus_infinite, o.not_numbers].iter().for_each(|n| n.put(out));
+        put_count(out, self.counts[slot as usize], special.is_some());
+        if let Some(o) = special {
+            [o.infinite, o.minus_infinite, o.nans].iter().for_each(|n| n.put(out));
             o.huge.put(out);
         }
     }
     fn read(&mut self, slot: u32, from: &mut &[u8]) -> Result<()> {
         self.reset(slot);
-        self.sums[slot as usize] = Exact { sum: take_f64(from)?, error: take_f64(from)? };
-        let (count, more) = take_count(from)?;
+        self.sums[slot as usize] = CompensatedSum { sum: take_f64(from)?, error: take_f64(from)? };
+        let (count, extended) = take_count(from)?;
         self.counts[slot as usize] = count;
-        if more {
-            let (infinite, minus_infinite, not_numbers) =
+        if extended {
+            let (infinite, minus_infinite, nans) =
                 (i64::take(from)?, i64::take(from)?, i64::take(from)?);
-            let huge = Exact { sum: take_f64(from)?, error: take_f64(from)? };
-            self.odd.insert(slot, Odd { infinite, minus_infinite, not_numbers, huge });
+            let huge = CompensatedSum { sum: take_f64(from)?, error: take_f64(from)? };
+            self.special.insert(slot, SpecialValues { infinite, minus_infinite, nans, huge });
         }
         Ok(())
     }
     fn bytes(&self) -> usize {
-        self.sums.capacity() * 24 + self.odd.capacity() * size_of::<(u32, Odd)>()
+        self.sums.capacity() * 24 + self.special.capacity() * size_of::<(u32, SpecialValues)>()
     }
 }
 
@@ -417,14 +417,14 @@ pub(super) fn widen(
         (i128::take(state)?, 128)
     };
     let (count, wrapped) = take_count(state)?;
-    let turns = i256::from(if wrapped { i64::take(state)? } else { 0 });
-    let sum = i256::from_i128(sum).wrapping_add(turns << bits).to_i128();
+    let wraps = i256::from(if wrapped { i64::take(state)? } else { 0 });
+    let sum = i256::from_i128(sum).wrapping_add(wraps << bits).to_i128();
     let sum = sum.and_then(|sum| sum.checked_mul(factor)).ok_or_else(|| {
         Error::new(Code::STATE, format!("a sum is too large to be converted to {to}"))
     })?;
     if *to == Type::Float {
         let rounded = sum as f64;
-        Exact { sum: rounded, error: (sum - rounded as i128) as f64 }.put(out);
+        CompensatedSum { sum: rounded, error: (sum - rounded as i128) as f64 }.put(out);
     } else {
         sum.put(out);
     }

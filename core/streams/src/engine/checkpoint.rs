@@ -1,7 +1,7 @@
 //! What is committed beside an offset, as its metadata: `name=1,2,3` separated by spaces.
 
 use super::exchange::LEGACY_SENDER;
-use super::inbox::{NEVER, Port};
+use super::inbox::{NEVER, QueueId};
 use super::repartition::{CommitId, ROWS_PER_RECORD};
 use super::{Engine, short_name};
 use std::collections::BTreeMap;
@@ -66,9 +66,9 @@ impl fmt::Display for Checkpoint {
 impl Engine {
     /// The offset of the first record of a partition that was fed and is not fully processed.
     pub fn first_waiting(&self, topic: &str, partition: i32) -> Option<i64> {
-        let node = *self.topics.get(topic)?;
+        let node = *self.node_by_topic.get(topic)?;
         let task = self.tasks.get(&self.shared.task_of(node, partition))?;
-        let mut queued = task.inbox.of(node).flat_map(|(_, q)| &q.items);
+        let mut queued = task.inbox.queues_of(node).flat_map(|(_, q)| &q.items);
         if task.sources.contains_key(&node) {
             return queued
                 .find_map(|item| item.rows.as_ref()?.origin.as_ref()?.offsets.first().copied());
@@ -94,11 +94,11 @@ impl Engine {
             }
         }
         for (node, sender) in task.senders.iter().filter(|(_, sender)| sender.commit.epoch > 0) {
-            let name = format!("{SENT}{}", short_name(&self.shared.movers[node].topic));
+            let name = format!("{SENT}{}", short_name(&self.shared.repartitions[node].topic));
             out.0.insert(name, vec![sender.commit.epoch, sender.commit.sequence]);
         }
         let base = offset.saturating_mul(ROWS_PER_RECORD as i64);
-        for (port, queue) in task.inbox.of(self.topics[topic]).filter(|(_, q)| q.processed > base) {
+        for (port, queue) in task.inbox.queues_of(self.node_by_topic[topic]).filter(|(_, q)| q.processed > base) {
             let list = out.0.entry(PROCESSED.to_owned()).or_default();
             list.resize((port.sender - LEGACY_SENDER) as usize, 0);
             list.push(queue.processed - base);
@@ -110,7 +110,7 @@ impl Engine {
     pub fn resume(&mut self, topic: &str, partition: i32, offset: i64, from: &Checkpoint) {
         let shared = self.shared.clone();
         // An edit may have moved a sender to another task of the same partition number.
-        for (node, mover) in &shared.movers {
+        for (node, mover) in &shared.repartitions {
             let id = shared.task_of(shared.plan.nodes[*node].inputs[0].node, partition);
             let sender = self.tasks.get_mut(&id).and_then(|task| task.senders.get_mut(node));
             if let Some(sender) = sender
@@ -129,11 +129,11 @@ impl Engine {
             let clock = &shared.timing.clocks[&shared.timing.nodes[*domain].clock];
             let committed = from.get(&format!("{WATERMARK}{}", clock.name)).filter(|t| *t >= 0);
             *watermark = committed.unwrap_or(NEVER).max(*watermark);
-            self.reached[*domain] = self.reached[*domain].max(*watermark);
+            self.max_watermarks[*domain] = self.max_watermarks[*domain].max(*watermark);
         }
         let base = offset.saturating_mul(ROWS_PER_RECORD as i64);
         for (sender, ahead) in (LEGACY_SENDER..).zip(from.list(PROCESSED)) {
-            let port = Port::new(&shared.timing, self.topics[topic], sender);
+            let port = QueueId::new(&shared.timing, self.node_by_topic[topic], sender);
             task.inbox.queue(port).processed = base.saturating_add(*ahead);
         }
     }

@@ -5,10 +5,10 @@
 //! so rows that a crashed or fenced sender repeats are counted once. A task's new owner repeats the
 //! marker of the last commit, then commits a higher epoch, whose marker aborts what is left.
 
-use super::inbox::{Item, NEVER, Port};
-use super::repartition::{CommitId, Header, LEGACY_ROW, ROWS_PER_RECORD};
+use super::inbox::{QueueItem, NEVER, QueueId};
+use super::repartition::{CommitId, RepartitionHeader, LEGACY_ROW, ROWS_PER_RECORD};
 use super::task::Task;
-use super::{Engine, Input, Moves, Shared, TaskId};
+use super::{Engine, InputBatch, RepartitionMode, ExecutionPlan, TaskId};
 use std::collections::VecDeque;
 use wellhead_base::Result;
 
@@ -21,12 +21,12 @@ const PAUSE_MS_MAX: i64 = 5_000;
 
 /// One task's side of a repartition that it writes.
 #[derive(Default)]
-pub(super) struct Sender {
+pub(super) struct RepartitionSender {
     /// The last commit that was attempted.
     pub commit: CommitId,
     wrote_rows: bool,
     /// The marker of that commit, and whether it is still to be written.
-    marker: Option<Header>,
+    marker: Option<RepartitionHeader>,
     marker_due: bool,
     /// Watermark, stamp and size of the chunks that may still wait at their receivers.
     ahead: VecDeque<(i64, i64, usize)>,
@@ -34,34 +34,34 @@ pub(super) struct Sender {
 
 /// Rows of one sender that have no marker yet.
 #[derive(Default)]
-pub(super) struct Uncommitted {
+pub(super) struct UncommittedRows {
     epoch: i64,
-    pub items: Vec<(CommitId, Item)>,
+    pub items: Vec<(CommitId, QueueItem)>,
 }
 
 impl Task {
     /// The marker that a sender would write now, if it has news.
-    fn next_marker(&self, shared: &Shared, node: usize, requested: i64) -> Option<Header> {
+    fn next_marker(&self, shared: &ExecutionPlan, node: usize, requested: i64) -> Option<RepartitionHeader> {
         let (sender, timing) = (&self.senders[&node], &shared.timing);
         let from = &timing.nodes[shared.plan.nodes[node].inputs[0].node];
         let level = Some(timing.nodes[node].level).filter(|l| *l > 0).unwrap_or(usize::MAX);
-        let marker = Header {
+        let marker = RepartitionHeader {
             watermark: if timing.nodes[node].timed { self.watermark(from.domain) } else { NEVER },
             read_at: self.read_at,
             complete: self.complete(|input| timing.nodes[input].level < level),
             requested,
-            ..Header::new(self.id.partition, sender.next_commit())
+            ..RepartitionHeader::new(self.id.partition, sender.next_commit())
         };
-        let news = sender.marker.is_none_or(|last| {
+        let changed = sender.marker.is_none_or(|last| {
             marker.watermark > last.watermark
                 || requested > last.requested
                 || last.complete < requested.min(marker.complete)
         });
-        (news || sender.wrote_rows).then_some(marker)
+        (changed || sender.wrote_rows).then_some(marker)
     }
 }
 
-impl Sender {
+impl RepartitionSender {
     fn next_commit(&self) -> CommitId {
         CommitId { sequence: self.commit.sequence.saturating_add(1), ..self.commit }
     }
@@ -69,24 +69,24 @@ impl Sender {
 
 impl Engine {
     /// Changes how rows are repartitioned. Every row that was written must be committed.
-    pub fn set_moves(&mut self, moves: Moves) {
-        self.moves = moves;
+    pub fn set_repartition_mode(&mut self, moves: RepartitionMode) {
+        self.repartition_mode = moves;
         let shared = &self.shared;
         for task in self.tasks.values_mut() {
             task.uncommitted.clear();
             task.inbox.queues.values_mut().for_each(|q| q.remote = false);
             let nodes = &shared.plan.subtopologies[task.id.subtopology].nodes;
-            for node in nodes.iter().filter(|n| shared.movers.contains_key(n)) {
+            for node in nodes.iter().filter(|n| shared.repartitions.contains_key(n)) {
                 let from = shared.plan.nodes[shared.plan.nodes[*node].inputs[0].node].subtopology;
-                for sender in (0..shared.partitions[from]).filter(|_| moves == Moves::Topics) {
-                    task.inbox.queue(Port::new(&shared.timing, *node, sender)).remote = true;
+                for sender in (0..shared.partitions[from]).filter(|_| moves == RepartitionMode::Topics) {
+                    task.inbox.queue(QueueId::new(&shared.timing, *node, sender)).remote = true;
                 }
             }
         }
     }
 
-    pub fn moves(&self) -> Moves {
-        self.moves
+    pub fn repartition_mode(&self) -> RepartitionMode {
+        self.repartition_mode
     }
 
     /// Hands the rows that a task repartitioned to their tasks, or to the outputs.
@@ -94,29 +94,29 @@ impl Engine {
         let shared = self.shared.clone();
         let task = self.task(from)?;
         let read_at = task.read_at;
-        for (node, chunk, watermark) in std::mem::take(&mut task.moved) {
-            let mover = &shared.movers[&node];
-            match self.moves {
-                Moves::Legacy => mover.write_legacy(&chunk, &mut self.outputs)?,
-                Moves::Topics => {
+        for (node, chunk, watermark) in std::mem::take(&mut task.outbox) {
+            let repartition = &shared.repartitions[&node];
+            match self.repartition_mode {
+                RepartitionMode::Legacy => repartition.write_legacy(&chunk, &mut self.outputs)?,
+                RepartitionMode::Topics => {
                     let sender = self.task(from)?.senders.entry(node).or_default();
                     sender.wrote_rows = true;
                     if shared.timing.nodes[node].timed {
                         sender.ahead.push_back((watermark, read_at, chunk.len()));
                     }
-                    let header = Header::new(from.partition, sender.next_commit());
-                    mover.write(
-                        &Header { watermark, read_at, ..header },
+                    let header = RepartitionHeader::new(from.partition, sender.next_commit());
+                    repartition.write(
+                        &RepartitionHeader { watermark, read_at, ..header },
                         &chunk,
                         &mut self.outputs,
                     )?;
                 }
-                Moves::Local => {
-                    let port = Port::new(&shared.timing, node, from.partition);
-                    for (partition, part) in mover.split(&chunk)? {
+                RepartitionMode::Local => {
+                    let port = QueueId::new(&shared.timing, node, from.partition);
+                    for (partition, part) in repartition.split(&chunk)? {
                         let id = shared.task_of(node, partition);
-                        let item = Item::new(Some(part), watermark, read_at);
-                        self.task(id)?.inbox.queue(port).push(Item { volatile: true, ..item });
+                        let item = QueueItem::new(Some(part), watermark, read_at);
+                        self.task(id)?.inbox.queue(port).push(QueueItem { volatile: true, ..item });
                         self.queued.insert(id);
                     }
                 }
@@ -126,9 +126,9 @@ impl Engine {
     }
 
     /// Takes records of a repartition topic.
-    pub(super) fn receive(&mut self, id: TaskId, node: usize, input: &Input<'_>) -> Result<()> {
+    pub(super) fn receive(&mut self, id: TaskId, node: usize, input: &InputBatch<'_>) -> Result<()> {
         let shared = self.shared.clone();
-        let mover = &shared.movers[&node];
+        let repartition = &shared.repartitions[&node];
         let position = |record: usize| input.offsets[record].saturating_mul(ROWS_PER_RECORD as i64);
         let is_legacy =
             |value: Option<&[u8]>| value.is_some_and(|v| v.first() == Some(&LEGACY_ROW));
@@ -136,24 +136,24 @@ impl Engine {
         for values in input.values.chunk_by(|a, b| is_legacy(*a) && is_legacy(*b)) {
             let start = end;
             end += values.len();
-            let unreadable = |_| mover.unreadable(input.offsets[start]);
+            let unreadable = |_| repartition.unreadable(input.offsets[start]);
             if is_legacy(values[0]) {
                 let task = self.task(id)?;
-                let queue = task.inbox.queue(Port::new(&shared.timing, node, LEGACY_SENDER));
+                let queue = task.inbox.queue(QueueId::new(&shared.timing, node, LEGACY_SENDER));
                 let start = (start..end).find(|r| position(*r) >= queue.processed).unwrap_or(end);
-                let rows = mover
+                let rows = repartition
                     .read_legacy(&input.values[start..end], &input.times[start..end])
                     .map_err(unreadable)?
                     .with_headers(input.headers.and_then(|h| h.slice(start, end - start)));
                 task.counters.records_in += rows.len() as u64;
                 queue.processed = queue.processed.max(position(end - 1) + 1);
-                queue.push(Item { volatile: true, ..Item::new(Some(rows), NEVER, NEVER) });
-            } else if self.moves != Moves::Local {
+                queue.push(QueueItem { volatile: true, ..QueueItem::new(Some(rows), NEVER, NEVER) });
+            } else if self.repartition_mode != RepartitionMode::Local {
                 // Otherwise all committed rows were read, and this is from a fenced process.
                 let (header, item) =
-                    mover.read(values[0].unwrap_or_default()).map_err(unreadable)?;
+                    repartition.read(values[0].unwrap_or_default()).map_err(unreadable)?;
                 self.stamps.observe(header.requested.max(header.read_at), header.complete);
-                let port = Port::new(&shared.timing, node, header.sender);
+                let port = QueueId::new(&shared.timing, node, header.sender);
                 self.task(id)?.accept(port, header.commit, item, position(start));
             }
         }
@@ -196,30 +196,30 @@ impl Engine {
             task.read_at = stamp;
             for (node, sender) in &mut task.senders {
                 if sender.commit.epoch > 0 {
-                    let marker = Header::new(task.id.partition, sender.commit);
-                    self.shared.movers[node].write_marker(&marker, &mut self.outputs);
+                    let marker = RepartitionHeader::new(task.id.partition, sender.commit);
+                    self.shared.repartitions[node].write_marker(&marker, &mut self.outputs);
                 }
                 // The clock keeps epochs rising when the group's offsets are replaced.
                 let epoch = sender.commit.epoch.saturating_add(1).max(now_ms);
-                *sender = Sender { commit: CommitId { epoch, sequence: 0 }, ..Sender::default() };
+                *sender = RepartitionSender { commit: CommitId { epoch, sequence: 0 }, ..RepartitionSender::default() };
             }
         }
     }
 
     /// Whether other tasks wait for this process to commit.
-    pub fn has_news(&self) -> bool {
-        let news = |task: &Task| {
+    pub fn has_pending_markers(&self) -> bool {
+        let changed = |task: &Task| {
             task.senders.iter().any(|(node, sender)| {
                 sender.marker_due
                     || task.next_marker(&self.shared, *node, self.stamps.requested).is_some()
             })
         };
-        self.moves == Moves::Topics && self.tasks.values().any(news)
+        self.repartition_mode == RepartitionMode::Topics && self.tasks.values().any(changed)
     }
 
     /// Assigns the rows that were written to the commit that begins now.
     pub fn prepare_commit(&mut self) {
-        for task in self.tasks.values_mut().filter(|_| self.moves == Moves::Topics) {
+        for task in self.tasks.values_mut().filter(|_| self.repartition_mode == RepartitionMode::Topics) {
             for node in task.senders.keys().copied().collect::<Vec<_>>() {
                 if let Some(marker) = task.next_marker(&self.shared, node, self.stamps.requested) {
                     let sender = task.senders.entry(node).or_default();
@@ -234,7 +234,7 @@ impl Engine {
     pub fn finish_commit(&mut self) {
         for (node, sender) in self.tasks.values_mut().flat_map(|task| &mut task.senders) {
             if let Some(marker) = sender.marker.filter(|_| std::mem::take(&mut sender.marker_due)) {
-                self.shared.movers[node].write_marker(&marker, &mut self.outputs);
+                self.shared.repartitions[node].write_marker(&marker, &mut self.outputs);
             }
         }
     }
@@ -242,14 +242,14 @@ impl Engine {
     /// Whether a repartition has no partition in this process, so that requests may not reach it.
     pub fn misses_requests(&self) -> bool {
         let unread = |node: &usize| self.tasks.range(self.shared.tasks_of(*node)).next().is_none();
-        self.moves == Moves::Topics
+        self.repartition_mode == RepartitionMode::Topics
             && !self.tasks.is_empty()
-            && self.shared.movers.keys().any(unread)
+            && self.shared.repartitions.keys().any(unread)
     }
 }
 
 impl Task {
-    fn accept(&mut self, port: Port, commit: CommitId, mut item: Item, position: i64) {
+    fn accept(&mut self, port: QueueId, commit: CommitId, mut item: QueueItem, position: i64) {
         let (open, queue) = (self.uncommitted.entry(port).or_default(), self.inbox.queue(port));
         if commit.epoch < open.epoch {
             return;

@@ -21,28 +21,28 @@ const SHORT_RUN: usize = 64;
 
 /// Identifies a queue. At equal times a table changes before a stream looks it up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Port {
+pub(super) struct QueueId {
     stream: bool,
     pub node: usize,
     /// The source partition, or that of the sending task.
     pub sender: i32,
 }
 
-impl Port {
-    pub const FIRST: Port = Port { stream: false, node: 0, sender: i32::MIN };
-    pub const LAST: Port = Port { stream: true, node: usize::MAX, sender: i32::MAX };
+impl QueueId {
+    pub const FIRST: QueueId = QueueId { stream: false, node: 0, sender: i32::MIN };
+    pub const LAST: QueueId = QueueId { stream: true, node: usize::MAX, sender: i32::MAX };
 
-    pub fn new(timing: &Timing, node: usize, sender: i32) -> Port {
-        Port { stream: timing.plan.nodes[node].shape == Kind::Stream, node, sender }
+    pub fn new(timing: &Timing, node: usize, sender: i32) -> QueueId {
+        QueueId { stream: timing.plan.nodes[node].shape == Kind::Stream, node, sender }
     }
 }
 
 /// Rows may be processed up to this key and port, inclusive.
-pub(super) type Bound = (i64, Port);
-pub(super) const UNBOUNDED: Bound = (i64::MAX, Port::LAST);
+pub(super) type ProcessingBound = (i64, QueueId);
+pub(super) const UNBOUNDED: ProcessingBound = (i64::MAX, QueueId::LAST);
 
 /// Rows, or a watermark alone.
-pub(super) struct Item {
+pub(super) struct QueueItem {
     pub rows: Option<Chunk>,
     /// The watermark before the first row.
     pub watermark: i64,
@@ -56,9 +56,9 @@ pub(super) struct Item {
     pub volatile: bool,
 }
 
-impl Item {
-    pub fn new(rows: Option<Chunk>, watermark: i64, read_at: i64) -> Item {
-        Item { rows, watermark, read_at, complete: NEVER, position: None, volatile: false }
+impl QueueItem {
+    pub fn new(rows: Option<Chunk>, watermark: i64, read_at: i64) -> QueueItem {
+        QueueItem { rows, watermark, read_at, complete: NEVER, position: None, volatile: false }
     }
 
     fn key(&self) -> i64 {
@@ -66,37 +66,37 @@ impl Item {
     }
 }
 
-pub(super) struct Queue {
-    pub items: VecDeque<Item>,
+pub(super) struct InputQueue {
+    pub items: VecDeque<QueueItem>,
     /// No later row has a lower key.
     pub frontier: i64,
     /// The greatest `Item::complete` that was processed, and that has arrived.
     pub complete: i64,
     pub promised: i64,
     /// A source partition with unread records.
-    pub more: bool,
+    pub has_unread: bool,
     /// Its sender reports its progress through a repartition topic.
     pub remote: bool,
     /// The position behind the last row that was processed.
     pub processed: i64,
 }
 
-impl Default for Queue {
-    fn default() -> Queue {
-        Queue {
+impl Default for InputQueue {
+    fn default() -> InputQueue {
+        InputQueue {
             items: VecDeque::new(),
             frontier: NEVER,
             complete: NEVER,
             promised: NEVER,
-            more: false,
+            has_unread: false,
             remote: false,
             processed: 0,
         }
     }
 }
 
-impl Queue {
-    pub fn push(&mut self, mut item: Item) {
+impl InputQueue {
+    pub fn push(&mut self, mut item: QueueItem) {
         self.promised = self.promised.max(item.complete);
         match &item.rows {
             Some(rows) if rows.is_empty() => return,
@@ -115,14 +115,14 @@ impl Queue {
     }
 
     /// Accounts for a popped item of which `used` rows were taken. The others go back.
-    fn settle(&mut self, mut item: Item, used: usize) {
+    fn settle(&mut self, mut item: QueueItem, used: usize) {
         item.position = item.position.map(|p| p + used as i64);
         self.processed = self.processed.max(item.position.unwrap_or(0));
         match item.rows.take().filter(|rows| used < rows.len()) {
-            Some(rows) if used == 0 => self.items.push_front(Item { rows: Some(rows), ..item }),
+            Some(rows) if used == 0 => self.items.push_front(QueueItem { rows: Some(rows), ..item }),
             Some(rows) => {
                 let rows = Some(rows.slice(used, rows.len() - used));
-                self.items.push_front(Item { rows, ..item });
+                self.items.push_front(QueueItem { rows, ..item });
             }
             None => self.complete = self.complete.max(item.complete),
         }
@@ -154,29 +154,29 @@ impl Step {
 
 /// Which rows may be taken.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Mode {
-    InOrder(Bound),
+pub(super) enum DequeueMode {
+    InOrder(ProcessingBound),
     /// As if every empty queue were caught up.
-    Forced(Bound),
+    Forced(ProcessingBound),
     /// Volatile items, whatever else waits.
     Volatile,
 }
 
 /// A popped item, and how many of its rows are taken.
-struct Part {
-    port: Port,
-    item: Item,
+struct MergePart {
+    port: QueueId,
+    item: QueueItem,
     used: usize,
 }
 
-impl Part {
+impl MergePart {
     fn rows(&self) -> &Chunk {
         self.item.rows.as_ref().expect("only rows are merged")
     }
 }
 
 /// Consecutive rows of one part.
-struct Run {
+struct MergeRun {
     part: usize,
     rows: std::ops::Range<usize>,
     watermark: i64,
@@ -184,27 +184,27 @@ struct Run {
 
 #[derive(Default)]
 pub(super) struct Inbox {
-    pub queues: BTreeMap<Port, Queue>,
+    pub queues: BTreeMap<QueueId, InputQueue>,
     /// The nodes with an empty queue for which rows wait.
     pub awaited: BTreeSet<usize>,
 }
 
 impl Inbox {
-    pub fn queue(&mut self, port: Port) -> &mut Queue {
+    pub fn queue(&mut self, port: QueueId) -> &mut InputQueue {
         self.queues.entry(port).or_default()
     }
 
-    pub fn of(&self, node: usize) -> impl Iterator<Item = (&Port, &Queue)> {
+    pub fn queues_of(&self, node: usize) -> impl Iterator<Item = (&QueueId, &InputQueue)> {
         self.queues.iter().filter(move |(port, _)| port.node == node)
     }
 
     pub fn first_key(&self) -> Option<i64> {
-        self.queues.values().filter_map(|q| q.items.front()).map(Item::key).min()
+        self.queues.values().filter_map(|q| q.items.front()).map(QueueItem::key).min()
     }
 
     /// How far the source partitions with unread records have been read.
-    pub fn horizon(&self) -> Option<Bound> {
-        self.queues.iter().filter(|(_, q)| q.more).map(|(port, q)| (q.frontier, *port)).min()
+    pub fn horizon(&self) -> Option<ProcessingBound> {
+        self.queues.iter().filter(|(_, q)| q.has_unread).map(|(port, q)| (q.frontier, *port)).min()
     }
 
     /// All items of the chosen nodes, where their order does not matter.
@@ -214,12 +214,12 @@ impl Inbox {
     }
 
     /// The next steps; none if everything has to wait.
-    pub fn take(&mut self, timing: &Timing, mode: Mode) -> Result<Vec<Step>> {
-        let level = |port: &Port| timing.nodes[port.node].level;
+    pub fn take(&mut self, timing: &Timing, mode: DequeueMode) -> Result<Vec<Step>> {
+        let level = |port: &QueueId| timing.nodes[port.node].level;
         let counts =
-            |q: &Queue| mode != Mode::Volatile || q.items.back().is_some_and(|i| i.volatile);
+            |q: &InputQueue| mode != DequeueMode::Volatile || q.items.back().is_some_and(|i| i.volatile);
         let mut lowest_level = 0;
-        if mode != Mode::Volatile {
+        if mode != DequeueMode::Volatile {
             self.awaited.clear();
         }
         loop {
@@ -230,22 +230,22 @@ impl Inbox {
             let queues = queues.filter(|(port, _)| level(port) <= own_level);
             let head = &self.queues[&first].items[0];
             let mut bound = match mode {
-                Mode::InOrder(bound) | Mode::Forced(bound) => bound,
-                Mode::Volatile => UNBOUNDED,
+                DequeueMode::InOrder(bound) | DequeueMode::Forced(bound) => bound,
+                DequeueMode::Volatile => UNBOUNDED,
             };
             // Rows that were read after this stamp may not pass the empty queues.
             let mut caught_up_at = i64::MAX;
-            let in_order = matches!(mode, Mode::InOrder(_));
+            let in_order = matches!(mode, DequeueMode::InOrder(_));
             for (port, q) in queues.clone().filter(|(_, q)| in_order && q.items.is_empty()) {
                 let node = &timing.nodes[port.node];
                 let gated = q.remote && node.timed;
                 let mut limit = UNBOUNDED;
-                if q.more || gated && q.complete < head.read_at {
+                if q.has_unread || gated && q.complete < head.read_at {
                     limit = (q.frontier, *port);
                 } else if gated {
                     caught_up_at = caught_up_at.min(q.complete);
                     if node.held && node.domain == timing.nodes[first.node].domain {
-                        limit = (q.frontier, Port::LAST);
+                        limit = (q.frontier, QueueId::LAST);
                     }
                 }
                 if limit < (key, first) {
@@ -253,7 +253,7 @@ impl Inbox {
                 }
                 bound = bound.min(limit);
             }
-            let merges = |item: &Item| item.rows.is_some() && item.read_at <= caught_up_at;
+            let merges = |item: &QueueItem| item.rows.is_some() && item.read_at <= caught_up_at;
             let mut merged = Vec::new();
             for (port, item) in queues.filter_map(|(port, q)| Some((*port, q.items.front()?))) {
                 if port.node == first.node && merges(item) {
@@ -276,11 +276,11 @@ impl Inbox {
     fn merge(
         &mut self,
         timing: &Timing,
-        ports: &[Port],
-        mut bound: Bound,
-        merges: impl Fn(&Item) -> bool,
+        ports: &[QueueId],
+        mut bound: ProcessingBound,
+        merges: impl Fn(&QueueItem) -> bool,
     ) -> Result<Vec<Step>> {
-        let (mut parts, mut runs, mut total) = (Vec::<Part>::new(), Vec::new(), 0);
+        let (mut parts, mut runs, mut total) = (Vec::<MergePart>::new(), Vec::new(), 0);
         let (mut heads, mut refill) = (BinaryHeap::new(), ports.to_vec());
         while total < MERGED_ROWS_MAX {
             for port in refill.drain(..) {
@@ -288,7 +288,7 @@ impl Inbox {
                 match queue.items.front() {
                     Some(item) if merges(item) => {
                         heads.push(Reverse(((item.key(), port), parts.len())));
-                        parts.extend(queue.items.pop_front().map(|item| Part {
+                        parts.extend(queue.items.pop_front().map(|item| MergePart {
                             port,
                             item,
                             used: 0,
@@ -311,7 +311,7 @@ impl Inbox {
                 None => refill.push(part.port),
             }
             let watermark = part.item.watermark;
-            runs.push(Run { part: at, rows: part.used..part.used + len, watermark });
+            runs.push(MergeRun { part: at, rows: part.used..part.used + len, watermark });
             part.used += len;
             total += len;
         }
@@ -319,7 +319,7 @@ impl Inbox {
         let steps = if short && ports.len() > 1 && !timing.reads_origin {
             vec![interleave(&parts, &runs)?]
         } else {
-            let step = |run: &Run| {
+            let step = |run: &MergeRun| {
                 let part = &parts[run.part];
                 let rows = part.rows().slice(run.rows.start, run.rows.len());
                 Step::of(part.port.node, Some(rows), run.watermark, part.item.read_at)
@@ -333,7 +333,7 @@ impl Inbox {
     }
 }
 
-fn interleave(parts: &[Part], runs: &[Run]) -> Result<Step> {
+fn interleave(parts: &[MergePart], runs: &[MergeRun]) -> Result<Step> {
     let slices: Vec<Chunk> = parts.iter().map(|p| p.rows().slice(0, p.used)).collect();
     let starts: Vec<usize> =
         parts.iter().scan(0, |sum, p| Some(std::mem::replace(sum, *sum + p.used))).collect();

@@ -1,6 +1,6 @@
 //! Records to chunks and chunks to records: sources and sinks.
 
-use super::future::FutureBound;
+use super::future_timestamps::FutureBound;
 use crate::chunk::{Chunk, Op, Origin};
 use crate::format::{Decoder, Encoder, InputCheck, SourceDecoder};
 use crate::headers::{self, Headers};
@@ -16,7 +16,7 @@ use wellhead_base::{Code, Error, Result};
 
 /// Records of one partition in offset order; all slices have the same length.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Input<'a> {
+pub struct InputBatch<'a> {
     pub keys: &'a [Option<&'a [u8]>],
     pub values: &'a [Option<&'a [u8]>],
     /// Milliseconds since the Unix epoch.
@@ -25,7 +25,7 @@ pub struct Input<'a> {
     /// None: no record has any.
     pub headers: Option<&'a Headers>,
 }
-impl Input<'_> {
+impl InputBatch<'_> {
     pub fn len(&self) -> usize {
         self.times.len()
     }
@@ -36,7 +36,7 @@ impl Input<'_> {
 
 /// Records to be written to one topic, in order.
 #[derive(Clone, Debug)]
-pub struct OutBatch {
+pub struct OutputBatch {
     pub topic: Arc<str>,
     /// -1: by the key.
     pub partition: i32,
@@ -48,9 +48,9 @@ pub struct OutBatch {
     /// None: no record has any.
     pub headers: Option<Headers>,
 }
-impl OutBatch {
-    pub(super) fn new(topic: &Arc<str>, partition: i32) -> OutBatch {
-        OutBatch {
+impl OutputBatch {
+    pub(super) fn new(topic: &Arc<str>, partition: i32) -> OutputBatch {
+        OutputBatch {
             topic: topic.clone(),
             partition,
             keys: Rows::default(),
@@ -77,22 +77,22 @@ impl OutBatch {
 
 /// Batches in the order in which they were given.
 #[derive(Default)]
-pub struct Outputs(Vec<OutBatch>);
+pub struct Outputs(Vec<OutputBatch>);
 impl Outputs {
-    pub fn push(&mut self, b: OutBatch) {
+    pub fn push(&mut self, b: OutputBatch) {
         if !b.is_empty() {
             self.0.push(b);
         }
     }
-    pub fn take(&mut self) -> Vec<OutBatch> {
+    pub fn take(&mut self) -> Vec<OutputBatch> {
         std::mem::take(&mut self.0)
     }
 }
 
 /// What a source made of some records.
-pub(crate) struct Read {
+pub(crate) struct DecodedBatch {
     pub rows: Chunk,
-    pub dead: Chunk,
+    pub dead_letters: Chunk,
 }
 
 pub(crate) struct SourceReader {
@@ -123,25 +123,25 @@ impl SourceReader {
         })
     }
 
-    pub fn read(&mut self, topic: &str, partition: i32, input: &Input<'_>) -> Result<Read> {
+    pub fn read(&mut self, topic: &str, partition: i32, input: &InputBatch<'_>) -> Result<DecodedBatch> {
         let n = input.len();
         let mut columns: Vec<ArrayRef> = Vec::with_capacity(self.schema.len());
         let mut bad: BTreeMap<usize, String> = BTreeMap::new();
         if let Some(d) = &mut self.key {
-            let got = d.decode(input.keys);
-            if let Some(e) = got.stop {
+            let decoded = d.decode(input.keys);
+            if let Some(e) = decoded.stop {
                 return Err(e);
             }
-            columns.extend(got.columns);
-            bad.extend(got.bad.into_iter().map(|(i, why)| (i, format!("key: {why}"))));
+            columns.extend(decoded.columns);
+            bad.extend(decoded.bad.into_iter().map(|(i, reason)| (i, format!("key: {reason}"))));
         }
-        let got = self.value.decode(input.values);
-        if let Some(e) = got.stop {
+        let decoded = self.value.decode(input.values);
+        if let Some(e) = decoded.stop {
             return Err(e);
         }
-        columns.extend(got.columns);
-        for (i, why) in got.bad {
-            bad.entry(i).or_insert(why);
+        columns.extend(decoded.columns);
+        for (i, reason) in decoded.bad {
+            bad.entry(i).or_insert(reason);
         }
         let deleted = self.value.deleted();
         let is_delete = |i: usize| input.values[i].is_none() || deleted.binary_search(&i).is_ok();
@@ -166,15 +166,15 @@ impl SourceReader {
         for i in (0..n).filter(|i| times[*i] < 0) {
             bad.entry(i).or_insert_with(|| format!("its event time {} is before 1970", times[i]));
         }
-        for (i, why) in self.future.iter().flat_map(|bound| bound.outliers(&times)) {
-            bad.entry(i).or_insert(why);
+        for (i, reason) in self.future.iter().flat_map(|bound| bound.outliers(&times)) {
+            bad.entry(i).or_insert(reason);
         }
         if self.source.strict
-            && let Some((i, why)) = bad.first_key_value()
+            && let Some((i, reason)) = bad.first_key_value()
         {
             return Err(Error::new(
                 Code::BAD_MSG,
-                format!("{topic}-{partition} at offset {}: {why}", input.offsets[*i]),
+                format!("{topic}-{partition} at offset {}: {reason}", input.offsets[*i]),
             ));
         }
         let ops: Option<Arc<[Op]>> = (!deleted.is_empty() || input.values.contains(&None))
@@ -189,7 +189,7 @@ impl SourceReader {
             offsets: input.offsets.to_vec().into(),
         }));
         if bad.is_empty() {
-            return Ok(Read { rows, dead: Chunk::empty(&self.dead_schema) });
+            return Ok(DecodedBatch { rows, dead_letters: Chunk::empty(&self.dead_schema) });
         }
         let keep: BooleanArray = (0..n).map(|i| Some(!bad.contains_key(&i))).collect();
         let rows = rows.filter(&keep)?;
@@ -203,10 +203,10 @@ impl SourceReader {
             Arc::new(at().map(|i| input.offsets[i]).collect::<Int64Array>()),
         ];
         let times: Vec<i64> = at().map(|i| input.times[i].max(0)).collect();
-        let headers = input.headers.and_then(|h| h.pick(at().map(Some)));
-        Ok(Read {
+        let headers = input.headers.and_then(|h| h.take(at().map(Some)));
+        Ok(DecodedBatch {
             rows,
-            dead: Chunk::new(self.dead_schema.clone(), columns, times).with_headers(headers),
+            dead_letters: Chunk::new(self.dead_schema.clone(), columns, times).with_headers(headers),
         })
     }
 }
@@ -258,7 +258,7 @@ impl SinkWriter {
             }
             _ => chunk.clone(),
         };
-        let mut b = OutBatch::new(&self.topic, self.partition);
+        let mut b = OutputBatch::new(&self.topic, self.partition);
         let picked =
             |list: &[usize]| list.iter().map(|i| chunk.columns[*i].clone()).collect::<Vec<_>>();
         let keys = rows::key_columns(&picked(&self.key));
@@ -281,7 +281,7 @@ impl SinkWriter {
             .collect();
         b.times = chunk.times.to_vec();
         b.headers = match self.headers {
-            Some(i) => Headers::given(chunk.headers.as_ref(), chunk.columns[i].as_string())?,
+            Some(i) => Headers::with_overrides(chunk.headers.as_ref(), chunk.columns[i].as_string())?,
             None => chunk.headers,
         };
         let n = b.len() as u64;

@@ -1,7 +1,7 @@
 //! Which sources and repartitions must put equal keys into the same partition, and which bytes of a
 //! key they hash.
 
-use super::timing::Sets;
+use super::timing::DisjointSets;
 use crate::format::{Encoder, Format};
 use crate::plan::{Checked, Kind, NodeKind, NodeOp};
 use crate::types::Field;
@@ -52,13 +52,13 @@ impl KeyEncoding {
 pub(crate) struct KeyGroup {
     pub nodes: Vec<usize>,
     pub sources: Vec<usize>,
-    pub moves: Vec<usize>,
+    pub repartitions: Vec<usize>,
     /// One for the whole group: formats such as JSON include the column names, which may differ.
     pub encoding: KeyEncoding,
 }
 
 pub(crate) fn key_groups(plan: &Checked) -> Vec<KeyGroup> {
-    let mut sets = Sets::new(plan.nodes.len());
+    let mut sets = DisjointSets::new(plan.nodes.len());
     let mut keyed = BTreeSet::new();
     for (at, node) in plan.nodes.iter().enumerate().rev().filter(|(_, n)| n.shape != Kind::Global) {
         let local = |input: &usize| plan.nodes[*input].shape != Kind::Global;
@@ -68,7 +68,7 @@ pub(crate) fn key_groups(plan: &Checked) -> Vec<KeyGroup> {
                 keyed.insert(at);
                 continue;
             }
-            NodeKind::ForeignResolve { left, .. } => sets.unite(at, left),
+            NodeKind::ForeignResolve { left, .. } => sets.union(at, left),
             NodeKind::Plan(NodeOp::Join(_)) if inputs.len() == 2 => {}
             _ if node.store.is_some() || keyed.contains(&at) => {}
             _ => continue,
@@ -76,7 +76,7 @@ pub(crate) fn key_groups(plan: &Checked) -> Vec<KeyGroup> {
         keyed.insert(at);
         for input in inputs.into_iter().filter(|input| plan.nodes[*input].located.is_some()) {
             keyed.insert(input);
-            sets.unite(at, input);
+            sets.union(at, input);
         }
     }
     let (sets, mut groups) = (sets.finish(), BTreeMap::<usize, Vec<usize>>::new());
@@ -86,12 +86,12 @@ pub(crate) fn key_groups(plan: &Checked) -> Vec<KeyGroup> {
             nodes.iter().copied().filter(|at| is(&plan.nodes[*at].kind)).collect()
         };
         let sources = such(|kind| matches!(kind, NodeKind::Plan(NodeOp::Source(_))));
-        let moves = such(|kind| matches!(kind, NodeKind::Move { .. }));
+        let repartitions = such(|kind| matches!(kind, NodeKind::Move { .. }));
         // A source stays the reference when it is repartitioned.
         let of_source =
             |at: usize| matches!(plan.plan.nodes[plan.nodes[at].origin].op, NodeOp::Source(_));
-        let reference = *sources.iter().chain(&moves).min_by_key(|at| (!of_source(**at), **at))?;
-        Some(KeyGroup { encoding: KeyEncoding::declared(plan, reference), nodes, sources, moves })
+        let reference = *sources.iter().chain(&repartitions).min_by_key(|at| (!of_source(**at), **at))?;
+        Some(KeyGroup { encoding: KeyEncoding::declared(plan, reference), nodes, sources, repartitions })
     };
     groups.into_values().filter_map(group).collect()
 }

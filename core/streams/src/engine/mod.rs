@@ -11,9 +11,9 @@
 
 mod checkpoint;
 mod exchange;
-mod find;
-mod future;
-mod id;
+mod interactive_query;
+mod future_timestamps;
+mod task_id;
 mod inbox;
 mod io;
 mod keying;
@@ -27,11 +27,11 @@ mod timing;
 mod watermark;
 
 pub use checkpoint::Checkpoint;
-pub use id::TaskId;
-pub use io::{Input, OutBatch, Outputs};
+pub use task_id::TaskId;
+pub use io::{InputBatch, OutputBatch, Outputs};
 pub(crate) use keying::{KeyEncoding, KeyGroup, key_groups};
 pub(crate) use repartition::{MARKER, partition_of};
-pub(crate) use timing::feeding;
+pub(crate) use timing::upstream_subtopologies;
 
 use crate::chunk::Chunk;
 use crate::keys::Keys;
@@ -40,10 +40,10 @@ use crate::ops::{self, Counters, Functions, Materialize, NO_KEY, Passed};
 use crate::plan::{self, Checked, Kind, NodeKind, NodeOp, StoreSpec};
 use crate::state::{Store, TableStore};
 use crate::told::{Fate, Told};
-use future::FutureBound;
-use inbox::{Item, NEVER, Port};
+use future_timestamps::FutureBound;
+use inbox::{QueueItem, NEVER, QueueId};
 pub(crate) use io::SourceReader;
-use progress::{ClockState, Stamps};
+use progress::{ClockState, HybridClock};
 use repartition::Repartition;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::RangeInclusive;
@@ -55,7 +55,7 @@ use wellhead_record::partitioner::Partitioner;
 
 /// How rows move between subtopologies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Moves {
+pub enum RepartitionMode {
     /// This process has every task: they go from task to task in memory.
     Local,
     /// Other processes have some: they go through a topic.
@@ -65,7 +65,7 @@ pub enum Moves {
 }
 
 #[derive(Clone, Debug)]
-pub struct Options {
+pub struct EngineOptions {
     /// The start of internal topics' names.
     pub application: String,
     /// The default for sinks and repartitions.
@@ -77,21 +77,21 @@ pub struct Options {
     /// How far an event time may be ahead of the wall clock. None: the clock is simulated.
     pub timestamp_ahead_ms: Option<i64>,
     /// So many results of closed windows each table keeps for those who ask; 0: nobody will.
-    pub past_max: usize,
+    pub closed_results_max: usize,
 }
-impl Options {
-    pub fn new(application: impl Into<String>) -> Options {
-        Options {
+impl EngineOptions {
+    pub fn new(application: impl Into<String>) -> EngineOptions {
+        EngineOptions {
             application: application.into(),
             partitioner: Partitioner::ConsistentRandom,
             partitioners: BTreeMap::new(),
             generations: BTreeMap::new(),
             timestamp_ahead_ms: None,
-            past_max: PAST_RESULTS_MAX,
+            closed_results_max: PAST_RESULTS_MAX,
         }
     }
     /// The topic of a move.
-    pub fn move_topic(&self, name: &str) -> String {
+    pub fn repartition_topic(&self, name: &str) -> String {
         self.topic(name, "repartition")
     }
     /// The topic of a store's changes.
@@ -113,26 +113,26 @@ pub(crate) fn short_name(text: &str) -> String {
 }
 
 /// What does not change while the engine runs; tasks share it.
-pub(crate) struct Shared {
+pub(crate) struct ExecutionPlan {
     pub plan: Arc<Checked>,
     pub functions: Functions,
     pub partitions: Vec<i32>,
     /// Readers of a node's output: `[node][port]` to (node, input).
     pub readers: Vec<[Vec<(usize, usize)>; 2]>,
     /// Readers need to know what a change replaces.
-    pub before: Vec<bool>,
-    pub movers: BTreeMap<usize, Repartition>,
+    pub needs_old_values: Vec<bool>,
+    pub repartitions: BTreeMap<usize, Repartition>,
     pub timing: Timing,
     /// The partitions of each source topic.
-    pub counts: BTreeMap<String, i32>,
+    pub source_partitions: BTreeMap<String, i32>,
     pub timestamp_ahead_ms: Option<i64>,
     /// Per subtopology: it has processors, whose timers may be due without a row.
-    pub timers: Vec<bool>,
+    pub has_timers: Vec<bool>,
     /// Per subtopology: how many results of closed windows a table keeps in one task.
-    pub past: Vec<usize>,
+    pub closed_results_max: Vec<usize>,
 }
 
-impl Shared {
+impl ExecutionPlan {
     fn task_of(&self, node: usize, partition: i32) -> TaskId {
         TaskId { subtopology: self.plan.nodes[node].subtopology, partition }
     }
@@ -146,25 +146,25 @@ impl Shared {
 pub type OnTaskChange<'a> = dyn FnMut(TaskId, &StoreSpec, &[u8], Option<&[u8]>) + 'a;
 
 pub struct Engine {
-    shared: Arc<Shared>,
-    moves: Moves,
+    shared: Arc<ExecutionPlan>,
+    repartition_mode: RepartitionMode,
     tasks: BTreeMap<TaskId, Task>,
     globals: HashMap<usize, TableStore>,
     global_readers: HashMap<usize, SourceReader>,
     /// Source and move topics to their nodes.
-    topics: HashMap<String, usize>,
+    node_by_topic: HashMap<String, usize>,
     /// And back.
-    names: HashMap<usize, String>,
+    topic_by_node: HashMap<usize, String>,
     outputs: Outputs,
     /// Tasks with queued input, and tasks with a source partition that has unread records.
     queued: BTreeSet<TaskId>,
-    behind: BTreeSet<TaskId>,
-    stamps: Stamps,
+    lagging: BTreeSet<TaskId>,
+    stamps: HybridClock,
     /// By clock.
     clocks: Vec<ClockState>,
     /// By domain: the greatest watermark of any task, and the one that all tasks were given.
-    reached: Vec<i64>,
-    spread: Vec<i64>,
+    max_watermarks: Vec<i64>,
+    broadcast_watermarks: Vec<i64>,
     now_ms: i64,
     suspended: bool,
     /// Rows were processed since `take_progress`.
@@ -172,9 +172,9 @@ pub struct Engine {
     /// Sources whose event time was reported to lie in the future.
     in_future: BTreeSet<usize>,
     /// Tasks that worked on rows since their last round.
-    stirred: BTreeSet<TaskId>,
+    needs_flush: BTreeSet<TaskId>,
     /// Of global tables, and of tasks that are closed.
-    told: Told,
+    dropped_records: Told,
 }
 
 impl Engine {
@@ -182,9 +182,9 @@ impl Engine {
     pub fn new(
         plan: Arc<Checked>,
         functions: Functions,
-        options: Options,
+        options: EngineOptions,
         counts: &BTreeMap<String, i32>,
-        moves: Moves,
+        repartition_mode: RepartitionMode,
     ) -> Result<Engine> {
         let partitions = plan.partitions(counts)?;
         let mut readers: Vec<[Vec<(usize, usize)>; 2]> = vec![Default::default(); plan.nodes.len()];
@@ -194,13 +194,13 @@ impl Engine {
             }
         }
         joins_first(&plan, &mut readers);
-        let before = needs_before(&plan, &readers);
-        let mut topics = HashMap::new();
-        let mut movers = BTreeMap::new();
+        let before = needs_old_values(&plan, &readers);
+        let mut node_by_topic = HashMap::new();
+        let mut repartitions = BTreeMap::new();
         for group in key_groups(&plan) {
-            for at in group.moves {
+            for at in group.repartitions {
                 let n = &plan.nodes[at];
-                movers.insert(
+                repartitions.insert(
                     at,
                     Repartition::new(n, &group.encoding, &options, partitions[n.subtopology])?,
                 );
@@ -210,13 +210,13 @@ impl Engine {
         for (at, n) in plan.nodes.iter().enumerate() {
             match &n.kind {
                 NodeKind::Plan(NodeOp::Source(s)) => {
-                    topics.insert(s.topic.clone(), at);
+                    node_by_topic.insert(s.topic.clone(), at);
                     if n.shape == Kind::Global {
                         global_readers.insert(at, SourceReader::new(s, &n.schema)?);
                     }
                 }
                 NodeKind::Move { topic, .. } => {
-                    topics.insert(options.move_topic(topic), at);
+                    node_by_topic.insert(options.repartition_topic(topic), at);
                 }
                 _ => {}
             }
@@ -228,42 +228,42 @@ impl Engine {
                 .any(|n| matches!(plan.nodes[*n].kind, NodeKind::Plan(NodeOp::Process { .. })))
         };
         let timers = plan.subtopologies.iter().map(has_timers).collect();
-        let past =
-            partitions.iter().map(|n| options.past_max.div_ceil((*n).max(1) as usize)).collect();
-        let shared = Arc::new(Shared {
+        let closed_results_max =
+            partitions.iter().map(|n| options.closed_results_max.div_ceil((*n).max(1) as usize)).collect();
+        let shared = Arc::new(ExecutionPlan {
             plan,
             functions,
             partitions,
             readers,
-            before,
-            movers,
+            needs_old_values: before,
+            repartitions,
             timing,
-            counts: counts.clone(),
+            source_partitions: counts.clone(),
             timestamp_ahead_ms: options.timestamp_ahead_ms,
-            timers,
-            past,
+            has_timers: timers,
+            closed_results_max,
         });
         Ok(Engine {
             shared,
-            moves,
+            repartition_mode,
             tasks: BTreeMap::new(),
             globals: HashMap::new(),
             global_readers,
-            names: topics.iter().map(|(topic, at)| (*at, topic.clone())).collect(),
-            topics,
+            topic_by_node: node_by_topic.iter().map(|(topic, at)| (*at, topic.clone())).collect(),
+            node_by_topic,
             outputs: Outputs::default(),
             queued: BTreeSet::new(),
-            behind: BTreeSet::new(),
-            stamps: Stamps::default(),
+            lagging: BTreeSet::new(),
+            stamps: HybridClock::default(),
             clocks: vec![ClockState { latest: NEVER, active_ms: 0 }; nodes],
-            reached: vec![NEVER; nodes],
-            spread: vec![NEVER; nodes],
+            max_watermarks: vec![NEVER; nodes],
+            broadcast_watermarks: vec![NEVER; nodes],
             now_ms: 0,
             suspended: false,
             progressed: false,
             in_future: BTreeSet::new(),
-            stirred: BTreeSet::new(),
-            told: Told::default(),
+            needs_flush: BTreeSet::new(),
+            dropped_records: Told::default(),
         })
     }
 
@@ -285,7 +285,7 @@ impl Engine {
             let t = Task::new(id, &self.shared)?;
             self.tasks.insert(id, t);
             // What comes back may be due.
-            self.stirred.insert(id);
+            self.needs_flush.insert(id);
         }
         Ok(())
     }
@@ -300,22 +300,22 @@ impl Engine {
     /// Drops a task with its state.
     pub fn close(&mut self, id: TaskId) {
         if let Some(t) = self.tasks.remove(&id) {
-            self.note(id);
-            self.stirred.remove(&id);
-            self.told.merge(&t.told);
+            self.update_run_queues(id);
+            self.needs_flush.remove(&id);
+            self.dropped_records.merge(&t.dropped_records);
         }
     }
     /// Right behind a commit: rows that still wait are forgotten, since they will be read again
     /// from what was committed; state stays.
-    pub fn park(&mut self) {
+    pub fn reset_inputs(&mut self) {
         self.tasks.values_mut().for_each(|task| task.reset_inputs(&self.shared));
         self.queued.clear();
-        self.behind.clear();
-        self.reached.fill(NEVER);
-        self.spread.fill(NEVER);
+        self.lagging.clear();
+        self.max_watermarks.fill(NEVER);
+        self.broadcast_watermarks.fill(NEVER);
     }
 
-    pub fn has(&self, id: TaskId) -> bool {
+    pub fn has_task(&self, id: TaskId) -> bool {
         self.tasks.contains_key(&id)
     }
     pub fn tasks(&self) -> impl Iterator<Item = TaskId> + '_ {
@@ -323,12 +323,12 @@ impl Engine {
     }
     /// The task that reads a partition of a source or move topic.
     pub fn task_of(&self, topic: &str, partition: i32) -> Option<TaskId> {
-        let node = *self.topics.get(topic)?;
+        let node = *self.node_by_topic.get(topic)?;
         let n = &self.shared.plan.nodes[node];
         (n.shape != Kind::Global).then_some(TaskId { subtopology: n.subtopology, partition })
     }
     fn node_of(&self, topic: &str) -> Result<usize> {
-        self.topics.get(topic).copied().ok_or_else(|| {
+        self.node_by_topic.get(topic).copied().ok_or_else(|| {
             Error::new(Code::UNKNOWN_TOPIC_OR_PART, format!("the plan does not read {topic}"))
         })
     }
@@ -344,7 +344,7 @@ impl Engine {
         &mut self,
         topic: &str,
         partition: i32,
-        input: &Input<'_>,
+        input: &InputBatch<'_>,
         now_ms: i64,
     ) -> Result<()> {
         let node = self.node_of(topic)?;
@@ -353,12 +353,12 @@ impl Engine {
         }
         let id = self.shared.task_of(node, partition);
         self.now_ms = now_ms;
-        let fed = if self.shared.movers.contains_key(&node) {
+        let fed = if self.shared.repartitions.contains_key(&node) {
             self.receive(id, node, input)
         } else {
             self.feed_source(id, node, topic, input)
         };
-        self.note(id);
+        self.update_run_queues(id);
         fed
     }
 
@@ -367,7 +367,7 @@ impl Engine {
         id: TaskId,
         node: usize,
         topic: &str,
-        input: &Input<'_>,
+        input: &InputBatch<'_>,
     ) -> Result<()> {
         let (shared, now_ms) = (self.shared.clone(), self.now_ms);
         let (timing, timed) = (&shared.timing, &shared.timing.nodes[node]);
@@ -385,8 +385,8 @@ impl Engine {
         source.fed_ms = Some(now_ms);
         let read_at =
             input.offsets.last().and_then(|last| source.known_since(*last)).unwrap_or(stamp);
-        let item = Item::new(Some(rows), task.watermark(timed.domain), read_at);
-        task.inbox.queue(Port::new(timing, node, id.partition)).push(item);
+        let item = QueueItem::new(Some(rows), task.watermark(timed.domain), read_at);
+        task.inbox.queue(QueueId::new(timing, node, id.partition)).push(item);
         if timing.probed[id.subtopology] {
             self.stamps.observe(read_at, NEVER);
         }
@@ -396,7 +396,7 @@ impl Engine {
             tracing::warn!(
                 "{topic} has the timestamp {latest}, which is {} in the future. Check the \
                  producer's clock and the time unit",
-                crate::told::span(latest.saturating_sub(now_ms))
+                crate::told::format_duration(latest.saturating_sub(now_ms))
             );
         }
         Ok(())
@@ -407,26 +407,26 @@ impl Engine {
         node: usize,
         topic: &str,
         partition: i32,
-        input: &Input<'_>,
+        input: &InputBatch<'_>,
     ) -> Result<()> {
         let reader = self.global_readers.get_mut(&node).expect("global sources have a reader");
         let read = reader.read(topic, partition, input)?;
-        if !read.dead.is_empty() {
-            task::tell_dead(&mut self.told, topic, &read.dead, Fate::Unreadable);
+        if !read.dead_letters.is_empty() {
+            task::record_unreadable(&mut self.dropped_records, topic, &read.dead_letters, Fate::Unreadable);
         }
-        let kept = self.shared.readers[node][0]
+        let materialized = self.shared.readers[node][0]
             .iter()
             .map(|(n, _)| *n)
             .find(|n| matches!(self.shared.plan.nodes[*n].kind, NodeKind::Materialize));
-        let kept = kept.expect("a global source is kept");
-        let table = self.globals.entry(kept).or_default();
+        let materialized = materialized.expect("a global source is kept");
+        let table = self.globals.entry(materialized).or_default();
         let mut skipped = Passed::default();
-        Materialize::new(kept, &self.shared.plan.nodes[kept].schema).take(
+        Materialize::new(materialized, &self.shared.plan.nodes[materialized].schema).apply(
             table,
             &read.rows,
             &mut skipped,
         )?;
-        ops::tell(&mut self.told, Fate::Skipped, (&read.rows, skipped), topic, || {
+        ops::record_dropped(&mut self.dropped_records, Fate::Skipped, (&read.rows, skipped), topic, || {
             NO_KEY.to_owned()
         });
         // A global table comes back by reading its topic; its changes are nobody's.
@@ -435,12 +435,12 @@ impl Engine {
     }
     /// More records of this partition are known to exist: others of the task wait for them, so that
     /// rows are taken by their time.
-    pub fn expect_more(&mut self, topic: &str, partition: i32, more: bool) -> Result<()> {
+    pub fn set_has_unread(&mut self, topic: &str, partition: i32, more: bool) -> Result<()> {
         let node = self.node_of(topic)?;
         let id = TaskId { subtopology: self.shared.plan.nodes[node].subtopology, partition };
         if let Some(t) = self.tasks.get_mut(&id) {
-            t.inbox.queue(Port::new(&self.shared.timing, node, partition)).more = more;
-            self.note(id);
+            t.inbox.queue(QueueId::new(&self.shared.timing, node, partition)).has_unread = more;
+            self.update_run_queues(id);
         }
         Ok(())
     }
@@ -452,18 +452,18 @@ impl Engine {
 
     /// Lets other partitions run up to the time of these records, which are not processed. Returns
     /// false if none of them can be read.
-    pub fn stop_before(&mut self, topic: &str, partition: i32, input: &Input<'_>) -> Result<bool> {
+    pub fn stop_before(&mut self, topic: &str, partition: i32, input: &InputBatch<'_>) -> Result<bool> {
         let (node, shared) = (self.node_of(topic)?, self.shared.clone());
         let task = self.task(shared.task_of(node, partition))?;
         let first = task.decode(&shared, node, topic, input, None)?.times.first().copied();
-        let queue = task.inbox.queue(Port::new(&shared.timing, node, partition));
+        let queue = task.inbox.queue(QueueId::new(&shared.timing, node, partition));
         // Rows of the very same time may have been processed before these were written.
         queue.frontier = queue.frontier.max(first.map_or(NEVER, |time| time.saturating_add(1)));
         Ok(first.is_some())
     }
 
     /// What is to be written, in order.
-    pub fn take_outputs(&mut self) -> Vec<OutBatch> {
+    pub fn take_outputs(&mut self) -> Vec<OutputBatch> {
         self.outputs.take()
     }
     /// Every change of state since the last call, for the changelogs: (task, store, key, value or
@@ -510,14 +510,14 @@ impl Engine {
         let shared = self.shared.clone();
         self.task(id)?.with_store(&shared, store, |s| {
             s.set_time(time);
-            s.set_since(since);
+            s.set_retained_since(since);
         });
         Ok(())
     }
     /// From where on a store has its closed windows, for the commit.
-    pub fn store_since(&mut self, id: TaskId, store: &str) -> Option<i64> {
+    pub fn store_retained_since(&mut self, id: TaskId, store: &str) -> Option<i64> {
         let shared = self.shared.clone();
-        self.tasks.get_mut(&id)?.with_store(&shared, store, |s| s.since()).flatten()
+        self.tasks.get_mut(&id)?.with_store(&shared, store, |s| s.retained_since()).flatten()
     }
     pub fn clear_store(&mut self, id: TaskId, store: &str) {
         let shared = self.shared.clone();
@@ -537,7 +537,7 @@ impl Engine {
             }
             let rows = rows.into_iter().filter(|(_, rows)| *rows > 0);
             rows.filter_map(move |(node, rows)| {
-                Some((self.names.get(&node)?.as_str(), id.partition, rows))
+                Some((self.topic_by_node.get(&node)?.as_str(), id.partition, rows))
             })
         })
     }
@@ -570,8 +570,8 @@ impl Engine {
     }
 
     /// Counts rows that never reached the engine.
-    pub fn report(&mut self) -> &mut Told {
-        &mut self.told
+    pub fn dropped_records_mut(&mut self) -> &mut Told {
+        &mut self.dropped_records
     }
 
     /// Everything in a store, for a snapshot.
@@ -587,7 +587,7 @@ impl Engine {
     }
     /// Records of a table's source topic go into its store without being processed: that topic is
     /// the changelog.
-    pub fn restore_source(&mut self, topic: &str, partition: i32, input: &Input<'_>) -> Result<()> {
+    pub fn restore_source(&mut self, topic: &str, partition: i32, input: &InputBatch<'_>) -> Result<()> {
         let node = self.node_of(topic)?;
         let id = TaskId { subtopology: self.shared.plan.nodes[node].subtopology, partition };
         let shared = self.shared.clone();
@@ -609,18 +609,18 @@ impl Engine {
             .ok_or_else(|| Error::invalid_arg(format!("the plan has no node {node}")))?;
         let shared = self.shared.clone();
         let n = &shared.plan.nodes[at];
-        let no = || {
+        let not_queryable = || {
             Error::invalid_arg(format!(
                 "node {node} ({}) keeps no table that could be asked",
                 n.schema
             ))
         };
         if n.shape == Kind::Stream {
-            return Err(no());
+            return Err(not_queryable());
         }
         let range = keys.bind(&n.schema)?;
         if n.shape == Kind::Global {
-            return find::in_table(
+            return interactive_query::query_table(
                 &n.schema,
                 self.globals.get(&at).unwrap_or(&TableStore::default()),
                 &range,
@@ -628,7 +628,7 @@ impl Engine {
         }
         let mut parts = Vec::new();
         for (_, t) in self.tasks.iter_mut().filter(|(id, _)| id.subtopology == n.subtopology) {
-            parts.push(t.find(&shared, &self.globals, at, &range)?.ok_or_else(no)?);
+            parts.push(t.find(&shared, &self.globals, at, &range)?.ok_or_else(not_queryable)?);
         }
         let all = Chunk::concat(&parts)?.unwrap_or_else(|| Chunk::empty(&n.schema));
         // Each part is sorted; a key is in one partition, so that a single part needs no more.
@@ -639,9 +639,9 @@ impl Engine {
         self.tasks.values().fold(Counters::default(), |a, t| a + t.counters)
     }
     /// What is in no answer, since the engine was made: also of tasks that are no longer here.
-    pub fn told(&self) -> Told {
-        let mut all = self.told.clone();
-        self.tasks.values().for_each(|t| all.merge(&t.told));
+    pub fn dropped_records(&self) -> Told {
+        let mut all = self.dropped_records.clone();
+        self.tasks.values().for_each(|t| all.merge(&t.dropped_records));
         all
     }
     /// About how much memory state takes.
@@ -674,7 +674,7 @@ fn joins_first(plan: &Checked, readers: &mut [[Vec<(usize, usize)>; 2]]) {
 
 /// Whether some reader of each node's changes must know what was before: aggregates of tables and
 /// filters do; sinks, streams and kept tables do not (a kept table knows by itself).
-fn needs_before(plan: &Checked, readers: &[[Vec<(usize, usize)>; 2]]) -> Vec<bool> {
+fn needs_old_values(plan: &Checked, readers: &[[Vec<(usize, usize)>; 2]]) -> Vec<bool> {
     let mut out = vec![false; plan.nodes.len()];
     // Inputs come first in the order of nodes, so going backwards every reader is decided before
     // what it reads.

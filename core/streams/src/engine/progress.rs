@@ -5,7 +5,7 @@
 //! source partitions whenever a stamp is requested. A partition is *complete* for that stamp once
 //! it is processed up to the probed end.
 
-use super::inbox::{Item, NEVER, Port};
+use super::inbox::{QueueItem, NEVER, QueueId};
 use super::task::Task;
 use super::{Engine, TaskId};
 use std::collections::VecDeque;
@@ -17,13 +17,13 @@ const IDLE_AFTER_MS: i64 = 5_000;
 const PROBES_MAX: usize = 64;
 
 #[derive(Default)]
-pub(super) struct Stamps {
+pub(super) struct HybridClock {
     pub requested: i64,
     probed: i64,
     latest: i64,
 }
 
-impl Stamps {
+impl HybridClock {
     pub fn observe(&mut self, requested: i64, other: i64) {
         self.requested = self.requested.max(requested);
         self.latest = self.latest.max(requested).max(other);
@@ -36,7 +36,7 @@ impl Stamps {
 }
 
 /// An end offset, with the first and the last stamp at which it was probed.
-struct Probe {
+struct EndOffsetProbe {
     end: i64,
     first: i64,
     last: i64,
@@ -45,7 +45,7 @@ struct Probe {
 #[derive(Default)]
 pub(super) struct SourceProgress {
     next_offset: i64,
-    unreached: VecDeque<Probe>,
+    unreached: VecDeque<EndOffsetProbe>,
     pub fed_ms: Option<i64>,
 }
 
@@ -74,8 +74,8 @@ impl Task {
 }
 
 /// Where an idle task's watermark is to be raised.
-enum Idle {
-    Source(Port),
+enum IdleTarget {
+    Source(QueueId),
     Domain(usize),
 }
 
@@ -108,7 +108,7 @@ impl Engine {
                 source.unreached.truncate(PROBES_MAX);
                 match source.unreached.back_mut() {
                     Some(probe) if probe.end == end => probe.last = stamp,
-                    _ => source.unreached.push_back(Probe { end, first: stamp, last: stamp }),
+                    _ => source.unreached.push_back(EndOffsetProbe { end, first: stamp, last: stamp }),
                 }
             });
         }
@@ -120,18 +120,18 @@ impl Engine {
     }
 
     fn update_source(&mut self, topic: &str, partition: i32, f: impl FnOnce(&mut SourceProgress)) {
-        let Some(&node) = self.topics.get(topic) else { return };
+        let Some(&node) = self.node_by_topic.get(topic) else { return };
         let id = self.shared.task_of(node, partition);
         let Some(task) = self.tasks.get_mut(&id) else { return };
         let Some(source) = task.sources.get_mut(&node) else { return };
         f(source);
-        let queue = task.inbox.queue(Port::new(&self.shared.timing, node, partition));
+        let queue = task.inbox.queue(QueueId::new(&self.shared.timing, node, partition));
         while let Some(probe) = source.unreached.front().filter(|p| p.end <= source.next_offset) {
-            queue.push(Item { complete: probe.last, ..Item::new(None, NEVER, NEVER) });
+            queue.push(QueueItem { complete: probe.last, ..QueueItem::new(None, NEVER, NEVER) });
             source.unreached.pop_front();
         }
-        queue.more = !source.unreached.is_empty();
-        self.note(id);
+        queue.has_unread = !source.unreached.is_empty();
+        self.update_run_queues(id);
     }
 
     /// Whether idle partitions follow the event time of other processes, and how often the caller
@@ -141,15 +141,15 @@ impl Engine {
         clocks.map(|clock| if clock.eager { 100 } else { 1000 }).min()
     }
 
-    fn idle_advances(&self, now_ms: i64) -> Vec<(TaskId, Idle, i64)> {
+    fn idle_advances(&self, now_ms: i64) -> Vec<(TaskId, IdleTarget, i64)> {
         let (timing, mut out) = (&self.shared.timing, Vec::new());
         for (clock_id, clock) in timing.clocks.iter().filter(|(_, clock)| clock.waits) {
             let ClockState { latest, active_ms } = self.clocks[*clock_id];
-            let busy = self.queued.iter().chain(&self.behind).any(|id| {
+            let busy = self.queued.iter().chain(&self.lagging).any(|id| {
                 let mut queues = self.tasks[id].inbox.queues.iter();
                 queues.any(|(port, q)| {
                     clock.sources.contains(&port.node)
-                        && (q.more || q.items.iter().any(|item| item.rows.is_some()))
+                        && (q.has_unread || q.items.iter().any(|item| item.rows.is_some()))
                 })
             });
             let silence = now_ms.saturating_sub(active_ms);
@@ -167,19 +167,19 @@ impl Engine {
                 for (id, task) in tasks.filter(|(_, task)| task.watermark(domain) < time) {
                     let sources =
                         task.sources.iter().filter(|(n, _)| timing.nodes[**n].domain == domain);
-                    let port = |node: &usize| Port::new(timing, *node, id.partition);
+                    let port = |node: &usize| QueueId::new(timing, *node, id.partition);
                     let idle = sources.clone().all(|(node, source)| {
                         let q = &task.inbox.queues[&port(node)];
-                        !q.more && q.items.is_empty() && silent(source.fed_ms.unwrap_or(0))
+                        !q.has_unread && q.items.is_empty() && silent(source.fed_ms.unwrap_or(0))
                     });
                     if let Some((node, _)) = sources.clone().next() {
-                        out.extend(idle.then(|| (*id, Idle::Source(port(node)), time)));
+                        out.extend(idle.then(|| (*id, IdleTarget::Source(port(node)), time)));
                     } else if spec.restamps && silent(task.active_ms) {
                         let at_rest = task.inbox.queues.values().all(|q| {
                             let current = !q.remote || q.complete >= self.stamps.requested;
-                            current && !q.more && q.items.iter().all(|item| item.rows.is_none())
+                            current && !q.has_unread && q.items.iter().all(|item| item.rows.is_none())
                         });
-                        out.extend(at_rest.then_some((*id, Idle::Domain(domain), time)));
+                        out.extend(at_rest.then_some((*id, IdleTarget::Domain(domain), time)));
                     }
                 }
             }
@@ -199,11 +199,11 @@ impl Engine {
         for (id, idle, time) in self.idle_advances(now_ms) {
             self.stamps.observe(stamp, NEVER);
             match idle {
-                Idle::Source(port) => {
-                    self.task(id)?.inbox.queue(port).push(Item::new(None, time, stamp));
-                    self.note(id);
+                IdleTarget::Source(port) => {
+                    self.task(id)?.inbox.queue(port).push(QueueItem::new(None, time, stamp));
+                    self.update_run_queues(id);
                 }
-                Idle::Domain(domain) => self.act(id, |task, env| {
+                IdleTarget::Domain(domain) => self.with_task(id, |task, env| {
                     task.read_at = task.read_at.max(stamp);
                     task.advance_domain(env, domain, time)
                 })?,

@@ -1,13 +1,13 @@
 //! The records of a repartition topic, and the partition of each row. docs/internals/format.md has the
 //! layout.
 
-use super::Options;
-use super::inbox::{Item, NEVER};
-use super::io::{OutBatch, Outputs};
+use super::EngineOptions;
+use super::inbox::{QueueItem, NEVER};
+use super::io::{OutputBatch, Outputs};
 use super::keying::KeyEncoding;
 use crate::chunk::{Chunk, Op, Origin};
 use crate::format::Encoder;
-use crate::headers::Sparse;
+use crate::headers::SparseHeaders;
 use crate::plan::{CheckedNode, NodeKind};
 use crate::state::rows::{self, Layout, Rows};
 use crate::types::{Schema, Type};
@@ -34,7 +34,7 @@ pub(super) struct CommitId {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Header {
+pub(super) struct RepartitionHeader {
     pub sender: i32,
     pub commit: CommitId,
     pub watermark: i64,
@@ -44,9 +44,9 @@ pub(super) struct Header {
     pub requested: i64,
 }
 
-impl Header {
-    pub fn new(sender: i32, commit: CommitId) -> Header {
-        Header {
+impl RepartitionHeader {
+    pub fn new(sender: i32, commit: CommitId) -> RepartitionHeader {
+        RepartitionHeader {
             sender,
             commit,
             watermark: NEVER,
@@ -57,7 +57,7 @@ impl Header {
     }
 
     fn write(&self, kind: u8, out: &mut Vec<u8>) {
-        let Header { sender, commit, watermark, read_at, complete, requested } = *self;
+        let RepartitionHeader { sender, commit, watermark, read_at, complete, requested } = *self;
         out.push(kind);
         for n in
             [sender.into(), commit.epoch, commit.sequence, watermark, read_at, complete, requested]
@@ -66,10 +66,10 @@ impl Header {
         }
     }
 
-    fn read(from: &mut &[u8]) -> Result<Header> {
+    fn read(from: &mut &[u8]) -> Result<RepartitionHeader> {
         let mut next = || rows::take_u64(from).map(|n| n as i64);
-        Ok(Header {
-            sender: u16::try_from(next()?).map_err(|_| rows::damaged())?.into(),
+        Ok(RepartitionHeader {
+            sender: u16::try_from(next()?).map_err(|_| rows::corrupt_row())?.into(),
             commit: CommitId { epoch: next()?, sequence: next()? },
             watermark: next()?,
             read_at: next()?,
@@ -91,11 +91,11 @@ fn take_bytes<'a>(from: &mut &'a [u8]) -> Result<&'a [u8]> {
 
 fn take_op(from: &mut &[u8]) -> Result<Op> {
     let ops = [Op::Insert, Op::Delete, Op::Before, Op::After];
-    ops.get(usize::from(rows::take(from, 1)?[0])).copied().ok_or_else(rows::damaged)
+    ops.get(usize::from(rows::take(from, 1)?[0])).copied().ok_or_else(rows::corrupt_row)
 }
 
 /// Ends the record whose value was appended to the batch.
-fn end_record(batch: &mut OutBatch, time: i64) {
+fn end_record(batch: &mut OutputBatch, time: i64) {
     batch.values.push(&[]);
     batch.keys.push(&[]);
     batch.null_keys.push(true);
@@ -112,7 +112,7 @@ pub(crate) struct Repartition {
     pub topic: Arc<str>,
     schema: Arc<Schema>,
     types: Vec<Type>,
-    by: usize,
+    key_columns: usize,
     partitions: i32,
     partitioner: Partitioner,
     encoder: Option<Mutex<Box<dyn Encoder>>>,
@@ -122,17 +122,17 @@ impl Repartition {
     pub(super) fn new(
         node: &CheckedNode,
         encoding: &KeyEncoding,
-        options: &Options,
+        options: &EngineOptions,
         partitions: i32,
     ) -> Result<Repartition> {
         let NodeKind::Move { by, topic, .. } = &node.kind else {
             unreachable!("only a move is a repartition")
         };
         Ok(Repartition {
-            topic: options.move_topic(topic).into(),
+            topic: options.repartition_topic(topic).into(),
             schema: node.schema.clone(),
             types: node.schema.fields().iter().map(|f| f.ty.clone()).collect(),
-            by: *by,
+            key_columns: *by,
             partitions,
             partitioner: options.partitioners.get(topic).copied().unwrap_or(options.partitioner),
             encoder: (*by > 0).then(|| encoding.encoder()).transpose()?.map(Mutex::new),
@@ -144,7 +144,7 @@ impl Repartition {
         match &self.encoder {
             None => keys.ends = vec![0; chunk.len()],
             Some(e) => e.lock().encode(
-                &rows::key_columns(&chunk.columns[..self.by]),
+                &rows::key_columns(&chunk.columns[..self.key_columns]),
                 &mut keys.bytes,
                 &mut keys.ends,
             )?,
@@ -154,7 +154,7 @@ impl Repartition {
 
     /// The rows by their partitions.
     pub fn split(&self, chunk: &Chunk) -> Result<Vec<(i32, Chunk)>> {
-        if self.partitions == 1 || self.by == 0 {
+        if self.partitions == 1 || self.key_columns == 0 {
             return Ok(vec![(0, chunk.clone())]);
         }
         let mut rows: Vec<Vec<u32>> = vec![Vec::new(); self.partitions as usize];
@@ -177,12 +177,12 @@ impl Repartition {
 
     pub(super) fn write(
         &self,
-        header: &Header,
+        header: &RepartitionHeader,
         chunk: &Chunk,
         outputs: &mut Outputs,
     ) -> Result<()> {
         for (partition, part) in self.split(chunk)? {
-            let mut batch = OutBatch::new(&self.topic, partition);
+            let mut batch = OutputBatch::new(&self.topic, partition);
             let (plain, origin) = (self.encode(&part), part.origin.as_deref());
             let size = |i: usize| plain.get(i).len() + part.headers_of(i).map_or(0, <[u8]>::len);
             let mut row = 0;
@@ -218,9 +218,9 @@ impl Repartition {
     }
 
     /// Writes a marker to every partition.
-    pub(super) fn write_marker(&self, header: &Header, outputs: &mut Outputs) {
+    pub(super) fn write_marker(&self, header: &RepartitionHeader, outputs: &mut Outputs) {
         for partition in 0..self.partitions {
-            let mut batch = OutBatch::new(&self.topic, partition);
+            let mut batch = OutputBatch::new(&self.topic, partition);
             header.write(MARKER, &mut batch.values.bytes);
             end_record(&mut batch, header.requested / 1000);
             outputs.push(batch);
@@ -229,9 +229,9 @@ impl Repartition {
 
     pub(super) fn write_legacy(&self, chunk: &Chunk, outputs: &mut Outputs) -> Result<()> {
         for (partition, part) in self.split(chunk)? {
-            let mut batch = OutBatch::new(&self.topic, partition);
+            let mut batch = OutputBatch::new(&self.topic, partition);
             batch.keys = self.keys(&part)?;
-            batch.null_keys = vec![self.by == 0; part.len()];
+            batch.null_keys = vec![self.key_columns == 0; part.len()];
             for (i, row) in self.encode(&part).iter().enumerate() {
                 batch.values.bytes.extend([LEGACY_ROW, part.op(i) as u8]);
                 batch.values.push(row);
@@ -254,33 +254,33 @@ impl Repartition {
     }
 
     /// Rows or a marker.
-    pub(super) fn read(&self, mut value: &[u8]) -> Result<(Header, Item)> {
+    pub(super) fn read(&self, mut value: &[u8]) -> Result<(RepartitionHeader, QueueItem)> {
         let from = &mut value;
         let kind = rows::take(from, 1)?[0];
-        let header = Header::read(from)?;
+        let header = RepartitionHeader::read(from)?;
         let rows = match kind {
             MARKER => None,
             ROWS => Some(self.read_rows(from)?),
-            _ => return Err(rows::damaged()),
+            _ => return Err(rows::corrupt_row()),
         };
-        let item = Item::new(rows, header.watermark, header.read_at);
-        Ok((header, Item { complete: header.complete, ..item }))
+        let item = QueueItem::new(rows, header.watermark, header.read_at);
+        Ok((header, QueueItem { complete: header.complete, ..item }))
     }
 
     fn read_rows(&self, from: &mut &[u8]) -> Result<Chunk> {
         let topic = String::from_utf8_lossy(take_bytes(from)?);
         let partition = (rows::take_len(from)? as i32).wrapping_sub(1);
         let (mut ops, mut times, mut offsets) = (Vec::new(), Vec::new(), Vec::new());
-        let (mut headers, mut bodies) = (Sparse::default(), Vec::new());
+        let (mut headers, mut bodies) = (SparseHeaders::default(), Vec::new());
         while !from.is_empty() {
             ops.push(take_op(from)?);
             times.push(rows::take_u64(from)? as i64);
             offsets.push(rows::take_u64(from)? as i64);
-            headers.put(bodies.len(), Some(take_bytes(from)?));
+            headers.encode_header(bodies.len(), Some(take_bytes(from)?));
             bodies.push(Some(take_bytes(from)?));
         }
         if !(1..=ROWS_PER_RECORD).contains(&ops.len()) {
-            return Err(rows::damaged());
+            return Err(rows::corrupt_row());
         }
         if offsets[0] < 0 {
             offsets.clear();

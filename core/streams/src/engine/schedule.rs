@@ -4,20 +4,20 @@
 //! With `Moves::Local` the sources therefore stop at a common *horizon*: the lowest frontier of
 //! the partitions that have unread records. Everything before it is merged and processed at once.
 
-use super::inbox::{Bound, Mode, NEVER, Port, UNBOUNDED};
-use super::task::{Env, Task};
+use super::inbox::{ProcessingBound, DequeueMode, NEVER, QueueId, UNBOUNDED};
+use super::task::{TaskContext, Task};
 use super::timing::Component;
-use super::{Engine, Moves, TaskId};
-use crate::looks::look;
+use super::{Engine, RepartitionMode, TaskId};
+use crate::search_steps::record;
 use wellhead_base::Result;
 
 impl Engine {
     /// Processes the rows that were fed, emits the results that changed, and fires the wall-clock
     /// timers that are due at `now_ms`. With `force`, rows do not wait for other partitions.
-    pub fn turn(&mut self, force: bool, now_ms: Option<i64>) -> Result<()> {
+    pub fn step(&mut self, force: bool, now_ms: Option<i64>) -> Result<()> {
         self.now_ms = now_ms.unwrap_or(self.now_ms);
         self.run(force)?;
-        self.round()?;
+        self.flush()?;
         now_ms.map_or(Ok(()), |now| self.fire_timers(now))
     }
 
@@ -44,63 +44,63 @@ impl Engine {
 
     /// Runs each task that has input once, upstream first. Returns whether any made progress.
     fn pass(&mut self, component: &Component, force: bool) -> Result<bool> {
-        let paced = component.paced && self.moves != Moves::Topics;
+        let paced = component.paced && self.repartition_mode != RepartitionMode::Topics;
         let horizon = if paced { self.horizon(component, force) } else { UNBOUNDED };
         let mut progressed = false;
         for &subtopology in &component.subtopologies {
             let ordered = self.shared.timing.ordered[subtopology];
             for id in self.queued.range(TaskId::all(subtopology)).copied().collect::<Vec<_>>() {
-                let waits = self.moves == Moves::Topics && self.is_throttled(id)
+                let waits = self.repartition_mode == RepartitionMode::Topics && self.is_throttled(id)
                     || self.suspended && self.shared.timing.probed[subtopology];
                 let bound = match (waits, ordered) {
-                    (true, _) => (NEVER, Port::FIRST),
+                    (true, _) => (NEVER, QueueId::FIRST),
                     (_, true) => horizon,
                     _ => UNBOUNDED,
                 };
-                let mode = if force { Mode::Forced(bound) } else { Mode::InOrder(bound) };
-                if self.act(id, |task, env| task.run(env, mode))? {
-                    self.stirred.insert(id);
+                let mode = if force { DequeueMode::Forced(bound) } else { DequeueMode::InOrder(bound) };
+                if self.with_task(id, |task, env| task.run(env, mode))? {
+                    self.needs_flush.insert(id);
                     progressed = true;
                 }
-                self.note(id);
+                self.update_run_queues(id);
             }
-            if paced && self.moves == Moves::Local && !self.suspended {
-                progressed |= self.spread_watermarks(subtopology, horizon.0)?;
+            if paced && self.repartition_mode == RepartitionMode::Local && !self.suspended {
+                progressed |= self.propagate_watermarks(subtopology, horizon.0)?;
             }
         }
         Ok(progressed)
     }
 
-    fn horizon(&self, component: &Component, force: bool) -> Bound {
+    fn horizon(&self, component: &Component, force: bool) -> ProcessingBound {
         let mut horizon = UNBOUNDED;
         for &s in component.subtopologies.iter().filter(|s| self.shared.timing.ordered[**s]) {
-            for id in self.behind.range(TaskId::all(s)).filter(|_| !force) {
+            for id in self.lagging.range(TaskId::all(s)).filter(|_| !force) {
                 horizon = horizon.min(self.tasks[id].inbox.horizon().unwrap_or(UNBOUNDED));
             }
             // Rows that return to their own subtopology must arrive before later ones start.
             for id in self.queued.range(TaskId::all(s)).take_while(|_| component.cyclic) {
                 let first = self.tasks[id].inbox.first_key().unwrap_or(i64::MAX);
-                horizon = horizon.min((first, Port::LAST));
+                horizon = horizon.min((first, QueueId::LAST));
             }
         }
         horizon
     }
 
     /// Brings upstream watermarks to the tasks that got no rows. Returns whether any advanced.
-    fn spread_watermarks(&mut self, subtopology: usize, horizon: i64) -> Result<bool> {
+    fn propagate_watermarks(&mut self, subtopology: usize, horizon: i64) -> Result<bool> {
         let (shared, mut advanced) = (self.shared.clone(), false);
         for (&domain, spec) in &shared.timing.domains {
             let clock_id = shared.timing.nodes[domain].clock;
             let clock = &shared.timing.clocks[&clock_id];
             let own = if clock.eager { self.clocks[clock_id].latest } else { NEVER };
             let time =
-                spec.upstream.iter().map(|d| self.reached[*d]).fold(own, i64::max).min(horizon);
+                spec.upstream.iter().map(|d| self.max_watermarks[*d]).fold(own, i64::max).min(horizon);
             let here = shared.plan.nodes[domain].subtopology == subtopology;
-            if here && clock.waits && time > self.spread[domain] {
-                (self.spread[domain], advanced) = (time, true);
+            if here && clock.waits && time > self.broadcast_watermarks[domain] {
+                (self.broadcast_watermarks[domain], advanced) = (time, true);
                 for id in self.tasks_in(subtopology) {
-                    self.act(id, |task, env| task.advance_domain(env, domain, time))?;
-                    self.stirred.insert(id);
+                    self.with_task(id, |task, env| task.advance_domain(env, domain, time))?;
+                    self.needs_flush.insert(id);
                 }
             }
         }
@@ -108,28 +108,28 @@ impl Engine {
     }
 
     /// Emits the results that changed since the last round. Call it when there is no more input.
-    pub fn round(&mut self) -> Result<()> {
+    pub fn flush(&mut self) -> Result<()> {
         let choose = |engine: &mut Engine, s: usize| {
-            let ids: Vec<TaskId> = engine.stirred.range(TaskId::all(s)).copied().collect();
-            engine.stirred.retain(|id| id.subtopology != s);
+            let ids: Vec<TaskId> = engine.needs_flush.range(TaskId::all(s)).copied().collect();
+            engine.needs_flush.retain(|id| id.subtopology != s);
             // A processor may have set a timer that is due already.
-            if engine.shared.timers[s] { engine.tasks_in(s) } else { ids }
+            if engine.shared.has_timers[s] { engine.tasks_in(s) } else { ids }
         };
-        self.upstream_first(choose, |task, env| task.all(env, |op, cx| op.round(cx)))?;
+        self.upstream_first(choose, |task, env| task.for_each_operator(env, |op, cx| op.round(cx)))?;
         // Results may have returned to a task that had its round.
-        let mut rounds = 0..self.shared.movers.len();
-        while self.stirred.iter().any(|id| !self.shared.timers[id.subtopology])
+        let mut rounds = 0..self.shared.repartitions.len();
+        while self.needs_flush.iter().any(|id| !self.shared.has_timers[id.subtopology])
             && rounds.next().is_some()
         {
-            self.upstream_first(choose, |task, env| task.all(env, |op, cx| op.round(cx)))?;
+            self.upstream_first(choose, |task, env| task.for_each_operator(env, |op, cx| op.round(cx)))?;
         }
         Ok(())
     }
 
     fn fire_timers(&mut self, now_ms: i64) -> Result<()> {
         self.upstream_first(
-            |engine, s| if engine.shared.timers[s] { engine.tasks_in(s) } else { Vec::new() },
-            |task, env| task.all(env, |op, cx| op.wall(now_ms, cx)),
+            |engine, s| if engine.shared.has_timers[s] { engine.tasks_in(s) } else { Vec::new() },
+            |task, env| task.for_each_operator(env, |op, cx| op.wall(now_ms, cx)),
         )
     }
 
@@ -139,14 +139,14 @@ impl Engine {
         self.fire_timers(now_ms)?;
         let idle = self.has_idle_partitions(now_ms);
         self.advance_idle(now_ms)?;
-        if idle { self.round() } else { Ok(()) }
+        if idle { self.flush() } else { Ok(()) }
     }
 
     /// Raises the event time of every operator to `time`: windows before it close.
     pub fn advance(&mut self, time: i64) -> Result<()> {
         self.upstream_first(
             |engine, s| engine.tasks_in(s),
-            |task, env| task.all(env, |op, cx| op.advance(time, cx)),
+            |task, env| task.for_each_operator(env, |op, cx| op.advance(time, cx)),
         )
     }
 
@@ -154,13 +154,13 @@ impl Engine {
     fn upstream_first(
         &mut self,
         choose: impl Fn(&mut Engine, usize) -> Vec<TaskId>,
-        act: impl Fn(&mut Task, &mut Env<'_>) -> Result<()>,
+        act: impl Fn(&mut Task, &mut TaskContext<'_>) -> Result<()>,
     ) -> Result<()> {
         let shared = self.shared.clone();
         for subtopology in shared.timing.components.iter().flat_map(|c| &c.subtopologies) {
             let ids = choose(self, *subtopology);
-            ids.iter().try_for_each(|id| self.act(*id, &act))?;
-            if !ids.is_empty() && self.moves == Moves::Local && !shared.movers.is_empty() {
+            ids.iter().try_for_each(|id| self.with_task(*id, &act))?;
+            if !ids.is_empty() && self.repartition_mode == RepartitionMode::Local && !shared.repartitions.is_empty() {
                 self.run(false)?;
             }
         }
@@ -172,18 +172,18 @@ impl Engine {
     }
 
     /// Acts on an open task, and delivers the rows that it repartitions.
-    pub(super) fn act<T>(
+    pub(super) fn with_task<T>(
         &mut self,
         id: TaskId,
-        act: impl FnOnce(&mut Task, &mut Env<'_>) -> Result<T>,
+        act: impl FnOnce(&mut Task, &mut TaskContext<'_>) -> Result<T>,
     ) -> Result<T> {
-        look();
-        let mut env = Env {
+        record();
+        let mut env = TaskContext {
             shared: &self.shared,
             globals: &self.globals,
             outputs: &mut self.outputs,
             clocks: &mut self.clocks,
-            reached: &mut self.reached,
+            reached: &mut self.max_watermarks,
             now_ms: self.now_ms,
         };
         let result = act(self.tasks.get_mut(&id).expect("the task is open"), &mut env)?;
@@ -192,11 +192,11 @@ impl Engine {
     }
 
     /// Updates the sets of tasks that have input, after a task's queues changed.
-    pub(super) fn note(&mut self, id: TaskId) {
+    pub(super) fn update_run_queues(&mut self, id: TaskId) {
         let inbox = self.tasks.get(&id).map(|task| &task.inbox);
         for (set, member) in [
             (&mut self.queued, inbox.is_some_and(|inbox| inbox.first_key().is_some())),
-            (&mut self.behind, inbox.is_some_and(|inbox| inbox.horizon().is_some())),
+            (&mut self.lagging, inbox.is_some_and(|inbox| inbox.horizon().is_some())),
         ] {
             if member {
                 set.insert(id)

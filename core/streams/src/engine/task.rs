@@ -1,11 +1,11 @@
 //! One task: the operators of a subtopology for one partition, and the flow of rows among them.
 
-use super::Shared;
-use super::exchange::{Sender, Uncommitted};
-use super::future::FutureBound;
-use super::id::TaskId;
-use super::inbox::{Inbox, Item, NEVER, Port};
-use super::io::{Input, Outputs, SinkWriter, SourceReader};
+use super::ExecutionPlan;
+use super::exchange::{RepartitionSender, UncommittedRows};
+use super::future_timestamps::FutureBound;
+use super::task_id::TaskId;
+use super::inbox::{Inbox, QueueItem, NEVER, QueueId};
+use super::io::{InputBatch, Outputs, SinkWriter, SourceReader};
 use super::progress::{ClockState, SourceProgress};
 use crate::chunk::Chunk;
 use crate::ops::{self, Counters, Cx, Materialize, Operator, Passed, Readers};
@@ -18,8 +18,8 @@ use std::collections::{BTreeMap, HashMap};
 use wellhead_base::{Code, Error, Result};
 
 /// The parts of the engine that a running task uses.
-pub(super) struct Env<'a> {
-    pub shared: &'a Shared,
+pub(super) struct TaskContext<'a> {
+    pub shared: &'a ExecutionPlan,
     pub globals: &'a HashMap<usize, TableStore>,
     pub outputs: &'a mut Outputs,
     pub clocks: &'a mut [ClockState],
@@ -32,9 +32,9 @@ pub(crate) type OnChange<'a> = dyn FnMut(&StoreSpec, &[u8], Option<&[u8]>) + 'a;
 
 /// Records that could not be read; `dead` is what a source made of them
 /// (`plan::dead_letter_fields`).
-pub(super) fn tell_dead(told: &mut Told, topic: &str, dead: &Chunk, fate: Fate) {
+pub(super) fn record_unreadable(dropped: &mut Told, topic: &str, dead: &Chunk, reason: Fate) {
     let number = |column: usize| dead.columns[column].as_primitive::<Int64Type>().value(0);
-    told.add(fate, topic, dead.len() as u64, || Example {
+    dropped.add(reason, topic, dead.len() as u64, || Example {
         partition: Some(number(4) as i32),
         offset: Some(number(5)),
         reason: dead.columns[1].as_string::<i32>().value(0).to_owned(),
@@ -51,8 +51,8 @@ pub(super) struct Task {
     pub inbox: Inbox,
     /// By node.
     pub sources: BTreeMap<usize, SourceProgress>,
-    pub senders: BTreeMap<usize, Sender>,
-    pub uncommitted: BTreeMap<Port, Uncommitted>,
+    pub senders: BTreeMap<usize, RepartitionSender>,
+    pub uncommitted: BTreeMap<QueueId, UncommittedRows>,
     /// By domain.
     pub watermarks: BTreeMap<usize, i64>,
     /// The greatest stamp of what was processed.
@@ -60,13 +60,13 @@ pub(super) struct Task {
     /// When rows were last processed.
     pub active_ms: i64,
     pub counters: Counters,
-    pub told: Told,
+    pub dropped_records: Told,
     /// Rows for other tasks: the repartition's node, the rows, and the watermark before them.
-    pub moved: Vec<(usize, Chunk, i64)>,
+    pub outbox: Vec<(usize, Chunk, i64)>,
 }
 
 impl Task {
-    pub fn new(id: TaskId, shared: &Shared) -> Result<Task> {
+    pub fn new(id: TaskId, shared: &ExecutionPlan) -> Result<Task> {
         let mut t = Task {
             id,
             operators: HashMap::new(),
@@ -81,14 +81,14 @@ impl Task {
             read_at: NEVER,
             active_ms: 0,
             counters: Counters::default(),
-            told: Told::default(),
+            dropped_records: Told::default(),
 
-            moved: Vec::new(),
+            outbox: Vec::new(),
         };
-        let past = shared.past[id.subtopology];
+        let past = shared.closed_results_max[id.subtopology];
         for at in &shared.plan.subtopologies[id.subtopology].nodes {
             let at = *at;
-            let readers = Readers { before: shared.before[at], past };
+            let readers = Readers { before: shared.needs_old_values[at], past };
             if shared.timing.domains.contains_key(&at) {
                 t.watermarks.insert(at, NEVER);
             }
@@ -109,14 +109,14 @@ impl Task {
                     // Two nodes work on it, so it lies here.
                     t.operators.insert(
                         at,
-                        ops::built(at, &shared.timing.plan, &shared.functions, readers)?,
+                        ops::build_operator(at, &shared.timing.plan, &shared.functions, readers)?,
                     );
                     t.tables.insert(at, TableStore::default());
                 }
                 _ => {
                     t.operators.insert(
                         at,
-                        ops::built(at, &shared.timing.plan, &shared.functions, readers)?,
+                        ops::build_operator(at, &shared.timing.plan, &shared.functions, readers)?,
                     );
                 }
             }
@@ -126,32 +126,32 @@ impl Task {
     }
 
     /// Forgets the rows that wait, and all that is known of the inputs and the repartitions.
-    pub fn reset_inputs(&mut self, shared: &Shared) {
+    pub fn reset_inputs(&mut self, shared: &ExecutionPlan) {
         self.inbox = Inbox::default();
         self.uncommitted.clear();
-        self.moved.clear();
+        self.outbox.clear();
         for (node, source) in shared.plan.sources() {
             // Merged topics may differ in their number of partitions.
-            if self.readers.contains_key(&node) && self.id.partition < shared.counts[&source.topic]
+            if self.readers.contains_key(&node) && self.id.partition < shared.source_partitions[&source.topic]
             {
                 self.sources.insert(node, SourceProgress::default());
-                self.inbox.queue(Port::new(&shared.timing, node, self.id.partition));
+                self.inbox.queue(QueueId::new(&shared.timing, node, self.id.partition));
             }
         }
         let here = |node: &&usize| {
             shared.task_of(shared.plan.nodes[**node].inputs[0].node, self.id.partition) == self.id
         };
         self.senders =
-            shared.movers.keys().filter(here).map(|node| (*node, Sender::default())).collect();
+            shared.repartitions.keys().filter(here).map(|node| (*node, RepartitionSender::default())).collect();
     }
 
     /// Decodes records of a source. Those that cannot be read become dead letters.
     pub fn decode(
         &mut self,
-        shared: &Shared,
+        shared: &ExecutionPlan,
         node: usize,
         topic: &str,
-        input: &Input<'_>,
+        input: &InputBatch<'_>,
         future: Option<FutureBound>,
     ) -> Result<Chunk> {
         self.counters.records_in += input.len() as u64;
@@ -160,29 +160,29 @@ impl Task {
         })?;
         reader.future = future;
         let read = reader.read(topic, self.id.partition, input)?;
-        if !read.dead.is_empty() {
-            self.counters.dead += read.dead.len() as u64;
+        if !read.dead_letters.is_empty() {
+            self.counters.dead += read.dead_letters.len() as u64;
             let taken = !shared.readers[node][1].is_empty();
-            tell_dead(
-                &mut self.told,
+            record_unreadable(
+                &mut self.dropped_records,
                 topic,
-                &read.dead,
+                &read.dead_letters,
                 if taken { Fate::DeadLetter } else { Fate::Unreadable },
             );
             // Dead letters wait in a queue of their own kind: they have no place in event time.
             for (to, _) in &shared.readers[node][1] {
                 let item =
-                    Item { volatile: true, ..Item::new(Some(read.dead.clone()), NEVER, NEVER) };
-                self.inbox.queue(Port::new(&shared.timing, *to, 0)).push(item);
+                    QueueItem { volatile: true, ..QueueItem::new(Some(read.dead_letters.clone()), NEVER, NEVER) };
+                self.inbox.queue(QueueId::new(&shared.timing, *to, 0)).push(item);
             }
         }
         Ok(read.rows)
     }
 
     /// A node's output goes to its readers.
-    pub fn give(
+    pub fn forward(
         &mut self,
-        env: &mut Env<'_>,
+        env: &mut TaskContext<'_>,
         node: usize,
         port: usize,
         chunk: Chunk,
@@ -192,22 +192,22 @@ impl Task {
             match &shared.plan.nodes[*reader].kind {
                 NodeKind::Move { .. } => {
                     let watermark = self.watermark(shared.timing.nodes[node].domain);
-                    self.moved.push((*reader, chunk.clone(), watermark));
+                    self.outbox.push((*reader, chunk.clone(), watermark));
                 }
                 NodeKind::Plan(NodeOp::Sink(_)) => {
                     let sink = self.sinks.get_mut(reader).expect("the task has its sinks");
                     self.counters.records_out += sink.write(&chunk, env.outputs)?;
                 }
-                _ => self.act(env, *reader, |op, cx| op.process(*input, chunk.clone(), cx))?,
+                _ => self.with_operator(env, *reader, |op, cx| op.process(*input, chunk.clone(), cx))?,
             }
         }
         Ok(())
     }
 
     /// Does something with an operator and gives what comes of it to its readers.
-    pub fn act(
+    pub fn with_operator(
         &mut self,
-        env: &mut Env<'_>,
+        env: &mut TaskContext<'_>,
         node: usize,
         act: impl FnOnce(&mut dyn Operator, &mut Cx<'_>) -> Result<()>,
     ) -> Result<()> {
@@ -217,7 +217,7 @@ impl Task {
             globals: env.globals,
             out: Vec::new(),
             counters: &mut self.counters,
-            told: &mut self.told,
+            told: &mut self.dropped_records,
             at: (&env.shared.plan, node),
         };
         act(&mut **op, &mut cx)?;
@@ -225,23 +225,23 @@ impl Task {
             if port == 0 && env.shared.timing.nodes[node].restamps {
                 self.emit_timed(env, node, chunk, NEVER, &[])?;
             } else {
-                self.give(env, node, port, chunk)?;
+                self.forward(env, node, port, chunk)?;
             }
         }
         Ok(())
     }
 
     /// The same for every operator, inputs first.
-    pub fn all(
+    pub fn for_each_operator(
         &mut self,
-        env: &mut Env<'_>,
+        env: &mut TaskContext<'_>,
         act: impl Fn(&mut dyn Operator, &mut Cx<'_>) -> Result<()>,
     ) -> Result<()> {
         let nodes = &env.shared.plan.subtopologies[self.id.subtopology].nodes;
-        nodes.iter().try_for_each(|at| self.act(env, *at, &act))
+        nodes.iter().try_for_each(|at| self.with_operator(env, *at, &act))
     }
 
-    pub fn drain(&mut self, shared: &Shared, each: &mut OnChange<'_>) {
+    pub fn drain(&mut self, shared: &ExecutionPlan, each: &mut OnChange<'_>) {
         for at in &shared.plan.subtopologies[self.id.subtopology].nodes {
             let Some(spec) = &shared.plan.nodes[*at].store else { continue };
             let store: Option<&mut dyn Store> = match self.tables.get_mut(at) {
@@ -260,7 +260,7 @@ impl Task {
     }
     pub fn with_store<R>(
         &mut self,
-        shared: &Shared,
+        shared: &ExecutionPlan,
         name: &str,
         f: impl FnOnce(&mut dyn Store) -> R,
     ) -> Option<R> {
@@ -275,10 +275,10 @@ impl Task {
     }
     pub fn restore_source(
         &mut self,
-        shared: &Shared,
+        shared: &ExecutionPlan,
         node: usize,
         topic: &str,
-        input: &Input<'_>,
+        input: &InputBatch<'_>,
     ) -> Result<()> {
         let reader = self.readers.get_mut(&node).ok_or_else(|| {
             Error::new(Code::STATE, format!("task {} does not read {topic}", self.id))
@@ -286,7 +286,7 @@ impl Task {
         let rows = reader.read(topic, self.id.partition, input)?.rows;
         for (kept, _) in &shared.readers[node][0] {
             if let Some(table) = self.tables.get_mut(kept) {
-                Materialize::new(*kept, &shared.plan.nodes[*kept].schema).take(
+                Materialize::new(*kept, &shared.plan.nodes[*kept].schema).apply(
                     table,
                     &rows,
                     &mut Passed::default(),
@@ -296,7 +296,7 @@ impl Task {
         }
         Ok(())
     }
-    pub fn state_bytes(&mut self, shared: &Shared) -> usize {
+    pub fn state_bytes(&mut self, shared: &ExecutionPlan) -> usize {
         let mut n: usize = self.tables.values().map(TableStore::bytes).sum();
         for at in &shared.plan.subtopologies[self.id.subtopology].nodes {
             n += self.operators.get_mut(at).and_then(|o| o.store()).map_or(0, |s| s.bytes());

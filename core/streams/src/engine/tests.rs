@@ -1,6 +1,6 @@
 //! Watermarks within one engine, and the records between two. `run::sim` tests whole groups.
 
-use super::{Engine, Input, Moves, Options, OutBatch, TaskId};
+use super::{Engine, InputBatch, RepartitionMode, EngineOptions, OutputBatch, TaskId};
 use crate::build::Builder;
 use crate::driver::{Piped, TestDriver};
 use crate::ops::Functions;
@@ -61,13 +61,13 @@ fn a_quiet_partition_follows_the_others_after_a_delay() {
 }
 
 /// The one sending task or the one receiving task of a count.
-fn half(subtopology: usize, moves: Moves) -> Engine {
+fn half(subtopology: usize, moves: RepartitionMode) -> Engine {
     let plan = plan("CREATE TABLE out AS SELECT count(*) AS n FROM a GROUP BY v, TUMBLE('1s')");
     let (plan, counts) = (Arc::new(plan.check().unwrap()), BTreeMap::from([("a".to_owned(), 1)]));
     let mut engine =
-        Engine::new(plan, Functions::default(), Options::new("t"), &counts, moves).unwrap();
+        Engine::new(plan, Functions::default(), EngineOptions::new("t"), &counts, moves).unwrap();
     engine.open(TaskId { subtopology, partition: 0 }).unwrap();
-    engine.set_moves(moves);
+    engine.set_repartition_mode(moves);
     engine
 }
 
@@ -78,13 +78,13 @@ fn feed(
     (key, value, time): Piped<'_>,
 ) -> crate::Result<()> {
     let input =
-        Input { keys: &[key], values: &[value], times: &[time], offsets: &[offset], headers: None };
+        InputBatch { keys: &[key], values: &[value], times: &[time], offsets: &[offset], headers: None };
     engine.feed(topic, 0, &input, 0)?;
-    engine.turn(false, None)
+    engine.step(false, None)
 }
 
 /// What a sender writes for one row and one commit.
-fn sent(moves: Moves) -> Vec<OutBatch> {
+fn sent(moves: RepartitionMode) -> Vec<OutputBatch> {
     let mut sender = half(0, moves);
     feed(&mut sender, "a", 0, row(500)).unwrap();
     sender.prepare_commit();
@@ -94,8 +94,8 @@ fn sent(moves: Moves) -> Vec<OutBatch> {
 
 #[test]
 fn rows_count_with_their_marker_and_those_of_a_release_at_once() {
-    for (moves, counted) in [(Moves::Topics, &[0, 1][..]), (Moves::Legacy, &[1])] {
-        let (mut receiver, mut results) = (half(1, Moves::Topics), Vec::new());
+    for (moves, counted) in [(RepartitionMode::Topics, &[0, 1][..]), (RepartitionMode::Legacy, &[1])] {
+        let (mut receiver, mut results) = (half(1, RepartitionMode::Topics), Vec::new());
         for (offset, batch) in (0..).zip(sent(moves)) {
             feed(&mut receiver, &batch.topic, offset, (None, batch.value(0), batch.times[0]))
                 .unwrap();
@@ -109,9 +109,9 @@ fn rows_count_with_their_marker_and_those_of_a_release_at_once() {
 #[test]
 fn a_damaged_repartition_record_is_an_error_and_no_panic() {
     let (mut rng, mut errors) = (Rng::seeded(1), 0);
-    let batches = sent(Moves::Topics);
+    let batches = sent(RepartitionMode::Topics);
     for _ in 0..20 {
-        let mut receiver = half(1, Moves::Topics);
+        let mut receiver = half(1, RepartitionMode::Topics);
         for (offset, batch) in (0..100).zip(batches.iter().cycle()) {
             let mut value = batch.value(0).unwrap().to_vec();
             let at = rng.below(value.len() as u64) as usize;

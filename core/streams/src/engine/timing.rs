@@ -9,14 +9,14 @@ use crate::plan::{Checked, Emit, How, Kind, NodeKind, NodeOp, Window};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Disjoint sets, each identified by its lowest member.
-pub(super) struct Sets(Vec<usize>);
+pub(super) struct DisjointSets(Vec<usize>);
 
-impl Sets {
-    pub fn new(len: usize) -> Sets {
-        Sets((0..len).collect())
+impl DisjointSets {
+    pub fn new(len: usize) -> DisjointSets {
+        DisjointSets((0..len).collect())
     }
 
-    pub fn unite(&mut self, a: usize, b: usize) {
+    pub fn union(&mut self, a: usize, b: usize) {
         let (low, high) = (self.0[a].min(self.0[b]), self.0[a].max(self.0[b]));
         self.0.iter_mut().filter(|set| **set == high).for_each(|set| *set = low);
     }
@@ -44,7 +44,7 @@ impl Lateness {
 }
 
 /// An operator whose time is its domain's watermark, and not only that of the rows that reach it.
-pub(super) struct Follower {
+pub(super) struct WatermarkListener {
     pub node: usize,
     /// It emits when time passes.
     pub waits: bool,
@@ -53,8 +53,8 @@ pub(super) struct Follower {
 }
 
 #[derive(Default)]
-pub(super) struct Domain {
-    pub followers: Vec<Follower>,
+pub(super) struct WatermarkDomain {
+    pub listeners: Vec<WatermarkListener>,
     /// The domains that repartition into it.
     pub upstream: Vec<usize>,
     /// Its nodes that restamp rows.
@@ -62,7 +62,7 @@ pub(super) struct Domain {
 }
 
 #[derive(Default)]
-pub(super) struct Clock {
+pub(super) struct EventClock {
     /// Identifies it in commits. Unrelated edits of the program keep it.
     pub name: String,
     pub sources: BTreeSet<usize>,
@@ -77,7 +77,7 @@ pub(super) struct Clock {
 }
 
 #[derive(Clone, Default)]
-pub(super) struct Node {
+pub(super) struct NodeTiming {
     pub domain: usize,
     pub clock: usize,
     /// Something downstream needs the watermark of its output.
@@ -109,9 +109,9 @@ pub(super) struct Component {
 pub(crate) struct Timing {
     /// The plan with each grace period extended by the lag of the operator's input.
     pub plan: Checked,
-    pub(super) nodes: Vec<Node>,
-    pub(super) domains: BTreeMap<usize, Domain>,
-    pub(super) clocks: BTreeMap<usize, Clock>,
+    pub(super) nodes: Vec<NodeTiming>,
+    pub(super) domains: BTreeMap<usize, WatermarkDomain>,
+    pub(super) clocks: BTreeMap<usize, EventClock>,
     pub(super) components: Vec<Component>,
     /// Per subtopology: results here or downstream depend on the order of rows.
     pub(super) ordered: Vec<bool>,
@@ -121,7 +121,7 @@ pub(crate) struct Timing {
     pub(super) reads_origin: bool,
 }
 
-fn is_move(plan: &Checked, at: usize) -> bool {
+fn is_repartition(plan: &Checked, at: usize) -> bool {
     matches!(plan.nodes[at].kind, NodeKind::Move { .. })
 }
 
@@ -166,7 +166,7 @@ fn needs_order(plan: &Checked, at: usize) -> bool {
                     && functions.any(|f| !COMMUTATIVE.contains(&f))
             }
             NodeKind::Plan(NodeOp::ToTable) => true,
-            NodeKind::Materialize => is_move(plan, n.inputs[0].node),
+            NodeKind::Materialize => is_repartition(plan, n.inputs[0].node),
             _ => false,
         }
 }
@@ -194,7 +194,7 @@ fn grid(plan: &Checked, at: usize) -> (i64, i64) {
 }
 
 /// How far the rows that reach `reader` may be behind the watermark.
-fn input_lag(plan: &Checked, nodes: &[Node], reader: usize) -> i64 {
+fn input_lag(plan: &Checked, nodes: &[NodeTiming], reader: usize) -> i64 {
     let (size, advance) = grid(plan, reader);
     let mut lags: Vec<i64> = Vec::new();
     let of_inputs =
@@ -236,7 +236,7 @@ fn input_lag(plan: &Checked, nodes: &[Node], reader: usize) -> i64 {
 }
 
 /// Per subtopology: itself and those whose rows reach it.
-pub(crate) fn feeding(plan: &Checked) -> Vec<BTreeSet<usize>> {
+pub(crate) fn upstream_subtopologies(plan: &Checked) -> Vec<BTreeSet<usize>> {
     let mut out: Vec<BTreeSet<usize>> =
         (0..plan.subtopologies.len()).map(|s| BTreeSet::from([s])).collect();
     // A chain of repartitions needs a pass for each link.
@@ -251,7 +251,7 @@ pub(crate) fn feeding(plan: &Checked) -> Vec<BTreeSet<usize>> {
 
 impl Timing {
     pub fn new(plan: &Checked, partitions: &[i32]) -> Timing {
-        let feeding = feeding(plan);
+        let feeding = upstream_subtopologies(plan);
         let mut ordered = vec![false; feeding.len()];
         for at in (0..plan.nodes.len()).filter(|at| needs_order(plan, *at)) {
             feeding[plan.nodes[at].subtopology].iter().for_each(|s| ordered[*s] = true);
@@ -259,7 +259,7 @@ impl Timing {
         let text = plan.plan.to_json();
         let mut timing = Timing {
             plan: plan.clone(),
-            nodes: vec![Node::default(); plan.nodes.len()],
+            nodes: vec![NodeTiming::default(); plan.nodes.len()],
             domains: BTreeMap::new(),
             clocks: BTreeMap::new(),
             components: Vec::new(),
@@ -282,20 +282,20 @@ impl Timing {
 
     fn connect_nodes(&mut self, plan: &Checked) {
         let len = plan.nodes.len();
-        let (mut domains, mut clocks) = (Sets::new(len), Sets::new(len));
+        let (mut domains, mut clocks) = (DisjointSets::new(len), DisjointSets::new(len));
         for at in (0..len).rev() {
             let node = &mut self.nodes[at];
             node.restamps = restamps(plan, at);
             let needs_time = waits(plan, at).is_some()
-                || is_move(plan, at) && self.ordered[plan.nodes[at].subtopology];
+                || is_repartition(plan, at) && self.ordered[plan.nodes[at].subtopology];
             node.timed |= needs_time && !node.restamps;
             let passes_time = node.timed && !node.restamps;
             for input in time_inputs(plan, at) {
                 self.nodes[input].timed |= needs_time || passes_time;
                 if passes_time {
-                    clocks.unite(at, input);
-                    if !is_move(plan, at) {
-                        domains.unite(at, input);
+                    clocks.union(at, input);
+                    if !is_repartition(plan, at) {
+                        domains.union(at, input);
                     }
                 }
             }
@@ -310,12 +310,12 @@ impl Timing {
     }
 
     fn connect_subtopologies(&mut self, plan: &Checked, feeding: &[BTreeSet<usize>]) {
-        let mut sets = Sets::new(feeding.len());
-        let moves: Vec<usize> = (0..plan.nodes.len()).filter(|at| is_move(plan, *at)).collect();
-        for &at in &moves {
+        let mut sets = DisjointSets::new(feeding.len());
+        let repartitions: Vec<usize> = (0..plan.nodes.len()).filter(|at| is_repartition(plan, *at)).collect();
+        for &at in &repartitions {
             let n = &plan.nodes[at];
             let from = plan.nodes[n.inputs[0].node].subtopology;
-            sets.unite(from, n.subtopology);
+            sets.union(from, n.subtopology);
             if feeding[from].contains(&n.subtopology) {
                 self.nodes[at].level = at;
             }
@@ -325,12 +325,12 @@ impl Timing {
             let mut subtopologies: Vec<usize> =
                 (0..sets.len()).filter(|s| sets[*s] == *set).collect();
             subtopologies.sort_by_key(|s| feeding[*s].len());
-            let mut ordered_moves = moves.iter().filter(|at| {
+            let mut ordered_repartitions = repartitions.iter().filter(|at| {
                 let to = plan.nodes[**at].subtopology;
                 sets[to] == *set && self.ordered[to]
             });
-            let paced = ordered_moves.clone().next().is_some();
-            let cyclic = ordered_moves.any(|at| self.nodes[*at].level > 0);
+            let paced = ordered_repartitions.clone().next().is_some();
+            let cyclic = ordered_repartitions.any(|at| self.nodes[*at].level > 0);
             subtopologies.iter().for_each(|s| self.probed[*s] |= paced && self.ordered[*s]);
             self.components.push(Component { subtopologies, paced, cyclic });
         }
@@ -340,7 +340,7 @@ impl Timing {
         for (at, node) in self.nodes.iter().enumerate().filter(|(_, n)| n.timed) {
             let domain = self.domains.entry(node.domain).or_default();
             domain.restamps |= node.restamps;
-            if is_move(plan, at) {
+            if is_repartition(plan, at) {
                 domain.upstream.push(self.nodes[plan.nodes[at].inputs[0].node].domain);
             }
             let clock = self.clocks.entry(node.clock).or_default();
@@ -388,7 +388,7 @@ impl Timing {
         let lateness = Lateness { size, advance, grace: grace.unwrap_or(0) };
         let Some(waits) = waits(plan, at) else {
             // A row that is out of order must meet the same table in every run.
-            for node in above.into_iter().filter(|n| is_move(plan, *n)) {
+            for node in above.into_iter().filter(|n| is_repartition(plan, *n)) {
                 self.clocks.entry(self.nodes[node].clock).or_default().lateness.push(lateness);
             }
             return;
@@ -404,7 +404,7 @@ impl Timing {
         }
         let clock = self.clocks.entry(input.clock).or_default();
         let mut senders = 0;
-        for &node in path.iter().filter(|n| is_move(plan, **n)) {
+        for &node in path.iter().filter(|n| is_repartition(plan, **n)) {
             let from = plan.nodes[node].inputs[0].node;
             let subtopology = plan.nodes[from].subtopology;
             senders += partitions[subtopology];
@@ -430,8 +430,8 @@ impl Timing {
         if grace.is_some() && !sees_every_row {
             clock.lateness.push(lateness);
         }
-        let follower = Follower { node: at, waits, delay: if grace.is_some() { 0 } else { lag } };
-        self.domains.entry(input.domain).or_default().followers.push(follower);
+        let listener = WatermarkListener { node: at, waits, delay: if grace.is_some() { 0 } else { lag } };
+        self.domains.entry(input.domain).or_default().listeners.push(listener);
     }
 
     /// Marks the nodes whose rows reach `at` through more than one of its inputs.

@@ -1,8 +1,8 @@
 //! Watermarks within one task: how they rise with the rows, and how they reach the operators.
 
-use super::inbox::{Mode, NEVER, Step};
-use super::task::{Env, Task};
-use super::timing::Follower;
+use super::inbox::{DequeueMode, NEVER, Step};
+use super::task::{TaskContext, Task};
+use super::timing::WatermarkListener;
 use crate::chunk::Chunk;
 use wellhead_base::Result;
 
@@ -12,13 +12,13 @@ impl Task {
     }
 
     /// Processes what `mode` allows, and all volatile rows. Returns whether there was anything.
-    pub(super) fn run(&mut self, env: &mut Env<'_>, mode: Mode) -> Result<bool> {
+    pub(super) fn run(&mut self, env: &mut TaskContext<'_>, mode: DequeueMode) -> Result<bool> {
         let shared = env.shared;
         let unordered =
-            |node: usize| !shared.timing.nodes[node].timed && shared.movers.contains_key(&node);
+            |node: usize| !shared.timing.nodes[node].timed && shared.repartitions.contains_key(&node);
         let steps = self.inbox.take_all(unordered);
         let mut progressed = self.process(env, steps)?;
-        for mode in [mode, Mode::Volatile] {
+        for mode in [mode, DequeueMode::Volatile] {
             loop {
                 let steps = self.inbox.take(&shared.timing, mode)?;
                 if !self.process(env, steps)? {
@@ -30,7 +30,7 @@ impl Task {
         Ok(progressed)
     }
 
-    fn process(&mut self, env: &mut Env<'_>, steps: Vec<Step>) -> Result<bool> {
+    fn process(&mut self, env: &mut TaskContext<'_>, steps: Vec<Step>) -> Result<bool> {
         let any = !steps.is_empty();
         for Step { node, rows, watermark, watermarks, read_at } in steps {
             self.read_at = self.read_at.max(read_at);
@@ -53,7 +53,7 @@ impl Task {
     /// late: it is then late for every batch size, and behind every filter and repartition.
     pub(super) fn emit_timed(
         &mut self,
-        env: &mut Env<'_>,
+        env: &mut TaskContext<'_>,
         at: usize,
         rows: Chunk,
         watermark: i64,
@@ -62,7 +62,7 @@ impl Task {
         let timing = &env.shared.timing;
         let node = &timing.nodes[at];
         if !node.timed && !node.forks {
-            return self.give(env, at, 0, rows);
+            return self.forward(env, at, 0, rows);
         }
         let lateness = timing.clocks.get(&node.clock).map_or(&[][..], |clock| &clock.lateness);
         let mut announced = self.watermark(node.domain);
@@ -93,22 +93,22 @@ impl Task {
     }
 
     /// Emits rows that raise the watermark to `time`.
-    fn emit_until(&mut self, env: &mut Env<'_>, at: usize, rows: Chunk, time: i64) -> Result<()> {
+    fn emit_until(&mut self, env: &mut TaskContext<'_>, at: usize, rows: Chunk, time: i64) -> Result<()> {
         let timing = &env.shared.timing;
         let domain = timing.nodes[at].domain;
         // What other branches hold back must arrive downstream before these rows make it late.
-        for follower in timing.domains.get(&domain).iter().flat_map(|d| &d.followers) {
-            if follower.waits && !timing.nodes[follower.node].ancestors.contains(&at) {
-                self.advance_operator(env, follower, time)?;
+        for listener in timing.domains.get(&domain).iter().flat_map(|d| &d.listeners) {
+            if listener.waits && !timing.nodes[listener.node].ancestors.contains(&at) {
+                self.advance_operator(env, listener, time)?;
             }
         }
-        self.give(env, at, 0, rows)?;
+        self.forward(env, at, 0, rows)?;
         self.advance_domain(env, domain, time)
     }
 
     pub(super) fn advance_domain(
         &mut self,
-        env: &mut Env<'_>,
+        env: &mut TaskContext<'_>,
         domain: usize,
         time: i64,
     ) -> Result<()> {
@@ -116,8 +116,8 @@ impl Task {
             return Ok(());
         }
         // Rows that this releases are sent with the old watermark, for which they are not late.
-        for follower in &env.shared.timing.domains[&domain].followers {
-            self.advance_operator(env, follower, time)?;
+        for listener in &env.shared.timing.domains[&domain].listeners {
+            self.advance_operator(env, listener, time)?;
         }
         self.watermarks.insert(domain, time.max(self.watermark(domain)));
         env.reached[domain] = env.reached[domain].max(time);
@@ -126,15 +126,15 @@ impl Task {
 
     fn advance_operator(
         &mut self,
-        env: &mut Env<'_>,
-        follower: &Follower,
+        env: &mut TaskContext<'_>,
+        listener: &WatermarkListener,
         time: i64,
     ) -> Result<()> {
-        let time = time.saturating_sub(follower.delay);
-        let store = self.operators.get_mut(&follower.node).and_then(|op| op.store());
+        let time = time.saturating_sub(listener.delay);
+        let store = self.operators.get_mut(&listener.node).and_then(|op| op.store());
         match store.filter(|store| store.time() < Some(time)) {
-            Some(_) if follower.waits => {
-                self.act(env, follower.node, |op, cx| op.advance(time, cx))?;
+            Some(_) if listener.waits => {
+                self.with_operator(env, listener.node, |op, cx| op.advance(time, cx))?;
             }
             // Its results go out with the next round.
             Some(store) => store.set_time(time),

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 
 /// What a store of the current plan needs before the application runs.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Change {
+pub enum StoreChange {
     /// The recorded store of the same name has the same bytes.
     Unchanged,
     /// Its entries are converted from those of a recorded store.
@@ -21,12 +21,12 @@ pub enum Change {
 
 /// Returns the name and change of each store, in the order of [`super::describe`]. A recorded store
 /// continues in at most one of them; one that continues in none was removed from the program.
-pub fn compare(recorded: &[StoreLayout], plan: &Checked) -> Vec<(String, Change)> {
+pub fn compare(recorded: &[StoreLayout], plan: &Checked) -> Vec<(String, StoreChange)> {
     match_stores(recorded, &logged_stores(plan), plan)
 }
 
 /// The same for two plans, including source tables: a test driver cannot read those again.
-pub fn compare_plans(old: &Checked, new: &Checked) -> Vec<(String, Change)> {
+pub fn compare_plans(old: &Checked, new: &Checked) -> Vec<(String, StoreChange)> {
     let recorded: Vec<_> = all_stores(old).into_iter().map(|(_, layout)| layout).collect();
     match_stores(&recorded, &all_stores(new), new)
 }
@@ -35,7 +35,7 @@ fn match_stores(
     recorded: &[StoreLayout],
     stores: &[(usize, StoreLayout)],
     plan: &Checked,
-) -> Vec<(String, Change)> {
+) -> Vec<(String, StoreChange)> {
     let mut unclaimed: Vec<&StoreLayout> = recorded.iter().collect();
     let mut matched: Vec<Option<Migration>> = vec![None; stores.len()];
     // Steps count before names: branches that differ only in a filter are numbered by position,
@@ -54,12 +54,12 @@ fn match_stores(
     let change = |((at, new), migration): (&(usize, StoreLayout), Option<Migration>)| {
         let upstream = upstream(plan, *at);
         let change = match (migration, rebuilt.iter().find(|(n, _)| upstream.contains(n))) {
-            (None, _) => Change::Rebuild(reason(&unclaimed, new)),
+            (None, _) => StoreChange::Rebuild(reason(&unclaimed, new)),
             (_, Some((_, input))) => {
-                Change::Rebuild(format!("it reads from store {}, which is rebuilt", input.name))
+                StoreChange::Rebuild(format!("it reads from store {}, which is rebuilt", input.name))
             }
-            (Some(m), None) if m.from() == new.name && m.keeps_bytes() => Change::Unchanged,
-            (Some(m), None) => Change::Migrate(m),
+            (Some(m), None) if m.from() == new.name && m.keeps_bytes() => StoreChange::Unchanged,
+            (Some(m), None) => StoreChange::Migrate(m),
         };
         (new.name.clone(), change)
     };

@@ -72,7 +72,7 @@ pub fn describe(plan: &Checked) -> Vec<StoreLayout> {
 }
 
 /// The layouts that releases 1 and 2, which recorded none, used for the same program.
-pub fn adopt(plan: &Checked) -> Vec<StoreLayout> {
+pub fn legacy_layouts(plan: &Checked) -> Vec<StoreLayout> {
     let mut layouts = describe(plan);
     for layout in &mut layouts {
         layout.encoding = 1;

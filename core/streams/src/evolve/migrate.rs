@@ -7,7 +7,7 @@ use crate::agg::migrate::StateConverter;
 use crate::agg::{put_bytes, take_bytes};
 use crate::chunk::kernel;
 use crate::plan::Window;
-use crate::state::rows::{self, Layout, Rows, damaged, take};
+use crate::state::rows::{self, Layout, Rows, corrupt_row, take};
 use crate::types::Type;
 use std::collections::BTreeMap;
 use wellhead_base::{Error, Result};
@@ -192,7 +192,7 @@ impl<'a> Converter<'a> {
             }
             StoreKind::ForeignKeyRight | StoreKind::Processor => v.copy_rest(),
         }
-        if v.from.is_empty() { Ok(Some((key, v.out))) } else { Err(damaged()) }
+        if v.from.is_empty() { Ok(Some((key, v.out))) } else { Err(corrupt_row()) }
     }
 
     fn group(&mut self, kind: StoreKind, v: &mut Rewriter<'_>) -> Result<()> {
@@ -204,7 +204,7 @@ impl<'a> Converter<'a> {
         for (i, new) in self.migration.aggregates.iter().zip(&self.migration.new.aggregates) {
             self.states[*i].convert(old[*i], new.argument.as_ref(), &mut v.out)?;
         }
-        if crate::headers::whole(v.from) {
+        if crate::headers::is_well_formed(v.from) {
             v.copy_rest();
         }
         Ok(())

@@ -14,6 +14,6 @@ mod migrate;
 #[cfg(test)]
 mod tests;
 
-pub use compare::{Change, compare, compare_plans};
-pub use layout::{StoreLayout, adopt, describe};
+pub use compare::{StoreChange, compare, compare_plans};
+pub use layout::{StoreLayout, legacy_layouts, describe};
 pub use migrate::Migration;

@@ -45,7 +45,7 @@ fn assert_migrates(old: &Plan, new: &Plan, topics: &[&str]) {
     assert_eq!(run(old), expected);
 }
 
-fn changes(old: &Plan, new: &Plan) -> Vec<(String, Change)> {
+fn changes(old: &Plan, new: &Plan) -> Vec<(String, StoreChange)> {
     let json = serde_json::to_string(&describe(&old.check().unwrap())).unwrap();
     compare(&serde_json::from_str::<Vec<StoreLayout>>(&json).unwrap(), &new.check().unwrap())
 }
@@ -202,7 +202,7 @@ fn a_renamed_key_migrates_unless_its_name_is_hashed() {
         |key, by| sql("STREAM", "int", &format!("SELECT {key}, count(*) FROM a GROUP BY {by}"));
     assert_migrates(&plan("g", "g"), &plan("g AS x", "g"), &["a"]);
     let renamed = changes(&plan("g, w", "g, w"), &plan("g AS x, w", "g, w"));
-    assert!(matches!(&renamed[0].1, Change::Rebuild(why) if why.contains("other partitions")));
+    assert!(matches!(&renamed[0].1, StoreChange::Rebuild(why) if why.contains("other partitions")));
 }
 
 #[test]
@@ -216,9 +216,9 @@ fn branches_keep_their_own_state_when_their_names_shift() {
         b.plan().unwrap()
     };
     assert_migrates(&plan(&["v < 0", "v > 0"]), &plan(&["v > 0"]), &["a"]);
-    assert_eq!(changes(&plan(&["v > 0"]), &plan(&["v > 1"]))[0].1, Change::Unchanged);
+    assert_eq!(changes(&plan(&["v > 0"]), &plan(&["v > 1"]))[0].1, StoreChange::Unchanged);
     let added = changes(&plan(&["v > 0"]), &plan(&["v < 0", "v > 0"]));
-    assert!(matches!(added[..], [(_, Change::Rebuild(_)), (_, Change::Migrate(_))]));
+    assert!(matches!(added[..], [(_, StoreChange::Rebuild(_)), (_, StoreChange::Migrate(_))]));
 }
 
 #[test]
@@ -228,13 +228,13 @@ fn a_rebuild_reaches_the_stores_downstream() {
         sql("STREAM", "int", &format!("SELECT k, count(*) AS n{more} FROM a GROUP BY k; {next}"))
     };
     let found = changes(&plan(""), &plan(", sum(v)"));
-    assert!(matches!(&found[1].1, Change::Rebuild(why) if why.contains(&found[0].0)), "{found:?}");
+    assert!(matches!(&found[1].1, StoreChange::Rebuild(why) if why.contains(&found[0].0)), "{found:?}");
 }
 
 #[test]
 fn a_damaged_entry_names_its_store() {
     let plan = |ty| sql("STREAM", ty, "SELECT k, max(v) FROM a GROUP BY k");
-    let (name, Change::Migrate(migration)) = changes(&plan("int"), &plan("float")).remove(0) else {
+    let (name, StoreChange::Migrate(migration)) = changes(&plan("int"), &plan("float")).remove(0) else {
         panic!("a wider type migrates")
     };
     for len in (0..25).chain(26..40) {
@@ -260,5 +260,5 @@ fn the_recorded_form_is_stable() {
         }],
     });
     assert_eq!(serde_json::to_value(layout).unwrap(), recorded);
-    assert_eq!(compare(&adopt(&plan), &plan)[0].1, Change::Unchanged);
+    assert_eq!(compare(&legacy_layouts(&plan), &plan)[0].1, StoreChange::Unchanged);
 }

@@ -3,9 +3,9 @@
 //! an expression is said here; computing it later cannot fail for its types. Which coercions there
 //! are is said in `typed`.
 
-use super::eval::{self, Node, Value, choose};
+use super::eval::{self, BoundNode, Value, eval_case};
 use super::functions::{self, Function};
-use super::typed::{Args, Outcome, Typed, coerce, constant, convert, name, node};
+use super::typed::{Args, BoundCall, TypedNode, coerce, constant, convert, name, node};
 use super::{DEPTH_MAX, Expr, PSEUDO, Scalar};
 use crate::chunk::Chunk;
 use crate::headers;
@@ -19,7 +19,7 @@ use wellhead_base::{Error, Result};
 /// An expression that is ready to be computed over chunks of one schema.
 #[derive(Clone)]
 pub struct Bound {
-    node: Node,
+    node: BoundNode,
     ty: Type,
     text: Arc<str>,
 }
@@ -52,11 +52,11 @@ impl Bound {
     }
     /// The place of the column that it is, where it is no more than a column.
     pub fn column(&self) -> Option<usize> {
-        if let Node::Column(i) = self.node { Some(i) } else { None }
+        if let BoundNode::Column(i) = self.node { Some(i) } else { None }
     }
     /// Its value as an array of one, where no row is needed to know it.
     pub fn constant(&self) -> Option<&ArrayRef> {
-        if let Node::Const(a) = &self.node { Some(a) } else { None }
+        if let BoundNode::Const(a) = &self.node { Some(a) } else { None }
     }
     /// One value per row of the chunk.
     pub fn eval(&self, chunk: &Chunk) -> Result<ArrayRef> {
@@ -84,7 +84,7 @@ impl fmt::Debug for Bound {
     }
 }
 
-fn bind(expr: &Expr, schema: &Schema, depth: usize) -> Result<Typed> {
+fn bind(expr: &Expr, schema: &Schema, depth: usize) -> Result<TypedNode> {
     if depth > DEPTH_MAX {
         return Err(Error::invalid_arg(format!(
             "an expression may be nested {DEPTH_MAX} deep and no deeper; compute parts of it in a \
@@ -123,7 +123,7 @@ fn bind(expr: &Expr, schema: &Schema, depth: usize) -> Result<Typed> {
             let last = otherwise.as_deref().unwrap_or(&null);
             values.push(bind(last, schema, depth + 1)?);
             sources.push(last.clone());
-            Ok(choice(conditions, Args { function: "CASE", list: values, source: &sources })?)
+            Ok(bind_case(conditions, Args { function: "CASE", list: values, source: &sources })?)
         }
         Expr::Cast { expr: inner, to } => {
             let from = bind(inner, schema, depth + 1)?;
@@ -132,27 +132,27 @@ fn bind(expr: &Expr, schema: &Schema, depth: usize) -> Result<Typed> {
     }
 }
 
-fn column(name: &str, schema: &Schema) -> Result<Typed> {
+fn column(name: &str, schema: &Schema) -> Result<TypedNode> {
     if let Some(i) = schema.index(name) {
-        return Ok(Typed { node: Node::Column(i), ty: Some(schema.fields()[i].ty.clone()) });
+        return Ok(TypedNode { node: BoundNode::Column(i), ty: Some(schema.fields()[i].ty.clone()) });
     }
     let node = match name {
-        "_timestamp" => Node::Time,
-        "_topic" => Node::Topic,
-        "_partition" => Node::Partition,
-        "_offset" => Node::Offset,
-        headers::COLUMN => return Ok(Typed { node: Node::Headers, ty: Some(Type::Json) }),
+        "_timestamp" => BoundNode::Time,
+        "_topic" => BoundNode::Topic,
+        "_partition" => BoundNode::Partition,
+        "_offset" => BoundNode::Offset,
+        headers::COLUMN => return Ok(TypedNode { node: BoundNode::Headers, ty: Some(Type::Json) }),
         _ => {
             schema.find(name)?;
             unreachable!("index found no such column")
         }
     };
     let ty = PSEUDO.into_iter().find(|(n, _)| *n == name).map(|(_, ty)| ty);
-    Ok(Typed { node, ty })
+    Ok(TypedNode { node, ty })
 }
 
 /// A call of a function whose arguments are bound.
-fn call(f: &'static Function, list: Vec<Typed>, source: &[Expr]) -> Result<Typed> {
+fn call(f: &'static Function, list: Vec<TypedNode>, source: &[Expr]) -> Result<TypedNode> {
     if list.len() < f.args.0 || list.len() > f.args.1 {
         let want = match f.args {
             (a, b) if a == b => format!("{a}"),
@@ -168,29 +168,29 @@ fn call(f: &'static Function, list: Vec<Typed>, source: &[Expr]) -> Result<Typed
     }
     let mut args = Args { function: f.name, list, source };
     match (f.bind)(&mut args)? {
-        Outcome::Kernel(ty, kernel) => node(args.list, ty, kernel, f.deterministic),
-        Outcome::Choice(conditions) => choice(conditions, args),
-        Outcome::Done(typed) => Ok(typed),
+        BoundCall::Kernel(ty, kernel) => node(args.list, ty, kernel, f.deterministic),
+        BoundCall::Case(conditions) => bind_case(conditions, args),
+        BoundCall::Done(typed) => Ok(typed),
     }
 }
 
 /// `args` are the values of the conditions, and one more for where none holds.
-fn choice(conditions: Vec<Typed>, mut args: Args<'_>) -> Result<Typed> {
+fn bind_case(conditions: Vec<TypedNode>, mut args: Args<'_>) -> Result<TypedNode> {
     let all: Vec<usize> = (0..args.list.len()).collect();
-    let ty = args.common(&all)?;
-    let mut values: Vec<Node> = args.list.into_iter().map(|a| a.node).collect();
+    let ty = args.unify(&all)?;
+    let mut values: Vec<BoundNode> = args.list.into_iter().map(|a| a.node).collect();
     let otherwise = values.pop().expect("there is a value more than conditions");
-    let when: Vec<(Node, Node)> = conditions.into_iter().map(|c| c.node).zip(values).collect();
+    let when: Vec<(BoundNode, BoundNode)> = conditions.into_iter().map(|c| c.node).zip(values).collect();
     let fixed =
-        |n: &Node| if let Node::Const(a) = n { Some(Value::Scalar(a.clone())) } else { None };
+        |n: &BoundNode| if let BoundNode::Const(a) = n { Some(Value::Scalar(a.clone())) } else { None };
     let folded = when
         .iter()
         .map(|(c, t)| Some((fixed(c)?, fixed(t)?)))
         .collect::<Option<Vec<_>>>()
         .zip(fixed(&otherwise));
     let node = match folded {
-        Some((when, otherwise)) => Node::Const(choose(when, otherwise, 1)?.array().clone()),
-        None => Node::Case { when, otherwise: Box::new(otherwise) },
+        Some((when, otherwise)) => BoundNode::Const(eval_case(when, otherwise, 1)?.array().clone()),
+        None => BoundNode::Case { when, otherwise: Box::new(otherwise) },
     };
-    Ok(Typed { node, ty: Some(ty) })
+    Ok(TypedNode { node, ty: Some(ty) })
 }

@@ -9,8 +9,8 @@
 
 mod nested;
 
-use super::eval::{Kernel, Numbers, decimal_column, int_column, strict};
-use super::{civil, json};
+use super::eval::{Kernel, NumberArg, decimal_column, int_column, strict};
+use super::{datetime, json};
 use crate::chunk::kernel as arrow_error;
 use crate::decimal;
 use crate::types::Type;
@@ -83,13 +83,13 @@ pub(crate) fn kernel(from: &Type, to: &Type) -> Result<Kernel> {
             Ok(Arc::new(
                 a.as_string::<i32>()
                     .iter()
-                    .map(|s| civil::parse_millis(s?))
+                    .map(|s| datetime::parse_millis(s?))
                     .collect::<TimestampMillisecondArray>(),
             ))
         },
         // A number in JSON is milliseconds.
         (Type::Json, Type::Timestamp) => |a, _| {
-            let read = |s: Cow<'_, str>| civil::parse_millis(&s).or_else(|| text_to_int(&s));
+            let read = |s: Cow<'_, str>| datetime::parse_millis(&s).or_else(|| text_to_int(&s));
             Ok(Arc::new(
                 texts(a.as_string(), true).map(|s| read(s?)).collect::<TimestampMillisecondArray>(),
             ))
@@ -155,7 +155,7 @@ pub(crate) fn kernel(from: &Type, to: &Type) -> Result<Kernel> {
         (Type::Int, Type::Timestamp) | (Type::Timestamp, Type::Int) => {
             let to = to.clone();
             return Ok(strict(to.clone(), move |args, _, nulls| {
-                Ok(int_column(Numbers::ints(&args[0]).values.to_vec(), nulls, &to))
+                Ok(int_column(NumberArg::ints(&args[0]).values.to_vec(), nulls, &to))
             }));
         }
         (_, Type::String | Type::Json) => {
@@ -280,7 +280,7 @@ pub(crate) fn write_value(
             let quote = if quoted { "\"" } else { "" };
             let start = out.len();
             out.push_str(quote);
-            if !civil::write_millis(
+            if !datetime::write_millis(
                 a.as_primitive::<arrow_array::types::TimestampMillisecondType>().value(row),
                 out,
             ) {

@@ -29,7 +29,7 @@ pub enum Value {
 pub(crate) type Kernel = Arc<dyn Fn(&[Value], usize) -> Result<ArrayRef> + Send + Sync>;
 
 #[derive(Clone)]
-pub(crate) enum Node {
+pub(crate) enum BoundNode {
     Column(usize),
     Time,
     Topic,
@@ -39,12 +39,12 @@ pub(crate) enum Node {
     /// An array of one.
     Const(ArrayRef),
     Call {
-        args: Vec<Node>,
+        args: Vec<BoundNode>,
         kernel: Kernel,
     },
     Case {
-        when: Vec<(Node, Node)>,
-        otherwise: Box<Node>,
+        when: Vec<(BoundNode, BoundNode)>,
+        otherwise: Box<BoundNode>,
     },
 }
 
@@ -79,41 +79,41 @@ impl Datum for Value {
 }
 
 /// What a part of an expression gives for the rows of a chunk.
-pub(super) fn value(node: &Node, chunk: &Chunk) -> Result<Value> {
+pub(super) fn value(node: &BoundNode, chunk: &Chunk) -> Result<Value> {
     let rows = chunk.len();
     Ok(match node {
-        Node::Column(i) => Value::Array(chunk.columns[*i].clone()),
-        Node::Const(a) => Value::Scalar(a.clone()),
-        Node::Time => Value::Array(Arc::new(
+        BoundNode::Column(i) => Value::Array(chunk.columns[*i].clone()),
+        BoundNode::Const(a) => Value::Scalar(a.clone()),
+        BoundNode::Time => Value::Array(Arc::new(
             Int64Array::new(chunk.times.clone(), None)
                 .reinterpret_cast::<TimestampMillisecondType>(),
         )),
-        Node::Topic => Value::Scalar(Arc::new(StringArray::from(vec![
+        BoundNode::Topic => Value::Scalar(Arc::new(StringArray::from(vec![
             chunk.origin.as_ref().map(|o| o.topic.to_string()),
         ]))),
-        Node::Partition => Value::Scalar(Arc::new(Int64Array::from(vec![
+        BoundNode::Partition => Value::Scalar(Arc::new(Int64Array::from(vec![
             chunk.origin.as_ref().map(|o| i64::from(o.partition)),
         ]))),
-        Node::Offset => match &chunk.origin {
+        BoundNode::Offset => match &chunk.origin {
             Some(o) if o.offsets.len() == rows => {
                 Value::Array(Arc::new(Int64Array::new(o.offsets.clone(), None)))
             }
             _ => Value::Scalar(Arc::new(Int64Array::from(vec![None]))),
         },
-        Node::Headers => match &chunk.headers {
+        BoundNode::Headers => match &chunk.headers {
             Some(h) => Value::Array(Arc::new(h.json())),
             None => Value::Scalar(Arc::new(StringArray::from(vec![None::<&str>]))),
         },
-        Node::Call { args, kernel } => {
+        BoundNode::Call { args, kernel } => {
             let args = args.iter().map(|a| value(a, chunk)).collect::<Result<Vec<_>>>()?;
             apply(kernel, args, rows)?
         }
-        Node::Case { when, otherwise } => {
+        BoundNode::Case { when, otherwise } => {
             let when = when
                 .iter()
                 .map(|(c, t)| Ok((value(c, chunk)?, value(t, chunk)?)))
                 .collect::<Result<Vec<_>>>()?;
-            choose(when, value(otherwise, chunk)?, rows)?
+            eval_case(when, value(otherwise, chunk)?, rows)?
         }
     })
 }
@@ -128,7 +128,7 @@ pub(crate) fn apply(kernel: &Kernel, args: Vec<Value>, rows: usize) -> Result<Va
 }
 
 /// The value of the first condition that is true, per row.
-pub(crate) fn choose(when: Vec<(Value, Value)>, otherwise: Value, rows: usize) -> Result<Value> {
+pub(crate) fn eval_case(when: Vec<(Value, Value)>, otherwise: Value, rows: usize) -> Result<Value> {
     let mut result = otherwise;
     for (condition, then) in when.into_iter().rev() {
         let mask = condition.array().as_boolean();
@@ -166,13 +166,13 @@ pub(crate) fn nulls(args: &[Value]) -> Option<NullBuffer> {
 
 /// Strings of a value by row.
 #[derive(Clone, Copy)]
-pub(crate) struct Texts<'a> {
+pub(crate) struct StringArg<'a> {
     pub array: &'a StringArray,
     step: usize,
 }
-impl<'a> Texts<'a> {
-    pub fn of(v: &'a Value) -> Texts<'a> {
-        Texts { array: v.array().as_string(), step: v.step() }
+impl<'a> StringArg<'a> {
+    pub fn of(v: &'a Value) -> StringArg<'a> {
+        StringArg { array: v.array().as_string(), step: v.step() }
     }
     pub fn get(&self, row: usize) -> Option<&'a str> {
         let i = row * self.step;
@@ -184,33 +184,33 @@ impl<'a> Texts<'a> {
     }
 }
 /// Bytes of a value by row; texts are read as their bytes.
-pub(crate) enum Blobs<'a> {
-    Text(Texts<'a>),
+pub(crate) enum BytesArg<'a> {
+    Text(StringArg<'a>),
     Bytes(&'a BinaryArray, usize),
 }
-impl<'a> Blobs<'a> {
-    pub fn of(v: &'a Value) -> Blobs<'a> {
+impl<'a> BytesArg<'a> {
+    pub fn of(v: &'a Value) -> BytesArg<'a> {
         match v.array().as_binary_opt::<i32>() {
-            Some(a) => Blobs::Bytes(a, v.step()),
-            None => Blobs::Text(Texts::of(v)),
+            Some(a) => BytesArg::Bytes(a, v.step()),
+            None => BytesArg::Text(StringArg::of(v)),
         }
     }
     pub fn get(&self, row: usize) -> Option<&'a [u8]> {
         match self {
-            Blobs::Text(t) => t.get(row).map(str::as_bytes),
-            Blobs::Bytes(a, step) => a.is_valid(row * step).then(|| a.value(row * step)),
+            BytesArg::Text(t) => t.get(row).map(str::as_bytes),
+            BytesArg::Bytes(a, step) => a.is_valid(row * step).then(|| a.value(row * step)),
         }
     }
 }
 /// Numbers of a value by row, nulls not looked at.
 #[derive(Clone, Copy)]
-pub(crate) struct Numbers<'a, N> {
+pub(crate) struct NumberArg<'a, N> {
     pub values: &'a [N],
     step: usize,
 }
-impl<'a, N: ArrowNativeType> Numbers<'a, N> {
-    pub fn of<T: ArrowPrimitiveType<Native = N>>(v: &'a Value) -> Numbers<'a, N> {
-        Numbers { values: v.array().as_primitive::<T>().values(), step: v.step() }
+impl<'a, N: ArrowNativeType> NumberArg<'a, N> {
+    pub fn of<T: ArrowPrimitiveType<Native = N>>(v: &'a Value) -> NumberArg<'a, N> {
+        NumberArg { values: v.array().as_primitive::<T>().values(), step: v.step() }
     }
     pub fn scalar(&self) -> bool {
         self.step == 0
@@ -219,12 +219,12 @@ impl<'a, N: ArrowNativeType> Numbers<'a, N> {
         self.values[row * self.step]
     }
 }
-impl<'a> Numbers<'a, i64> {
+impl<'a> NumberArg<'a, i64> {
     /// Integers, or the milliseconds of timestamps.
-    pub fn ints(v: &'a Value) -> Numbers<'a, i64> {
+    pub fn ints(v: &'a Value) -> NumberArg<'a, i64> {
         match v.array().as_primitive_opt::<Int64Type>() {
-            Some(a) => Numbers { values: a.values(), step: v.step() },
-            None => Numbers::of::<TimestampMillisecondType>(v),
+            Some(a) => NumberArg { values: a.values(), step: v.step() },
+            None => NumberArg::of::<TimestampMillisecondType>(v),
         }
     }
 }

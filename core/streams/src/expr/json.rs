@@ -5,7 +5,7 @@
 use std::borrow::Cow;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Step {
+pub(crate) enum PathStep {
     Key(String),
     /// From the front, or from the end when negative.
     Index(i64),
@@ -13,7 +13,7 @@ pub(crate) enum Step {
 
 /// Reads `$.a.b[0]`, `$['a b']`, `$."a b"` and the same without `$`; a quote inside brackets is
 /// doubled. The error says what is wrong at which byte.
-pub(crate) fn parse_path(path: &str) -> Result<Vec<Step>, String> {
+pub(crate) fn parse_path(path: &str) -> Result<Vec<PathStep>, String> {
     let mut steps = Vec::new();
     let b = path.as_bytes();
     let mut i = usize::from(path.starts_with('$'));
@@ -27,9 +27,9 @@ pub(crate) fn parse_path(path: &str) -> Result<Vec<Step>, String> {
             let quoted = |q: char| inner.len() >= 2 && inner.starts_with(q) && inner.ends_with(q);
             steps.push(if quoted('\'') || quoted('"') {
                 let q = &inner[..1];
-                Step::Key(inner[1..inner.len() - 1].replace(&q.repeat(2), q))
+                PathStep::Key(inner[1..inner.len() - 1].replace(&q.repeat(2), q))
             } else {
-                Step::Index(inner.parse().map_err(|_| {
+                PathStep::Index(inner.parse().map_err(|_| {
                     format!(
                         "'{inner}' at byte {} of '{path}' is neither a number nor in quotes",
                         i + 1
@@ -50,7 +50,7 @@ pub(crate) fn parse_path(path: &str) -> Result<Vec<Step>, String> {
                     .iter()
                     .position(|c| *c == b'"')
                     .ok_or_else(|| format!("the quote at byte {i} of '{path}' is not closed"))?;
-                steps.push(Step::Key(path[i + 1..i + 1 + end].to_owned()));
+                steps.push(PathStep::Key(path[i + 1..i + 1 + end].to_owned()));
                 i += end + 2;
             } else {
                 let end =
@@ -58,7 +58,7 @@ pub(crate) fn parse_path(path: &str) -> Result<Vec<Step>, String> {
                 if end == i {
                     return Err(format!("there is an empty step at byte {i} of '{path}'"));
                 }
-                steps.push(Step::Key(path[i..end].to_owned()));
+                steps.push(PathStep::Key(path[i..end].to_owned()));
                 i = end;
             }
         }
@@ -80,30 +80,30 @@ fn closing(b: &[u8], open: usize) -> Option<usize> {
     None
 }
 /// The path as `parse_path` reads it back.
-pub(crate) fn path_text(steps: &[Step]) -> String {
+pub(crate) fn path_text(steps: &[PathStep]) -> String {
     let mut out = "$".to_owned();
     for s in steps {
         match s {
-            Step::Index(i) => out.extend(["[", &i.to_string(), "]"]),
-            Step::Key(k)
+            PathStep::Index(i) => out.extend(["[", &i.to_string(), "]"]),
+            PathStep::Key(k)
                 if !k.is_empty() && k.bytes().all(|c| c.is_ascii_alphanumeric() || c == b'_') =>
             {
                 out.extend([".", k]);
             }
-            Step::Key(k) => out.extend(["[\"", &k.replace('"', "\"\""), "\"]"]),
+            PathStep::Key(k) => out.extend(["[\"", &k.replace('"', "\"\""), "\"]"]),
         }
     }
     out
 }
 
 /// The text of the value at the path.
-pub(crate) fn find<'a>(json: &'a str, path: &[Step]) -> Option<&'a str> {
+pub(crate) fn find<'a>(json: &'a str, path: &[PathStep]) -> Option<&'a str> {
     let b = json.as_bytes();
-    let mut at = space(b, 0);
+    let mut at = skip_whitespace(b, 0);
     for step in path {
         at = match step {
-            Step::Key(k) => member(b, at, k)?,
-            Step::Index(i) => element(b, at, *i)?,
+            PathStep::Key(k) => find_field(b, at, k)?,
+            PathStep::Index(i) => element(b, at, *i)?,
         };
     }
     let end = skip(b, at)?;
@@ -113,27 +113,27 @@ pub(crate) fn find<'a>(json: &'a str, path: &[Step]) -> Option<&'a str> {
 /// How many items an array has.
 pub(crate) fn length(json: &str) -> Option<i64> {
     let b = json.as_bytes();
-    let start = space(b, 0);
+    let start = skip_whitespace(b, 0);
     if b.get(start) != Some(&b'[') {
         return None;
     }
-    let mut i = space(b, start + 1);
+    let mut i = skip_whitespace(b, start + 1);
     if b.get(i) == Some(&b']') {
         return Some(0);
     }
     let mut n = 0;
     loop {
-        i = space(b, skip(b, i)?);
+        i = skip_whitespace(b, skip(b, i)?);
         n += 1;
         match b.get(i)? {
-            b',' => i = space(b, i + 1),
+            b',' => i = skip_whitespace(b, i + 1),
             b']' => return Some(n),
             _ => return None,
         }
     }
 }
 
-fn space(b: &[u8], mut i: usize) -> usize {
+fn skip_whitespace(b: &[u8], mut i: usize) -> usize {
     while b.get(i).is_some_and(|c| matches!(c, b' ' | b'\n' | b'\r' | b'\t')) {
         i += 1;
     }
@@ -184,11 +184,11 @@ fn skip(b: &[u8], i: usize) -> Option<usize> {
 }
 /// Where the value of a member begins. Of several with one name the last counts, so the object is
 /// read to its end.
-fn member(b: &[u8], at: usize, key: &str) -> Option<usize> {
+fn find_field(b: &[u8], at: usize, key: &str) -> Option<usize> {
     if b.get(at) != Some(&b'{') {
         return None;
     }
-    let (mut found, mut i) = (None, space(b, at + 1));
+    let (mut found, mut i) = (None, skip_whitespace(b, at + 1));
     while b.get(i) == Some(&b'"') {
         let Some(end) = skip_string(b, i) else { break };
         let name = &b[i + 1..end - 1];
@@ -196,20 +196,20 @@ fn member(b: &[u8], at: usize, key: &str) -> Option<usize> {
             || (name.contains(&b'\\')
                 && std::str::from_utf8(&b[i..end])
                     .is_ok_and(|s| text(s).is_some_and(|t| t == key)));
-        i = space(b, end);
+        i = skip_whitespace(b, end);
         if b.get(i) != Some(&b':') {
             break;
         }
-        i = space(b, i + 1);
+        i = skip_whitespace(b, i + 1);
         if same {
             found = Some(i);
         }
         let Some(end) = skip(b, i) else { break };
-        i = space(b, end);
+        i = skip_whitespace(b, end);
         if b.get(i) != Some(&b',') {
             break;
         }
-        i = space(b, i + 1);
+        i = skip_whitespace(b, i + 1);
     }
     found
 }
@@ -218,7 +218,7 @@ fn element(b: &[u8], at: usize, index: i64) -> Option<usize> {
         if b.get(at) != Some(&b'[') {
             return None;
         }
-        let mut i = space(b, at + 1);
+        let mut i = skip_whitespace(b, at + 1);
         if b.get(i) == Some(&b']') {
             return Some((0, i));
         }
@@ -227,12 +227,12 @@ fn element(b: &[u8], at: usize, index: i64) -> Option<usize> {
             if stop == Some(n) {
                 return Some((n, i));
             }
-            i = space(b, skip(b, i)?);
+            i = skip_whitespace(b, skip(b, i)?);
             n += 1;
             if b.get(i) != Some(&b',') {
                 return Some((n, i));
             }
-            i = space(b, i + 1);
+            i = skip_whitespace(b, i + 1);
         }
     };
     let index = if index < 0 { starts(None)?.0 + index } else { index };

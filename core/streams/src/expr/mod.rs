@@ -6,7 +6,7 @@
 mod bind;
 mod build;
 mod cast;
-mod civil;
+mod datetime;
 mod display;
 mod eval;
 pub mod functions;
@@ -19,7 +19,7 @@ mod typed;
 
 pub use bind::Bound;
 pub use build::{CaseBuilder, call, case, col, lit};
-pub use civil::{format_millis, parse_duration, parse_millis};
+pub use datetime::{format_millis, parse_duration, parse_millis};
 pub(crate) use display::ident;
 pub use eval::Value;
 pub(crate) use eval::decimal_column;

@@ -7,7 +7,7 @@
 //! one too, and so is a constant with a point, by its digits; beside a column of floats a decimal
 //! is a float.
 
-use super::eval::{Kernel, Node, Value, apply};
+use super::eval::{Kernel, BoundNode, Value, apply};
 use super::{Expr, Scalar, cast};
 use crate::decimal::{DIGITS_MAX, Decimal};
 use crate::types::{Type, nearest};
@@ -23,13 +23,13 @@ use wellhead_base::{Error, Result};
 
 /// A part with its type; none is a null that has no type yet.
 #[derive(Clone)]
-pub(crate) struct Typed {
-    pub node: Node,
+pub(crate) struct TypedNode {
+    pub node: BoundNode,
     pub ty: Option<Type>,
 }
-impl Typed {
+impl TypedNode {
     pub fn constant(&self) -> Option<&ArrayRef> {
-        if let Node::Const(a) = &self.node { Some(a) } else { None }
+        if let BoundNode::Const(a) = &self.node { Some(a) } else { None }
     }
     fn constant_of(&self, ty: &Type) -> bool {
         self.constant().is_some() && self.ty.as_ref() == Some(ty)
@@ -40,10 +40,10 @@ pub(super) fn name(ty: Option<&Type>) -> String {
     ty.map_or_else(|| "null".to_owned(), Type::to_string)
 }
 
-pub(crate) fn constant(s: &Scalar) -> Typed {
+pub(crate) fn constant(s: &Scalar) -> TypedNode {
     let (array, ty): (ArrayRef, _) = match s {
         Scalar::Null => {
-            return Typed { node: Node::Const(new_null_array(&Type::String.arrow(), 1)), ty: None };
+            return TypedNode { node: BoundNode::Const(new_null_array(&Type::String.arrow(), 1)), ty: None };
         }
         Scalar::Bool(b) => (Arc::new(BooleanArray::from(vec![*b])), Type::Bool),
         Scalar::Int(i) => (Arc::new(Int64Array::from(vec![*i])), Type::Int),
@@ -58,34 +58,34 @@ pub(crate) fn constant(s: &Scalar) -> Typed {
             (Arc::new(TimestampMillisecondArray::from(vec![*t])), Type::Timestamp)
         }
     };
-    Typed { node: Node::Const(array), ty: Some(ty) }
+    TypedNode { node: BoundNode::Const(array), ty: Some(ty) }
 }
 
 /// A kernel over these parts; its result, where they all are constants.
 pub(super) fn node(
-    list: Vec<Typed>,
+    list: Vec<TypedNode>,
     ty: Type,
     kernel: Kernel,
     deterministic: bool,
-) -> Result<Typed> {
-    let args: Vec<Node> = list.into_iter().map(|a| a.node).collect();
+) -> Result<TypedNode> {
+    let args: Vec<BoundNode> = list.into_iter().map(|a| a.node).collect();
     let fixed: Vec<Value> = args
         .iter()
-        .filter_map(|a| if let Node::Const(c) = a { Some(Value::Scalar(c.clone())) } else { None })
+        .filter_map(|a| if let BoundNode::Const(c) = a { Some(Value::Scalar(c.clone())) } else { None })
         .collect();
     let node = if deterministic && !args.is_empty() && fixed.len() == args.len() {
-        Node::Const(apply(&kernel, fixed, 1)?.array().clone())
+        BoundNode::Const(apply(&kernel, fixed, 1)?.array().clone())
     } else {
-        Node::Call { args, kernel }
+        BoundNode::Call { args, kernel }
     };
-    Ok(Typed { node, ty: Some(ty) })
+    Ok(TypedNode { node, ty: Some(ty) })
 }
 
 /// An explicit cast.
-pub(crate) fn convert(from: Typed, to: &Type) -> Result<Typed> {
+pub(crate) fn convert(from: TypedNode, to: &Type) -> Result<TypedNode> {
     match &from.ty {
         None => {
-            Ok(Typed { node: Node::Const(new_null_array(&to.arrow(), 1)), ty: Some(to.clone()) })
+            Ok(TypedNode { node: BoundNode::Const(new_null_array(&to.arrow(), 1)), ty: Some(to.clone()) })
         }
         Some(ty) if ty == to => Ok(from),
         Some(ty) => {
@@ -96,7 +96,7 @@ pub(crate) fn convert(from: Typed, to: &Type) -> Result<Typed> {
 }
 
 /// An implicit cast, where the header of this file allows it.
-pub(super) fn coerce(from: Typed, to: &Type, source: &Expr) -> Result<Typed> {
+pub(super) fn coerce(from: TypedNode, to: &Type, source: &Expr) -> Result<TypedNode> {
     let Some(ty) = &from.ty else { return convert(from, to) };
     let allowed = match (ty, to) {
         (a, b) if a == b => return Ok(from),
@@ -127,17 +127,17 @@ pub(super) fn coerce(from: Typed, to: &Type, source: &Expr) -> Result<Typed> {
 }
 
 /// What binding a call came to.
-pub(crate) enum Outcome {
+pub(crate) enum BoundCall {
     Kernel(Type, Kernel),
     /// A value for each of these conditions, and one more.
-    Choice(Vec<Typed>),
-    Done(Typed),
+    Case(Vec<TypedNode>),
+    Done(TypedNode),
 }
 
 /// The arguments of a call while it is bound.
 pub(crate) struct Args<'a> {
     pub function: &'static str,
-    pub list: Vec<Typed>,
+    pub list: Vec<TypedNode>,
     pub source: &'a [Expr],
 }
 impl Args<'_> {
@@ -158,7 +158,7 @@ impl Args<'_> {
         }
     }
     /// Makes an argument this type, or says that it cannot be.
-    pub fn want(&mut self, i: usize, ty: &Type) -> Result<()> {
+    pub fn coerce(&mut self, i: usize, ty: &Type) -> Result<()> {
         let source = self.source.get(i).cloned().unwrap_or(Expr::Lit(Scalar::Null));
         let typed =
             coerce(self.list[i].clone(), ty, &source).map_err(|e| self.error(e.message()))?;
@@ -166,40 +166,40 @@ impl Args<'_> {
         Ok(())
     }
     /// Makes an argument this type by an explicit cast.
-    pub fn force(&mut self, i: usize, ty: &Type) -> Result<()> {
+    pub fn cast(&mut self, i: usize, ty: &Type) -> Result<()> {
         let typed = convert(self.list[i].clone(), ty).map_err(|e| self.error(e.message()))?;
         self.list[i] = typed;
         Ok(())
     }
     /// Makes an argument int or float: a decimal and json become float, and so does a null.
-    pub fn want_number(&mut self, i: usize) -> Result<Type> {
+    pub fn coerce_number(&mut self, i: usize) -> Result<Type> {
         match self.ty(i) {
             Some(t @ (Type::Int | Type::Float)) => Ok(t.clone()),
             None | Some(Type::Json | Type::Decimal { .. }) => {
-                self.want(i, &Type::Float).map(|()| Type::Float)
+                self.coerce(i, &Type::Float).map(|()| Type::Float)
             }
             Some(_) => Err(self.error(format!("{} is not a number", self.describe(i)))),
         }
     }
     /// Makes some arguments one type, and says which.
-    pub fn common(&mut self, of: &[usize]) -> Result<Type> {
+    pub fn unify(&mut self, of: &[usize]) -> Result<Type> {
         let exact = |i: &usize| matches!(self.ty(*i), Some(Type::Decimal { .. }));
         if of.iter().any(exact) {
-            of.iter().for_each(|i| self.settle(*i));
+            of.iter().for_each(|i| self.literal_to_decimal(*i));
         }
         let ty = self.common_type(of)?.unwrap_or(Type::String);
         for i in of {
-            self.want(*i, &ty)?;
+            self.coerce(*i, &ty)?;
         }
         Ok(ty)
     }
     /// A constant beside a decimal is one by its digits, as many as it has; what is no such number
     /// stays, and so does a double of more digits than it is sure of.
-    pub fn settle(&mut self, i: usize) {
+    pub fn literal_to_decimal(&mut self, i: usize) {
         let Some(c) = self.list[i].constant().filter(|c| c.is_valid(0)) else { return };
         let exact = match self.ty(i) {
             Some(Type::Int) => Decimal::new(c.as_primitive::<Int64Type>().value(0).into(), 0),
-            Some(Type::Float) => Decimal::of_float(c.as_primitive::<Float64Type>().value(0)),
+            Some(Type::Float) => Decimal::from_exact_float(c.as_primitive::<Float64Type>().value(0)),
             Some(Type::String) => Decimal::parse(c.as_string::<i32>().value(0)),
             _ => return,
         };

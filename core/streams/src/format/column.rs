@@ -18,12 +18,12 @@ use std::sync::Arc;
 
 pub struct Column {
     ty: Type,
-    data: Data,
+    data: ColumnData,
     valid: Vec<bool>,
     nulls: usize,
 }
 
-enum Data {
+enum ColumnData {
     Bool(Vec<bool>),
     /// Int and Timestamp.
     Int(Vec<i64>),
@@ -47,21 +47,21 @@ impl Column {
             e
         };
         let data = match ty {
-            Type::Bool => Data::Bool(Vec::with_capacity(rows)),
-            Type::Int | Type::Timestamp => Data::Int(Vec::with_capacity(rows)),
-            Type::Float => Data::Float(Vec::with_capacity(rows)),
-            Type::Decimal { .. } => Data::Decimal(Vec::with_capacity(rows)),
-            Type::String | Type::Json | Type::Bytes => Data::Bytes(ends(), Vec::new()),
-            Type::List(of) => Data::List(ends(), Box::new(Column::new(of, 0))),
+            Type::Bool => ColumnData::Bool(Vec::with_capacity(rows)),
+            Type::Int | Type::Timestamp => ColumnData::Int(Vec::with_capacity(rows)),
+            Type::Float => ColumnData::Float(Vec::with_capacity(rows)),
+            Type::Decimal { .. } => ColumnData::Decimal(Vec::with_capacity(rows)),
+            Type::String | Type::Json | Type::Bytes => ColumnData::Bytes(ends(), Vec::new()),
+            Type::List(of) => ColumnData::List(ends(), Box::new(Column::new(of, 0))),
             Type::Map(key, value) => {
                 let entry = vec![
                     Field::new("key", (**key).clone()),
                     Field::new("value", (**value).clone()),
                 ];
-                Data::List(ends(), Box::new(Column::new(&Type::Struct(entry), 0)))
+                ColumnData::List(ends(), Box::new(Column::new(&Type::Struct(entry), 0)))
             }
             Type::Struct(members) => {
-                Data::Struct(members.iter().map(|m| Column::new(&m.ty, rows)).collect())
+                ColumnData::Struct(members.iter().map(|m| Column::new(&m.ty, rows)).collect())
             }
         };
         Column { ty: ty.clone(), data, valid: Vec::with_capacity(rows), nulls: 0 }
@@ -77,25 +77,25 @@ impl Column {
     }
     pub fn null(&mut self) {
         match &mut self.data {
-            Data::Bool(v) => v.push(false),
-            Data::Int(v) => v.push(0),
-            Data::Float(v) => v.push(0.0),
-            Data::Decimal(v) => v.push(0),
-            Data::Bytes(ends, _) => ends.push(ends[ends.len() - 1]),
-            Data::List(ends, child) => {
+            ColumnData::Bool(v) => v.push(false),
+            ColumnData::Int(v) => v.push(0),
+            ColumnData::Float(v) => v.push(0.0),
+            ColumnData::Decimal(v) => v.push(0),
+            ColumnData::Bytes(ends, _) => ends.push(ends[ends.len() - 1]),
+            ColumnData::List(ends, child) => {
                 // Elements of a list that broke off go with it.
                 let end = ends[ends.len() - 1];
                 child.truncate(end as usize);
                 ends.push(end);
             }
-            Data::Struct(members) => null_members(members, self.valid.len()),
+            ColumnData::Struct(members) => null_fields(members, self.valid.len()),
         }
         self.valid.push(false);
         self.nulls += 1;
     }
     pub fn bool(&mut self, x: bool) {
         match &mut self.data {
-            Data::Bool(v) => v.push(x),
+            ColumnData::Bool(v) => v.push(x),
             _ => unreachable!("a bool for a column of {}", self.ty),
         }
         self.valid.push(true);
@@ -103,14 +103,14 @@ impl Column {
     /// An integer, or milliseconds.
     pub fn int(&mut self, x: i64) {
         match &mut self.data {
-            Data::Int(v) => v.push(x),
+            ColumnData::Int(v) => v.push(x),
             _ => unreachable!("an integer for a column of {}", self.ty),
         }
         self.valid.push(true);
     }
     pub fn float(&mut self, x: f64) {
         match &mut self.data {
-            Data::Float(v) => v.push(x),
+            ColumnData::Float(v) => v.push(x),
             _ => unreachable!("a float for a column of {}", self.ty),
         }
         self.valid.push(true);
@@ -118,7 +118,7 @@ impl Column {
     /// Units of the column's scale, not more than its precision has digits for.
     pub fn decimal(&mut self, units: i128) {
         match &mut self.data {
-            Data::Decimal(v) => v.push(units),
+            ColumnData::Decimal(v) => v.push(units),
             _ => unreachable!("a decimal for a column of {}", self.ty),
         }
         self.valid.push(true);
@@ -130,7 +130,7 @@ impl Column {
         };
         let shown = || super::quoted(&String::from_utf8_lossy(text));
         match decimal::read(text, scale) {
-            Err(decimal::Fault::NoNumber) => Err(format!("{} is not a number", shown())),
+            Err(decimal::ParseError::NotANumber) => Err(format!("{} is not a number", shown())),
             Ok((_, false)) => {
                 Err(format!("{} has more than {scale} digits behind the point", shown()))
             }
@@ -157,7 +157,7 @@ impl Column {
     /// that cannot be.
     #[inline]
     pub fn short(&mut self, source: &[u8], from: usize, to: usize) -> Option<()> {
-        let Data::Bytes(ends, bytes) = &mut self.data else { return None };
+        let ColumnData::Bytes(ends, bytes) = &mut self.data else { return None };
         let n = to.checked_sub(from).filter(|n| *n <= 16)?;
         let chunk = source.get(from..)?.first_chunk::<16>()?;
         let end = bytes.len() + n;
@@ -173,7 +173,7 @@ impl Column {
         &mut self,
         write: impl FnOnce(&mut Vec<u8>) -> Result<(), E>,
     ) -> Result<(), E> {
-        let Data::Bytes(ends, bytes) = &mut self.data else {
+        let ColumnData::Bytes(ends, bytes) = &mut self.data else {
             unreachable!("bytes for a column of {}", self.ty)
         };
         let before = bytes.len();
@@ -191,14 +191,14 @@ impl Column {
     }
     /// The column of a list's elements; append them, then call `list`.
     pub fn elements(&mut self) -> &mut Column {
-        let Data::List(_, child) = &mut self.data else {
+        let ColumnData::List(_, child) = &mut self.data else {
             unreachable!("elements for a column of {}", self.ty)
         };
         child
     }
     /// Ends a list: the elements appended since the last one ended are its own.
     pub fn list(&mut self) -> Result<(), &'static str> {
-        let Data::List(ends, child) = &mut self.data else {
+        let ColumnData::List(ends, child) = &mut self.data else {
             unreachable!("a list for a column of {}", self.ty)
         };
         let end = i32::try_from(child.len())
@@ -209,8 +209,8 @@ impl Column {
     }
     /// The column of a struct's member, if it is declared. Append one value, which replaces an
     /// earlier one of this row, and call `end_struct` after the last member.
-    pub(super) fn member(&mut self, name: &[u8]) -> Option<&mut Column> {
-        let (Type::Struct(members), Data::Struct(columns)) = (&self.ty, &mut self.data) else {
+    pub(super) fn struct_field(&mut self, name: &[u8]) -> Option<&mut Column> {
+        let (Type::Struct(members), ColumnData::Struct(columns)) = (&self.ty, &mut self.data) else {
             unreachable!("a member of a column of {}", self.ty)
         };
         let column = &mut columns[members.iter().position(|m| m.name.as_bytes() == name)?];
@@ -219,7 +219,7 @@ impl Column {
     }
     /// Ends a struct. Members without a value are null.
     pub(super) fn end_struct(&mut self) {
-        let Data::Struct(members) = &mut self.data else {
+        let ColumnData::Struct(members) = &mut self.data else {
             unreachable!("a struct for a column of {}", self.ty)
         };
         self.valid.push(true);
@@ -231,7 +231,7 @@ impl Column {
         append: impl FnOnce(&mut Column, &mut Column) -> Result<(), String>,
     ) -> Result<(), String> {
         let entries = self.elements();
-        let Data::Struct(pair) = &mut entries.data else { unreachable!("an entry of no map") };
+        let ColumnData::Struct(pair) = &mut entries.data else { unreachable!("an entry of no map") };
         let (key, value) = pair.split_at_mut(1);
         append(&mut key[0], &mut value[0])?;
         if key[0].valid.last() == Some(&false) {
@@ -247,19 +247,19 @@ impl Column {
             self.valid.truncate(rows);
         }
         match &mut self.data {
-            Data::Bool(v) => v.truncate(rows),
-            Data::Int(v) => v.truncate(rows),
-            Data::Float(v) => v.truncate(rows),
-            Data::Decimal(v) => v.truncate(rows),
-            Data::Bytes(ends, bytes) => {
+            ColumnData::Bool(v) => v.truncate(rows),
+            ColumnData::Int(v) => v.truncate(rows),
+            ColumnData::Float(v) => v.truncate(rows),
+            ColumnData::Decimal(v) => v.truncate(rows),
+            ColumnData::Bytes(ends, bytes) => {
                 ends.truncate(rows + 1);
                 bytes.truncate(ends[ends.len() - 1] as usize);
             }
-            Data::List(ends, child) => {
+            ColumnData::List(ends, child) => {
                 ends.truncate(rows + 1);
                 child.truncate(ends[ends.len() - 1] as usize);
             }
-            Data::Struct(members) => members.iter_mut().for_each(|m| m.truncate(rows)),
+            ColumnData::Struct(members) => members.iter_mut().for_each(|m| m.truncate(rows)),
         }
     }
     /// Makes a row that was appended null.
@@ -274,44 +274,44 @@ impl Column {
             (self.nulls > 0).then(|| NullBuffer::new(BooleanBuffer::from(self.valid.as_slice())));
         let offsets = |ends: Vec<i32>| OffsetBuffer::new(ScalarBuffer::from(ends));
         match (self.data, &self.ty) {
-            (Data::Bool(v), _) => {
+            (ColumnData::Bool(v), _) => {
                 Arc::new(BooleanArray::new(BooleanBuffer::from(v.as_slice()), nulls))
             }
-            (Data::Int(v), Type::Timestamp) => {
+            (ColumnData::Int(v), Type::Timestamp) => {
                 Arc::new(PrimitiveArray::<TimestampMillisecondType>::new(v.into(), nulls))
             }
-            (Data::Int(v), _) => Arc::new(Int64Array::new(v.into(), nulls)),
-            (Data::Float(v), _) => Arc::new(Float64Array::new(v.into(), nulls)),
-            (Data::Decimal(v), ty) => {
+            (ColumnData::Int(v), _) => Arc::new(Int64Array::new(v.into(), nulls)),
+            (ColumnData::Float(v), _) => Arc::new(Float64Array::new(v.into(), nulls)),
+            (ColumnData::Decimal(v), ty) => {
                 Arc::new(Decimal128Array::new(v.into(), nulls).with_data_type(ty.arrow()))
             }
-            (Data::Bytes(ends, bytes), Type::Bytes) => {
+            (ColumnData::Bytes(ends, bytes), Type::Bytes) => {
                 Arc::new(BinaryArray::new(offsets(ends), Buffer::from_vec(bytes), nulls))
             }
-            (Data::Bytes(ends, bytes), _) => {
+            (ColumnData::Bytes(ends, bytes), _) => {
                 Arc::new(StringArray::new(offsets(ends), Buffer::from_vec(bytes), nulls))
             }
-            (Data::List(ends, child), Type::List(of)) => {
+            (ColumnData::List(ends, child), Type::List(of)) => {
                 nested::list_array(of, offsets(ends), child.finish(), nulls)
             }
-            (Data::List(ends, entries), Type::Map(key, value)) => {
+            (ColumnData::List(ends, entries), Type::Map(key, value)) => {
                 let entries = entries.finish();
                 let pair = entries.as_struct().columns();
                 nested::map_array((key, &pair[0]), (value, &pair[1]), &ends, nulls.as_ref())
             }
-            (Data::Struct(columns), Type::Struct(members)) => nested::struct_array(
+            (ColumnData::Struct(columns), Type::Struct(members)) => nested::struct_array(
                 members,
                 columns.into_iter().map(Column::finish).collect(),
                 nulls,
             ),
-            (Data::List(..) | Data::Struct(_), ty) => unreachable!("children in a column of {ty}"),
+            (ColumnData::List(..) | ColumnData::Struct(_), ty) => unreachable!("children in a column of {ty}"),
         }
     }
 }
 
 /// Makes `row` null in all members, discarding the values of a struct that failed halfway.
 #[inline(never)]
-fn null_members(members: &mut [Column], row: usize) {
+fn null_fields(members: &mut [Column], row: usize) {
     for member in members {
         member.truncate(row);
         member.null();
@@ -333,15 +333,15 @@ pub(super) fn null_rows<'a>(
 
 /// The columns of a decoder that reads row by row: a row's values are appended one column after the
 /// other, and `bad` takes them back.
-pub(crate) struct Rows {
+pub(crate) struct RowBuilder {
     pub columns: Vec<Column>,
     bad: Vec<(usize, String)>,
     row: usize,
 }
 
-impl Rows {
-    pub fn new(fields: &[Field], rows: usize) -> Rows {
-        Rows {
+impl RowBuilder {
+    pub fn new(fields: &[Field], rows: usize) -> RowBuilder {
+        RowBuilder {
             columns: fields.iter().map(|f| Column::new(&f.ty, rows)).collect(),
             bad: Vec::new(),
             row: 0,

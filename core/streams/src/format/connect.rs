@@ -6,18 +6,18 @@
 
 mod read;
 
-pub(super) use read::{Accept, Reader};
+pub(super) use read::{Accept, ConnectDecoder};
 
 use super::{frame, json};
 use crate::types::{Field, Type};
 use serde_json::{Value, json};
 
-pub(super) fn writer(fields: &[Field]) -> frame::Writer {
+pub(super) fn writer(fields: &[Field]) -> frame::FramedEncoder {
     let texts: Vec<Field> =
         fields.iter().map(|f| Field::new(f.name.as_str(), text(&f.ty))).collect();
     let schema = struct_schema(&texts, false);
     let head = format!("{{\"schema\":{schema},\"payload\":");
-    frame::Writer::around(head.into(), Box::new(json::Writer::new(&texts)), b"}")
+    frame::FramedEncoder::with_affixes(head.into(), Box::new(json::JsonEncoder::new(&texts)), b"}")
 }
 
 /// The type with texts in place of JSON, which has the same columns.

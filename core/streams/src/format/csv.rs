@@ -11,13 +11,13 @@
 //! The crate `csv`, which reads files, is not used here: it cannot tell a null from `""`, and it
 //! takes a broken line without a word.
 
-use super::column::Rows;
-use super::{Decoded, Decoder, Encoder, columns_of, text};
+use super::column::RowBuilder;
+use super::{Decoded, Decoder, Encoder, check_columns, text};
 use crate::types::{Field, Type};
 use arrow_array::{Array, ArrayRef};
 use wellhead_base::{Error, Result};
 
-pub(super) struct Csv {
+pub(super) struct CsvCodec {
     fields: Vec<Field>,
     delimiter: u8,
     /// A field in quotes without its doubled quotes, or a value's text before it is known whether
@@ -25,8 +25,8 @@ pub(super) struct Csv {
     scratch: Vec<u8>,
 }
 
-impl Csv {
-    pub fn new(delimiter: char, fields: &[Field]) -> Result<Csv> {
+impl CsvCodec {
+    pub fn new(delimiter: char, fields: &[Field]) -> Result<CsvCodec> {
         let byte = u8::try_from(delimiter)
             .ok()
             .filter(|b| b.is_ascii() && !matches!(b, b'"' | b'\n' | b'\r'));
@@ -36,10 +36,10 @@ impl Csv {
                  and no line break"
             )));
         };
-        Ok(Csv { fields: fields.to_vec(), delimiter, scratch: Vec::new() })
+        Ok(CsvCodec { fields: fields.to_vec(), delimiter, scratch: Vec::new() })
     }
-    fn row(&mut self, line: &[u8], rows: &mut Rows) -> Result<(), String> {
-        let line = std::str::from_utf8(super::unmarked(line)).map_err(|e| super::not_utf8(&e))?;
+    fn row(&mut self, line: &[u8], rows: &mut RowBuilder) -> Result<(), String> {
+        let line = std::str::from_utf8(super::strip_bom(line)).map_err(|e| super::not_utf8(&e))?;
         let line = line.strip_suffix('\n').unwrap_or(line);
         let line = line.strip_suffix('\r').unwrap_or(line);
         let bytes = line.as_bytes();
@@ -133,9 +133,9 @@ impl Csv {
     }
 }
 
-impl Decoder for Csv {
+impl Decoder for CsvCodec {
     fn decode(&mut self, payloads: &[Option<&[u8]>]) -> Decoded {
-        let mut rows = Rows::new(&self.fields, payloads.len());
+        let mut rows = RowBuilder::new(&self.fields, payloads.len());
         for p in payloads {
             let outcome = p.map_or(Ok(()), |line| self.row(line, &mut rows));
             rows.end(outcome);
@@ -144,14 +144,14 @@ impl Decoder for Csv {
     }
 }
 
-impl Encoder for Csv {
+impl Encoder for CsvCodec {
     fn encode(
         &mut self,
         columns: &[ArrayRef],
         out: &mut Vec<u8>,
         ends: &mut Vec<usize>,
     ) -> Result<()> {
-        let rows = columns_of(&self.fields, columns)?;
+        let rows = check_columns(&self.fields, columns)?;
         for row in 0..rows {
             for (i, (f, column)) in self.fields.iter().zip(columns).enumerate() {
                 if i > 0 {

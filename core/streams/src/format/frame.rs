@@ -8,44 +8,44 @@ use super::{Decoded, Decoder, Encoder};
 use arrow_array::ArrayRef;
 use wellhead_base::{Error, Result};
 
-pub(super) fn head(schema_id: u32) -> Vec<u8> {
+pub(super) fn header(schema_id: u32) -> Vec<u8> {
     [&[0][..], &schema_id.to_be_bytes()].concat()
 }
 
 /// The schema's id, and what follows.
 pub(super) fn open(payload: &[u8]) -> Result<(u32, &[u8]), String> {
-    let Some((head, rest)) = payload.split_first_chunk::<5>() else {
+    let Some((header, rest)) = payload.split_first_chunk::<5>() else {
         return Err(format!("{} bytes where the schema's id alone takes 5", payload.len()));
     };
-    if head[0] != 0 {
+    if header[0] != 0 {
         return Err(format!(
             "the first byte is {} and not the 0 of Confluent's wire format",
-            head[0]
+            header[0]
         ));
     }
-    Ok((u32::from_be_bytes([head[1], head[2], head[3], head[4]]), rest))
+    Ok((u32::from_be_bytes([header[1], header[2], header[3], header[4]]), rest))
 }
 
 /// Past the place of a message, which follows the schema's id, or why it is another's.
-pub(super) type Pass = Box<dyn Fn(&[u8]) -> Result<&[u8], String> + Send>;
+pub(super) type SkipMessageIndexes = Box<dyn Fn(&[u8]) -> Result<&[u8], String> + Send>;
 
-pub(super) struct Reader {
-    pub of: Box<dyn Decoder>,
+pub(super) struct FramedDecoder {
+    pub inner: Box<dyn Decoder>,
     pub schema_id: Option<u32>,
-    pub pass: Option<Pass>,
+    pub skip_indexes: Option<SkipMessageIndexes>,
 }
-impl Reader {
+impl FramedDecoder {
     fn open<'a>(&self, payload: &'a [u8]) -> Result<&'a [u8], String> {
         let (id, rest) = open(payload)?;
         match self.schema_id {
             Some(want) if want != id => {
                 Err(format!("written under schema {id} where {want} is read"))
             }
-            _ => self.pass.as_ref().map_or(Ok(rest), |pass| pass(rest)),
+            _ => self.skip_indexes.as_ref().map_or(Ok(rest), |pass| pass(rest)),
         }
     }
 }
-impl Decoder for Reader {
+impl Decoder for FramedDecoder {
     fn decode(&mut self, payloads: &[Option<&[u8]>]) -> Decoded {
         let mut bad = Vec::new();
         let mut records = Vec::with_capacity(payloads.len());
@@ -53,7 +53,7 @@ impl Decoder for Reader {
             records
                 .push(payload.and_then(|p| self.open(p).map_err(|why| bad.push((row, why))).ok()));
         }
-        let mut all = self.of.decode(&records);
+        let mut all = self.inner.decode(&records);
         all.bad.extend(bad);
         all.bad.sort_by_key(|(row, _)| *row);
         all
@@ -61,32 +61,32 @@ impl Decoder for Reader {
 }
 
 /// Writes the same bytes before each record of another format, and behind it.
-pub(super) struct Writer {
-    pub of: Box<dyn Encoder>,
-    head: Vec<u8>,
-    tail: &'static [u8],
+pub(super) struct FramedEncoder {
+    pub inner: Box<dyn Encoder>,
+    header: Vec<u8>,
+    trailer: &'static [u8],
     /// The records without them.
     plain: (Vec<u8>, Vec<usize>),
 }
-impl Writer {
+impl FramedEncoder {
     pub fn new(
         format: &str,
-        of: Box<dyn Encoder>,
+        inner: Box<dyn Encoder>,
         schema_id: Option<u32>,
-        place: &[u8],
-    ) -> Result<Writer> {
+        message_indexes: &[u8],
+    ) -> Result<FramedEncoder> {
         let id = schema_id.ok_or_else(|| {
             Error::invalid_arg(format!(
                 "framed {format} is written with the schema's id: give schema_id"
             ))
         })?;
-        Ok(Writer::around([&head(id)[..], place].concat(), of, b""))
+        Ok(FramedEncoder::with_affixes([&header(id)[..], message_indexes].concat(), inner, b""))
     }
-    pub fn around(head: Vec<u8>, of: Box<dyn Encoder>, tail: &'static [u8]) -> Writer {
-        Writer { of, head, tail, plain: Default::default() }
+    pub fn with_affixes(header: Vec<u8>, inner: Box<dyn Encoder>, trailer: &'static [u8]) -> FramedEncoder {
+        FramedEncoder { inner, header, trailer, plain: Default::default() }
     }
 }
-impl Encoder for Writer {
+impl Encoder for FramedEncoder {
     fn encode(
         &mut self,
         columns: &[ArrayRef],
@@ -96,12 +96,12 @@ impl Encoder for Writer {
         let (bytes, rows) = &mut self.plain;
         bytes.clear();
         rows.clear();
-        self.of.encode(columns, bytes, rows)?;
+        self.inner.encode(columns, bytes, rows)?;
         let mut from = 0;
         for end in rows {
-            out.extend_from_slice(&self.head);
+            out.extend_from_slice(&self.header);
             out.extend_from_slice(&bytes[from..*end]);
-            out.extend_from_slice(self.tail);
+            out.extend_from_slice(self.trailer);
             ends.push(out.len());
             from = *end;
         }

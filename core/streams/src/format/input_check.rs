@@ -7,7 +7,7 @@
 mod tests;
 
 use super::logical::UNAVAILABLE;
-use super::{Decoded, Format, debezium, integers, unmarked};
+use super::{Decoded, Format, debezium, integers, strip_bom};
 use crate::plan::Source;
 use crate::types::{Field, Type, nearest};
 use arrow_array::cast::AsArray;
@@ -36,12 +36,12 @@ pub struct InputCheck(Arc<Mutex<Findings>>);
 #[derive(Debug, Default)]
 struct Findings {
     /// By topic, column and question. None: refuted or already logged.
-    warnings: BTreeMap<(String, String, Question), Option<String>>,
+    warnings: BTreeMap<(String, String, CheckKind), Option<String>>,
     logs: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Question {
+enum CheckKind {
     Missing,
     Unit,
     Placeholder,
@@ -75,7 +75,7 @@ impl InputCheck {
     }
 
     /// Returns whether the question is still open.
-    fn record(&self, topic: &str, watch: &Watch, evidence: Evidence) -> bool {
+    fn record(&self, topic: &str, watch: &PendingCheck, evidence: Evidence) -> bool {
         let strong = matches!(evidence, Evidence::Strong(_));
         let warning = match evidence {
             Evidence::None => return true,
@@ -85,7 +85,7 @@ impl InputCheck {
             }
         };
         let Findings { warnings, logs } = &mut *self.0.lock();
-        let key = (topic.to_owned(), watch.name.clone(), watch.question);
+        let key = (topic.to_owned(), watch.name.clone(), watch.kind);
         let known = warnings.entry(key).or_insert_with(|| warning.clone());
         if known.is_some() && (strong || warning.is_none()) {
             *known = warning;
@@ -111,12 +111,12 @@ pub(super) struct Probe {
     topic: String,
     format: Format,
     declared: Vec<String>,
-    open: Vec<Watch>,
+    open: Vec<PendingCheck>,
     sampled: usize,
 }
 
-struct Watch {
-    question: Question,
+struct PendingCheck {
+    kind: CheckKind,
     /// A column, or the dotted name of a struct member.
     name: String,
     /// The index of the column, then those of the members.
@@ -131,14 +131,14 @@ impl Probe {
             let is_time =
                 *ty == Type::Timestamp || *ty == Type::Int && source.time.as_ref() == Some(&name);
             let is_text = matches!(ty, Type::String | Type::Json);
-            for (question, applies) in [
+            for (kind, applies) in [
                 // Formats with a schema refuse an unknown column.
-                (Question::Missing, format.is_json()),
-                (Question::Unit, is_time),
-                (Question::Placeholder, is_text && matches!(format, Format::Debezium(_))),
+                (CheckKind::Missing, format.is_json()),
+                (CheckKind::Unit, is_time),
+                (CheckKind::Placeholder, is_text && matches!(format, Format::Debezium(_))),
             ] {
-                open.extend(applies.then(|| Watch {
-                    question,
+                open.extend(applies.then(|| PendingCheck {
+                    kind,
                     name: name.clone(),
                     indices: indices.clone(),
                 }));
@@ -163,14 +163,14 @@ impl Probe {
         open.retain(|watch| {
             let column = &decoded.columns[watch.indices[0]];
             let values = watch.indices[1..].iter().fold(column, |c, i| c.as_struct().column(*i));
-            let evidence = match watch.question {
-                Question::Missing if values.null_count() < values.len() => Evidence::Refuted,
-                Question::Missing => {
+            let evidence = match watch.kind {
+                CheckKind::Missing if values.null_count() < values.len() => Evidence::Refuted,
+                CheckKind::Missing => {
                     let sample = sample.get_or_insert_with(|| self.sample(payloads));
                     self.missing(watch, sample)
                 }
-                Question::Unit => self.unit(watch, values),
-                Question::Placeholder => placeholder(values),
+                CheckKind::Unit => self.unit(watch, values),
+                CheckKind::Placeholder => placeholder(values),
             };
             self.check.record(&self.topic, watch, evidence)
         });
@@ -181,7 +181,7 @@ impl Probe {
         let unwraps = matches!(self.format, Format::ConnectJson | Format::Debezium(_));
         let parse = |bytes: &&[u8]| {
             let json = super::frame::open(bytes).map_or(*bytes, |(_, json)| json);
-            let mut record: Value = serde_json::from_slice(unmarked(json)).ok()?;
+            let mut record: Value = serde_json::from_slice(strip_bom(json)).ok()?;
             Some(if unwraps && has_schema(&record) { record["payload"].take() } else { record })
         };
         let records = payloads.iter().flatten().take(SAMPLE_RECORDS - self.sampled);
@@ -189,7 +189,7 @@ impl Probe {
         records.filter_map(parse).filter(Value::is_object).collect()
     }
 
-    fn missing(&self, watch: &Watch, sample: &[Value]) -> Evidence {
+    fn missing(&self, watch: &PendingCheck, sample: &[Value]) -> Evidence {
         let path = match self.format {
             Format::Debezium(_) => debezium::path("after", &watch.name),
             _ => watch.name.clone(),
@@ -221,7 +221,7 @@ impl Probe {
         evidence
     }
 
-    fn unit(&self, watch: &Watch, column: &ArrayRef) -> Evidence {
+    fn unit(&self, watch: &PendingCheck, column: &ArrayRef) -> Evidence {
         let rows = integers(column).iter().enumerate();
         let mut values = rows.filter(|(row, x)| column.is_valid(*row) && **x > 0).map(|(_, x)| *x);
         let Some(first) = values.next() else { return Evidence::None };

@@ -18,7 +18,7 @@ const DECIMAL_BYTES_MAX: usize = 1024;
 const SCALE_MAX: u64 = 16_383;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Logical {
+pub(super) enum LogicalType {
     /// Days since the epoch.
     Date,
     Timestamp {
@@ -47,33 +47,33 @@ pub(super) enum Logical {
 
 /// A value of the underlying type.
 #[derive(Clone, Copy)]
-pub(super) enum Raw<'a> {
+pub(super) enum RawValue<'a> {
     Int(i64),
     Bytes(&'a [u8]),
     Text(&'a str),
 }
 
-impl Logical {
+impl LogicalType {
     /// By the name of a Connect schema. Types that need no conversion (Uuid, Enum, Year,
     /// MicroDuration, geometries and others) have none.
-    pub fn of_connect(name: &str, parameters: &serde_json::Value) -> Option<Logical> {
+    pub fn from_connect(name: &str, parameters: &serde_json::Value) -> Option<LogicalType> {
         let packages = ["org.apache.kafka.connect.data.", "io.debezium.time.", "io.debezium.data."];
         Some(match packages.iter().find_map(|p| name.strip_prefix(p))? {
-            "Date" => Logical::Date,
-            "Timestamp" => Logical::Timestamp { per_ms: 1 },
-            "MicroTimestamp" => Logical::Timestamp { per_ms: 1000 },
-            "NanoTimestamp" => Logical::Timestamp { per_ms: 1_000_000 },
-            "Time" => Logical::Time { per_ms: 1 },
-            "MicroTime" => Logical::Time { per_ms: 1000 },
-            "NanoTime" => Logical::Time { per_ms: 1_000_000 },
-            "ZonedTimestamp" | "IsoTimestamp" | "IsoDate" => Logical::IsoTimestamp,
+            "Date" => LogicalType::Date,
+            "Timestamp" => LogicalType::Timestamp { per_ms: 1 },
+            "MicroTimestamp" => LogicalType::Timestamp { per_ms: 1000 },
+            "NanoTimestamp" => LogicalType::Timestamp { per_ms: 1_000_000 },
+            "Time" => LogicalType::Time { per_ms: 1 },
+            "MicroTime" => LogicalType::Time { per_ms: 1000 },
+            "NanoTime" => LogicalType::Time { per_ms: 1_000_000 },
+            "ZonedTimestamp" | "IsoTimestamp" | "IsoDate" => LogicalType::IsoTimestamp,
             "Decimal" => {
                 let scale = &parameters["scale"];
-                Logical::Decimal { scale: scale.as_i64().or_else(|| scale.as_str()?.parse().ok())? }
+                LogicalType::Decimal { scale: scale.as_i64().or_else(|| scale.as_str()?.parse().ok())? }
             }
-            "VariableScaleDecimal" => Logical::VariableDecimal,
-            "Json" => Logical::Json,
-            "Bits" => Logical::Bits,
+            "VariableScaleDecimal" => LogicalType::VariableDecimal,
+            "Json" => LogicalType::Json,
+            "Bits" => LogicalType::Bits,
             _ => return None,
         })
     }
@@ -81,9 +81,9 @@ impl Logical {
     /// The column type when none is declared.
     pub fn column(self) -> Type {
         match self {
-            Logical::Date | Logical::Timestamp { .. } | Logical::IsoTimestamp => Type::Timestamp,
-            Logical::Json => Type::Json,
-            Logical::Bits => Type::Bytes,
+            LogicalType::Date | LogicalType::Timestamp { .. } | LogicalType::IsoTimestamp => Type::Timestamp,
+            LogicalType::Json => Type::Json,
+            LogicalType::Bits => Type::Bytes,
             _ => Type::String,
         }
     }
@@ -91,20 +91,20 @@ impl Logical {
     /// Whether `append` converts to this type.
     pub fn converts_to(self, ty: &Type) -> bool {
         match self {
-            Logical::Date | Logical::Timestamp { .. } | Logical::Time { .. } => {
+            LogicalType::Date | LogicalType::Timestamp { .. } | LogicalType::Time { .. } => {
                 matches!(ty, Type::Timestamp | Type::String)
             }
-            Logical::IsoTimestamp => *ty == Type::Timestamp,
-            Logical::Decimal { .. } | Logical::VariableDecimal => {
+            LogicalType::IsoTimestamp => *ty == Type::Timestamp,
+            LogicalType::Decimal { .. } | LogicalType::VariableDecimal => {
                 ty.numeric() || *ty == Type::String
             }
-            Logical::Json => *ty == Type::Json || ty.is_nested(),
-            Logical::Bits => *ty == Type::Int,
-            Logical::Uuid | Logical::Duration => *ty == Type::String,
+            LogicalType::Json => *ty == Type::Json || ty.is_nested(),
+            LogicalType::Bits => *ty == Type::Int,
+            LogicalType::Uuid | LogicalType::Duration => *ty == Type::String,
         }
     }
 
-    pub fn append(self, raw: Raw<'_>, column: &mut Column) -> Result<(), String> {
+    pub fn append(self, raw: RawValue<'_>, column: &mut Column) -> Result<(), String> {
         match column.ty() {
             Type::Timestamp => {
                 column.int(self.millis(raw).ok_or("the value is not a valid time")?);
@@ -116,48 +116,48 @@ impl Logical {
                 text::read(whole.map_or(&digits, |(whole, _)| whole), column)
             }
             // The placeholder is not JSON, but the rest of its row is valid.
-            Type::Json if matches!(raw, Raw::Text(UNAVAILABLE)) => {
+            Type::Json if matches!(raw, RawValue::Text(UNAVAILABLE)) => {
                 text::read(&format!("\"{UNAVAILABLE}\""), column)
             }
             _ => text::read(&self.text(raw)?, column),
         }
     }
 
-    fn millis(self, raw: Raw<'_>) -> Option<i64> {
+    fn millis(self, raw: RawValue<'_>) -> Option<i64> {
         match (self, raw) {
-            (Logical::Date, Raw::Int(days)) => days.checked_mul(DAY_MS),
-            (Logical::Timestamp { per_ms } | Logical::Time { per_ms }, Raw::Int(x)) => {
+            (LogicalType::Date, RawValue::Int(days)) => days.checked_mul(DAY_MS),
+            (LogicalType::Timestamp { per_ms } | LogicalType::Time { per_ms }, RawValue::Int(x)) => {
                 Some(x.div_euclid(per_ms))
             }
             // PostgreSQL's infinities, as Debezium writes them in a MicroTimestamp.
-            (Logical::IsoTimestamp, Raw::Text("infinity")) => Some(9_223_372_036_825_200),
-            (Logical::IsoTimestamp, Raw::Text("-infinity")) => Some(-9_223_372_036_832_400),
-            (Logical::IsoTimestamp, Raw::Text(text)) => calendar::parse_typed(text),
+            (LogicalType::IsoTimestamp, RawValue::Text("infinity")) => Some(9_223_372_036_825_200),
+            (LogicalType::IsoTimestamp, RawValue::Text("-infinity")) => Some(-9_223_372_036_832_400),
+            (LogicalType::IsoTimestamp, RawValue::Text(text)) => calendar::parse_typed(text),
             _ => None,
         }
     }
 
     /// The value as text, with all its digits.
-    pub fn text(self, raw: Raw<'_>) -> Result<String, String> {
+    pub fn text(self, raw: RawValue<'_>) -> Result<String, String> {
         Ok(match (self, raw) {
-            (Logical::Date, Raw::Int(days)) if i32::try_from(days).is_ok() => date(days),
-            (Logical::Timestamp { per_ms }, Raw::Int(x)) => {
+            (LogicalType::Date, RawValue::Int(days)) if i32::try_from(days).is_ok() => date(days),
+            (LogicalType::Timestamp { per_ms }, RawValue::Int(x)) => {
                 let day = DAY_MS * per_ms;
                 format!("{}T{}Z", date(x.div_euclid(day)), clock(x.rem_euclid(day), per_ms))
             }
-            (Logical::Time { per_ms }, Raw::Int(x)) => clock(x, per_ms),
-            (Logical::Decimal { scale }, Raw::Bytes(bytes)) => decimal(bytes, scale)?,
+            (LogicalType::Time { per_ms }, RawValue::Int(x)) => clock(x, per_ms),
+            (LogicalType::Decimal { scale }, RawValue::Bytes(bytes)) => decimal(bytes, scale)?,
             // JsonConverter with decimal.format=NUMERIC writes the digits.
-            (Logical::Decimal { .. } | Logical::Json | Logical::IsoTimestamp, Raw::Text(text)) => {
+            (LogicalType::Decimal { .. } | LogicalType::Json | LogicalType::IsoTimestamp, RawValue::Text(text)) => {
                 text.to_owned()
             }
-            (Logical::Bits, Raw::Bytes(bytes)) => {
+            (LogicalType::Bits, RawValue::Bytes(bytes)) => {
                 decimal(&bytes.iter().chain(&[0]).rev().copied().collect::<Vec<_>>(), 0)?
             }
-            (Logical::Uuid, Raw::Bytes(b)) if b.len() == 16 => {
+            (LogicalType::Uuid, RawValue::Bytes(b)) if b.len() == 16 => {
                 [0..4, 4..6, 6..8, 8..10, 10..16].map(|part| HEXLOWER.encode(&b[part])).join("-")
             }
-            (Logical::Duration, Raw::Bytes(b)) if b.len() == 12 => {
+            (LogicalType::Duration, RawValue::Bytes(b)) if b.len() == 12 => {
                 let [months, days, ms] =
                     [0, 4, 8].map(|i| u32::from_le_bytes([b[i], b[i + 1], b[i + 2], b[i + 3]]));
                 format!("P{months}M{days}DT{}.{:03}S", ms / 1000, ms % 1000)
@@ -233,9 +233,9 @@ mod tests {
     fn negative_values_and_scales() {
         assert_eq!(decimal(&[0xff, 0], -2).unwrap(), "-25600");
         assert!(decimal(&[1], i64::MIN).is_err());
-        assert!(Logical::IsoTimestamp.millis(Raw::Text("-infinity")).unwrap() < 0);
+        assert!(LogicalType::IsoTimestamp.millis(RawValue::Text("-infinity")).unwrap() < 0);
         assert_eq!(clock(-90_000_001, 1), "-25:00:00.001");
-        let before_epoch = Logical::Timestamp { per_ms: 1000 }.text(Raw::Int(-1));
+        let before_epoch = LogicalType::Timestamp { per_ms: 1000 }.text(RawValue::Int(-1));
         assert_eq!(before_epoch.unwrap(), "1969-12-31T23:59:59.999999Z");
     }
 }

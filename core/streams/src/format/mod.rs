@@ -25,7 +25,7 @@ mod registered;
 mod source;
 mod text;
 mod time_unit;
-mod written;
+mod serialize;
 
 #[cfg(test)]
 mod framed_tests;
@@ -141,86 +141,86 @@ impl Format {
     /// format cannot give them.
     pub fn decoder(&self, fields: &[Field]) -> Result<Box<dyn Decoder>> {
         Ok(match self {
-            Format::Raw => Box::new(raw::Raw::new(fields)?),
-            Format::Text => Box::new(text::Text::new(fields)?),
-            Format::Json => Box::new(json::Reader::new(fields)),
-            Format::Int64 => Box::new(number::Number::new(number::Width::Int64, fields)?),
-            Format::Int32 => Box::new(number::Number::new(number::Width::Int32, fields)?),
-            Format::Double => Box::new(number::Number::new(number::Width::Double, fields)?),
-            Format::Csv { delimiter } => Box::new(csv::Csv::new(*delimiter, fields)?),
+            Format::Raw => Box::new(raw::RawCodec::new(fields)?),
+            Format::Text => Box::new(text::TextCodec::new(fields)?),
+            Format::Json => Box::new(json::JsonDecoder::new(fields)),
+            Format::Int64 => Box::new(number::NumberCodec::new(number::Width::Int64, fields)?),
+            Format::Int32 => Box::new(number::NumberCodec::new(number::Width::Int32, fields)?),
+            Format::Double => Box::new(number::NumberCodec::new(number::Width::Double, fields)?),
+            Format::Csv { delimiter } => Box::new(csv::CsvCodec::new(*delimiter, fields)?),
             Format::Avro { schema, framed, schema_id } => {
-                Box::new(avro::Reader::new(&avro_options(schema, *framed, *schema_id), fields)?)
+                Box::new(avro::AvroDecoder::new(&avro_options(schema, *framed, *schema_id), fields)?)
             }
-            Format::AvroWith(options) => Box::new(avro::Reader::new(options, fields)?),
-            Format::Protobuf { descriptors, message } => Box::new(protobuf::Reader::new(
-                protobuf::Set::parse(descriptors, message)?,
+            Format::AvroWith(options) => Box::new(avro::AvroDecoder::new(options, fields)?),
+            Format::Protobuf { descriptors, message } => Box::new(protobuf::ProtobufDecoder::new(
+                protobuf::DescriptorSet::parse(descriptors, message)?,
                 fields,
             )?),
             Format::ConnectJson => {
-                Box::new(connect::Reader::new(fields, connect::Accept::WithSchema))
+                Box::new(connect::ConnectDecoder::new(fields, connect::Accept::WithSchema))
             }
-            Format::FramedJson { schema_id } => Box::new(frame::Reader {
-                of: Box::new(json::Reader::new(fields)),
+            Format::FramedJson { schema_id } => Box::new(frame::FramedDecoder {
+                inner: Box::new(json::JsonDecoder::new(fields)),
                 schema_id: *schema_id,
-                pass: None,
+                skip_indexes: None,
             }),
             Format::FramedProtobuf { descriptors, message, schema_id } => {
                 let (set, own) = (
-                    protobuf::Set::parse(descriptors, message)?,
-                    protobuf::Set::parse(descriptors, message)?,
+                    protobuf::DescriptorSet::parse(descriptors, message)?,
+                    protobuf::DescriptorSet::parse(descriptors, message)?,
                 );
-                let of = Box::new(protobuf::Reader::new(set, fields)?);
-                Box::new(frame::Reader {
-                    of,
+                let inner = Box::new(protobuf::ProtobufDecoder::new(set, fields)?);
+                Box::new(frame::FramedDecoder {
+                    inner,
                     schema_id: *schema_id,
-                    pass: Some(Box::new(move |bytes| own.pass(bytes))),
+                    skip_indexes: Some(Box::new(move |bytes| own.skip_indexes(bytes))),
                 })
             }
-            Format::Registered(r) => Box::new(registered::Reader::new(r, fields)?),
-            Format::Debezium(of) => {
-                Box::new(debezium::Reader::new(of, fields, debezium::Mode::Changelog)?)
+            Format::Registered(r) => Box::new(registered::RegistryDecoder::new(r, fields)?),
+            Format::Debezium(inner) => {
+                Box::new(debezium::DebeziumDecoder::new(inner, fields, debezium::Mode::Changelog)?)
             }
-            Format::TimeUnits { of, units } => {
-                time_unit::decoder(of, units, fields, |fields| of.decoder(fields))?
+            Format::TimeUnits { of: inner, units } => {
+                time_unit::decoder(inner, units, fields, |fields| inner.decoder(fields))?
             }
         })
     }
     /// An encoder of `fields`.
     pub fn encoder(&self, fields: &[Field]) -> Result<Box<dyn Encoder>> {
         Ok(match self {
-            Format::Raw => Box::new(raw::Raw::new(fields)?),
-            Format::Text => Box::new(text::Text::new(fields)?),
-            Format::Json => Box::new(json::Writer::new(fields)),
-            Format::Int64 => Box::new(number::Number::new(number::Width::Int64, fields)?),
-            Format::Int32 => Box::new(number::Number::new(number::Width::Int32, fields)?),
-            Format::Double => Box::new(number::Number::new(number::Width::Double, fields)?),
-            Format::Csv { delimiter } => Box::new(csv::Csv::new(*delimiter, fields)?),
+            Format::Raw => Box::new(raw::RawCodec::new(fields)?),
+            Format::Text => Box::new(text::TextCodec::new(fields)?),
+            Format::Json => Box::new(json::JsonEncoder::new(fields)),
+            Format::Int64 => Box::new(number::NumberCodec::new(number::Width::Int64, fields)?),
+            Format::Int32 => Box::new(number::NumberCodec::new(number::Width::Int32, fields)?),
+            Format::Double => Box::new(number::NumberCodec::new(number::Width::Double, fields)?),
+            Format::Csv { delimiter } => Box::new(csv::CsvCodec::new(*delimiter, fields)?),
             Format::Avro { schema, framed, schema_id } => {
-                Box::new(avro::Writer::new(&avro_options(schema, *framed, *schema_id), fields)?)
+                Box::new(avro::AvroEncoder::new(&avro_options(schema, *framed, *schema_id), fields)?)
             }
-            Format::AvroWith(options) => Box::new(avro::Writer::new(options, fields)?),
-            Format::Protobuf { descriptors, message } => Box::new(protobuf::Writer::new(
-                protobuf::Set::parse(descriptors, message)?,
+            Format::AvroWith(options) => Box::new(avro::AvroEncoder::new(options, fields)?),
+            Format::Protobuf { descriptors, message } => Box::new(protobuf::ProtobufEncoder::new(
+                protobuf::DescriptorSet::parse(descriptors, message)?,
                 fields,
             )?),
             Format::ConnectJson => Box::new(connect::writer(fields)),
-            Format::FramedJson { schema_id } => Box::new(frame::Writer::new(
+            Format::FramedJson { schema_id } => Box::new(frame::FramedEncoder::new(
                 "JSON",
-                Box::new(json::Writer::new(fields)),
+                Box::new(json::JsonEncoder::new(fields)),
                 *schema_id,
                 &[],
             )?),
             Format::FramedProtobuf { descriptors, message, schema_id } => {
-                let set = protobuf::Set::parse(descriptors, message)?;
-                let place = set.place();
-                Box::new(frame::Writer::new(
+                let set = protobuf::DescriptorSet::parse(descriptors, message)?;
+                let message_indexes = set.encode_indexes();
+                Box::new(frame::FramedEncoder::new(
                     "Protobuf",
-                    Box::new(protobuf::Writer::new(set, fields)?),
+                    Box::new(protobuf::ProtobufEncoder::new(set, fields)?),
                     *schema_id,
-                    &place,
+                    &message_indexes,
                 )?)
             }
-            Format::Registered(r) => Box::new(registered::Writer::new(r, fields)?),
+            Format::Registered(r) => Box::new(registered::RegistryEncoder::new(r, fields)?),
             Format::Debezium(_) => {
                 return Err(Error::invalid_arg(
                     "Debezium's format is read-only: write json, connect_json or avro",
@@ -284,7 +284,7 @@ impl Format {
         match self {
             Format::Registered(r) if r.schemas.is_empty() => {
                 let subject = r.subject.clone();
-                let found = Format::Registered(r.looked_up(declared)?);
+                let found = Format::Registered(r.load_schemas(declared)?);
                 if !declared && let Ok(Some(schema)) = found.avro_schema() {
                     for Field { name, ty } in schema.unconverted() {
                         tracing::warn!(
@@ -297,7 +297,7 @@ impl Format {
             }
             Format::Debezium(of) => Ok(Format::Debezium(match *of {
                 Format::Registered(r) if r.schemas.is_empty() => {
-                    Box::new(Format::Registered(r.looked_up(declared)?))
+                    Box::new(Format::Registered(r.load_schemas(declared)?))
                 }
                 _ => of,
             })),
@@ -336,7 +336,7 @@ impl Format {
             }
             Format::Protobuf { descriptors, message }
             | Format::FramedProtobuf { descriptors, message, .. } => {
-                Some(protobuf::Set::parse(descriptors, message)?.fields()?)
+                Some(protobuf::DescriptorSet::parse(descriptors, message)?.fields()?)
             }
             Format::Registered(r) => r.fields(name)?,
             Format::Debezium(of) => of.avro_schema()?.and_then(|s| s.typed_fields(Some("after"))),
@@ -352,7 +352,7 @@ fn avro_options(schema: &str, framed: bool, schema_id: Option<u32>) -> AvroOptio
 
 /// A format of one column takes one field of a type it knows. No field at all is a reader that uses
 /// none.
-fn one_field(format: &str, fields: &[Field], types: &[Type]) -> Result<()> {
+fn check_single_field(format: &str, fields: &[Field], types: &[Type]) -> Result<()> {
     let Some(f) = fields.first() else { return Ok(()) };
     if fields.len() > 1 {
         let names: Vec<&str> = fields.iter().map(|f| f.name.as_str()).collect();
@@ -375,13 +375,13 @@ fn one_field(format: &str, fields: &[Field], types: &[Type]) -> Result<()> {
 }
 
 /// The one column of an encoder of one column.
-fn one_column<'a>(fields: &[Field], columns: &'a [ArrayRef]) -> Result<&'a ArrayRef> {
-    columns_of(fields, columns)?;
+fn single_column<'a>(fields: &[Field], columns: &'a [ArrayRef]) -> Result<&'a ArrayRef> {
+    check_columns(fields, columns)?;
     columns.first().ok_or_else(|| Error::invalid_arg("an encoder of one column was given none"))
 }
 
 /// The columns are those that the encoder was made for, so that it may read them by their types.
-fn columns_of(fields: &[Field], columns: &[ArrayRef]) -> Result<usize> {
+fn check_columns(fields: &[Field], columns: &[ArrayRef]) -> Result<usize> {
     if fields.len() != columns.len() {
         return Err(Error::invalid_arg(format!(
             "{} columns for an encoder of {}",
@@ -432,7 +432,7 @@ pub(crate) fn from_json_or_null(texts: &StringArray, ty: &Type) -> ArrayRef {
     parse_texts(texts, ty).columns.remove(0)
 }
 fn parse_texts(texts: &StringArray, ty: &Type) -> Decoded {
-    let mut rows = column::Rows::new(&[Field::new("", ty.clone())], texts.len());
+    let mut rows = column::RowBuilder::new(&[Field::new("", ty.clone())], texts.len());
     for json in texts {
         let outcome = json.map_or(Ok(()), |json| text::read(json, &mut rows.columns[0]));
         rows.end(outcome);
@@ -449,7 +449,7 @@ pub(crate) fn quoted(text: &str) -> String {
 
 /// A text without the byte-order mark that programs of Windows put before their first line: it is
 /// no letter, and no JSON either.
-fn unmarked(text: &[u8]) -> &[u8] {
+fn strip_bom(text: &[u8]) -> &[u8] {
     text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text)
 }
 
@@ -470,7 +470,7 @@ pub(crate) fn from_base64(text: &str) -> Result<Vec<u8>, String> {
     BASE64.decode(joined).map_err(|e| format!("not base64: {e}"))
 }
 
-pub(crate) fn base64_of(bytes: &[u8]) -> String {
+pub(crate) fn to_base64(bytes: &[u8]) -> String {
     BASE64.encode(bytes)
 }
 

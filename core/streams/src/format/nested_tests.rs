@@ -51,7 +51,7 @@ fn nested_values_round_trip_through_formats_and_state() {
     let fields = fields(COLUMNS);
     let columns = decode_json(&fields, &RECORDS).columns;
     assert_eq!(encode(&Format::Json, &fields, &columns).bytes, RECORDS.concat().as_bytes());
-    let registry = crate::registry::mock::Mock::new();
+    let registry = crate::registry::mock::MockRegistry::new();
     let avro = Format::Registered(Registered::value(&registry.url(), "nested"));
     for format in [avro, Format::ConnectJson, Format::Csv { delimiter: ',' }] {
         let written = encode(&format, &fields, &columns);

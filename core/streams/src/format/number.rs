@@ -1,8 +1,8 @@
 //! Numbers of a fixed width, big-endian: what Kafka's LongSerializer, IntegerSerializer and
 //! DoubleSerializer write.
 
-use super::column::Rows;
-use super::{Decoded, Decoder, Encoder, one_column, one_field};
+use super::column::RowBuilder;
+use super::{Decoded, Decoder, Encoder, single_column, check_single_field};
 use crate::types::{Field, Type};
 use arrow_array::{Array, ArrayRef, cast::AsArray, types::Float64Type};
 use wellhead_base::{Error, Result};
@@ -14,24 +14,24 @@ pub(super) enum Width {
     Double,
 }
 
-pub(super) struct Number {
+pub(super) struct NumberCodec {
     width: Width,
     fields: Vec<Field>,
 }
-impl Number {
+impl NumberCodec {
     /// An integer column or, of 8 bytes, one of timestamps (milliseconds).
-    pub fn new(width: Width, fields: &[Field]) -> Result<Number> {
+    pub fn new(width: Width, fields: &[Field]) -> Result<NumberCodec> {
         match width {
-            Width::Int64 => one_field("int64", fields, &[Type::Int, Type::Timestamp])?,
-            Width::Int32 => one_field("int32", fields, &[Type::Int])?,
-            Width::Double => one_field("double", fields, &[Type::Float])?,
+            Width::Int64 => check_single_field("int64", fields, &[Type::Int, Type::Timestamp])?,
+            Width::Int32 => check_single_field("int32", fields, &[Type::Int])?,
+            Width::Double => check_single_field("double", fields, &[Type::Float])?,
         }
-        Ok(Number { width, fields: fields.to_vec() })
+        Ok(NumberCodec { width, fields: fields.to_vec() })
     }
 }
-impl Decoder for Number {
+impl Decoder for NumberCodec {
     fn decode(&mut self, payloads: &[Option<&[u8]>]) -> Decoded {
-        let mut rows = Rows::new(&self.fields, payloads.len());
+        let mut rows = RowBuilder::new(&self.fields, payloads.len());
         for p in payloads {
             let outcome = match (p, rows.columns.first_mut()) {
                 // A null as releases before wrote it.
@@ -59,7 +59,7 @@ impl Decoder for Number {
 fn exact<const N: usize>(bytes: &[u8], what: &str) -> Result<[u8; N], String> {
     bytes.try_into().map_err(|_| format!("{} bytes where {N} make {what}", bytes.len()))
 }
-impl Encoder for Number {
+impl Encoder for NumberCodec {
     /// An integer beyond 32 bits is an error where the format has 32: it would come back as
     /// another.
     fn encode(
@@ -68,7 +68,7 @@ impl Encoder for Number {
         out: &mut Vec<u8>,
         ends: &mut Vec<usize>,
     ) -> Result<()> {
-        let column = one_column(&self.fields, columns)?;
+        let column = single_column(&self.fields, columns)?;
         if self.width == Width::Double {
             let values = column.as_primitive::<Float64Type>();
             for row in 0..values.len() {

@@ -1,23 +1,23 @@
 //! The bytes themselves, one column of type bytes.
 
-use super::column::Rows;
-use super::{Decoded, Decoder, Encoder, one_column, one_field};
+use super::column::RowBuilder;
+use super::{Decoded, Decoder, Encoder, single_column, check_single_field};
 use crate::types::{Field, Type};
 use arrow_array::{Array, ArrayRef, cast::AsArray};
 use wellhead_base::Result;
 
-pub(super) struct Raw {
+pub(super) struct RawCodec {
     fields: Vec<Field>,
 }
-impl Raw {
-    pub fn new(fields: &[Field]) -> Result<Raw> {
-        one_field("raw", fields, &[Type::Bytes])?;
-        Ok(Raw { fields: fields.to_vec() })
+impl RawCodec {
+    pub fn new(fields: &[Field]) -> Result<RawCodec> {
+        check_single_field("raw", fields, &[Type::Bytes])?;
+        Ok(RawCodec { fields: fields.to_vec() })
     }
 }
-impl Decoder for Raw {
+impl Decoder for RawCodec {
     fn decode(&mut self, payloads: &[Option<&[u8]>]) -> Decoded {
-        let mut rows = Rows::new(&self.fields, payloads.len());
+        let mut rows = RowBuilder::new(&self.fields, payloads.len());
         for p in payloads {
             let outcome = match (p, rows.columns.first_mut()) {
                 (Some(bytes), Some(column)) => column.bytes(bytes).map_err(str::to_owned),
@@ -28,14 +28,14 @@ impl Decoder for Raw {
         rows.finish()
     }
 }
-impl Encoder for Raw {
+impl Encoder for RawCodec {
     fn encode(
         &mut self,
         columns: &[ArrayRef],
         out: &mut Vec<u8>,
         ends: &mut Vec<usize>,
     ) -> Result<()> {
-        let column = one_column(&self.fields, columns)?.as_binary::<i32>();
+        let column = single_column(&self.fields, columns)?.as_binary::<i32>();
         for row in 0..column.len() {
             if column.is_valid(row) {
                 out.extend_from_slice(column.value(row));

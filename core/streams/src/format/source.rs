@@ -34,11 +34,11 @@ impl SourceDecoder {
                 let keys = Registered::key(&values.registry, &source.topic);
                 let framed = Format::Registered(keys).decoder(fields)?;
                 (
-                    Box::new(EitherKey { framed, json: connect::Reader::new(fields, Accept::Key) }),
+                    Box::new(EitherKey { framed, json: connect::ConnectDecoder::new(fields, Accept::Key) }),
                     format,
                 )
             }
-            Some(_) => (Box::new(connect::Reader::new(fields, Accept::Key)), &Format::ConnectJson),
+            Some(_) => (Box::new(connect::ConnectDecoder::new(fields, Accept::Key)), &Format::ConnectJson),
             None => (source.key_format.decoder(fields)?, &source.key_format),
         };
         Ok(SourceDecoder { inner, probe: Probe::new(check, source, format, fields) })
@@ -61,7 +61,7 @@ impl Decoder for SourceDecoder {
 /// Reads a batch of keys by the registry if they have a schema id, and otherwise as JSON or text.
 struct EitherKey {
     framed: Box<dyn Decoder>,
-    json: connect::Reader,
+    json: connect::ConnectDecoder,
 }
 
 impl Decoder for EitherKey {
@@ -86,7 +86,7 @@ fn value_decoder(source: &Source, format: &Format, fields: &[Field]) -> Result<B
         _ if !is_stream && names_envelope(source, format) => (format, Mode::Envelope),
         _ => return format.decoder(fields),
     };
-    Ok(Box::new(debezium::Reader::new(of, fields, mode)?))
+    Ok(Box::new(debezium::DebeziumDecoder::new(of, fields, mode)?))
 }
 
 /// Whether the source declares members of Debezium's envelope itself.

@@ -4,8 +4,8 @@
 //! a number, "true" and "false" in any case, and a time as ISO 8601 or as a number of milliseconds.
 //! A byte-order mark before it is no part of it.
 
-use super::column::{Column, Rows};
-use super::{Decoded, Decoder, Encoder, base64_text, json, one_column, one_field};
+use super::column::{Column, RowBuilder};
+use super::{Decoded, Decoder, Encoder, base64_text, json, single_column, check_single_field};
 use crate::types::{Field, Type};
 use crate::{calendar, decimal};
 use arrow_array::types::{Decimal128Type, Float64Type};
@@ -13,11 +13,11 @@ use arrow_array::{Array, ArrayRef, cast::AsArray};
 use std::io::Write;
 use wellhead_base::Result;
 
-pub(super) struct Text {
+pub(super) struct TextCodec {
     fields: Vec<Field>,
 }
-impl Text {
-    pub fn new(fields: &[Field]) -> Result<Text> {
+impl TextCodec {
+    pub fn new(fields: &[Field]) -> Result<TextCodec> {
         if !matches!(
             fields,
             [Field {
@@ -25,18 +25,18 @@ impl Text {
                 ..
             }]
         ) {
-            one_field(
+            check_single_field(
                 "text",
                 fields,
                 &[Type::String, Type::Int, Type::Float, Type::Bool, Type::Timestamp, Type::Json],
             )?;
         }
-        Ok(Text { fields: fields.to_vec() })
+        Ok(TextCodec { fields: fields.to_vec() })
     }
 }
-impl Decoder for Text {
+impl Decoder for TextCodec {
     fn decode(&mut self, payloads: &[Option<&[u8]>]) -> Decoded {
-        let mut rows = Rows::new(&self.fields, payloads.len());
+        let mut rows = RowBuilder::new(&self.fields, payloads.len());
         for p in payloads {
             let outcome = match (p, rows.columns.first_mut()) {
                 // A null as releases before wrote it.
@@ -44,7 +44,7 @@ impl Decoder for Text {
                     let _: () = column.null();
                     Ok(())
                 }
-                (Some(bytes), Some(column)) => match std::str::from_utf8(super::unmarked(bytes)) {
+                (Some(bytes), Some(column)) => match std::str::from_utf8(super::strip_bom(bytes)) {
                     Ok(text) => read(text, column),
                     Err(e) => Err(super::not_utf8(&e)),
                 },
@@ -55,14 +55,14 @@ impl Decoder for Text {
         rows.finish()
     }
 }
-impl Encoder for Text {
+impl Encoder for TextCodec {
     fn encode(
         &mut self,
         columns: &[ArrayRef],
         out: &mut Vec<u8>,
         ends: &mut Vec<usize>,
     ) -> Result<()> {
-        let column = one_column(&self.fields, columns)?;
+        let column = single_column(&self.fields, columns)?;
         for row in 0..column.len() {
             if column.is_valid(row) {
                 write(&self.fields[0].ty, column, row, out);

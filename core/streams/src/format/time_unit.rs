@@ -3,7 +3,7 @@
 //! The inner format reads and writes such a column as a carrier type that keeps all digits.
 
 use super::column::{Column, null_rows};
-use super::{Decoded, Decoder, Encoder, Format, columns_of, integers, quoted, text};
+use super::{Decoded, Decoder, Encoder, Format, check_columns, integers, quoted, text};
 use crate::types::{Field, Type};
 use crate::{calendar, decimal};
 use arrow_array::{Array, ArrayRef};
@@ -23,7 +23,7 @@ pub enum TimeUnit {
 }
 
 /// The decimal places of a number that count.
-const PLACES: u8 = 9;
+const SCALE: u8 = 9;
 /// A millisecond in nanoseconds, with `PLACES` decimal places.
 const MILLISECOND: i128 = 1_000_000_000_000_000;
 
@@ -39,7 +39,7 @@ impl TimeUnit {
     }
     /// The milliseconds of a number in this unit, or of an ISO 8601 time.
     fn millis(self, text: &str) -> Option<i64> {
-        let Ok((units, _)) = decimal::read(text.as_bytes(), PLACES) else {
+        let Ok((units, _)) = decimal::read(text.as_bytes(), SCALE) else {
             return calendar::parse(text);
         };
         i64::try_from(units.checked_mul(self.nanos())?.div_euclid(MILLISECOND)).ok()
@@ -170,7 +170,7 @@ impl Encoder for Scaled<Box<dyn Encoder>> {
         out: &mut Vec<u8>,
         ends: &mut Vec<usize>,
     ) -> Result<()> {
-        let rows = columns_of(&self.fields, columns)?;
+        let rows = check_columns(&self.fields, columns)?;
         let (mut columns, mut digits) = (columns.to_vec(), String::new());
         for (i, unit) in &self.units {
             let mut numbers = Column::new(&self.carrier, rows);
@@ -182,7 +182,7 @@ impl Encoder for Scaled<Box<dyn Encoder>> {
                 // Rounded up, since reading rounds down.
                 let units = -(-i128::from(*ms) * MILLISECOND).div_euclid(unit.nanos());
                 digits.clear();
-                decimal::write(units, PLACES, &mut digits);
+                decimal::write(units, SCALE, &mut digits);
                 text::read(digits.trim_end_matches('0').trim_end_matches('.'), &mut numbers)
                     .map_err(|e| {
                         Error::invalid_arg(format!("column \"{}\": {e}", self.fields[*i].name))

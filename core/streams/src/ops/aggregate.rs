@@ -8,8 +8,8 @@
 //! lasts where that is longer; of very many groups the earliest slices go before that, whole, and
 //! not before the changelog has them (`Past`).
 
-use super::grouping::{Columns, Latest, put_aside, with_keys};
-use super::past::Past;
+use super::grouping::{AggregateColumns, LatestHeaders, emit_late_rows, with_keys};
+use super::retention::WindowRetention;
 use super::{Cx, NO_KEY, Operator, Passed, Readers, table::null_key};
 use crate::agg::Accumulator;
 use crate::agg::journal::JOURNAL_PREFIX;
@@ -17,7 +17,7 @@ use crate::chunk::{Chunk, Op, kernel};
 use crate::keys::{KeyRange, Smallest};
 use crate::plan::{Aggregate, CheckedNode, Emit, Window};
 use crate::state::rows::{self, Layout, Rows};
-use crate::state::{Dirty, Keys, Store};
+use crate::state::{DirtySlots, KeyIndex, Store};
 use crate::types::{Schema, Type};
 use arrow_array::{Array, ArrayRef, TimestampMillisecondArray, UInt32Array};
 use std::collections::BTreeMap;
@@ -26,43 +26,43 @@ use std::sync::Arc;
 use wellhead_base::Result;
 
 /// The groups of one window, or all groups without windows.
-struct Slice {
-    keys: Keys,
+struct WindowState {
+    keys: KeyIndex,
     columns: Vec<Box<dyn Accumulator>>,
     /// The latest row's time, per slot.
     times: Vec<i64>,
     /// How many rows are in each group; a table's group of none goes.
     rows: Vec<i64>,
     /// Changed since the last commit.
-    dirty: Dirty,
+    dirty: DirtySlots,
     /// Changed since results last went out.
-    pending: Dirty,
+    pending: DirtySlots,
     /// Whether readers have a result of the slot, so that its end, or what replaces it, must be
     /// told.
-    sent: Vec<bool>,
-    headers: Latest,
+    emitted: Vec<bool>,
+    headers: LatestHeaders,
 }
 
 /// Boxed, as there may be very many with few groups.
-type Slices = BTreeMap<i64, Box<Slice>>;
+type WindowStates = BTreeMap<i64, Box<WindowState>>;
 
 pub struct GroupBy {
     spec: Aggregate,
     schema: Arc<Schema>,
-    by: Vec<Type>,
-    columns: Columns,
+    key_types: Vec<Type>,
+    columns: AggregateColumns,
     /// Slices by their window's start; without windows there is one, at 0.
-    slices: Slices,
+    open_windows: WindowStates,
     /// Closed ones, which nothing changes any more.
-    past: Slices,
-    kept: Past,
+    closed_windows: WindowStates,
+    retention: WindowRetention,
     stream_time: i64,
     /// Readers need to know what a result replaces.
-    before: bool,
+    emit_old_values: bool,
     /// Results that went out, where readers need them again as what was before: per slice and slot,
     /// encoded.
-    gone: Vec<Vec<u8>>,
-    old: BTreeMap<(i64, u32), Vec<u8>>,
+    tombstones: Vec<Vec<u8>>,
+    old_values: BTreeMap<(i64, u32), Vec<u8>>,
     keys: Rows,
 }
 
@@ -78,20 +78,20 @@ impl GroupBy {
         table: bool,
         readers: Readers,
     ) -> Result<GroupBy> {
-        let by = input.key_fields().iter().map(|f| f.ty.clone()).collect();
-        let columns = Columns::new(node, spec, input, table)?;
+        let key_types = input.key_fields().iter().map(|f| f.ty.clone()).collect();
+        let columns = AggregateColumns::new(node, spec, input, table)?;
         Ok(GroupBy {
             spec: spec.clone(),
             schema: node.schema.clone(),
-            by,
+            key_types,
             columns,
-            slices: BTreeMap::new(),
-            past: BTreeMap::new(),
-            kept: Past::new(readers.past),
+            open_windows: BTreeMap::new(),
+            closed_windows: BTreeMap::new(),
+            retention: WindowRetention::new(readers.past),
             stream_time: NEVER,
-            before: readers.before,
-            gone: Vec::new(),
-            old: BTreeMap::new(),
+            emit_old_values: readers.before,
+            tombstones: Vec::new(),
+            old_values: BTreeMap::new(),
             keys: Rows::default(),
         })
     }
@@ -108,12 +108,12 @@ impl GroupBy {
                 <= self.stream_time
     }
     /// Whether nobody may ask for it any more.
-    fn over(&self, start: i64) -> bool {
-        self.closed(start.saturating_add(self.kept.span(self.size())))
+    fn expired(&self, start: i64) -> bool {
+        self.closed(start.saturating_add(self.retention.retention_ms(self.size())))
     }
     /// Open and closed ones, by their starts.
-    fn all_slices(&self) -> impl Iterator<Item = (&i64, &Slice)> {
-        self.past.iter().chain(&self.slices).map(|(start, s)| (start, &**s))
+    fn all_windows(&self) -> impl Iterator<Item = (&i64, &WindowState)> {
+        self.closed_windows.iter().chain(&self.open_windows).map(|(start, s)| (start, &**s))
     }
     /// The starts of the windows that a time is in, earliest first. As in Kafka Streams none starts
     /// before the epoch.
@@ -134,12 +134,12 @@ impl GroupBy {
     }
 
     /// An open one; where rows of a chunk closed it just now, its results are still to be given.
-    fn slice(&mut self, start: i64) -> Result<&mut Slice> {
-        Slice::of(&mut self.slices, start, &self.columns)
+    fn open_window(&mut self, start: i64) -> Result<&mut WindowState> {
+        WindowState::get_or_create(&mut self.open_windows, start, &self.columns)
     }
 
     /// Rows `rows` (all where None) of a chunk go into one slice.
-    fn add_to_slice(
+    fn add_to_window(
         &mut self,
         start: i64,
         chunk: &Chunk,
@@ -159,12 +159,12 @@ impl GroupBy {
             // a result.
             slots.clear();
             times.clear();
-            let mut seen = Dirty::default();
-            let slice = self.slice(start)?;
+            let mut seen = DirtySlots::default();
+            let window = self.open_window(start)?;
             let mut to = from;
             while to < n {
                 let i = row(to);
-                let (slot, new) = slice.keys.insert(keys.get(i));
+                let (slot, new) = window.keys.insert(keys.get(i));
                 if every {
                     if !new && seen.marked(slot) {
                         break;
@@ -172,15 +172,15 @@ impl GroupBy {
                     seen.mark(slot);
                 }
                 if new {
-                    slice.fresh(slot);
+                    window.init_slot(slot);
                 }
                 slots.push(slot);
                 times.push(chunk.times[i]);
                 to += 1;
             }
-            self.remember(start, &slots)?;
-            let slice = self.slice(start)?;
-            for (c, arg) in slice.columns.iter_mut().zip(args) {
+            self.save_old_values(start, &slots)?;
+            let window = self.open_window(start)?;
+            for (c, arg) in window.columns.iter_mut().zip(args) {
                 let part = match (arg, rows) {
                     (None, _) => None,
                     (Some(a), None) => Some(a.slice(from, to - from)),
@@ -191,17 +191,17 @@ impl GroupBy {
                 };
                 c.update(&slots, part.as_ref(), &times)?;
             }
-            slice.headers.note(chunk.headers.as_ref(), &slots, (from..to).map(row));
+            window.headers.record(chunk.headers.as_ref(), &slots, (from..to).map(row));
             for (slot, t) in slots.iter().zip(&times) {
                 let i = *slot as usize;
-                slice.rows[i] += 1;
-                slice.times[i] = slice.times[i].max(*t);
-                slice.dirty.mark(*slot);
-                slice.pending.mark(*slot);
+                window.rows[i] += 1;
+                window.times[i] = window.times[i].max(*t);
+                window.dirty.mark(*slot);
+                window.pending.mark(*slot);
             }
             if every {
-                let slots = self.slice(start)?.pending.take();
-                self.give(start, &slots, cx)?;
+                let slots = self.open_window(start)?.pending.take();
+                self.emit_results(start, &slots, cx)?;
             }
             from = to;
         }
@@ -217,21 +217,21 @@ impl GroupBy {
         cx: &mut Cx<'_>,
     ) -> Result<()> {
         let keys = std::mem::take(&mut self.keys);
-        let mut passed = Passed::default();
+        let mut skipped = Passed::default();
         for i in 0..chunk.len() {
             if null_key(chunk.key_columns(), i) {
-                passed.over(i);
+                skipped.over(i);
                 continue;
             }
             let adds = chunk.op(i).adds();
-            let slice = self.slice(0)?;
-            let (slot, new) = slice.keys.insert(keys.get(i));
+            let window = self.open_window(0)?;
+            let (slot, new) = window.keys.insert(keys.get(i));
             if new {
-                slice.fresh(slot);
+                window.init_slot(slot);
             }
-            self.remember(0, &[slot])?;
-            let slice = self.slice(0)?;
-            for (c, arg) in slice.columns.iter_mut().zip(args) {
+            self.save_old_values(0, &[slot])?;
+            let window = self.open_window(0)?;
+            for (c, arg) in window.columns.iter_mut().zip(args) {
                 let part = arg.as_ref().map(|a| a.slice(i, 1));
                 if adds {
                     c.update(&[slot], part.as_ref(), &[chunk.times[i]])?;
@@ -239,84 +239,84 @@ impl GroupBy {
                     c.retract(&[slot], part.as_ref())?;
                 }
             }
-            slice.headers.note(chunk.headers.as_ref(), &[slot], std::iter::once(i));
+            window.headers.record(chunk.headers.as_ref(), &[slot], std::iter::once(i));
             let s = slot as usize;
-            slice.rows[s] += if adds { 1 } else { -1 };
-            slice.times[s] = slice.times[s].max(chunk.times[i]);
-            slice.dirty.mark(slot);
-            slice.pending.mark(slot);
+            window.rows[s] += if adds { 1 } else { -1 };
+            window.times[s] = window.times[s].max(chunk.times[i]);
+            window.dirty.mark(slot);
+            window.pending.mark(slot);
             // The first half of a pair within one group is no state that anybody should see.
             let half =
                 chunk.op(i) == Op::Before && i + 1 < chunk.len() && keys.get(i) == keys.get(i + 1);
             if self.spec.emit == Emit::Every && !half {
-                let slots = self.slice(0)?.pending.take();
-                self.give(0, &slots, cx)?;
+                let slots = self.open_window(0)?.pending.take();
+                self.emit_results(0, &slots, cx)?;
             }
         }
-        cx.skip(chunk, passed, NO_KEY);
+        cx.skip(chunk, skipped, NO_KEY);
         self.keys = keys;
         Ok(())
     }
 
     /// Notes what readers last saw of these groups, before they change. What changed since it was
     /// new, they have not seen.
-    fn remember(&mut self, start: i64, slots: &[u32]) -> Result<()> {
+    fn save_old_values(&mut self, start: i64, slots: &[u32]) -> Result<()> {
         // A final result is the first one.
-        if !self.before || self.spec.emit == Emit::Final {
+        if !self.emit_old_values || self.spec.emit == Emit::Final {
             return Ok(());
         }
-        let Some(slice) = self.slices.get(&start) else { return Ok(()) };
+        let Some(window) = self.open_windows.get(&start) else { return Ok(()) };
         let mut fresh: Vec<u32> = slots
             .iter()
             .copied()
-            .filter(|s| slice.sent[*s as usize] && !self.old.contains_key(&(start, *s)))
+            .filter(|s| window.emitted[*s as usize] && !self.old_values.contains_key(&(start, *s)))
             .collect();
         fresh.sort_unstable();
         fresh.dedup();
         if fresh.is_empty() {
             return Ok(());
         }
-        let columns = slice.columns.iter().map(|c| c.output(&fresh)).collect::<Result<Vec<_>>>()?;
+        let columns = window.columns.iter().map(|c| c.output(&fresh)).collect::<Result<Vec<_>>>()?;
         let types: Vec<Type> = self.schema.value_fields().iter().map(|f| f.ty.clone()).collect();
         let mut out = Rows::default();
         rows::encode(&types, &columns, fresh.len(), Layout::Plain, &mut out);
         for (i, s) in fresh.iter().enumerate() {
-            self.old.insert((start, *s), out.get(i).to_vec());
+            self.old_values.insert((start, *s), out.get(i).to_vec());
         }
         Ok(())
     }
 
     /// Gives the results of groups that changed.
-    fn give(&mut self, start: i64, slots: &[u32], cx: &mut Cx<'_>) -> Result<()> {
-        let Some(slice) = self.slices.get(&start) else { return Ok(()) };
+    fn emit_results(&mut self, start: i64, slots: &[u32], cx: &mut Cx<'_>) -> Result<()> {
+        let Some(window) = self.open_windows.get(&start) else { return Ok(()) };
         if slots.is_empty() {
             return Ok(());
         }
-        let now = self.results(start, slice, slots)?;
+        let now = self.results(start, window, slots)?;
         if now.headers.is_some() {
-            self.slices.get_mut(&start).expect("it was there").headers.forget(slots);
+            self.open_windows.get_mut(&start).expect("it was there").headers.clear_slots(slots);
         }
-        let slice = &self.slices[&start];
-        let table_rows = |s: &u32| slice.rows[*s as usize] > 0;
+        let window = &self.open_windows[&start];
+        let table_rows = |s: &u32| window.rows[*s as usize] > 0;
         let all_live = slots.iter().all(table_rows);
-        if !self.before && all_live {
+        if !self.emit_old_values && all_live {
             cx.emit(now);
             if self.columns.table {
-                let slice = self.slices.get_mut(&start).expect("it was there");
+                let window = self.open_windows.get_mut(&start).expect("it was there");
                 for s in slots {
-                    slice.sent[*s as usize] = true;
+                    window.emitted[*s as usize] = true;
                 }
             }
             return Ok(());
         }
         let types: Vec<Type> = self.schema.value_fields().iter().map(|f| f.ty.clone()).collect();
         let olds: Vec<Option<Vec<u8>>> =
-            slots.iter().map(|s| self.old.remove(&(start, *s))).collect();
+            slots.iter().map(|s| self.old_values.remove(&(start, *s))).collect();
         let old_columns = rows::decode(&types, olds.iter().map(|o| o.as_deref()), Layout::Plain)?;
         let (mut row, mut picks, mut ops) = (Vec::new(), Vec::new(), Vec::new());
         for (i, s) in slots.iter().enumerate() {
             let live = table_rows(s);
-            if olds[i].is_some() || (!live && slice.sent[*s as usize]) {
+            if olds[i].is_some() || (!live && window.emitted[*s as usize]) {
                 row.push(i as u32);
                 picks.push((1, i));
                 ops.push(if live { Op::Before } else { Op::Delete });
@@ -337,25 +337,25 @@ impl GroupBy {
                 .with_ops(Some(ops.into()))
                 .with_headers(wide.headers),
         );
-        let slice = self.slices.get_mut(&start).expect("it was there");
+        let window = self.open_windows.get_mut(&start).expect("it was there");
         for s in slots {
             let i = *s as usize;
-            if slice.rows[i] > 0 {
-                slice.sent[i] = true;
-            } else if slice.keys.live(*s) {
-                self.gone.push(slice.keys.key(*s).to_vec());
-                slice.sent[i] = false;
-                slice.keys.remove(*s);
-                slice.columns.iter_mut().for_each(|c| c.reset(*s));
+            if window.rows[i] > 0 {
+                window.emitted[i] = true;
+            } else if window.keys.live(*s) {
+                self.tombstones.push(window.keys.key(*s).to_vec());
+                window.emitted[i] = false;
+                window.keys.remove(*s);
+                window.columns.iter_mut().for_each(|c| c.reset(*s));
             }
         }
         Ok(())
     }
 
-    fn results(&self, start: i64, slice: &Slice, slots: &[u32]) -> Result<Chunk> {
+    fn results(&self, start: i64, window: &WindowState, slots: &[u32]) -> Result<Chunk> {
         let mut columns = rows::decode(
-            &self.by,
-            slots.iter().map(|s| Some(slice.keys.key(*s))),
+            &self.key_types,
+            slots.iter().map(|s| Some(window.keys.key(*s))),
             Layout::Ordered,
         )?;
         if self.spec.window.is_some() {
@@ -365,72 +365,72 @@ impl GroupBy {
                 slots.len(),
             )));
         }
-        for c in &slice.columns {
+        for c in &window.columns {
             columns.push(c.output(slots)?);
         }
-        let times: Vec<i64> = slots.iter().map(|s| slice.times[*s as usize]).collect();
+        let times: Vec<i64> = slots.iter().map(|s| window.times[*s as usize]).collect();
         Ok(Chunk::new(self.schema.clone(), columns, times)
-            .with_headers(slice.headers.pick(slots.iter().map(|s| Some(*s)))))
+            .with_headers(window.headers.pick(slots.iter().map(|s| Some(*s)))))
     }
 
     /// Closes slices, with their results where those are final, and drops those that are over.
     fn close(&mut self, cx: &mut Cx<'_>) -> Result<()> {
-        while let Some(start) = self.slices.keys().next().copied().filter(|s| self.closed(*s)) {
+        while let Some(start) = self.open_windows.keys().next().copied().filter(|s| self.closed(*s)) {
             let mut slots: Vec<u32> = Vec::new();
             if self.spec.emit == Emit::Final {
-                let slice = &self.slices[&start];
-                slots = slice.keys.iter().collect();
-                slots.sort_unstable_by(|a, b| slice.keys.key(*a).cmp(slice.keys.key(*b)));
+                let window = &self.open_windows[&start];
+                slots = window.keys.iter().collect();
+                slots.sort_unstable_by(|a, b| window.keys.key(*a).cmp(window.keys.key(*b)));
             } else {
-                slots.extend(self.slices.get_mut(&start).expect("it is the first").pending.take());
+                slots.extend(self.open_windows.get_mut(&start).expect("it is the first").pending.take());
             }
-            self.give(start, &slots, cx)?;
-            let slice = self.slices.remove(&start).expect("it is the first");
-            if !self.over(start) {
-                self.kept.count += slice.keys.len();
-                self.past.insert(start, slice);
+            self.emit_results(start, &slots, cx)?;
+            let window = self.open_windows.remove(&start).expect("it is the first");
+            if !self.expired(start) {
+                self.retention.count += window.keys.len();
+                self.closed_windows.insert(start, window);
             }
-            self.old.retain(|(s, _), _| *s != start);
+            self.old_values.retain(|(s, _), _| *s != start);
         }
-        self.forget();
+        self.evict();
         Ok(())
     }
     /// Drops closed slices that are over, or too many.
-    fn forget(&mut self) {
+    fn evict(&mut self) {
         while let Some((start, clean)) =
-            self.past.first_key_value().map(|(start, s)| (*start, s.dirty.is_empty()))
+            self.closed_windows.first_key_value().map(|(start, s)| (*start, s.dirty.is_empty()))
         {
             let recent = !self.closed(start.saturating_add(self.size()));
-            let goes = self.over(start) || self.kept.too_many() && !recent && clean;
-            if !goes {
+            let evict = self.expired(start) || self.retention.over_capacity() && !recent && clean;
+            if !evict {
                 return;
             }
-            self.kept.count -= self.past.remove(&start).map_or(0, |s| s.keys.len());
-            self.kept.since = self.kept.since.max(start.saturating_add(1));
+            self.retention.count -= self.closed_windows.remove(&start).map_or(0, |s| s.keys.len());
+            self.retention.since = self.retention.since.max(start.saturating_add(1));
         }
     }
 }
 
-impl Slice {
+impl WindowState {
     /// The one that begins at `start`, which is made where it is not there.
-    fn of<'a>(slices: &'a mut Slices, start: i64, columns: &Columns) -> Result<&'a mut Slice> {
-        let slice: &mut Slice = match slices.entry(start) {
+    fn get_or_create<'a>(windows: &'a mut WindowStates, start: i64, columns: &AggregateColumns) -> Result<&'a mut WindowState> {
+        let window: &mut WindowState = match windows.entry(start) {
             Entry::Occupied(at) => at.into_mut(),
-            Entry::Vacant(at) => at.insert(Box::new(Slice {
-                keys: Keys::default(),
-                columns: columns.make()?,
+            Entry::Vacant(at) => at.insert(Box::new(WindowState {
+                keys: KeyIndex::default(),
+                columns: columns.new_accumulators()?,
                 times: Vec::new(),
                 rows: Vec::new(),
-                dirty: Dirty::default(),
-                pending: Dirty::default(),
-                sent: Vec::new(),
-                headers: Latest::default(),
+                dirty: DirtySlots::default(),
+                pending: DirtySlots::default(),
+                emitted: Vec::new(),
+                headers: LatestHeaders::default(),
             })),
         };
-        Ok(slice)
+        Ok(window)
     }
     /// A slot for a new group.
-    fn fresh(&mut self, slot: u32) {
+    fn init_slot(&mut self, slot: u32) {
         let n = slot as usize + 1;
         if n > self.times.len() {
             // Grows by doubling, so that one new group at a time is cheap; from one on, as many
@@ -438,12 +438,12 @@ impl Slice {
             let n = n.next_power_of_two();
             self.times.resize(n, NEVER);
             self.rows.resize(n, 0);
-            self.sent.resize(n, false);
+            self.emitted.resize(n, false);
             self.columns.iter_mut().for_each(|c| c.resize(n));
         }
         self.times[slot as usize] = NEVER;
         self.rows[slot as usize] = 0;
-        self.sent[slot as usize] = false;
+        self.emitted[slot as usize] = false;
         self.headers.set(slot, None);
         self.columns.iter_mut().for_each(|c| c.reset(slot));
     }
@@ -454,7 +454,7 @@ impl Operator for GroupBy {
         self.keys.clear();
         if self.columns.table {
             rows::encode(
-                &self.by,
+                &self.key_types,
                 chunk.key_columns(),
                 chunk.len(),
                 Layout::Ordered,
@@ -467,10 +467,10 @@ impl Operator for GroupBy {
         if chunk.is_empty() {
             return Ok(());
         }
-        rows::encode(&self.by, chunk.key_columns(), chunk.len(), Layout::Ordered, &mut self.keys);
+        rows::encode(&self.key_types, chunk.key_columns(), chunk.len(), Layout::Ordered, &mut self.keys);
         let args = self.columns.eval(&chunk)?;
         if self.spec.window.is_none() {
-            return self.add_to_slice(0, &chunk, &args, None, cx);
+            return self.add_to_window(0, &chunk, &args, None, cx);
         }
         // Which rows go into which window. Rows mostly come in the order of their time, so the last
         // window is the first guess.
@@ -512,10 +512,10 @@ impl Operator for GroupBy {
         if !partly.is_empty() {
             cx.partly_late(&chunk.take(&partly)?, self.stream_time);
         }
-        put_aside(&chunk, &late, self.stream_time, cx)?;
+        emit_late_rows(&chunk, &late, self.stream_time, cx)?;
         for (start, rows) in by_window {
             let all = rows.len() == chunk.len();
-            self.add_to_slice(start, &chunk, &args, (!all).then_some(&rows[..]), cx)?;
+            self.add_to_window(start, &chunk, &args, (!all).then_some(&rows[..]), cx)?;
         }
         self.close(cx)
     }
@@ -523,14 +523,14 @@ impl Operator for GroupBy {
     fn round(&mut self, cx: &mut Cx<'_>) -> Result<()> {
         if self.spec.emit == Emit::Changes {
             let due: Vec<i64> = self
-                .slices
+                .open_windows
                 .iter()
                 .filter(|(_, s)| !s.pending.is_empty())
                 .map(|(s, _)| *s)
                 .collect();
             for start in due {
-                let slots = self.slices.get_mut(&start).expect("it is listed").pending.take();
-                self.give(start, &slots, cx)?;
+                let slots = self.open_windows.get_mut(&start).expect("it is listed").pending.take();
+                self.emit_results(start, &slots, cx)?;
             }
         }
         self.close(cx)
@@ -546,13 +546,13 @@ impl Operator for GroupBy {
     }
 
     fn find(&self, keys: &KeyRange) -> Result<Option<Chunk>> {
-        let group = keys.prefix(self.by.len());
+        let group = keys.prefix(self.key_types.len());
         // Where the window's start is given as well, one slice has it.
-        let only = keys.prefix(self.by.len() + 1).filter(|_| self.spec.window.is_some());
+        let only = keys.prefix(self.key_types.len() + 1).filter(|_| self.spec.window.is_some());
         let mut one = group.map(<[u8]>::to_vec).unwrap_or_default();
         let mut wanted = Smallest::new(keys);
         let mut key = Vec::new();
-        for (start, slice) in self.all_slices() {
+        for (start, window) in self.all_windows() {
             if let Some(only) = only {
                 one.truncate(group.map_or(0, <[u8]>::len));
                 rows::put_time(*start, &mut one);
@@ -561,11 +561,11 @@ impl Operator for GroupBy {
                 }
             }
             let mut offer = |slot: u32| {
-                if slice.rows[slot as usize] <= 0 {
+                if window.rows[slot as usize] <= 0 {
                     return;
                 }
                 key.clear();
-                key.extend_from_slice(slice.keys.key(slot));
+                key.extend_from_slice(window.keys.key(slot));
                 if self.spec.window.is_some() {
                     rows::put_time(*start, &mut key);
                     rows::put_time(start.saturating_add(self.size()), &mut key);
@@ -573,29 +573,29 @@ impl Operator for GroupBy {
                 wanted.offer(&key, (*start, slot));
             };
             match group {
-                Some(g) => slice.keys.find(g).into_iter().for_each(&mut offer),
-                None => slice.keys.iter().for_each(&mut offer),
+                Some(g) => window.keys.find(g).into_iter().for_each(&mut offer),
+                None => window.keys.iter().for_each(&mut offer),
             }
         }
         // Results are made slice by slice; they go back to the order of their keys.
-        let mut by_slice: BTreeMap<i64, Vec<(usize, u32)>> = BTreeMap::new();
+        let mut by_window: BTreeMap<i64, Vec<(usize, u32)>> = BTreeMap::new();
         let sorted = wanted.sorted();
         for (at, (_, (start, slot))) in sorted.iter().enumerate() {
-            by_slice.entry(*start).or_default().push((at, *slot));
+            by_window.entry(*start).or_default().push((at, *slot));
         }
-        let (mut parts, mut place) = (Vec::new(), vec![0u32; sorted.len()]);
+        let (mut parts, mut order) = (Vec::new(), vec![0u32; sorted.len()]);
         let mut n = 0;
-        for (start, rows) in by_slice {
+        for (start, rows) in by_window {
             let slots: Vec<u32> = rows.iter().map(|(_, slot)| *slot).collect();
-            let slice = self.slices.get(&start).unwrap_or_else(|| &self.past[&start]);
-            parts.push(self.results(start, slice, &slots)?);
+            let window = self.open_windows.get(&start).unwrap_or_else(|| &self.closed_windows[&start]);
+            parts.push(self.results(start, window, &slots)?);
             for (at, _) in rows {
-                place[at] = n;
+                order[at] = n;
                 n += 1;
             }
         }
         let all = Chunk::concat(&parts)?.unwrap_or_else(|| Chunk::empty(&self.schema));
-        Ok(Some(if parts.len() < 2 { all } else { all.take(&place)? }))
+        Ok(Some(if parts.len() < 2 { all } else { all.take(&order)? }))
     }
 }
 
@@ -604,7 +604,7 @@ impl Operator for GroupBy {
 impl Store for GroupBy {
     fn drain(&mut self, each: &mut crate::state::OnKey<'_>) {
         let mut key = Vec::new();
-        for g in std::mem::take(&mut self.gone) {
+        for g in std::mem::take(&mut self.tombstones) {
             key.clear();
             key.extend_from_slice(&0i64.to_be_bytes());
             key.extend_from_slice(&g);
@@ -612,12 +612,12 @@ impl Store for GroupBy {
         }
         let mut value = Vec::new();
         // Of a closed slice too, so that it is whole after a restart.
-        for (start, slice) in self.past.iter_mut().chain(&mut self.slices) {
-            for s in slice.dirty.take() {
-                if slice.keys.live(s) {
-                    slice.begin_entry(*start, s, &mut key, &mut value);
-                    slice.columns.iter_mut().for_each(|c| c.commit(s, &mut value));
-                    value.extend_from_slice(slice.headers.get(s).unwrap_or_default());
+        for (start, window) in self.closed_windows.iter_mut().chain(&mut self.open_windows) {
+            for s in window.dirty.take() {
+                if window.keys.live(s) {
+                    window.begin_entry(*start, s, &mut key, &mut value);
+                    window.columns.iter_mut().for_each(|c| c.commit(s, &mut value));
+                    value.extend_from_slice(window.headers.get(s).unwrap_or_default());
                     each(&key, Some(&value));
                 }
             }
@@ -631,67 +631,67 @@ impl Store for GroupBy {
         let mut key = key;
         let start = rows::take_u64(&mut key)? as i64;
         let Some(mut value) = value else {
-            if let Some(slice) = self.slices.get_mut(&start)
-                && let Some(slot) = slice.keys.find(key)
+            if let Some(window) = self.open_windows.get_mut(&start)
+                && let Some(slot) = window.keys.find(key)
             {
-                slice.keys.remove(slot);
-                slice.columns.iter_mut().for_each(|c| c.reset(slot));
+                window.keys.remove(slot);
+                window.columns.iter_mut().for_each(|c| c.reset(slot));
             }
             return Ok(());
         };
         let closed = self.closed(start);
-        if self.over(start) || closed && start < self.kept.since {
+        if self.expired(start) || closed && start < self.retention.since {
             return Ok(());
         }
-        let slices = if closed { &mut self.past } else { &mut self.slices };
-        let slice = Slice::of(slices, start, &self.columns)?;
-        let (slot, new) = slice.keys.insert(key);
+        let windows = if closed { &mut self.closed_windows } else { &mut self.open_windows };
+        let window = WindowState::get_or_create(windows, start, &self.columns)?;
+        let (slot, new) = window.keys.insert(key);
         if new {
-            slice.fresh(slot);
-            self.kept.count += usize::from(closed);
+            window.init_slot(slot);
+            self.retention.count += usize::from(closed);
         }
         let i = slot as usize;
-        slice.times[i] = rows::take_u64(&mut value)? as i64;
-        slice.rows[i] = rows::take_u64(&mut value)? as i64;
-        slice.sent[i] = true;
-        for c in &mut slice.columns {
+        window.times[i] = rows::take_u64(&mut value)? as i64;
+        window.rows[i] = rows::take_u64(&mut value)? as i64;
+        window.emitted[i] = true;
+        for c in &mut window.columns {
             c.read(slot, &mut value)?;
         }
-        slice.headers.restore(slot, value)?;
+        window.headers.restore(slot, value)?;
         if closed {
-            self.forget();
+            self.evict();
         }
         Ok(())
     }
     fn scan(&self, each: &mut dyn FnMut(&[u8], &[u8])) {
         self.columns.journals.lock().scan(each);
         let (mut key, mut value) = (Vec::new(), Vec::new());
-        for (start, slice) in self.all_slices() {
-            for s in slice.keys.iter() {
-                slice.begin_entry(*start, s, &mut key, &mut value);
-                slice.columns.iter().for_each(|c| c.write(s, &mut value));
-                value.extend_from_slice(slice.headers.get(s).unwrap_or_default());
+        for (start, window) in self.all_windows() {
+            for s in window.keys.iter() {
+                window.begin_entry(*start, s, &mut key, &mut value);
+                window.columns.iter().for_each(|c| c.write(s, &mut value));
+                value.extend_from_slice(window.headers.get(s).unwrap_or_default());
                 each(&key, &value);
             }
         }
     }
     fn clear(&mut self) {
-        self.slices.clear();
-        self.past.clear();
-        self.kept.clear();
-        self.old.clear();
-        self.gone.clear();
+        self.open_windows.clear();
+        self.closed_windows.clear();
+        self.retention.clear();
+        self.old_values.clear();
+        self.tombstones.clear();
         self.columns.journals.lock().clear();
         self.stream_time = NEVER;
     }
     fn bytes(&self) -> usize {
-        let one = |s: &Slice| {
+        let one = |s: &WindowState| {
             s.keys.bytes()
                 + s.times.capacity() * 24
                 + s.headers.bytes()
                 + s.columns.iter().map(|c| c.bytes()).sum::<usize>()
         };
-        self.all_slices().map(|(_, s)| one(s)).sum::<usize>() + self.columns.journals.lock().bytes()
+        self.all_windows().map(|(_, s)| one(s)).sum::<usize>() + self.columns.journals.lock().bytes()
     }
     fn time(&self) -> Option<i64> {
         (self.spec.window.is_some() && self.stream_time != NEVER).then_some(self.stream_time)
@@ -699,10 +699,10 @@ impl Store for GroupBy {
     fn set_time(&mut self, time: i64) {
         self.stream_time = self.stream_time.max(time);
     }
-    fn since(&self) -> Option<i64> {
-        self.spec.window.map(|_| self.kept.since)
+    fn retained_since(&self) -> Option<i64> {
+        self.spec.window.map(|_| self.retention.since)
     }
-    fn set_since(&mut self, since: Option<i64>) {
+    fn set_retained_since(&mut self, since: Option<i64>) {
         // An earlier release did not write the last changes of what it no longer kept: as long
         // again as a window lasts.
         let earlier = self
@@ -710,11 +710,11 @@ impl Store for GroupBy {
             .saturating_sub(self.spec.grace_ms)
             .saturating_sub(self.size().saturating_mul(2))
             .saturating_add(1);
-        self.kept.since = since.unwrap_or(earlier);
+        self.retention.since = since.unwrap_or(earlier);
     }
 }
 
-impl Slice {
+impl WindowState {
     /// Writes the key, and the value up to its accumulators.
     fn begin_entry(&self, start: i64, slot: u32, key: &mut Vec<u8>, value: &mut Vec<u8>) {
         key.clear();

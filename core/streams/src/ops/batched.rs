@@ -47,17 +47,17 @@ pub type BatchedFn = Arc<dyn Fn(Why, Option<i64>, &RecordBatch) -> Result<Gave> 
 /// A maker of processors that all call one function.
 pub fn batched(name: impl Into<String>, f: BatchedFn) -> ProcessFn {
     let name = name.into();
-    Arc::new(move || Box::new(Batched { name: name.clone(), f: f.clone() }))
+    Arc::new(move || Box::new(BatchedProcessor { name: name.clone(), f: f.clone() }))
 }
 
-struct Batched {
+struct BatchedProcessor {
     name: String,
     f: BatchedFn,
 }
-impl Batched {
+impl BatchedProcessor {
     fn call(
         &self,
-        why: Why,
+        reason: Why,
         batch: &RecordBatch,
         state: &mut State<'_>,
     ) -> Result<Option<RecordBatch>> {
@@ -65,16 +65,16 @@ impl Batched {
         // The first row of each key, by its number.
         let mut first: Vec<usize> = Vec::new();
         let mut key: Vec<i64> = Vec::with_capacity(state.len());
-        let mut kept: Vec<Option<&[u8]>> = Vec::with_capacity(state.len());
+        let mut states: Vec<Option<&[u8]>> = Vec::with_capacity(state.len());
         for row in 0..state.len() {
             let next = first.len() as i64;
             let n = *numbers.entry(state.key(row).to_vec()).or_insert(next);
             key.push(n);
             if n == next {
                 first.push(row);
-                kept.push(state.get(row));
+                states.push(state.get(row));
             } else {
-                kept.push(None);
+                states.push(None);
             }
         }
         let mut fields: Vec<Arc<Field>> = batch.schema().fields().iter().cloned().collect();
@@ -82,16 +82,16 @@ impl Batched {
         fields.push(Arc::new(Field::new("_state", DataType::Binary, true)));
         let mut columns: Vec<ArrayRef> = batch.columns().to_vec();
         columns.push(Arc::new(Int64Array::from(key)));
-        columns.push(Arc::new(BinaryArray::from_iter(kept)));
+        columns.push(Arc::new(BinaryArray::from_iter(states)));
         let rows = RecordBatch::try_new(Arc::new(Schema::new(fields)), columns).map_err(kernel)?;
-        let gave = (self.f)(why, state.event_time(), &rows)?;
-        if let Some(changes) = gave.changes {
+        let output = (self.f)(reason, state.event_time(), &rows)?;
+        if let Some(changes) = output.changes {
             self.apply(&changes, &first, state)?;
         }
-        Ok(gave.rows)
+        Ok(output.rows)
     }
     fn apply(&self, changes: &RecordBatch, first: &[usize], state: &mut State<'_>) -> Result<()> {
-        let wrong = |what: String| {
+        let invalid = |what: String| {
             Error::invalid_arg(format!(
                 "the function \"{}\" gave changes of state that {what}",
                 self.name
@@ -100,11 +100,11 @@ impl Batched {
         let column = |name: &str, ty: &DataType| {
             let c = changes
                 .column_by_name(name)
-                .ok_or_else(|| wrong(format!("have no column {name}")))?;
+                .ok_or_else(|| invalid(format!("have no column {name}")))?;
             if c.data_type() == ty {
                 Ok(c)
             } else {
-                Err(wrong(format!("have a column {name} of {}, not {ty}", c.data_type())))
+                Err(invalid(format!("have a column {name} of {}, not {ty}", c.data_type())))
             }
         };
         let key = column("_key", &DataType::Int64)?.as_primitive::<Int64Type>();
@@ -116,30 +116,30 @@ impl Batched {
             let row =
                 usize::try_from(n).ok().and_then(|n| first.get(n)).filter(|_| key.is_valid(i));
             let row = *row.ok_or_else(|| {
-                wrong(format!("are of key {n}, and the batch has {}", first.len()))
+                invalid(format!("are of key {n}, and the batch has {}", first.len()))
             })?;
             let at = || {
                 if time.is_valid(i) {
                     Ok(time.value(i))
                 } else {
-                    Err(wrong("have a timer without its time".to_owned()))
+                    Err(invalid("have a timer without its time".to_owned()))
                 }
             };
             match what.value(i) {
                 PUT if value.is_valid(i) => state.put(row, value.value(i)),
-                PUT => return Err(wrong("put no value".to_owned())),
+                PUT => return Err(invalid("put no value".to_owned())),
                 DELETE => state.delete(row),
                 SET_EVENT => state.set_timer(row, Clock::Event, at()?),
                 SET_WALL => state.set_timer(row, Clock::Wall, at()?),
                 CANCEL_EVENT => state.cancel_timer(row, Clock::Event, at()?),
                 CANCEL_WALL => state.cancel_timer(row, Clock::Wall, at()?),
-                other => return Err(wrong(format!("do {other}, which is nothing"))),
+                other => return Err(invalid(format!("do {other}, which is nothing"))),
             }
         }
         Ok(())
     }
 }
-impl Processor for Batched {
+impl Processor for BatchedProcessor {
     fn process(
         &mut self,
         batch: &RecordBatch,

@@ -51,7 +51,7 @@ impl Functions {
         name: &str,
         f: impl Fn(&RecordBatch) -> Result<RecordBatch, AnyError> + Send + Sync + 'static,
     ) -> Functions {
-        self.map.insert(name.to_owned(), Arc::new(move |rows| f(rows).map_err(own)));
+        self.map.insert(name.to_owned(), Arc::new(move |rows| f(rows).map_err(into_error)));
         self
     }
     /// A function that is told of batches, for `foreach`.
@@ -61,7 +61,7 @@ impl Functions {
         name: &str,
         f: impl Fn(&RecordBatch) -> Result<(), AnyError> + Send + Sync + 'static,
     ) -> Functions {
-        self.foreach.insert(name.to_owned(), Arc::new(move |rows| f(rows).map_err(own)));
+        self.foreach.insert(name.to_owned(), Arc::new(move |rows| f(rows).map_err(into_error)));
         self
     }
     /// A processor for `process`, which is made anew for each task.
@@ -77,7 +77,7 @@ impl Functions {
     }
 }
 
-fn own(e: AnyError) -> Error {
+fn into_error(e: AnyError) -> Error {
     match e.downcast::<Error>() {
         Ok(e) => *e,
         Err(e) => Error::new(Code::FAIL, e.to_string()),

@@ -2,10 +2,10 @@
 //! late ones, the columns that are aggregated, and the headers that a result carries.
 
 use super::{Cx, NO_KEY, Passed, table::null_key, with_values};
-use crate::agg::journal::{Journaled, JournaledColumn, Journals, SESSION_JOURNAL_AGE_MS_MAX};
+use crate::agg::journal::{JournaledAccumulator, JournaledColumn, Journals, SESSION_JOURNAL_AGE_MS_MAX};
 use crate::agg::{self, Accumulator, Argument};
 use crate::chunk::Chunk;
-use crate::headers::{Headers, whole};
+use crate::headers::{Headers, is_well_formed};
 use crate::plan::{Agg, Aggregate, CheckedNode, Window};
 use crate::state::rows;
 use crate::types::{Schema, Type};
@@ -27,7 +27,7 @@ pub(crate) fn with_keys(chunk: Chunk, cx: &mut Cx<'_>) -> Result<Chunk> {
 }
 
 /// These rows of a chunk came when their windows were closed: they are counted and put aside.
-pub(crate) fn put_aside(
+pub(crate) fn emit_late_rows(
     chunk: &Chunk,
     late: &[u32],
     stream_time: i64,
@@ -42,7 +42,7 @@ pub(crate) fn put_aside(
 }
 
 /// The accumulators that a node needs, and the columns they read.
-pub(crate) struct Columns {
+pub(crate) struct AggregateColumns {
     specs: Vec<(String, Agg)>,
     args: Vec<Option<Argument>>,
     window: Option<Window>,
@@ -52,30 +52,30 @@ pub(crate) struct Columns {
     /// Rows may be taken back.
     pub table: bool,
 }
-impl Columns {
+impl AggregateColumns {
     pub fn new(
         node: &CheckedNode,
         spec: &Aggregate,
         input: &Arc<Schema>,
         table: bool,
-    ) -> Result<Columns> {
+    ) -> Result<AggregateColumns> {
         let (specs, window) = (spec.columns.clone(), spec.window);
         let args = specs.iter().map(|(_, a)| Argument::new(a, input)).collect::<Result<_>>()?;
         let store = node.store.as_ref().map_or("", |store| &store.name);
         let journals = Arc::new(Mutex::new(Journals::new(store, window.is_some())));
-        Ok(Columns { specs, args, window, journals, input: input.clone(), table })
+        Ok(AggregateColumns { specs, args, window, journals, input: input.clone(), table })
     }
     /// The types of the arguments, where there are some.
     pub fn arg_types(&self) -> Vec<Option<Type>> {
         self.args.iter().map(|a| a.as_ref().map(Argument::ty)).collect()
     }
-    pub fn make(&self) -> Result<Vec<Box<dyn Accumulator>>> {
+    pub fn new_accumulators(&self) -> Result<Vec<Box<dyn Accumulator>>> {
         (0..self.specs.len()).map(|index| self.accumulator(index)).collect()
     }
     fn accumulator(&self, index: usize) -> Result<Box<dyn Accumulator>> {
         let (name, a) = &self.specs[index];
         let inner = agg::accumulator(a, &self.input, self.table)?;
-        let (Some(arg), true) = (&self.args[index], agg::grows(&a.function, self.table)) else {
+        let (Some(arg), true) = (&self.args[index], agg::has_unbounded_state(&a.function, self.table)) else {
             return Ok(inner);
         };
         let age_ms_max = match self.window {
@@ -87,7 +87,7 @@ impl Columns {
         let timed = agg::uses_event_time(a);
         let column =
             JournaledColumn { index, name: name.clone(), input: [arg.ty()], timed, age_ms_max };
-        Ok(Box::new(Journaled::new(inner, column, self.journals.clone())))
+        Ok(Box::new(JournaledAccumulator::new(inner, column, self.journals.clone())))
     }
     /// The arguments' columns for a chunk.
     pub fn eval(&self, chunk: &Chunk) -> Result<Vec<Option<ArrayRef>>> {
@@ -97,10 +97,10 @@ impl Columns {
 
 /// The headers of the latest row in each slot of an aggregate, until its result goes out.
 #[derive(Default)]
-pub(crate) struct Latest(Vec<Option<Box<[u8]>>>);
-impl Latest {
+pub(crate) struct LatestHeaders(Vec<Option<Box<[u8]>>>);
+impl LatestHeaders {
     /// Row `rows[i]` came into slot `slots[i]`.
-    pub fn note(
+    pub fn record(
         &mut self,
         headers: Option<&Headers>,
         slots: &[u32],
@@ -124,7 +124,7 @@ impl Latest {
         self.0[i] = headers.map(Into::into);
     }
     /// Their results are out.
-    pub fn forget(&mut self, slots: &[u32]) {
+    pub fn clear_slots(&mut self, slots: &[u32]) {
         slots.iter().for_each(|s| self.set(*s, None));
     }
     pub fn get(&self, slot: u32) -> Option<&[u8]> {
@@ -132,8 +132,8 @@ impl Latest {
     }
     /// What a slot's state ends with: nothing, or the headers that `get` gave.
     pub fn restore(&mut self, slot: u32, bytes: &[u8]) -> Result<()> {
-        if !bytes.is_empty() && !whole(bytes) {
-            return Err(rows::damaged());
+        if !bytes.is_empty() && !is_well_formed(bytes) {
+            return Err(rows::corrupt_row());
         }
         self.set(slot, Some(bytes).filter(|b| !b.is_empty()));
         Ok(())
@@ -143,7 +143,7 @@ impl Latest {
         if self.0.is_empty() {
             None
         } else {
-            Headers::of_bytes(slots.into_iter().map(|s| self.get(s?)))
+            Headers::from_encoded(slots.into_iter().map(|s| self.get(s?)))
         }
     }
     pub fn bytes(&self) -> usize {

@@ -4,22 +4,22 @@
 //! context; it knows no topic, clock or thread. Tables that are looked up belong to the task and
 //! are reached through the context.
 
-mod adopt;
+mod coerce;
 pub mod aggregate;
 mod batched;
-mod cells;
+mod window_slots;
 mod functions;
 #[cfg(test)]
-mod given_tests;
+mod udf_tests;
 mod grouping;
 #[cfg(test)]
 mod headers_tests;
 mod join;
 #[cfg(test)]
 mod join_tests;
-mod past;
+mod retention;
 #[cfg(test)]
-mod past_tests;
+mod retention_tests;
 #[cfg(test)]
 mod plan_tests;
 mod process;
@@ -27,7 +27,7 @@ mod sessions;
 mod sliding;
 mod stateless;
 mod table;
-mod user;
+mod udf;
 #[cfg(test)]
 mod window_tests;
 
@@ -35,7 +35,7 @@ pub use batched::{BatchedFn, Gave, Why, batched};
 pub use functions::{AnyError, ChunkFn, ForeachFn, Functions, MapFn};
 pub use process::{Clock, ProcessFn, Processor, State};
 pub use table::{Materialize, TableCodec};
-pub(crate) use user::unwound;
+pub(crate) use udf::catch_panic;
 
 use crate::chunk::{Chunk, Op};
 use crate::keys::KeyRange;
@@ -75,7 +75,7 @@ impl Cx<'_> {
         if rows.count > 0 {
             self.counters.skipped += rows.count as u64;
             let name = self.name();
-            tell(self.told, Fate::Skipped, (chunk, rows), &name, || why.to_owned());
+            record_dropped(self.told, Fate::Skipped, (chunk, rows), &name, || why.to_owned());
         }
     }
     /// These rows came when what they belong to was closed. Where they go is said by `aside`.
@@ -83,7 +83,7 @@ impl Cx<'_> {
         self.counters.late += rows.len() as u64;
         let (plan, at) = self.at;
         let taken = plan.nodes.iter().any(|n| n.inputs.contains(&Edge { node: at, port: 1 }));
-        self.behind(
+        self.record_late(
             if taken { Fate::Aside } else { Fate::Late },
             rows,
             stream_time,
@@ -92,17 +92,17 @@ impl Cx<'_> {
     }
     /// These rows came when some of what they belong to was closed.
     pub fn partly_late(&mut self, rows: &Chunk, stream_time: i64) {
-        self.behind(Fate::PartlyLate, rows, stream_time, "a window of it was closed");
+        self.record_late(Fate::PartlyLate, rows, stream_time, "a window of it was closed");
     }
-    fn behind(&mut self, fate: Fate, rows: &Chunk, stream_time: i64, what: &str) {
+    fn record_late(&mut self, fate: Fate, rows: &Chunk, stream_time: i64, what: &str) {
         if rows.is_empty() {
             return;
         }
         let behind = stream_time.saturating_sub(rows.times[0]);
-        let why = || format!("it is {} older than a row before it, and {what}", told::span(behind));
+        let why = || format!("it is {} older than a row before it, and {what}", told::format_duration(behind));
         let name = self.name();
         let all = Passed { first: 0, count: rows.len() };
-        tell(self.told, fate, (rows, all), &name, why);
+        record_dropped(self.told, fate, (rows, all), &name, why);
     }
     pub fn emit(&mut self, chunk: Chunk) {
         if !chunk.is_empty() {
@@ -118,11 +118,11 @@ impl Cx<'_> {
 }
 
 /// `made_by`: whose rows they are where they are no records of a topic.
-pub(crate) fn tell(
-    told: &mut Told,
+pub(crate) fn record_dropped(
+    dropped: &mut Told,
     fate: Fate,
     (chunk, rows): (&Chunk, Passed),
-    made_by: &str,
+    operator: &str,
     why: impl FnOnce() -> String,
 ) {
     let from = chunk.origin.as_ref();
@@ -132,7 +132,7 @@ pub(crate) fn tell(
         reason: why(),
         ..Example::default()
     };
-    told.add(fate, from.map_or(made_by, |o| &o.topic), rows.count as u64, first);
+    dropped.add(fate, from.map_or(operator, |o| &o.topic), rows.count as u64, first);
 }
 
 /// Rows of a chunk that an operator passes over: how many, and the first of them.
@@ -229,9 +229,9 @@ pub fn build(
     functions: &Functions,
     before: bool,
 ) -> Result<Box<dyn Operator>> {
-    built(at, plan, functions, Readers { before, ..Readers::default() })
+    build_operator(at, plan, functions, Readers { before, ..Readers::default() })
 }
-pub(crate) fn built(
+pub(crate) fn build_operator(
     at: usize,
     plan: &Checked,
     functions: &Functions,
@@ -249,30 +249,30 @@ pub(crate) fn built(
                 Ok(Box::new(aggregate::GroupBy::new(node, a, &input.schema, table, readers)?))
             }
             Some(Window::Session { .. }) => {
-                Ok(Box::new(sessions::Sessions::new(node, a, &input.schema, readers)?))
+                Ok(Box::new(sessions::SessionWindows::new(node, a, &input.schema, readers)?))
             }
             Some(Window::Sliding { .. }) => {
-                Ok(Box::new(sliding::Sliding::new(node, a, &input.schema, readers)?))
+                Ok(Box::new(sliding::SlidingWindows::new(node, a, &input.schema, readers)?))
             }
         },
         NodeKind::Plan(NodeOp::Process { function, .. }) => {
             let make = functions
                 .process
                 .get(function)
-                .ok_or_else(|| stateless::unknown(function, functions.process.keys()))?;
+                .ok_or_else(|| stateless::unknown_function(function, functions.process.keys()))?;
             Ok(Box::new(process::Process::new(node, function, make)?))
         }
         NodeKind::Plan(NodeOp::Join(j)) => join::build(node, plan, j),
-        NodeKind::ForeignLeft { on } => Ok(Box::new(join::Wants::new(at, node, input, on)?)),
+        NodeKind::ForeignLeft { on } => Ok(Box::new(join::SubscriptionSender::new(at, node, input, on)?)),
         NodeKind::ForeignRight { .. } => {
-            Ok(Box::new(join::Answers::new(node, &plan.nodes[node.inputs[1].node])))
+            Ok(Box::new(join::SubscriptionReceiver::new(node, &plan.nodes[node.inputs[1].node])))
         }
         NodeKind::ForeignResolve { left, how } => {
             let side = |at: usize, input: usize| plan.nodes[at].inputs[input].node;
             // Its input is the move behind the answers.
             let answers = input.inputs[0].node;
             let sides = (&plan.nodes[side(*left, 0)], &plan.nodes[side(answers, 1)]);
-            Ok(Box::new(join::Resolve::new(
+            Ok(Box::new(join::ResponseResolver::new(
                 node,
                 *left,
                 *how,

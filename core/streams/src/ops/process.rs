@@ -7,7 +7,7 @@
 //! is given with the next batch, round or advance of time, so a function cannot keep the task for
 //! itself.
 
-use super::{Cx, Operator, TableCodec, user};
+use super::{Cx, Operator, TableCodec, udf};
 use crate::chunk::Chunk;
 use crate::plan::CheckedNode;
 use crate::state::rows::{self, Rows};
@@ -55,12 +55,12 @@ pub enum Clock {
 type Timer = (Clock, i64, Vec<u8>);
 
 #[derive(Default)]
-struct Kept {
+struct ProcessorStore {
     values: TableStore,
     timers: BTreeSet<Timer>,
     changed: HashSet<Timer>,
 }
-impl Kept {
+impl ProcessorStore {
     fn set(&mut self, timer: Timer) {
         if self.timers.insert(timer.clone()) {
             self.changed.insert(timer);
@@ -76,7 +76,7 @@ impl Kept {
 /// What is kept for the keys of a batch. Rows with equal keys share it.
 pub struct State<'a> {
     keys: &'a Rows,
-    kept: &'a mut Kept,
+    store: &'a mut ProcessorStore,
     event_time: Option<i64>,
 }
 impl State<'_> {
@@ -85,20 +85,20 @@ impl State<'_> {
     }
     /// What the key of this row has.
     pub fn get(&self, row: usize) -> Option<&[u8]> {
-        self.kept.values.get(self.keys.get(row)).map(|e| e.row)
+        self.store.values.get(self.keys.get(row)).map(|e| e.row)
     }
     pub fn put(&mut self, row: usize, value: &[u8]) {
-        self.kept.values.put(self.keys.get(row), value, 0);
+        self.store.values.put(self.keys.get(row), value, 0);
     }
     pub fn delete(&mut self, row: usize) {
-        self.kept.values.remove(self.keys.get(row));
+        self.store.values.remove(self.keys.get(row));
     }
     /// Calls back for the key of this row at a time. The same time twice is one call.
     pub fn set_timer(&mut self, row: usize, clock: Clock, time: i64) {
-        self.kept.set((clock, time, self.keys.get(row).to_vec()));
+        self.store.set((clock, time, self.keys.get(row).to_vec()));
     }
     pub fn cancel_timer(&mut self, row: usize, clock: Clock, time: i64) {
-        self.kept.cancel((clock, time, self.keys.get(row).to_vec()));
+        self.store.cancel((clock, time, self.keys.get(row).to_vec()));
     }
     /// None before the first row.
     pub fn event_time(&self) -> Option<i64> {
@@ -120,7 +120,7 @@ pub struct Process {
     timer_schema: Arc<Schema>,
     codec: TableCodec,
     processor: Box<dyn Processor>,
-    kept: Kept,
+    store: ProcessorStore,
     event_time: Option<i64>,
 }
 
@@ -134,7 +134,7 @@ impl Process {
             codec: TableCodec::new(&timer_schema),
             timer_schema,
             processor: make(),
-            kept: Kept::default(),
+            store: ProcessorStore::default(),
             event_time: None,
         })
     }
@@ -143,7 +143,7 @@ impl Process {
     fn fire(&mut self, clock: Clock, now: i64, cx: &mut Cx<'_>) -> Result<()> {
         let from = (clock, i64::MIN, Vec::new());
         let due: Vec<Timer> = self
-            .kept
+            .store
             .timers
             .range(from..)
             .take_while(|(c, t, _)| *c == clock && *t <= now)
@@ -159,14 +159,14 @@ impl Process {
         let columns = self.codec.decode_keys(keys.iter().map(Some))?;
         let times: Vec<i64> = due.iter().map(|t| t.1).collect();
         for t in due {
-            self.kept.cancel(t);
+            self.store.cancel(t);
         }
         let chunk = Chunk::new(self.timer_schema.clone(), columns, times);
-        let mut state = State { keys: &keys, kept: &mut self.kept, event_time: self.event_time };
+        let mut state = State { keys: &keys, store: &mut self.store, event_time: self.event_time };
         let (rows, processor) = (chunk.to_record_batch()?, &mut self.processor);
-        if let Some(out) = user::called(&self.name, || processor.timers(&rows, clock, &mut state))?
+        if let Some(out) = udf::invoke(&self.name, || processor.timers(&rows, clock, &mut state))?
         {
-            cx.emit(user::batch(&self.name, &self.schema, &chunk, &out)?);
+            cx.emit(udf::output_chunk(&self.name, &self.schema, &chunk, &out)?);
         }
         Ok(())
     }
@@ -180,10 +180,10 @@ impl Operator for Process {
         let keys = self.codec.keys(chunk.key_columns(), chunk.len());
         let latest = chunk.times.iter().copied().max();
         self.event_time = self.event_time.max(latest);
-        let mut state = State { keys: &keys, kept: &mut self.kept, event_time: self.event_time };
+        let mut state = State { keys: &keys, store: &mut self.store, event_time: self.event_time };
         let (rows, processor) = (chunk.to_record_batch()?, &mut self.processor);
-        if let Some(out) = user::called(&self.name, || processor.process(&rows, &mut state))? {
-            cx.emit(user::batch(&self.name, &self.schema, &chunk, &out)?);
+        if let Some(out) = udf::invoke(&self.name, || processor.process(&rows, &mut state))? {
+            cx.emit(udf::output_chunk(&self.name, &self.schema, &chunk, &out)?);
         }
         self.round(cx)
     }
@@ -212,39 +212,39 @@ fn value_key(key: &[u8]) -> Vec<u8> {
 }
 impl Store for Process {
     fn drain(&mut self, each: &mut crate::state::OnKey<'_>) {
-        self.kept.values.drain(&mut |k, v| each(&value_key(k), v));
-        for t in std::mem::take(&mut self.kept.changed) {
-            each(&timer_key(&t), self.kept.timers.contains(&t).then_some(&[][..]));
+        self.store.values.drain(&mut |k, v| each(&value_key(k), v));
+        for t in std::mem::take(&mut self.store.changed) {
+            each(&timer_key(&t), self.store.timers.contains(&t).then_some(&[][..]));
         }
     }
     fn apply(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<()> {
         let mut key = key;
         if rows::take(&mut key, 1)?[0] == 0 {
-            return self.kept.values.apply(key, value);
+            return self.store.values.apply(key, value);
         }
         let clock = match rows::take(&mut key, 1)?[0] {
             0 => Clock::Event,
             1 => Clock::Wall,
-            _ => return Err(rows::damaged()),
+            _ => return Err(rows::corrupt_row()),
         };
         let timer = (clock, rows::take_u64(&mut key)? as i64, key.to_vec());
         if value.is_some() {
-            self.kept.timers.insert(timer)
+            self.store.timers.insert(timer)
         } else {
-            self.kept.timers.remove(&timer)
+            self.store.timers.remove(&timer)
         };
         Ok(())
     }
     fn scan(&self, each: &mut dyn FnMut(&[u8], &[u8])) {
-        self.kept.values.scan(&mut |k, v| each(&value_key(k), v));
-        self.kept.timers.iter().for_each(|t| each(&timer_key(t), &[]));
+        self.store.values.scan(&mut |k, v| each(&value_key(k), v));
+        self.store.timers.iter().for_each(|t| each(&timer_key(t), &[]));
     }
     fn clear(&mut self) {
-        self.kept = Kept::default();
+        self.store = ProcessorStore::default();
         self.event_time = None;
     }
     fn bytes(&self) -> usize {
-        self.kept.values.bytes() + self.kept.timers.iter().map(|t| t.2.len() + 64).sum::<usize>()
+        self.store.values.bytes() + self.store.timers.iter().map(|t| t.2.len() + 64).sum::<usize>()
     }
     fn time(&self) -> Option<i64> {
         self.event_time

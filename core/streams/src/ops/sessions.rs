@@ -10,17 +10,17 @@
 //! for readers for a day (`Past`). A row looks at the open sessions near it alone, however many its
 //! group has.
 
-use super::cells::{self, Cells, Given, Value};
-use super::grouping::{Columns, put_aside, with_keys};
-use super::past::Closed;
+use super::window_slots::{self, WindowSlots, WindowResult, ResultValue};
+use super::grouping::{AggregateColumns, emit_late_rows, with_keys};
+use super::retention::ClosedWindows;
 use super::{Cx, Operator, Readers};
 use crate::agg::journal::JOURNAL_PREFIX;
 use crate::chunk::{Chunk, Op};
 use crate::keys::KeyRange;
-use crate::looks::look;
+use crate::search_steps::record;
 use crate::plan::{Aggregate, CheckedNode, Emit, Window};
 use crate::state::rows::{self, Layout, Rows};
-use crate::state::{Dirty, Keys, Store};
+use crate::state::{DirtySlots, KeyIndex, Store};
 use crate::types::{Schema, Type};
 use arrow_array::ArrayRef;
 use std::cmp::Reverse;
@@ -40,13 +40,13 @@ struct Session {
     id: u64,
     live: bool,
     /// The bounds under which readers know it, and the changelog.
-    known: Option<Bounds>,
+    emitted: Option<Bounds>,
     stored: Option<Bounds>,
 }
 
 /// The sessions of a group.
 #[derive(Default)]
-struct List {
+struct SessionList {
     /// The open ones by their start; as they are apart, by their end as well.
     open: VecDeque<u32>,
     /// With those that are closed.
@@ -54,9 +54,9 @@ struct List {
 }
 
 /// What readers are to be told of, in order.
-enum Event {
+enum SessionEvent {
     /// It was swallowed.
-    Gone {
+    Merged {
         group: u32,
         bounds: Bounds,
         old: Option<Vec<u8>>,
@@ -66,90 +66,90 @@ enum Event {
 
 /// Rows that were given to sessions and are not in their accumulators yet.
 #[derive(Default)]
-struct Batch {
+struct PendingRows {
     slots: Vec<u32>,
     rows: Vec<u32>,
     times: Vec<i64>,
 }
 
-pub struct Sessions {
+pub struct SessionWindows {
     schema: Arc<Schema>,
-    by: Vec<Type>,
+    key_types: Vec<Type>,
     emit: Emit,
     gap: i64,
     grace: i64,
     /// Readers need to know what a result replaces.
-    before: bool,
-    cells: Cells,
-    groups: Keys,
-    lists: Vec<List>,
+    emit_old_values: bool,
+    accumulators: WindowSlots,
+    groups: KeyIndex,
+    lists: Vec<SessionList>,
     sessions: Vec<Session>,
     /// Sessions by an end they had: the next to close is near the top.
     ends: BinaryHeap<Reverse<(i64, u64, u32)>>,
     id: u64,
     stream_time: i64,
-    events: Vec<Event>,
-    pending: Dirty,
-    dirty: Dirty,
+    events: Vec<SessionEvent>,
+    pending: DirtySlots,
+    dirty: DirtySlots,
     /// Keys in the changelog that are no longer.
-    gone: Vec<Vec<u8>>,
+    tombstones: Vec<Vec<u8>>,
     /// Slots of swallowed sessions that events still name.
-    swallowed: Vec<u32>,
+    merged: Vec<u32>,
     /// Closed by rows of the chunk that is worked on: nothing meets them, and their results are
     /// still to be given.
     shut: Vec<u32>,
-    past: Closed,
+    closed_windows: ClosedWindows,
 }
 
-impl Sessions {
+impl SessionWindows {
     pub fn new(
         node: &CheckedNode,
         spec: &Aggregate,
         input: &Arc<Schema>,
         readers: Readers,
-    ) -> Result<Sessions> {
+    ) -> Result<SessionWindows> {
         let Some(Window::Session { gap_ms }) = spec.window else {
             unreachable!("it is made for sessions")
         };
-        Ok(Sessions {
+        Ok(SessionWindows {
             schema: node.schema.clone(),
-            by: input.key_fields().iter().map(|f| f.ty.clone()).collect(),
+            key_types: input.key_fields().iter().map(|f| f.ty.clone()).collect(),
             emit: spec.emit,
             gap: gap_ms,
             grace: spec.grace_ms,
-            before: readers.before,
-            cells: Cells::new(Columns::new(node, spec, input, false)?)?,
-            groups: Keys::default(),
+            emit_old_values: readers.before,
+            accumulators: WindowSlots::new(AggregateColumns::new(node, spec, input, false)?)?,
+            groups: KeyIndex::default(),
             lists: Vec::new(),
             sessions: Vec::new(),
             ends: BinaryHeap::new(),
             id: 0,
             stream_time: NEVER,
             events: Vec::new(),
-            pending: Dirty::default(),
-            dirty: Dirty::default(),
-            gone: Vec::new(),
-            swallowed: Vec::new(),
+            pending: DirtySlots::default(),
+            dirty: DirtySlots::default(),
+            tombstones: Vec::new(),
+            merged: Vec::new(),
             shut: Vec::new(),
-            past: Closed::new(readers.past),
+            closed_windows: ClosedWindows::new(readers.past),
         })
     }
     fn closed(&self, end: i64) -> bool {
         end.saturating_add(self.gap).saturating_add(self.grace) < self.stream_time
     }
     /// Whether nobody may ask for it any more.
-    fn over(&self, end: i64) -> bool {
-        self.closed(end.saturating_add(self.past.kept.span(0)))
+    fn expired(&self, end: i64) -> bool {
+        self.closed(end.saturating_add(self.closed_windows.retention.retention_ms(0)))
     }
-    fn make(&mut self, key: &[u8], start: i64, end: i64) -> u32 {
+    fn allocate(&mut self, key: &[u8], start: i64, end: i64) -> u32 {
         let (group, _) = self.groups.insert(key);
         if group as usize >= self.lists.len() {
-            self.lists.resize_with(group as usize + 1, List::default);
+            self.lists.resize_with(group as usize + 1, SessionList::default);
         }
         self.lists[group as usize].all += 1;
-        let slot = self.cells.make();
+        let slot = self.accumulators.allocate();
         self.id += 1;
-        let s = Session { group, start, end, id: self.id, live: true, known: None, stored: None };
+        let s = Session { group, start, end, id: self.id, live: true, emitted: None, stored: None };
         if slot as usize == self.sessions.len() {
             self.sessions.push(s);
         } else {
@@ -158,7 +158,7 @@ impl Sessions {
         slot
     }
     fn open_session(&mut self, key: &[u8], start: i64, end: i64) -> u32 {
-        let slot = self.make(key, start, end);
+        let slot = self.allocate(key, start, end);
         let list = &mut self.lists[self.sessions[slot as usize].group as usize].open;
         let at = list.partition_point(|o| self.sessions[*o as usize].start < start);
         list.insert(at, slot);
@@ -168,7 +168,7 @@ impl Sessions {
     /// Where an open session lies in its group's list, by its start. While state comes back there
     /// may be another one with that start: what a program that was killed made of it, before its
     /// removal is read.
-    fn place(&self, group: u32, start: i64, is: impl Fn(u32) -> bool) -> Option<usize> {
+    fn position(&self, group: u32, start: i64, is: impl Fn(u32) -> bool) -> Option<usize> {
         let (list, of) =
             (&self.lists[group as usize].open, |slot: u32| &self.sessions[slot as usize]);
         let first = list.partition_point(|o| of(*o).start < start);
@@ -177,10 +177,10 @@ impl Sessions {
     /// Nothing meets it any more.
     fn unlist(&mut self, slot: u32) {
         let s = self.sessions[slot as usize];
-        let at = self.place(s.group, s.start, |o| o == slot).expect("an open session is listed");
+        let at = self.position(s.group, s.start, |o| o == slot).expect("an open session is listed");
         self.lists[s.group as usize].open.remove(at);
     }
-    fn forget(&mut self, slot: u32) {
+    fn remove(&mut self, slot: u32) {
         let s = &mut self.sessions[slot as usize];
         s.live = false;
         let group = s.group;
@@ -189,7 +189,7 @@ impl Sessions {
         if list.all == 0 {
             self.groups.remove(group);
         }
-        self.cells.take_old(slot);
+        self.accumulators.take_old(slot);
     }
     /// Sessions that stream time has closed leave the lists, so that rows need not look at them.
     fn shut(&mut self) {
@@ -210,157 +210,157 @@ impl Sessions {
         }
     }
     /// A closed session stays for those who ask, or goes.
-    fn keep(&mut self, slot: u32) {
+    fn retain_closed(&mut self, slot: u32) {
         let s = self.sessions[slot as usize];
-        if self.over(s.end) {
-            self.forget(slot);
-            self.cells.give_back(slot);
+        if self.expired(s.end) {
+            self.remove(slot);
+            self.accumulators.release(slot);
             return;
         }
-        self.past.insert((s.group, s.start, s.end), slot);
+        self.closed_windows.insert((s.group, s.start, s.end), slot);
     }
-    fn forget_past(&mut self, slot: u32) {
+    fn evict(&mut self, slot: u32) {
         let s = self.sessions[slot as usize];
-        self.past.remove((s.group, s.start, s.end), slot);
-        self.forget(slot);
-        self.cells.give_back(slot);
+        self.closed_windows.remove((s.group, s.start, s.end), slot);
+        self.remove(slot);
+        self.accumulators.release(slot);
     }
     /// Drops closed sessions that are over, or too many.
     fn expire(&mut self) {
-        while let Some((end, slot)) = self.past.oldest() {
-            if !self.over(end) {
-                if !self.past.kept.too_many() || self.dirty.marked(slot) {
+        while let Some((end, slot)) = self.closed_windows.oldest() {
+            if !self.expired(end) {
+                if !self.closed_windows.retention.over_capacity() || self.dirty.marked(slot) {
                     return;
                 }
-                self.past.kept.since = self.past.kept.since.max(end);
+                self.closed_windows.retention.since = self.closed_windows.retention.since.max(end);
             }
-            self.forget_past(slot);
+            self.evict(slot);
         }
     }
 
     /// Notes what readers know of sessions that are about to change.
-    fn remember(&mut self, slots: &[u32]) -> Result<()> {
-        if !self.before {
+    fn save_old_values(&mut self, slots: &[u32]) -> Result<()> {
+        if !self.emit_old_values {
             return Ok(());
         }
         let mut fresh: Vec<u32> = slots
             .iter()
             .copied()
-            .filter(|s| self.sessions[*s as usize].known.is_some() && !self.cells.remembers(*s))
+            .filter(|s| self.sessions[*s as usize].emitted.is_some() && !self.accumulators.has_old_value(*s))
             .collect();
         fresh.sort_unstable();
         fresh.dedup();
-        self.cells.remember(&self.schema, &fresh)
+        self.accumulators.save_old_values(&self.schema, &fresh)
     }
-    fn flush(&mut self, batch: &mut Batch, args: &[Option<ArrayRef>]) -> Result<()> {
-        self.remember(&batch.slots)?;
-        self.cells.update(&batch.slots, args, &batch.rows, &batch.times)?;
-        self.cells.latest(&batch.slots, batch.rows.iter().copied());
-        *batch = Batch::default();
+    fn flush(&mut self, batch: &mut PendingRows, args: &[Option<ArrayRef>]) -> Result<()> {
+        self.save_old_values(&batch.slots)?;
+        self.accumulators.update(&batch.slots, args, &batch.rows, &batch.times)?;
+        self.accumulators.record_headers(&batch.slots, batch.rows.iter().copied());
+        *batch = PendingRows::default();
         Ok(())
     }
     /// Several sessions that a row connects become the first of them.
-    fn unite(&mut self, slots: &[u32]) -> Result<()> {
-        self.remember(slots)?;
+    fn merge(&mut self, slots: &[u32]) -> Result<()> {
+        self.save_old_values(slots)?;
         let first = &mut self.sessions[slots[0] as usize];
-        if let Some(bounds) = first.known.take() {
-            let old = self.cells.take_old(slots[0]);
-            self.events.push(Event::Gone { group: first.group, bounds, old });
+        if let Some(bounds) = first.emitted.take() {
+            let old = self.accumulators.take_old(slots[0]);
+            self.events.push(SessionEvent::Merged { group: first.group, bounds, old });
         }
         for other in &slots[1..] {
-            self.cells.merge(slots[0], *other)?;
+            self.accumulators.merge(slots[0], *other)?;
             let o = self.sessions[*other as usize];
             let first = &mut self.sessions[slots[0] as usize];
             first.end = first.end.max(o.end);
-            let old = self.cells.take_old(*other);
-            if let Some(bounds) = o.known {
-                self.events.push(Event::Gone { group: o.group, bounds, old });
+            let old = self.accumulators.take_old(*other);
+            if let Some(bounds) = o.emitted {
+                self.events.push(SessionEvent::Merged { group: o.group, bounds, old });
             }
             if let Some((start, end)) = o.stored {
-                self.gone.push(name(start, end, self.groups.key(o.group)));
+                self.tombstones.push(changelog_key(start, end, self.groups.key(o.group)));
             }
             self.unlist(*other);
-            self.forget(*other);
-            self.swallowed.push(*other);
+            self.remove(*other);
+            self.merged.push(*other);
         }
         Ok(())
     }
 
     /// Tells readers what changed.
-    fn give(&mut self, cx: &mut Cx<'_>) -> Result<()> {
+    fn emit_results(&mut self, cx: &mut Cx<'_>) -> Result<()> {
         self.pending.take();
         let events = std::mem::take(&mut self.events);
-        let mut given: Vec<Given<'_>> = Vec::with_capacity(events.len());
-        let mut told = Vec::new();
+        let mut results: Vec<WindowResult<'_>> = Vec::with_capacity(events.len());
+        let mut emitted = Vec::new();
         for e in events {
             match e {
-                Event::Gone { group, bounds: (start, end), old } => {
-                    given.push(Given {
+                SessionEvent::Merged { group, bounds: (start, end), old } => {
+                    results.push(WindowResult {
                         key: self.groups.key(group),
                         start,
                         end,
                         op: Op::Delete,
                         time: end,
-                        value: Value::Old(old),
+                        value: ResultValue::Old(old),
                     });
                 }
-                Event::Changed(slot) => {
+                SessionEvent::Changed(slot) => {
                     let s = self.sessions[slot as usize];
                     if !s.live {
                         continue;
                     }
                     let key = self.groups.key(s.group);
-                    let old = self.cells.take_old(slot);
-                    let now = |op| Given {
+                    let old = self.accumulators.take_old(slot);
+                    let now = |op| WindowResult {
                         key,
                         start: s.start,
                         end: s.end,
                         op,
                         time: s.end,
-                        value: Value::Slot(slot),
+                        value: ResultValue::Slot(slot),
                     };
-                    match s.known {
+                    match s.emitted {
                         Some((start, end)) if (start, end) != (s.start, s.end) => {
-                            given.push(Given {
+                            results.push(WindowResult {
                                 key,
                                 start,
                                 end,
                                 op: Op::Delete,
                                 time: end,
-                                value: Value::Old(old),
+                                value: ResultValue::Old(old),
                             });
-                            given.push(now(Op::Insert));
+                            results.push(now(Op::Insert));
                         }
                         Some((start, end)) if old.is_some() => {
-                            given.push(Given {
+                            results.push(WindowResult {
                                 key,
                                 start,
                                 end,
                                 op: Op::Before,
                                 time: end,
-                                value: Value::Old(old),
+                                value: ResultValue::Old(old),
                             });
-                            given.push(now(Op::After));
+                            results.push(now(Op::After));
                         }
-                        _ => given.push(now(Op::Insert)),
+                        _ => results.push(now(Op::Insert)),
                     }
-                    told.push(slot);
+                    emitted.push(slot);
                 }
             }
         }
-        if !given.is_empty() {
-            cx.emit(cells::results(&self.schema, &self.cells, &given)?);
+        if !results.is_empty() {
+            cx.emit(window_slots::results(&self.schema, &self.accumulators, &results)?);
         }
-        for slot in told {
+        for slot in emitted {
             let s = &mut self.sessions[slot as usize];
-            s.known = Some((s.start, s.end));
+            s.emitted = Some((s.start, s.end));
         }
         self.release();
         Ok(())
     }
     fn release(&mut self) {
-        for slot in std::mem::take(&mut self.swallowed) {
-            self.cells.give_back(slot);
+        for slot in std::mem::take(&mut self.merged) {
+            self.accumulators.release(slot);
         }
     }
 
@@ -381,36 +381,36 @@ impl Sessions {
             let one = |slot: &u32| {
                 let s = &self.sessions[*slot as usize];
                 let key = self.groups.key(s.group);
-                Given {
+                WindowResult {
                     key,
                     start: s.start,
                     end: s.end,
                     op: Op::Insert,
                     time: s.end,
-                    value: Value::Slot(*slot),
+                    value: ResultValue::Slot(*slot),
                 }
             };
-            let given: Vec<Given<'_>> = closed.iter().map(one).collect();
-            cx.emit(cells::results(&self.schema, &self.cells, &given)?);
+            let results: Vec<WindowResult<'_>> = closed.iter().map(one).collect();
+            cx.emit(window_slots::results(&self.schema, &self.accumulators, &results)?);
         } else {
-            self.give(cx)?;
+            self.emit_results(cx)?;
         }
-        closed.into_iter().for_each(|slot| self.keep(slot));
+        closed.into_iter().for_each(|slot| self.retain_closed(slot));
         self.expire();
         Ok(())
     }
 }
 
-impl Operator for Sessions {
+impl Operator for SessionWindows {
     fn process(&mut self, _port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
         let chunk = with_keys(chunk, cx)?;
         let mut keys = Rows::default();
-        rows::encode(&self.by, chunk.key_columns(), chunk.len(), Layout::Ordered, &mut keys);
-        let args = self.cells.begin(&chunk)?;
-        let mut batch = Batch::default();
-        let mut seen = Dirty::default();
+        rows::encode(&self.key_types, chunk.key_columns(), chunk.len(), Layout::Ordered, &mut keys);
+        let args = self.accumulators.begin(&chunk)?;
+        let mut batch = PendingRows::default();
+        let mut seen = DirtySlots::default();
         let mut late: Vec<u32> = Vec::new();
-        let mut met: Vec<u32> = Vec::new();
+        let mut overlapping: Vec<u32> = Vec::new();
         // The watermark may have advanced since the last chunk.
         self.shut();
         for i in 0..chunk.len() {
@@ -419,36 +419,36 @@ impl Operator for Sessions {
                 self.stream_time = time;
                 self.shut();
             }
-            met.clear();
+            overlapping.clear();
             let group = self.groups.find(key);
             if let Some(g) = group {
                 let (open, of) =
                     (&self.lists[g as usize].open, |slot: &u32| &self.sessions[*slot as usize]);
                 // They are more than a gap apart, so that those near a row lie next to each other.
                 let behind = open.partition_point(|s| of(s).start <= time.saturating_add(self.gap));
-                met.extend(
+                overlapping.extend(
                     open.range(..behind)
                         .rev()
-                        .inspect(|_| look())
+                        .inspect(|_| record())
                         .take_while(|s| of(s).end >= time.saturating_sub(self.gap)),
                 );
-                met.reverse();
+                overlapping.reverse();
             }
-            if met.is_empty() && self.closed(time) {
+            if overlapping.is_empty() && self.closed(time) {
                 late.push(i as u32);
                 continue;
             }
             // With emit every, a group's second row must find the result of its first one given.
             if self.emit == Emit::Every && group.is_some_and(|g| seen.marked(g)) {
                 self.flush(&mut batch, &args)?;
-                self.give(cx)?;
+                self.emit_results(cx)?;
                 seen.take();
             }
-            if met.len() > 1 {
+            if overlapping.len() > 1 {
                 self.flush(&mut batch, &args)?;
-                self.unite(&met)?;
+                self.merge(&overlapping)?;
             }
-            let slot = match met.first() {
+            let slot = match overlapping.first() {
                 Some(s) => *s,
                 None => self.open_session(key, time, time),
             };
@@ -459,7 +459,7 @@ impl Operator for Sessions {
             self.dirty.mark(slot);
             if self.emit != Emit::Final && !self.pending.marked(slot) {
                 self.pending.mark(slot);
-                self.events.push(Event::Changed(slot));
+                self.events.push(SessionEvent::Changed(slot));
             }
             batch.slots.push(slot);
             batch.rows.push(i as u32);
@@ -467,19 +467,19 @@ impl Operator for Sessions {
         }
         self.flush(&mut batch, &args)?;
         match self.emit {
-            Emit::Every => self.give(cx)?,
+            Emit::Every => self.emit_results(cx)?,
             Emit::Final => {
                 self.events.clear();
                 self.release();
             }
             Emit::Changes => {}
         }
-        put_aside(&chunk, &late, self.stream_time, cx)?;
+        emit_late_rows(&chunk, &late, self.stream_time, cx)?;
         self.close(cx)
     }
 
     fn round(&mut self, cx: &mut Cx<'_>) -> Result<()> {
-        self.give(cx)?;
+        self.emit_results(cx)?;
         self.close(cx)
     }
 
@@ -493,34 +493,34 @@ impl Operator for Sessions {
     }
 
     fn find(&self, keys: &KeyRange) -> Result<Option<Chunk>> {
-        let groups = cells::asked_for(&self.groups, keys, &self.schema);
-        let mut given = Vec::new();
+        let groups = window_slots::candidate_groups(&self.groups, keys, &self.schema);
+        let mut results = Vec::new();
         let open = |g: u32| self.lists[g as usize].open.iter().copied();
         for slot in
-            groups.iter().flat_map(|g| self.past.of(*g).map(|(_, slot)| slot).chain(open(*g)))
+            groups.iter().flat_map(|g| self.closed_windows.of_group(*g).map(|(_, slot)| slot).chain(open(*g)))
         {
             let s = &self.sessions[slot as usize];
             let key = self.groups.key(s.group);
-            given.push(Given {
+            results.push(WindowResult {
                 key,
                 start: s.start,
                 end: s.end,
                 op: Op::Insert,
                 time: s.end,
-                value: Value::Slot(slot),
+                value: ResultValue::Slot(slot),
             });
         }
-        keys.cut(&cells::results(&self.schema, &self.cells, &given)?).map(Some)
+        keys.cut(&window_slots::results(&self.schema, &self.accumulators, &results)?).map(Some)
     }
 }
 
 /// Changelog: key = start, end (8 bytes each, big-endian), group; value = each accumulator.
-fn name(start: i64, end: i64, group: &[u8]) -> Vec<u8> {
+fn changelog_key(start: i64, end: i64, group: &[u8]) -> Vec<u8> {
     [&start.to_be_bytes()[..], &end.to_be_bytes(), group].concat()
 }
-impl Store for Sessions {
+impl Store for SessionWindows {
     fn drain(&mut self, each: &mut crate::state::OnKey<'_>) {
-        for key in std::mem::take(&mut self.gone) {
+        for key in std::mem::take(&mut self.tombstones) {
             each(&key, None);
         }
         let mut value = Vec::new();
@@ -531,89 +531,89 @@ impl Store for Sessions {
             }
             let group = self.groups.key(s.group);
             if let Some((start, end)) = s.stored.filter(|b| *b != (s.start, s.end)) {
-                each(&name(start, end, group), None);
+                each(&changelog_key(start, end, group), None);
             }
             value.clear();
-            self.cells.commit(slot, &mut value);
-            each(&name(s.start, s.end, group), Some(&value));
+            self.accumulators.commit(slot, &mut value);
+            each(&changelog_key(s.start, s.end, group), Some(&value));
             self.sessions[slot as usize].stored = Some((s.start, s.end));
         }
-        self.cells.args.journals.lock().drain(each);
+        self.accumulators.args.journals.lock().drain(each);
     }
     fn apply(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<()> {
         if let Some(key) = key.strip_prefix(&JOURNAL_PREFIX) {
-            return self.cells.args.journals.lock().apply(key, value);
+            return self.accumulators.args.journals.lock().apply(key, value);
         }
         let mut key = key;
         let (start, end) = (rows::take_u64(&mut key)? as i64, rows::take_u64(&mut key)? as i64);
         if start > end {
-            return Err(rows::damaged());
+            return Err(rows::corrupt_row());
         }
         let group = self.groups.find(key);
         let (open, past) = group.map_or((None, None), |g| {
-            let at = self.place(g, start, |slot| self.sessions[slot as usize].end == end);
-            (at.map(|at| self.lists[g as usize].open[at]), self.past.get((g, start, end)))
+            let at = self.position(g, start, |slot| self.sessions[slot as usize].end == end);
+            (at.map(|at| self.lists[g as usize].open[at]), self.closed_windows.get((g, start, end)))
         });
         let Some(value) = value else {
             if let Some(slot) = open {
                 self.unlist(slot);
-                self.forget(slot);
-                self.cells.give_back(slot);
+                self.remove(slot);
+                self.accumulators.release(slot);
             }
-            past.into_iter().for_each(|slot| self.forget_past(slot));
+            past.into_iter().for_each(|slot| self.evict(slot));
             return Ok(());
         };
         let closed = self.closed(end);
-        if closed && (self.over(end) || end < self.past.kept.since) {
+        if closed && (self.expired(end) || end < self.closed_windows.retention.since) {
             return Ok(());
         }
         let slot = match open.or(past) {
             Some(slot) => slot,
             None if closed => {
-                let slot = self.make(key, start, end);
-                self.keep(slot);
+                let slot = self.allocate(key, start, end);
+                self.retain_closed(slot);
                 slot
             }
             None => self.open_session(key, start, end),
         };
         let s = &mut self.sessions[slot as usize];
-        s.known = Some((start, end));
-        s.stored = s.known;
-        self.cells.read(slot, value)?;
+        s.emitted = Some((start, end));
+        s.stored = s.emitted;
+        self.accumulators.read(slot, value)?;
         self.expire();
         Ok(())
     }
     fn scan(&self, each: &mut dyn FnMut(&[u8], &[u8])) {
-        self.cells.args.journals.lock().scan(each);
+        self.accumulators.args.journals.lock().scan(each);
         let mut value = Vec::new();
         for (slot, s) in self.sessions.iter().enumerate().filter(|(_, s)| s.live) {
             value.clear();
-            self.cells.write(slot as u32, &mut value);
-            each(&name(s.start, s.end, self.groups.key(s.group)), &value);
+            self.accumulators.write(slot as u32, &mut value);
+            each(&changelog_key(s.start, s.end, self.groups.key(s.group)), &value);
         }
     }
     fn clear(&mut self) {
         // The accumulators were made once before from the same plan.
-        self.cells.clear().expect("the aggregates are those that were made before");
-        (self.groups, self.lists, self.sessions) = (Keys::default(), Vec::new(), Vec::new());
+        self.accumulators.clear().expect("the aggregates are those that were made before");
+        (self.groups, self.lists, self.sessions) = (KeyIndex::default(), Vec::new(), Vec::new());
         self.ends.clear();
         self.events.clear();
-        self.gone.clear();
-        self.swallowed.clear();
+        self.tombstones.clear();
+        self.merged.clear();
         self.shut.clear();
-        self.past.clear();
-        (self.pending, self.dirty) = (Dirty::default(), Dirty::default());
+        self.closed_windows.clear();
+        (self.pending, self.dirty) = (DirtySlots::default(), DirtySlots::default());
         self.stream_time = NEVER;
     }
     fn bytes(&self) -> usize {
         let lists: usize =
-            self.lists.iter().map(|l| l.open.capacity() * 4 + size_of::<List>()).sum();
-        self.cells.bytes()
+            self.lists.iter().map(|l| l.open.capacity() * 4 + size_of::<SessionList>()).sum();
+        self.accumulators.bytes()
             + self.groups.bytes()
             + lists
             + self.sessions.capacity() * size_of::<Session>()
             + self.ends.len() * 24
-            + self.past.bytes()
+            + self.closed_windows.bytes()
     }
     fn time(&self) -> Option<i64> {
         (self.stream_time != NEVER).then_some(self.stream_time)
@@ -621,12 +621,12 @@ impl Store for Sessions {
     fn set_time(&mut self, time: i64) {
         self.stream_time = self.stream_time.max(time);
     }
-    fn since(&self) -> Option<i64> {
-        Some(self.past.kept.since)
+    fn retained_since(&self) -> Option<i64> {
+        Some(self.closed_windows.retention.since)
     }
-    fn set_since(&mut self, since: Option<i64>) {
+    fn set_retained_since(&mut self, since: Option<i64>) {
         // An earlier release kept no closed session, and did not write its last changes.
-        self.past.kept.since =
+        self.closed_windows.retention.since =
             since.unwrap_or(self.stream_time.saturating_sub(self.gap).saturating_sub(self.grace));
     }
 }
@@ -673,7 +673,7 @@ mod tests {
         let at = p.push(NodeOp::Aggregate(spec.clone()), vec![from]);
         let plan = p.check().expect("a plan");
         let (node, input) = (&plan.nodes[at], &plan.nodes[from].schema);
-        let made = || Sessions::new(node, &spec, input, Readers::default()).expect("an operator");
+        let made = || SessionWindows::new(node, &spec, input, Readers::default()).expect("an operator");
         let mut first = made();
         let slot = first.open_session(b"a", 5, 9);
         first.dirty.mark(slot);
@@ -682,12 +682,12 @@ mod tests {
         for order in [[9, 30], [30, 9]] {
             let mut state = made();
             for end in order {
-                state.apply(&name(5, end, b"a"), Some(&value)).expect("applied");
+                state.apply(&changelog_key(5, end, b"a"), Some(&value)).expect("applied");
             }
-            state.apply(&name(5, 30, b"a"), None).expect("applied");
+            state.apply(&changelog_key(5, 30, b"a"), None).expect("applied");
             let mut left = Vec::new();
             state.scan(&mut |k, _| left.push(k.to_vec()));
-            assert_eq!(left, [name(5, 9, b"a")], "{order:?}");
+            assert_eq!(left, [changelog_key(5, 9, b"a")], "{order:?}");
             assert_eq!(state.lists[0].open.len(), 1);
         }
     }

@@ -13,15 +13,15 @@
 //! The rows alone are kept in the changelog, as the open windows follow from them. A closed window
 //! stays for readers for a day (`Past`), in memory alone.
 
-use super::cells::{self, Cells, Given, Value};
-use super::grouping::{Columns, put_aside, with_keys};
-use super::past::Closed;
+use super::window_slots::{self, WindowSlots, WindowResult, ResultValue};
+use super::grouping::{AggregateColumns, emit_late_rows, with_keys};
+use super::retention::ClosedWindows;
 use super::{Cx, Operator, Readers};
 use crate::chunk::{Chunk, Op};
 use crate::keys::KeyRange;
 use crate::plan::{Aggregate, CheckedNode, Emit, Window};
 use crate::state::rows::{self, Layout, Rows};
-use crate::state::{Dirty, Keys, Store};
+use crate::state::{DirtySlots, KeyIndex, Store};
 use crate::types::{Schema, Type};
 use arrow_array::ArrayRef;
 use std::collections::{BTreeMap, BTreeSet};
@@ -39,37 +39,37 @@ struct Group {
 }
 
 #[derive(Clone, Copy)]
-struct Pane {
+struct SlidingWindow {
     group: u32,
     start: i64,
     /// The latest row's time, and the last one's arrival.
     time: i64,
     seq: u64,
     /// Readers have a result of it.
-    known: bool,
+    emitted: bool,
 }
 
-pub struct Sliding {
+pub struct SlidingWindows {
     schema: Arc<Schema>,
-    by: Vec<Type>,
+    key_types: Vec<Type>,
     /// The types of the arguments that the aggregates have; an aggregate without one has none here.
     args: Vec<Type>,
     has_arg: Vec<bool>,
     emit: Emit,
     size: i64,
     grace: i64,
-    before: bool,
-    cells: Cells,
-    groups: Keys,
-    of: Vec<Group>,
-    panes: Vec<Pane>,
+    emit_old_values: bool,
+    accumulators: WindowSlots,
+    groups: KeyIndex,
+    group_states: Vec<Group>,
+    windows: Vec<SlidingWindow>,
     /// Open windows by start, and rows by time, to be dropped.
     starts: BTreeSet<(i64, u32)>,
     times: BTreeSet<(i64, u64, u32)>,
-    past: Closed,
+    closed_windows: ClosedWindows,
     seq: u64,
     stream_time: i64,
-    pending: Dirty,
+    pending: DirtySlots,
     /// Rows that the changelog does not have, by arrival.
     dirty: BTreeMap<u64, (u32, i64)>,
     /// Groups from which a restore removed rows. Their windows are made again before the next use.
@@ -78,37 +78,37 @@ pub struct Sliding {
     definition: (CheckedNode, Aggregate, Arc<Schema>),
 }
 
-impl Sliding {
+impl SlidingWindows {
     pub fn new(
         node: &CheckedNode,
         spec: &Aggregate,
         input: &Arc<Schema>,
         readers: Readers,
-    ) -> Result<Sliding> {
+    ) -> Result<SlidingWindows> {
         let Some(Window::Sliding { size_ms }) = spec.window else {
             unreachable!("it is made for sliding windows")
         };
-        let columns = Columns::new(node, spec, input, false)?;
+        let columns = AggregateColumns::new(node, spec, input, false)?;
         let types: Vec<Option<Type>> = columns.arg_types();
-        Ok(Sliding {
+        Ok(SlidingWindows {
             schema: node.schema.clone(),
-            by: input.key_fields().iter().map(|f| f.ty.clone()).collect(),
+            key_types: input.key_fields().iter().map(|f| f.ty.clone()).collect(),
             has_arg: types.iter().map(Option::is_some).collect(),
             args: types.into_iter().flatten().collect(),
             emit: spec.emit,
             size: size_ms,
             grace: spec.grace_ms,
-            before: readers.before,
-            cells: Cells::new(columns)?,
-            groups: Keys::default(),
-            of: Vec::new(),
-            panes: Vec::new(),
+            emit_old_values: readers.before,
+            accumulators: WindowSlots::new(columns)?,
+            groups: KeyIndex::default(),
+            group_states: Vec::new(),
+            windows: Vec::new(),
             starts: BTreeSet::new(),
             times: BTreeSet::new(),
-            past: Closed::new(readers.past),
+            closed_windows: ClosedWindows::new(readers.past),
             seq: 0,
             stream_time: NEVER,
-            pending: Dirty::default(),
+            pending: DirtySlots::default(),
             dirty: BTreeMap::new(),
             outdated: BTreeSet::new(),
             definition: (node.clone(), spec.clone(), input.clone()),
@@ -121,33 +121,33 @@ impl Sliding {
         self.end(start).saturating_add(self.grace) < self.stream_time
     }
     /// Whether nobody may ask for it any more.
-    fn over(&self, start: i64) -> bool {
-        self.closed(start.saturating_add(self.past.kept.span(0)))
+    fn expired(&self, start: i64) -> bool {
+        self.closed(start.saturating_add(self.closed_windows.retention.retention_ms(0)))
     }
     /// Every window that a row of this time is in begins at it or before.
     fn late(&self, time: i64) -> bool {
         self.closed(time)
     }
     /// No row that is not late can make a window with a row of this time.
-    fn useless(&self, time: i64) -> bool {
+    fn row_expired(&self, time: i64) -> bool {
         self.late(time.saturating_add(self.size))
     }
-    fn left(&self, time: i64) -> i64 {
+    fn left_window_start(&self, time: i64) -> i64 {
         let start = time.saturating_sub(self.size);
         if time >= 0 { start.max(0) } else { start }
     }
     fn group(&mut self, key: &[u8]) -> u32 {
         let (g, new) = self.groups.insert(key);
-        if g as usize >= self.of.len() {
-            self.of.resize_with(g as usize + 1, Group::default);
+        if g as usize >= self.group_states.len() {
+            self.group_states.resize_with(g as usize + 1, Group::default);
         }
         if new {
-            self.of[g as usize] = Group::default();
+            self.group_states[g as usize] = Group::default();
         }
         g
     }
-    fn keep(&mut self, group: u32, time: i64, seq: u64, args: &[u8]) {
-        self.of[group as usize].rows.insert((time, seq), args.to_vec());
+    fn store_row(&mut self, group: u32, time: i64, seq: u64, args: &[u8]) {
+        self.group_states[group as usize].rows.insert((time, seq), args.to_vec());
         self.times.insert((time, seq, group));
     }
     /// The arguments' columns of stored rows, with a place for each aggregate.
@@ -157,10 +157,10 @@ impl Sliding {
     }
 
     /// Makes a window of the rows that are there.
-    fn make(&mut self, group: u32, start: i64) -> Result<u32> {
-        let slot = self.cells.make();
+    fn create_window(&mut self, group: u32, start: i64) -> Result<u32> {
+        let slot = self.accumulators.allocate();
         // In the order of arrival, as if it had been there all along.
-        let mut rows: Vec<(u64, i64, &[u8])> = self.of[group as usize]
+        let mut rows: Vec<(u64, i64, &[u8])> = self.group_states[group as usize]
             .rows
             .range((start, 0)..=(self.end(start), u64::MAX))
             .map(|((t, n), a)| (*n, *t, &a[..]))
@@ -170,28 +170,28 @@ impl Sliding {
         let times: Vec<i64> = rows.iter().map(|r| r.1).collect();
         let all: Vec<u32> = (0..rows.len() as u32).collect();
         let seq = rows.last().map_or(0, |r| r.0);
-        let pane = Pane {
+        let window = SlidingWindow {
             group,
             start,
             time: times.iter().copied().max().unwrap_or(start),
             seq,
-            known: false,
+            emitted: false,
         };
-        self.cells.update(&vec![slot; all.len()], &args, &all, &times)?;
-        if slot as usize == self.panes.len() {
-            self.panes.push(pane);
+        self.accumulators.update(&vec![slot; all.len()], &args, &all, &times)?;
+        if slot as usize == self.windows.len() {
+            self.windows.push(window);
         } else {
-            self.panes[slot as usize] = pane;
+            self.windows[slot as usize] = window;
         }
-        self.of[group as usize].windows.insert(start, slot);
+        self.group_states[group as usize].windows.insert(start, slot);
         self.starts.insert((start, slot));
         Ok(slot)
     }
     /// The windows that a row makes, as far as they are missing: its own two, and the one behind
     /// the row before it.
-    fn missing(&self, group: u32, time: i64) -> Vec<i64> {
-        let g = &self.of[group as usize];
-        let mut starts = vec![self.left(time)];
+    fn missing_windows(&self, group: u32, time: i64) -> Vec<i64> {
+        let g = &self.group_states[group as usize];
+        let mut starts = vec![self.left_window_start(time)];
         if let Some(((before, _), _)) = g.rows.range(..(time, 0)).next_back() {
             let start = before.saturating_add(1);
             starts.extend((time <= self.end(start)).then_some(start));
@@ -207,39 +207,39 @@ impl Sliding {
     }
     /// Removes a restored row, which an unfinished commit had written.
     fn remove(&mut self, group: u32, time: i64, seq: u64) {
-        self.of[group as usize].rows.remove(&(time, seq));
+        self.group_states[group as usize].rows.remove(&(time, seq));
         self.times.remove(&(time, seq, group));
-        for (start, slot) in std::mem::take(&mut self.of[group as usize].windows) {
+        for (start, slot) in std::mem::take(&mut self.group_states[group as usize].windows) {
             self.starts.remove(&(start, slot));
-            self.cells.give_back(slot);
+            self.accumulators.release(slot);
         }
         self.outdated.insert(group);
     }
-    fn remake_outdated(&mut self) -> Result<()> {
+    fn rebuild_outdated(&mut self) -> Result<()> {
         while let Some(group) = self.outdated.pop_first() {
-            let times: Vec<i64> = self.of[group as usize].rows.keys().map(|at| at.0).collect();
+            let times: Vec<i64> = self.group_states[group as usize].rows.keys().map(|at| at.0).collect();
             for time in times {
-                for start in self.missing(group, time) {
-                    let slot = self.make(group, start)?;
-                    self.panes[slot as usize].known = true;
+                for start in self.missing_windows(group, time) {
+                    let slot = self.create_window(group, start)?;
+                    self.windows[slot as usize].emitted = true;
                 }
             }
-            self.leave(group);
+            self.remove_group_if_empty(group);
         }
         Ok(())
     }
-    fn remember(&mut self, slots: &[u32]) -> Result<()> {
-        if !self.before {
+    fn save_old_values(&mut self, slots: &[u32]) -> Result<()> {
+        if !self.emit_old_values {
             return Ok(());
         }
         let fresh: Vec<u32> = slots
             .iter()
             .copied()
-            .filter(|s| self.panes[*s as usize].known && !self.cells.remembers(*s))
+            .filter(|s| self.windows[*s as usize].emitted && !self.accumulators.has_old_value(*s))
             .collect();
-        self.cells.remember(&self.schema, &fresh)
+        self.accumulators.save_old_values(&self.schema, &fresh)
     }
-    fn row(
+    fn add_row(
         &mut self,
         i: usize,
         key: &[u8],
@@ -248,53 +248,53 @@ impl Sliding {
         args: &[Option<ArrayRef>],
     ) -> Result<()> {
         let group = self.group(key);
-        let from = self.left(time);
-        let windows = &self.of[group as usize].windows;
+        let from = self.left_window_start(time);
+        let windows = &self.group_states[group as usize].windows;
         let mut slots: Vec<u32> = windows
             .range(from..=time)
             .filter(|(s, _)| !self.closed(**s))
             .map(|(_, slot)| *slot)
             .collect();
-        self.remember(&slots)?;
-        self.cells.update(&slots, args, &vec![i as u32; slots.len()], &vec![time; slots.len()])?;
+        self.save_old_values(&slots)?;
+        self.accumulators.update(&slots, args, &vec![i as u32; slots.len()], &vec![time; slots.len()])?;
         self.seq += 1;
         for s in &slots {
-            let p = &mut self.panes[*s as usize];
+            let p = &mut self.windows[*s as usize];
             p.time = p.time.max(time);
             p.seq = self.seq;
         }
-        self.keep(group, time, self.seq, stored);
+        self.store_row(group, time, self.seq, stored);
         self.dirty.insert(self.seq, (group, time));
-        for start in self.missing(group, time) {
-            slots.push(self.make(group, start)?);
+        for start in self.missing_windows(group, time) {
+            slots.push(self.create_window(group, start)?);
         }
-        self.cells.latest(&slots, std::iter::repeat(i as u32));
-        slots.sort_unstable_by_key(|s| self.panes[*s as usize].start);
+        self.accumulators.record_headers(&slots, std::iter::repeat(i as u32));
+        slots.sort_unstable_by_key(|s| self.windows[*s as usize].start);
         for s in slots {
             self.pending.mark(s);
         }
         Ok(())
     }
 
-    fn give(&mut self, cx: &mut Cx<'_>) -> Result<()> {
+    fn emit_results(&mut self, cx: &mut Cx<'_>) -> Result<()> {
         let slots = self.pending.take();
-        let mut given = Vec::with_capacity(slots.len());
+        let mut results = Vec::with_capacity(slots.len());
         for slot in &slots {
-            let p = self.panes[*slot as usize];
-            let old = self.cells.take_old(*slot);
+            let p = self.windows[*slot as usize];
+            let old = self.accumulators.take_old(*slot);
             let (key, end) = (self.groups.key(p.group), self.end(p.start));
-            let of = |op, value| Given { key, start: p.start, end, op, time: p.time, value };
+            let of = |op, value| WindowResult { key, start: p.start, end, op, time: p.time, value };
             let op = if old.is_some() { Op::After } else { Op::Insert };
             if old.is_some() {
-                given.push(of(Op::Before, Value::Old(old)));
+                results.push(of(Op::Before, ResultValue::Old(old)));
             }
-            given.push(of(op, Value::Slot(*slot)));
+            results.push(of(op, ResultValue::Slot(*slot)));
         }
-        if !given.is_empty() {
-            cx.emit(cells::results(&self.schema, &self.cells, &given)?);
+        if !results.is_empty() {
+            cx.emit(window_slots::results(&self.schema, &self.accumulators, &results)?);
         }
         for s in slots {
-            self.panes[s as usize].known = true;
+            self.windows[s as usize].emitted = true;
         }
         Ok(())
     }
@@ -312,69 +312,69 @@ impl Sliding {
         if !closed.is_empty() {
             if self.emit == Emit::Final {
                 let order = |s: &u32| {
-                    let p = &self.panes[*s as usize];
+                    let p = &self.windows[*s as usize];
                     (p.start, self.groups.key(p.group))
                 };
                 closed.sort_unstable_by(|a, b| order(a).cmp(&order(b)));
                 let one = |slot: &u32| {
-                    let p = &self.panes[*slot as usize];
+                    let p = &self.windows[*slot as usize];
                     let key = self.groups.key(p.group);
-                    Given {
+                    WindowResult {
                         key,
                         start: p.start,
                         end: self.end(p.start),
                         op: Op::Insert,
                         time: p.time,
-                        value: Value::Slot(*slot),
+                        value: ResultValue::Slot(*slot),
                     }
                 };
-                let given: Vec<Given<'_>> = closed.iter().map(one).collect();
-                cx.emit(cells::results(&self.schema, &self.cells, &given)?);
+                let results: Vec<WindowResult<'_>> = closed.iter().map(one).collect();
+                cx.emit(window_slots::results(&self.schema, &self.accumulators, &results)?);
             } else {
-                self.give(cx)?;
+                self.emit_results(cx)?;
             }
         }
         for slot in closed {
-            let p = self.panes[slot as usize];
-            self.of[p.group as usize].windows.remove(&p.start);
-            self.cells.take_old(slot);
-            self.past.insert((p.group, p.start, self.end(p.start)), slot);
+            let p = self.windows[slot as usize];
+            self.group_states[p.group as usize].windows.remove(&p.start);
+            self.accumulators.take_old(slot);
+            self.closed_windows.insert((p.group, p.start, self.end(p.start)), slot);
         }
-        while let Some((end, slot)) = self.past.oldest() {
-            let Pane { group, start, .. } = self.panes[slot as usize];
-            if !self.over(start) && !self.past.kept.too_many() {
+        while let Some((end, slot)) = self.closed_windows.oldest() {
+            let SlidingWindow { group, start, .. } = self.windows[slot as usize];
+            if !self.expired(start) && !self.closed_windows.retention.over_capacity() {
                 break;
             }
-            self.past.remove((group, start, end), slot);
-            self.cells.give_back(slot);
-            self.leave(group);
+            self.closed_windows.remove((group, start, end), slot);
+            self.accumulators.release(slot);
+            self.remove_group_if_empty(group);
         }
         while let Some((time, seq, group)) =
-            self.times.first().copied().filter(|(t, _, _)| self.useless(*t))
+            self.times.first().copied().filter(|(t, _, _)| self.row_expired(*t))
         {
             self.times.remove(&(time, seq, group));
             self.dirty.remove(&seq);
-            self.of[group as usize].rows.remove(&(time, seq));
-            self.leave(group);
+            self.group_states[group as usize].rows.remove(&(time, seq));
+            self.remove_group_if_empty(group);
         }
         Ok(())
     }
     /// A group goes with the last that is kept of it. A window is closed before its last row is of
     /// no use.
-    fn leave(&mut self, group: u32) {
-        if self.of[group as usize].rows.is_empty() && self.past.of(group).next().is_none() {
+    fn remove_group_if_empty(&mut self, group: u32) {
+        if self.group_states[group as usize].rows.is_empty() && self.closed_windows.of_group(group).next().is_none() {
             self.groups.remove(group);
         }
     }
 }
 
-impl Operator for Sliding {
+impl Operator for SlidingWindows {
     fn process(&mut self, _port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
-        self.remake_outdated()?;
+        self.rebuild_outdated()?;
         let chunk = with_keys(chunk, cx)?;
         let mut keys = Rows::default();
-        rows::encode(&self.by, chunk.key_columns(), chunk.len(), Layout::Ordered, &mut keys);
-        let args = self.cells.begin(&chunk)?;
+        rows::encode(&self.key_types, chunk.key_columns(), chunk.len(), Layout::Ordered, &mut keys);
+        let args = self.accumulators.begin(&chunk)?;
         let mut stored = Rows::default();
         let columns: Vec<ArrayRef> = args.iter().flatten().cloned().collect();
         rows::encode(&self.args, &columns, chunk.len(), Layout::Plain, &mut stored);
@@ -386,22 +386,22 @@ impl Operator for Sliding {
                 late.push(i as u32);
                 continue;
             }
-            self.row(i, keys.get(i), time, stored.get(i), &args)?;
+            self.add_row(i, keys.get(i), time, stored.get(i), &args)?;
             match self.emit {
-                Emit::Every => self.give(cx)?,
+                Emit::Every => self.emit_results(cx)?,
                 Emit::Final => {
                     self.pending.take();
                 }
                 Emit::Changes => {}
             }
         }
-        put_aside(&chunk, &late, self.stream_time, cx)?;
+        emit_late_rows(&chunk, &late, self.stream_time, cx)?;
         self.close(cx)
     }
 
     fn round(&mut self, cx: &mut Cx<'_>) -> Result<()> {
-        self.remake_outdated()?;
-        self.give(cx)?;
+        self.rebuild_outdated()?;
+        self.emit_results(cx)?;
         self.close(cx)
     }
 
@@ -418,7 +418,7 @@ impl Operator for Sliding {
         if !self.outdated.is_empty() {
             // A query directly after a restore is answered by a copy with current windows.
             let (node, spec, input) = &self.definition;
-            let mut copy = Sliding::new(node, spec, input, Readers::default())?;
+            let mut copy = SlidingWindows::new(node, spec, input, Readers::default())?;
             copy.set_time(self.stream_time);
             let mut outcome = Ok(());
             self.scan(&mut |key, row| {
@@ -428,44 +428,44 @@ impl Operator for Sliding {
             });
             return outcome.and_then(|()| copy.find(keys));
         }
-        let groups = cells::asked_for(&self.groups, keys, &self.schema);
-        let mut given = Vec::new();
+        let groups = window_slots::candidate_groups(&self.groups, keys, &self.schema);
+        let mut results = Vec::new();
         for g in groups {
-            let open = self.of[g as usize].windows.iter().map(|(start, slot)| (*start, *slot));
-            for (start, slot) in self.past.of(g).chain(open) {
-                let time = self.panes[slot as usize].time;
+            let open = self.group_states[g as usize].windows.iter().map(|(start, slot)| (*start, *slot));
+            for (start, slot) in self.closed_windows.of_group(g).chain(open) {
+                let time = self.windows[slot as usize].time;
                 let key = self.groups.key(g);
-                given.push(Given {
+                results.push(WindowResult {
                     key,
                     start,
                     end: self.end(start),
                     op: Op::Insert,
                     time,
-                    value: Value::Slot(slot),
+                    value: ResultValue::Slot(slot),
                 });
             }
         }
-        keys.cut(&cells::results(&self.schema, &self.cells, &given)?).map(Some)
+        keys.cut(&window_slots::results(&self.schema, &self.accumulators, &results)?).map(Some)
     }
 }
 
 /// Changelog: key = time and arrival (8 bytes each, big-endian), group; value = the aggregates'
 /// arguments.
-fn name(time: i64, seq: u64, group: &[u8]) -> Vec<u8> {
+fn changelog_key(time: i64, seq: u64, group: &[u8]) -> Vec<u8> {
     [&time.to_be_bytes()[..], &seq.to_be_bytes(), group].concat()
 }
-impl Store for Sliding {
+impl Store for SlidingWindows {
     fn drain(&mut self, each: &mut crate::state::OnKey<'_>) {
         for (seq, (group, time)) in std::mem::take(&mut self.dirty) {
-            let row = &self.of[group as usize].rows[&(time, seq)];
-            each(&name(time, seq, self.groups.key(group)), Some(row));
+            let row = &self.group_states[group as usize].rows[&(time, seq)];
+            each(&changelog_key(time, seq, self.groups.key(group)), Some(row));
         }
     }
     fn apply(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<()> {
         let mut key = key;
         let (time, seq) = (rows::take_u64(&mut key)? as i64, rows::take_u64(&mut key)?);
         if let Some(group) = self.groups.find(key)
-            && let Some(row) = self.of[group as usize].rows.get(&(time, seq))
+            && let Some(row) = self.group_states[group as usize].rows.get(&(time, seq))
         {
             if value == Some(row) {
                 return Ok(());
@@ -474,47 +474,47 @@ impl Store for Sliding {
         }
         let Some(value) = value else { return Ok(()) };
         self.seq = self.seq.max(seq);
-        if self.useless(time) {
+        if self.row_expired(time) {
             return Ok(());
         }
         let args = self.decode([value].into_iter())?;
         let group = self.group(key);
         if self.outdated.contains(&group) {
-            self.keep(group, time, seq, value);
+            self.store_row(group, time, seq, value);
             return Ok(());
         }
         // Rows come back in the order of their arrival; where one does not, the windows that it is
         // in are made again.
-        let from = self.left(time);
+        let from = self.left_window_start(time);
         let windows: Vec<(i64, u32)> =
-            self.of[group as usize].windows.range(from..=time).map(|(s, w)| (*s, *w)).collect();
+            self.group_states[group as usize].windows.range(from..=time).map(|(s, w)| (*s, *w)).collect();
         let (behind, before): (Vec<_>, Vec<_>) =
-            windows.into_iter().partition(|(_, w)| self.panes[*w as usize].seq < seq);
+            windows.into_iter().partition(|(_, w)| self.windows[*w as usize].seq < seq);
         let slots: Vec<u32> = behind.iter().map(|w| w.1).collect();
-        self.cells.update(&slots, &args, &vec![0; slots.len()], &vec![time; slots.len()])?;
+        self.accumulators.update(&slots, &args, &vec![0; slots.len()], &vec![time; slots.len()])?;
         for s in slots {
-            let p = &mut self.panes[s as usize];
+            let p = &mut self.windows[s as usize];
             p.time = p.time.max(time);
             p.seq = seq;
         }
         let again: Vec<i64> = before.iter().map(|w| w.0).collect();
         for (start, slot) in before {
-            self.of[group as usize].windows.remove(&start);
+            self.group_states[group as usize].windows.remove(&start);
             self.starts.remove(&(start, slot));
-            self.cells.give_back(slot);
+            self.accumulators.release(slot);
         }
-        self.keep(group, time, seq, value);
-        let mut starts = [again, self.missing(group, time)].concat();
+        self.store_row(group, time, seq, value);
+        let mut starts = [again, self.missing_windows(group, time)].concat();
         starts.sort_unstable();
         starts.dedup();
         for start in starts {
-            let slot = self.make(group, start)?;
-            self.panes[slot as usize].known = true;
+            let slot = self.create_window(group, start)?;
+            self.windows[slot as usize].emitted = true;
         }
         Ok(())
     }
     fn scan(&self, each: &mut dyn FnMut(&[u8], &[u8])) {
-        let groups = self.groups.iter().map(|g| (self.groups.key(g), &self.of[g as usize].rows));
+        let groups = self.groups.iter().map(|g| (self.groups.key(g), &self.group_states[g as usize].rows));
         let mut all: Vec<_> = groups
             .flat_map(|(key, rows)| {
                 rows.iter().map(move |((time, seq), row)| (*seq, *time, key, row))
@@ -522,35 +522,35 @@ impl Store for Sliding {
             .collect();
         all.sort_unstable_by_key(|r| r.0);
         for (seq, time, key, row) in all {
-            each(&name(time, seq, key), row);
+            each(&changelog_key(time, seq, key), row);
         }
     }
     fn clear(&mut self) {
         // The accumulators were made once before from the same plan.
-        self.cells.clear().expect("the aggregates are those that were made before");
-        (self.groups, self.of, self.panes) = (Keys::default(), Vec::new(), Vec::new());
+        self.accumulators.clear().expect("the aggregates are those that were made before");
+        (self.groups, self.group_states, self.windows) = (KeyIndex::default(), Vec::new(), Vec::new());
         self.starts.clear();
         self.times.clear();
-        self.past.clear();
+        self.closed_windows.clear();
         self.dirty.clear();
         self.outdated.clear();
-        self.pending = Dirty::default();
+        self.pending = DirtySlots::default();
         (self.seq, self.stream_time) = (0, NEVER);
     }
     fn bytes(&self) -> usize {
         let rows: usize =
-            self.of.iter().flat_map(|g| g.rows.values()).map(|r| r.capacity() + 120).sum();
-        self.cells.bytes()
+            self.group_states.iter().flat_map(|g| g.rows.values()).map(|r| r.capacity() + 120).sum();
+        self.accumulators.bytes()
             + self.groups.bytes()
             + rows
-            + self.panes.capacity() * (size_of::<Pane>() + 60)
+            + self.windows.capacity() * (size_of::<SlidingWindow>() + 60)
     }
     fn time(&self) -> Option<i64> {
         (self.stream_time != NEVER).then_some(self.stream_time)
     }
     fn set_time(&mut self, time: i64) {
         // First, or a window that this time closes would never be made. `apply` checked the rows.
-        self.remake_outdated().expect("the restored rows can be decoded");
+        self.rebuild_outdated().expect("the restored rows can be decoded");
         self.stream_time = self.stream_time.max(time);
     }
 }

@@ -1,6 +1,6 @@
 //! Operators without a memory: filter, select, select_key, explode, map, foreach, to_stream.
 
-use super::{Cx, Functions, Operator, user};
+use super::{Cx, Functions, Operator, udf};
 use crate::chunk::{Chunk, Op, kernel};
 use crate::expr::Bound;
 use crate::plan::{CheckedNode, NodeKind, NodeOp};
@@ -31,8 +31,8 @@ pub fn build(
                     .find(|(n, _)| *n == f.name)
                     .filter(|_| i >= schema.key_len())
                 {
-                    Some((_, e)) => from.push(From::Expr(Bound::new(e, input)?)),
-                    None => from.push(From::Column(input.find(&f.name)?)),
+                    Some((_, e)) => from.push(ColumnSource::Expr(Bound::new(e, input)?)),
+                    None => from.push(ColumnSource::Column(input.find(&f.name)?)),
                 }
             }
             Box::new(Project { schema, from, rekeys: false })
@@ -40,10 +40,10 @@ pub fn build(
         NodeOp::SelectKey { columns } => {
             let mut from = columns
                 .iter()
-                .map(|(_, e)| Ok(From::Expr(Bound::new(e, input)?)))
+                .map(|(_, e)| Ok(ColumnSource::Expr(Bound::new(e, input)?)))
                 .collect::<Result<Vec<_>>>()?;
             for f in schema.value_fields() {
-                from.push(From::Column(input.find(&f.name)?));
+                from.push(ColumnSource::Column(input.find(&f.name)?));
             }
             Box::new(Project { schema, from, rekeys: true })
         }
@@ -53,7 +53,7 @@ pub fn build(
                 .map
                 .get(function)
                 .cloned()
-                .ok_or_else(|| unknown(function, functions.map.keys()))?;
+                .ok_or_else(|| unknown_function(function, functions.map.keys()))?;
             Box::new(Map { name: function.clone(), f, schema })
         }
         NodeOp::Foreach { function } if functions.chunks.contains_key(function) => {
@@ -64,24 +64,24 @@ pub fn build(
                 .foreach
                 .get(function)
                 .cloned()
-                .ok_or_else(|| unknown(function, functions.foreach.keys()))?;
+                .ok_or_else(|| unknown_function(function, functions.foreach.keys()))?;
             Box::new(Foreach { name: function.clone(), f })
         }
-        NodeOp::Merge | NodeOp::DeadLetters | NodeOp::Late | NodeOp::ToTable => Box::new(Pass),
+        NodeOp::Merge | NodeOp::DeadLetters | NodeOp::Late | NodeOp::ToTable => Box::new(PassThrough),
         NodeOp::ToStream => Box::new(ToStream),
         _ => return Ok(None),
     }))
 }
 
-pub(super) fn unknown<'a>(name: &str, known: impl Iterator<Item = &'a String>) -> Error {
+pub(super) fn unknown_function<'a>(name: &str, known: impl Iterator<Item = &'a String>) -> Error {
     let known: Vec<&str> = known.map(String::as_str).collect();
-    let near =
+    let suggestion =
         nearest(name, &known).map(|n| format!("; did you mean \"{n}\"?")).unwrap_or_default();
-    Error::invalid_arg(format!("no function \"{name}\" was given to the program{near}"))
+    Error::invalid_arg(format!("no function \"{name}\" was given to the program{suggestion}"))
 }
 
-struct Pass;
-impl Operator for Pass {
+struct PassThrough;
+impl Operator for PassThrough {
     fn process(&mut self, _port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
         cx.emit(chunk);
         Ok(())
@@ -122,14 +122,14 @@ impl Operator for Filter {
     }
 }
 
-enum From {
+enum ColumnSource {
     Column(usize),
     Expr(Bound),
 }
 
 struct Project {
     schema: Arc<Schema>,
-    from: Vec<From>,
+    from: Vec<ColumnSource>,
     rekeys: bool,
 }
 impl Operator for Project {
@@ -138,8 +138,8 @@ impl Operator for Project {
             .from
             .iter()
             .map(|f| match f {
-                From::Column(i) => Ok(chunk.columns[*i].clone()),
-                From::Expr(e) => e.eval(&chunk),
+                ColumnSource::Column(i) => Ok(chunk.columns[*i].clone()),
+                ColumnSource::Expr(e) => e.eval(&chunk),
             })
             .collect::<Result<Vec<_>>>()?;
         let mut out = chunk.replace(self.schema.clone(), columns);
@@ -212,8 +212,8 @@ struct Map {
 impl Operator for Map {
     fn process(&mut self, _port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
         let rows = chunk.to_record_batch()?;
-        let batch = user::called(&self.name, || (self.f)(&rows))?;
-        cx.emit(user::batch(&self.name, &self.schema, &chunk, &batch)?);
+        let batch = udf::invoke(&self.name, || (self.f)(&rows))?;
+        cx.emit(udf::output_chunk(&self.name, &self.schema, &chunk, &batch)?);
         Ok(())
     }
 }
@@ -225,7 +225,7 @@ struct Foreach {
 impl Operator for Foreach {
     fn process(&mut self, _port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
         let rows = chunk.to_record_batch()?;
-        user::called(&self.name, || (self.f)(&rows))?;
+        udf::invoke(&self.name, || (self.f)(&rows))?;
         cx.emit(chunk);
         Ok(())
     }
@@ -252,12 +252,12 @@ impl Operator for ToStream {
         let keep: BooleanArray = ops.iter().map(|o| Some(*o != Op::Before)).collect();
         let mut c = chunk.filter(&keep)?;
         if let Some(ops) = c.ops.clone() {
-            let gone: BooleanArray = ops.iter().map(|o| Some(*o == Op::Delete)).collect();
-            if gone.true_count() > 0 {
+            let deleted: BooleanArray = ops.iter().map(|o| Some(*o == Op::Delete)).collect();
+            if deleted.true_count() > 0 {
                 // A deletion says nothing but its key.
                 for i in c.schema.key_len()..c.columns.len() {
                     c.columns[i] =
-                        arrow_select::nullif::nullif(&c.columns[i], &gone).map_err(kernel)?;
+                        arrow_select::nullif::nullif(&c.columns[i], &deleted).map_err(kernel)?;
                 }
             }
             let plain: Arc<[Op]> = ops

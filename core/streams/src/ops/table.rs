@@ -68,11 +68,11 @@ impl Materialize {
         skipped: &mut u64,
     ) -> Result<Chunk> {
         let mut passed = Passed::default();
-        let changes = self.take(table, chunk, &mut passed)?;
+        let changes = self.apply(table, chunk, &mut passed)?;
         *skipped += passed.count as u64;
         Ok(changes)
     }
-    pub(crate) fn take(
+    pub(crate) fn apply(
         &self,
         table: &mut TableStore,
         chunk: &Chunk,
@@ -96,7 +96,7 @@ impl Materialize {
                 continue;
             }
             let key = keys.get(i);
-            let mut give = |pick: (usize, usize), op: Op| {
+            let mut emit = |pick: (usize, usize), op: Op| {
                 out_rows.push(i as u32);
                 picks.push(pick);
                 ops.push(op);
@@ -108,16 +108,16 @@ impl Materialize {
             if op == Op::Delete {
                 if let Some(old) = old {
                     table.remove(key);
-                    give((1, old), Op::Delete);
+                    emit((1, old), Op::Delete);
                 }
                 continue;
             }
             table.put(key, values.get(i), chunk.times[i]);
             match old {
-                None => give((0, i), Op::Insert),
+                None => emit((0, i), Op::Insert),
                 Some(old) => {
-                    give((1, old), Op::Before);
-                    give((0, i), Op::After);
+                    emit((1, old), Op::Before);
+                    emit((0, i), Op::After);
                 }
             }
         }
@@ -134,7 +134,7 @@ impl Operator for Materialize {
     fn process(&mut self, _port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
         let table = cx.tables.entry(self.node).or_default();
         let mut skipped = Passed::default();
-        let changes = self.take(table, &chunk, &mut skipped)?;
+        let changes = self.apply(table, &chunk, &mut skipped)?;
         cx.skip(&chunk, skipped, NO_KEY);
         cx.emit(changes);
         Ok(())

@@ -5,7 +5,7 @@ use super::Functions;
 use crate::driver::{Record, TestDriver};
 use crate::expr::Expr;
 use crate::format::Format;
-use crate::looks;
+use crate::search_steps;
 use crate::plan::{Agg, Aggregate, Emit, NodeId, NodeOp, Plan, Sink, Source, SourceKind, Window};
 use crate::types::{Field, Type};
 use arrow_array::cast::AsArray;
@@ -93,7 +93,7 @@ fn a_row_looks_at_the_sessions_near_it() {
     let looks = |n: i64| {
         let (p, _) = plan(Window::Session { gap_ms: 10 }, 1_000_000_000, Emit::Changes, "count");
         let mut d = driver(&p);
-        looks::during(|| (0..n).for_each(|i| pipe(&mut d, "a", "x", i * 1000)))
+        search_steps::count_during(|| (0..n).for_each(|i| pipe(&mut d, "a", "x", i * 1000)))
     };
     let (few, many) = (looks(100), looks(1000));
     assert!(many <= 10 * few + 1000, "{few} looks for 100 rows, {many} for 1,000");
@@ -110,7 +110,7 @@ fn a_row_looks_at_its_own_task() {
             &BTreeMap::from([("in".to_owned(), partitions)]),
         )
         .unwrap();
-        looks::during(|| (0..500).for_each(|i| pipe(&mut d, &format!("key{i}"), "x", i)))
+        search_steps::count_during(|| (0..500).for_each(|i| pipe(&mut d, &format!("key{i}"), "x", i)))
     };
     let (few, many) = (looks(3), looks(300));
     assert!(many <= 2 * few, "{few} looks with 3 partitions, {many} with 300");

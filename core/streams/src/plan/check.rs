@@ -3,7 +3,7 @@
 //! named. Pure; every mistake in a plan is found here.
 
 mod aggregate;
-mod cut;
+mod subtopologies;
 mod joins;
 
 use super::checked::{Checked, CheckedNode, Edge, Kind, NodeKind, StoreSpec};
@@ -20,7 +20,7 @@ struct Checker<'p> {
     nodes: Vec<CheckedNode>,
     of_plan: Vec<usize>,
     materialized: HashMap<usize, usize>,
-    names: names::Names,
+    names: names::StoreNames,
     /// Refuses options with which release 0.1.0 gave wrong results.
     strict: bool,
 }
@@ -31,7 +31,7 @@ impl Plan {
         self.checked(true)
     }
     pub(super) fn checked(&self, strict: bool) -> Result<Checked> {
-        let names = names::Names::of(self);
+        let names = names::StoreNames::of(self);
         let mut c = Checker {
             plan: self,
             nodes: Vec::new(),
@@ -81,7 +81,7 @@ impl Checker<'_> {
     }
 
     fn node(&mut self, id: NodeId, node: &Node) -> Result<usize> {
-        well_formed(node)?;
+        check_node(node)?;
         if let NodeOp::Source(s) = &node.op {
             return self.source(id, s);
         }
@@ -114,14 +114,14 @@ impl Checker<'_> {
                 self.add(same)
             }
             NodeOp::Select { columns, keep } => {
-                self.add(CheckedNode { schema: selected(&schema, columns, *keep)?, ..same })
+                self.add(CheckedNode { schema: select_schema(&schema, columns, *keep)?, ..same })
             }
             NodeOp::SelectKey { columns } => self.select_key(id, input, columns)?,
             NodeOp::Explode { column } => {
-                self.add(CheckedNode { schema: exploded(&from, column)?, ..same })
+                self.add(CheckedNode { schema: explode_schema(&from, column)?, ..same })
             }
             NodeOp::Map { fields, .. } => {
-                Self::only_streams(&from)?;
+                Self::require_stream(&from)?;
                 let all = [schema.key_fields(), fields].concat();
                 self.add(CheckedNode { schema: Schema::new(all, schema.key_len())?, ..same })
             }
@@ -144,10 +144,10 @@ impl Checker<'_> {
                 return Err(Error::invalid_arg("rows are moved to 1 partition or more, not to 0"));
             }
             NodeOp::Repartition { partitions } => {
-                self.moved(id, input, schema.key_len(), partitions.filter(|n| *n > 0), None)?
+                self.repartition(id, input, schema.key_len(), partitions.filter(|n| *n > 0), None)?
             }
             NodeOp::Sink(s) => {
-                writable(s, &schema)?;
+                check_sink(s, &schema)?;
                 self.add(same)
             }
         })
@@ -208,8 +208,8 @@ impl Checker<'_> {
 
     fn process(&mut self, input: usize, fields: &[Field], same: CheckedNode) -> Result<usize> {
         let schema = same.schema.clone();
-        Self::only_streams(&same)?;
-        let input = self.located(same.origin, input, schema.key_len())?;
+        Self::require_stream(&same)?;
+        let input = self.ensure_partitioned(same.origin, input, schema.key_len())?;
         let all = [schema.key_fields(), fields].concat();
         let store = Some(self.store(same.origin, "process", None));
         let inputs = vec![Edge { node: input, port: 0 }];
@@ -230,7 +230,7 @@ impl Checker<'_> {
         for i in 0..node.inputs.len() {
             let at = self.input(node, i)?;
             let other = &self.nodes[at];
-            Self::only_streams(other)?;
+            Self::require_stream(other)?;
             if other.schema != *schema {
                 return Err(Error::invalid_arg(format!(
                     "streams that are merged have the same columns, and these have {schema} and {}",
@@ -246,23 +246,23 @@ impl Checker<'_> {
     /// A stream as the table of each key's latest row.
     fn table(&mut self, input: usize, same: CheckedNode) -> Result<usize> {
         let (id, key) = (same.origin, same.schema.key_len());
-        Self::only_streams(&same)?;
+        Self::require_stream(&same)?;
         if key == 0 {
             return Err(Error::invalid_arg(
                 "a table needs a key: give the source one, or use select_key",
             ));
         }
-        let moved = self.located(id, input, key)?;
+        let partitioned = self.ensure_partitioned(id, input, key)?;
         let table = self.add(CheckedNode {
-            inputs: vec![Edge { node: moved, port: 0 }],
+            inputs: vec![Edge { node: partitioned, port: 0 }],
             shape: Kind::Table,
-            located: self.nodes[moved].located,
+            located: self.nodes[partitioned].located,
             ..same
         });
         Ok(self.materialize(id, table))
     }
 
-    fn only_streams(n: &CheckedNode) -> Result<()> {
+    fn require_stream(n: &CheckedNode) -> Result<()> {
         if n.shape == Kind::Stream {
             Ok(())
         } else {
@@ -271,7 +271,7 @@ impl Checker<'_> {
     }
 
     fn source(&mut self, id: NodeId, s: &super::Source) -> Result<usize> {
-        topic_name(&s.topic)?;
+        check_topic_name(&s.topic)?;
         let schema = Schema::new([s.key.clone(), s.fields.clone()].concat(), s.key.len())?;
         if !s.key.is_empty() {
             s.key_format.decoder(&s.key)?;
@@ -329,13 +329,13 @@ impl Checker<'_> {
         if shape == Kind::Stream {
             return Ok(at);
         }
-        let kept = self.materialize(id, at);
-        self.nodes[kept].store = Some(StoreSpec {
+        let materialized = self.materialize(id, at);
+        self.nodes[materialized].store = Some(StoreSpec {
             name: self.names.store(id, "source"),
             source: Some(s.topic.clone()),
             retention_ms: None,
         });
-        Ok(kept)
+        Ok(materialized)
     }
 
     fn store(&mut self, id: NodeId, what: &str, retention_ms: Option<i64>) -> StoreSpec {
@@ -403,15 +403,15 @@ impl Checker<'_> {
     }
 
     /// The node, or one behind it whose rows are at the partition of their first `by` key columns.
-    fn located(&mut self, id: NodeId, input: usize, by: usize) -> Result<usize> {
+    fn ensure_partitioned(&mut self, id: NodeId, input: usize, by: usize) -> Result<usize> {
         if self.nodes[input].located == Some(by) {
             Ok(input)
         } else {
-            self.moved(id, input, by, None, None)
+            self.repartition(id, input, by, None, None)
         }
     }
 
-    fn moved(
+    fn repartition(
         &mut self,
         id: NodeId,
         input: usize,
@@ -439,7 +439,7 @@ impl Checker<'_> {
 }
 
 /// What can be said of a node without a look at others.
-fn well_formed(node: &Node) -> Result<()> {
+fn check_node(node: &Node) -> Result<()> {
     let arity = match &node.op {
         NodeOp::Source(_) => 0..=0,
         NodeOp::Join(_) => 2..=2,
@@ -449,13 +449,13 @@ fn well_formed(node: &Node) -> Result<()> {
     if !arity.contains(&node.inputs.len()) {
         return Err(Error::invalid_arg(format!("it has {} inputs", node.inputs.len())));
     }
-    if node.op.times().contains(&NOT_WHOLE) {
+    if node.op.durations().contains(&NOT_WHOLE) {
         return Err(Error::invalid_arg("a length of time is a whole number of milliseconds"));
     }
     Ok(())
 }
 
-fn topic_name(topic: &str) -> Result<()> {
+fn check_topic_name(topic: &str) -> Result<()> {
     if wellhead_base::ids::topic_name_valid(topic) {
         Ok(())
     } else {
@@ -464,7 +464,7 @@ fn topic_name(topic: &str) -> Result<()> {
 }
 
 /// The columns behind a select. `keep`: the value columns that there were stay.
-fn selected(schema: &Schema, columns: &[(String, Expr)], keep: bool) -> Result<Arc<Schema>> {
+fn select_schema(schema: &Schema, columns: &[(String, Expr)], keep: bool) -> Result<Arc<Schema>> {
     let mut fields = schema.key_fields().to_vec();
     let key = fields.len();
     if keep {
@@ -486,7 +486,7 @@ fn selected(schema: &Schema, columns: &[(String, Expr)], keep: bool) -> Result<A
 }
 
 /// The columns when a list has become a row for each of its elements.
-fn exploded(from: &CheckedNode, column: &str) -> Result<Arc<Schema>> {
+fn explode_schema(from: &CheckedNode, column: &str) -> Result<Arc<Schema>> {
     let schema = &from.schema;
     let at = schema.find(column)?;
     let Type::List(of) = &schema.fields()[at].ty else {
@@ -504,8 +504,8 @@ fn exploded(from: &CheckedNode, column: &str) -> Result<Arc<Schema>> {
 }
 
 /// Whether a sink can write rows of these columns.
-fn writable(s: &super::Sink, schema: &Schema) -> Result<()> {
-    topic_name(&s.topic)?;
+fn check_sink(s: &super::Sink, schema: &Schema) -> Result<()> {
+    check_topic_name(&s.topic)?;
     let (key, value) = sink_columns(s, schema)?;
     let picked =
         |list: &[usize]| list.iter().map(|i| schema.fields()[*i].clone()).collect::<Vec<_>>();

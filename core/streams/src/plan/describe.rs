@@ -40,7 +40,7 @@ impl Checked {
                 };
                 let store =
                     node.store.as_ref().map(|s| format!("  store {}", s.name)).unwrap_or_default();
-                let _ = writeln!(out, "  {n:>3} {}{from}  {}{store}", self.words(*n), node.schema);
+                let _ = writeln!(out, "  {n:>3} {}{from}  {}{store}", self.label(*n), node.schema);
             }
         }
         let globals: Vec<usize> =
@@ -48,13 +48,13 @@ impl Checked {
         if !globals.is_empty() {
             let _ = writeln!(out, "Global");
             for n in globals {
-                let _ = writeln!(out, "  {n:>3} {}  {}", self.words(n), self.nodes[n].schema);
+                let _ = writeln!(out, "  {n:>3} {}  {}", self.label(n), self.nodes[n].schema);
             }
         }
         out
     }
 
-    fn words(&self, n: usize) -> String {
+    fn label(&self, n: usize) -> String {
         match &self.nodes[n].kind {
             NodeKind::Plan(op) => match op {
                 NodeOp::Source(s) => format!("{} {}", op.word(), s.topic),

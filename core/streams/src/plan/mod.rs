@@ -257,7 +257,7 @@ impl Plan {
     pub fn from_json(text: &str) -> Result<Plan> {
         let plan = Self::read(text)?;
         if plan.nodes.iter().any(|n| matches!(n.op, NodeOp::Join(_))) {
-            plan.windows_said(text)?;
+            plan.require_join_windows(text)?;
         }
         Ok(plan)
     }
@@ -272,20 +272,20 @@ impl Plan {
     }
     /// Two streams are joined within a time. Left out it would be 0 ms, in which next to nothing
     /// meets; 0 itself is a wish like others.
-    fn windows_said(&self, text: &str) -> Result<()> {
+    fn require_join_windows(&self, text: &str) -> Result<()> {
         let json: serde_json::Value = serde_json::from_str(text).unwrap_or_default();
-        let unsaid = |id: usize| {
+        let unspecified = |id: usize| {
             let join = &json["nodes"][id]["op"]["join"];
             join.is_object() && join.get("before_ms").is_none() && join.get("after_ms").is_none()
         };
-        let unsaid: Vec<NodeId> = (0..self.nodes.len()).filter(|id| unsaid(*id)).collect();
+        let unspecified: Vec<NodeId> = (0..self.nodes.len()).filter(|id| unspecified(*id)).collect();
         // Which inputs are streams is known of a plan that is right otherwise; any other mistake is
         // told by who checks it.
-        let Some(checked) = (!unsaid.is_empty()).then(|| self.check().ok()).flatten() else {
+        let Some(checked) = (!unspecified.is_empty()).then(|| self.check().ok()).flatten() else {
             return Ok(());
         };
         let stream = |n: &NodeId| checked.nodes[checked.of_plan[*n]].shape == Kind::Stream;
-        match unsaid.iter().find(|id| self.nodes[**id].inputs.iter().all(stream)) {
+        match unspecified.iter().find(|id| self.nodes[**id].inputs.iter().all(stream)) {
             Some(id) => Err(Error::invalid_arg(format!(
                 "{} (node {id}, join): two streams are joined by time: say how far apart their \
                  rows may be (within, or before and after)",
@@ -306,7 +306,7 @@ impl Plan {
 
 impl NodeOp {
     /// The lengths of time that it names.
-    fn times(&self) -> Vec<i64> {
+    fn durations(&self) -> Vec<i64> {
         match self {
             NodeOp::Source(s) => s.idle_after_ms.into_iter().collect(),
             NodeOp::Join(j) => [j.before_ms, j.after_ms].into_iter().chain(j.grace_ms).collect(),

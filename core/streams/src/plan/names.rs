@@ -5,17 +5,17 @@
 use super::{NodeId, NodeOp, Plan};
 use std::collections::{HashMap, HashSet};
 
-pub(super) struct Names {
+pub(super) struct StoreNames {
     content: Vec<String>,
-    given: Vec<Option<String>>,
-    words: Vec<&'static str>,
+    explicit: Vec<Option<String>>,
+    operators: Vec<&'static str>,
     taken: HashSet<String>,
     /// How often an anonymous name was asked for.
-    again: HashMap<String, usize>,
+    occurrences: HashMap<String, usize>,
 }
 
-impl Names {
-    pub fn of(plan: &Plan) -> Names {
+impl StoreNames {
+    pub fn of(plan: &Plan) -> StoreNames {
         let mut content: Vec<String> = Vec::new();
         for node in &plan.nodes {
             let of = |i: usize| {
@@ -35,7 +35,7 @@ impl Names {
                 NodeOp::SelectKey { columns } => {
                     let list: Vec<String> = columns
                         .iter()
-                        .map(|(n, e)| format!("{n}={}", first(&e.to_string())))
+                        .map(|(n, e)| format!("{n}={}", legacy_spelling(&e.to_string())))
                         .collect();
                     format!("key({};{})", list.join(","), of(0))
                 }
@@ -50,7 +50,7 @@ impl Names {
                         .iter()
                         .map(|(n, g)| {
                             let json = serde_json::to_string(&g.for_naming()).unwrap_or_default();
-                            format!("{n}={}", first(&json))
+                            format!("{n}={}", legacy_spelling(&json))
                         })
                         .collect();
                     format!(
@@ -63,28 +63,28 @@ impl Names {
                 }
                 NodeOp::Join(j) => {
                     let on: Vec<String> =
-                        j.on.iter().flatten().map(|e| first(&e.to_string())).collect();
+                        j.on.iter().flatten().map(|e| legacy_spelling(&e.to_string())).collect();
                     format!("join({};{};{};{})", on.join(","), j.before_ms, j.after_ms, all())
                 }
             };
             content.push(text);
         }
-        let given: Vec<Option<String>> = plan.nodes.iter().map(|n| n.name.clone()).collect();
-        let words = plan.nodes.iter().map(|n| n.op.word()).collect();
-        Names { content, given, words, taken: HashSet::new(), again: HashMap::new() }
+        let explicit: Vec<Option<String>> = plan.nodes.iter().map(|n| n.name.clone()).collect();
+        let operators = plan.nodes.iter().map(|n| n.op.word()).collect();
+        StoreNames { content, explicit, operators, taken: HashSet::new(), occurrences: HashMap::new() }
     }
 
     /// A name for what node `id` keeps; `what` tells its several things apart.
     pub fn store(&mut self, id: NodeId, what: &str) -> String {
-        let base = match &self.given[id] {
-            Some(name) if what == self.words[id] || what == "table" => name.clone(),
+        let base = match &self.explicit[id] {
+            Some(name) if what == self.operators[id] || what == "table" => name.clone(),
             Some(name) => format!("{name}-{what}"),
             None => format!(
                 "{what}-{:010x}",
                 hash(&format!("{what} {}", self.content[id])) & 0xff_ffff_ffff
             ),
         };
-        let n = self.again.entry(base.clone()).or_insert(0);
+        let n = self.occurrences.entry(base.clone()).or_insert(0);
         loop {
             *n += 1;
             let name = if *n == 1 { base.clone() } else { format!("{base}-{n}") };
@@ -97,7 +97,7 @@ impl Names {
 
 /// The text that an expression had in the first release, where Python's `trim` had the name that
 /// SQL's has.
-fn first(text: &str) -> String {
+fn legacy_spelling(text: &str) -> String {
     text.replace("strip(", "trim(").replace("\"name\":\"strip\"", "\"name\":\"trim\"")
 }
 

@@ -7,11 +7,11 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use wellhead_registry::{Request, State};
 
-pub(crate) struct Mock {
-    at: SocketAddr,
+pub(crate) struct MockRegistry {
+    address: SocketAddr,
     state: Arc<Mutex<State>>,
-    over: Arc<AtomicBool>,
-    asked: Arc<AtomicUsize>,
+    stopped: Arc<AtomicBool>,
+    requests: Arc<AtomicUsize>,
 }
 
 fn decide(state: &Mutex<State>, method: &str, target: &str, body: &[u8]) -> (u16, String) {
@@ -43,50 +43,50 @@ fn serve(stream: TcpStream, state: &Mutex<State>) -> std::io::Result<()> {
     from.read_exact(&mut body)?;
     let mut words = first.split(' ');
     let (method, target) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
-    let (status, said) = decide(state, method, target, &body);
+    let (status, response) = decide(state, method, target, &body);
     let mut stream = stream;
-    write!(stream, "HTTP/1.1 {status} X\r\nContent-Length: {}\r\n\r\n{said}", said.len())
+    write!(stream, "HTTP/1.1 {status} X\r\nContent-Length: {}\r\n\r\n{response}", response.len())
 }
 
-impl Mock {
-    pub fn new() -> Mock {
+impl MockRegistry {
+    pub fn new() -> MockRegistry {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-        let mock = Mock {
-            at: listener.local_addr().expect("an address"),
+        let mock = MockRegistry {
+            address: listener.local_addr().expect("an address"),
             state: Arc::default(),
-            over: Arc::default(),
-            asked: Arc::default(),
+            stopped: Arc::default(),
+            requests: Arc::default(),
         };
-        let (state, over, asked) = (mock.state.clone(), mock.over.clone(), mock.asked.clone());
+        let (state, stopped, requests) = (mock.state.clone(), mock.stopped.clone(), mock.requests.clone());
         std::thread::spawn(move || {
             for stream in listener.incoming().flatten() {
-                if over.load(Ordering::Acquire) {
+                if stopped.load(Ordering::Acquire) {
                     break;
                 }
-                asked.fetch_add(1, Ordering::Relaxed);
+                requests.fetch_add(1, Ordering::Relaxed);
                 let _ = serve(stream, &state);
             }
         });
         mock
     }
     pub fn url(&self) -> String {
-        format!("http://{}", self.at)
+        format!("http://{}", self.address)
     }
     /// How many requests came.
-    pub fn asked(&self) -> usize {
-        self.asked.load(Ordering::Relaxed)
+    pub fn requests(&self) -> usize {
+        self.requests.load(Ordering::Relaxed)
     }
     /// What a client would do; the id.
     pub fn register(&self, subject: &str, schema: &Value) -> u32 {
-        let (status, said) = decide(
+        let (status, response) = decide(
             &self.state,
             "POST",
             &format!("/subjects/{subject}/versions"),
             schema.to_string().as_bytes(),
         );
-        assert_eq!(status, 200, "{said}");
-        let said: Value = serde_json::from_str(&said).expect("JSON");
-        said["id"].as_u64().expect("an id") as u32
+        assert_eq!(status, 200, "{response}");
+        let response: Value = serde_json::from_str(&response).expect("JSON");
+        response["id"].as_u64().expect("an id") as u32
     }
     pub fn get(&self, path: &str) -> Value {
         serde_json::from_str(&decide(&self.state, "GET", path, b"").1).expect("JSON")
@@ -97,14 +97,14 @@ impl Mock {
         assert_eq!(decide(&self.state, "DELETE", &path, b"").0, 200);
     }
     /// Any change is taken from now on.
-    pub fn takes_everything(&self) {
+    pub fn disable_compatibility_checks(&self) {
         assert_eq!(decide(&self.state, "PUT", "/config", br#"{"compatibility":"NONE"}"#).0, 200);
     }
 }
 
-impl Drop for Mock {
+impl Drop for MockRegistry {
     fn drop(&mut self) {
-        self.over.store(true, Ordering::Release);
-        let _ = TcpStream::connect(self.at);
+        self.stopped.store(true, Ordering::Release);
+        let _ = TcpStream::connect(self.address);
     }
 }

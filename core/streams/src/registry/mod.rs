@@ -10,7 +10,7 @@
 #[cfg(test)]
 pub(crate) mod mock;
 
-use crate::avro_text;
+use crate::avro_schema;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -28,10 +28,10 @@ const VERSIONS_MAX: usize = 100;
 /// Schemas that one may refer to, with those that they refer to.
 const REFERENCES_MAX: usize = 200;
 /// Ids that are remembered.
-const KNOWN_MAX: usize = 100_000;
+const CACHED_SCHEMAS_MAX: usize = 100_000;
 /// Attempts while nobody answers, each after twice the pause of the one before.
 const ATTEMPTS: u32 = 7;
-const PAUSE: Duration = Duration::from_millis(if cfg!(test) { 1 } else { 100 });
+const INITIAL_BACKOFF: Duration = Duration::from_millis(if cfg!(test) { 1 } else { 100 });
 
 /// What a schema is written in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -80,10 +80,10 @@ pub struct Registry {
     /// Kept here and not in the plan, because plans are stored and printed.
     auth: Mutex<Option<Arc<RegistryAuth>>>,
     /// By context and id.
-    known: Mutex<HashMap<(String, u32), Arc<RegisteredSchema>>>,
+    cache: Mutex<HashMap<(String, u32), Arc<RegisteredSchema>>>,
 }
 
-static ALL: LazyLock<Mutex<HashMap<String, Arc<Registry>>>> = LazyLock::new(Mutex::default);
+static CLIENTS: LazyLock<Mutex<HashMap<String, Arc<Registry>>>> = LazyLock::new(Mutex::default);
 
 /// Sets the credentials and TLS settings with which this process calls the registry at `url`.
 ///
@@ -117,11 +117,11 @@ impl Registry {
     /// yet.
     pub fn at(url: &str) -> Result<Arc<Registry>> {
         let url = url.trim().trim_end_matches('/');
-        if let Some(known) = ALL.lock().get(url) {
-            return Ok(known.clone());
+        if let Some(cached) = CLIENTS.lock().get(url) {
+            return Ok(cached.clone());
         }
-        let place = |one: &str| match HttpEndpoint::parse(one) {
-            Ok(place) if place.has_query() => Err("it has a question mark"),
+        let endpoint = |one: &str| match HttpEndpoint::parse(one) {
+            Ok(endpoint) if endpoint.has_query() => Err("it has a question mark"),
             parsed => parsed,
         };
         let wrong = |one: &str, why| {
@@ -133,16 +133,16 @@ impl Registry {
         let addresses = url
             .split(',')
             .map(str::trim)
-            .map(|one| place(one).map_err(|why| wrong(one, why)))
+            .map(|one| endpoint(one).map_err(|why| wrong(one, why)))
             .collect::<Result<_>>()?;
         let shown = url.split(',').map(http::redact_url).collect::<Vec<_>>().join(",");
         let new = Arc::new(Registry {
             addresses,
             shown,
             auth: Mutex::default(),
-            known: Mutex::default(),
+            cache: Mutex::default(),
         });
-        Ok(ALL.lock().entry(url.to_owned()).or_insert(new).clone())
+        Ok(CLIENTS.lock().entry(url.to_owned()).or_insert(new).clone())
     }
     /// Its address without a login.
     pub fn shown(&self) -> &str {
@@ -150,7 +150,7 @@ impl Registry {
     }
 
     /// What is said, or why it is refused. Who does not answer, or is overburdened, is asked again.
-    fn ask(&self, method: &str, path: &str, body: &str) -> Result<Result<Value, Refused>> {
+    fn request(&self, method: &str, path: &str, body: &str) -> Result<Result<Value, ErrorResponse>> {
         let auth = self.auth.lock().clone().unwrap_or_default();
         let authorization = auth.header()?;
         let mut headers = vec![
@@ -158,63 +158,63 @@ impl Registry {
             ("Content-Type", "application/vnd.schemaregistry.v1+json"),
         ];
         headers.extend(authorization.as_deref().map(|value| ("Authorization", value)));
-        let question = HttpRequest { method, path, headers: &headers, body };
+        let request = HttpRequest { method, path, headers: &headers, body };
         let mut why = String::new();
         for attempt in 0..ATTEMPTS {
             if attempt > 0 {
-                std::thread::sleep(PAUSE * (1 << (attempt - 1)));
+                std::thread::sleep(INITIAL_BACKOFF * (1 << (attempt - 1)));
             }
             for address in &self.addresses {
-                let response = match address.request(&question, auth.tls.as_ref()) {
+                let response = match address.request(&request, auth.tls.as_ref()) {
                     Err(e) if auth.tls_inherited && e.contains("certificate") => {
-                        address.request(&question, None).or(Err(e))
+                        address.request(&request, None).or(Err(e))
                     }
                     other => other,
                 };
                 match response {
-                    Ok(said) if said.status == 401 => {
+                    Ok(reply) if reply.status == 401 => {
                         let why = format!(
                             "authentication failed (401 {}). Set basic.auth.user.info or \
                              bearer.auth.token together with schema.registry.url",
-                            text(&said.body)
+                            error_message(&reply.body)
                         );
-                        return Err(self.failed(Code::INVALID_ARG, &why));
+                        return Err(self.error(Code::INVALID_ARG, &why));
                     }
-                    Ok(said) if said.status == 403 => {
-                        let why = format!("access denied (403 {})", text(&said.body));
-                        return Err(self.failed(Code::INVALID_ARG, &why));
+                    Ok(reply) if reply.status == 403 => {
+                        let why = format!("access denied (403 {})", error_message(&reply.body));
+                        return Err(self.error(Code::INVALID_ARG, &why));
                     }
-                    Ok(said) if said.status == 429 || said.status >= 500 => {
-                        why = format!("{} {}", said.status, text(&said.body));
+                    Ok(reply) if reply.status == 429 || reply.status >= 500 => {
+                        why = format!("{} {}", reply.status, error_message(&reply.body));
                     }
-                    Ok(said) if said.status / 100 == 2 => {
-                        let value = serde_json::from_slice(&said.body);
+                    Ok(reply) if reply.status / 100 == 2 => {
+                        let value = serde_json::from_slice(&reply.body);
                         return value.map(Ok).map_err(|_| {
-                            self.failed(
+                            self.error(
                                 Code::BAD_MSG,
                                 "it does not speak as a schema registry does",
                             )
                         });
                     }
-                    Ok(said) => {
-                        return Ok(Err(Refused { status: said.status, why: text(&said.body) }));
+                    Ok(reply) => {
+                        return Ok(Err(ErrorResponse { status: reply.status, message: error_message(&reply.body) }));
                     }
                     Err(e) => why = e,
                 }
             }
         }
-        Err(self.failed(Code::TRANSPORT, &why))
+        Err(self.error(Code::TRANSPORT, &why))
     }
-    fn failed(&self, code: Code, why: &str) -> Error {
+    fn error(&self, code: Code, why: &str) -> Error {
         Error::new(code, format!("the schema registry at {}: {why}", self.shown))
     }
     /// None: it has none.
     fn get(&self, path: &str) -> Result<Option<Value>> {
-        match self.ask("GET", path, "")? {
+        match self.request("GET", path, "")? {
             Ok(value) => Ok(Some(value)),
-            Err(Refused { status: 404, .. }) => Ok(None),
-            Err(Refused { status, why }) => {
-                Err(self.failed(Code::INVALID_ARG, &format!("{status} {why}")))
+            Err(ErrorResponse { status: 404, .. }) => Ok(None),
+            Err(ErrorResponse { status, message }) => {
+                Err(self.error(Code::INVALID_ARG, &format!("{status} {message}")))
             }
         }
     }
@@ -222,8 +222,8 @@ impl Registry {
     /// The schema of an id that a record of the subject has. None: the registry has none.
     pub fn by_id(&self, subject: &str, id: u32) -> Result<Option<Arc<RegisteredSchema>>> {
         let context = context(subject);
-        if let Some(known) = self.known.lock().get(&(context.to_owned(), id)) {
-            return Ok(Some(known.clone()));
+        if let Some(cached) = self.cache.lock().get(&(context.to_owned(), id)) {
+            return Ok(Some(cached.clone()));
         }
         let query = if context.is_empty() {
             String::new()
@@ -253,7 +253,7 @@ impl Registry {
             let Some(found) = self.get(&format!("{path}/{version}{query}"))? else { continue };
             let id = found["id"].as_u64().and_then(|id| u32::try_from(id).ok());
             let id = id.ok_or_else(|| {
-                self.failed(Code::BAD_MSG, &format!("version {version} of {subject} has no id"))
+                self.error(Code::BAD_MSG, &format!("version {version} of {subject} has no id"))
             })?;
             out.push(self.read(context(subject), id, &found)?);
         }
@@ -265,24 +265,24 @@ impl Registry {
         if kind != SchemaKind::Avro {
             body["schemaType"] = kind.name().into();
         }
-        let said = self.ask(
+        let reply = self.request(
             "POST",
             &format!("/subjects/{}/versions", encoded(subject)),
             &body.to_string(),
         )?;
-        let refused = |r: Refused| {
-            self.failed(
+        let refused = |r: ErrorResponse| {
+            self.error(
                 Code::INVALID_ARG,
-                &format!("{subject} does not take the schema of these columns: {}", r.why),
+                &format!("{subject} does not take the schema of these columns: {}", r.message),
             )
         };
-        let id = said.map_err(refused)?["id"].as_u64().and_then(|id| u32::try_from(id).ok());
-        id.ok_or_else(|| self.failed(Code::BAD_MSG, "it gave no id"))
+        let id = reply.map_err(refused)?["id"].as_u64().and_then(|id| u32::try_from(id).ok());
+        id.ok_or_else(|| self.error(Code::BAD_MSG, "it gave no id"))
     }
 
     fn read(&self, context: &str, id: u32, found: &Value) -> Result<Arc<RegisteredSchema>> {
         let wrong =
-            |why: String| self.failed(Code::BAD_MSG, &format!("schema {id} cannot be read: {why}"));
+            |why: String| self.error(Code::BAD_MSG, &format!("schema {id} cannot be read: {why}"));
         let kind = match found["schemaType"].as_str() {
             None | Some("AVRO") => SchemaKind::Avro,
             Some("JSON") => SchemaKind::Json,
@@ -299,18 +299,18 @@ impl Registry {
         let schema = match kind {
             SchemaKind::Avro if !references.is_empty() => {
                 let others: Vec<&str> = references.iter().map(|(_, t)| t.as_str()).collect();
-                avro_text::written_out(text, &others)?
+                avro_schema::inline_references(text, &others)?
             }
             SchemaKind::Avro | SchemaKind::Json => text.to_owned(),
             SchemaKind::Protobuf => BASE64_STANDARD
                 .encode(wellhead_registry::descriptor_set(text, &references).map_err(wrong)?),
         };
         let schema = Arc::new(RegisteredSchema { id, kind, schema });
-        let mut known = self.known.lock();
-        if known.len() >= KNOWN_MAX {
-            known.clear();
+        let mut cached = self.cache.lock();
+        if cached.len() >= CACHED_SCHEMAS_MAX {
+            cached.clear();
         }
-        known.insert((context.to_owned(), id), schema.clone());
+        cached.insert((context.to_owned(), id), schema.clone());
         Ok(schema)
     }
     /// What a schema refers to, and what those refer to.
@@ -327,7 +327,7 @@ impl Registry {
                 continue;
             }
             if out.len() >= REFERENCES_MAX {
-                return Err(self.failed(
+                return Err(self.error(
                     Code::BAD_MSG,
                     &format!("a schema refers to more than {REFERENCES_MAX} others"),
                 ));
@@ -340,7 +340,7 @@ impl Registry {
             let path =
                 format!("/subjects/{}/versions/{}?deleted=true", encoded(&subject), r["version"]);
             let missing = || {
-                self.failed(
+                self.error(
                     Code::BAD_MSG,
                     &format!(
                         "it has no version {} of {subject}, which a schema refers to",
@@ -359,15 +359,15 @@ impl Registry {
     }
 }
 
-struct Refused {
+struct ErrorResponse {
     status: u16,
-    why: String,
+    message: String,
 }
 
 /// What a refusal says: its message, or the beginning of whatever came.
-fn text(body: &[u8]) -> String {
-    let said: Value = serde_json::from_slice(body).unwrap_or_default();
-    match said["message"].as_str() {
+fn error_message(body: &[u8]) -> String {
+    let reply: Value = serde_json::from_slice(body).unwrap_or_default();
+    match reply["message"].as_str() {
         Some(message) => message.to_owned(),
         None => String::from_utf8_lossy(body).chars().take(200).collect(),
     }
@@ -379,7 +379,7 @@ mod tests {
 
     #[test]
     fn schemas_with_what_they_refer_to() {
-        let mock = mock::Mock::new();
+        let mock = mock::MockRegistry::new();
         let item = r#"{"type":"record","name":"Item","namespace":"shop","fields":[
             {"name":"sku","type":"string"}]}"#;
         let order = r#"{"type":"record","name":"Order","fields":[{"name":"item","type":"shop.Item"},

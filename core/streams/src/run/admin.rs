@@ -1,9 +1,9 @@
 //! Lists, describes and resets the streams applications of a cluster.
 
-use super::clients::Clients;
-use super::ending::{Bell, Ending, bell};
-use super::manifest::{self, Committed, History, TOPIC_SUFFIX, checkpoint};
-use super::port::{Cluster, Network};
+use super::client_config::ClientConfig;
+use super::shutdown::{ShutdownTrigger, ShutdownSignal, shutdown_channel};
+use super::manifest::{self, CommittedOffsets, ManifestHistory, TOPIC_SUFFIX, checkpoint};
+use super::port::{Cluster, KafkaCluster};
 use super::ranges::Connection;
 use super::topics;
 use serde::Serialize;
@@ -51,10 +51,10 @@ pub struct InputInfo {
 
 /// Administers streams applications.
 pub struct Applications {
-    cluster: Network,
+    cluster: KafkaCluster,
     clock: Arc<dyn Clock>,
-    ending: Ending,
-    _bell: Bell,
+    shutdown: ShutdownSignal,
+    _shutdown_trigger: ShutdownTrigger,
 }
 
 /// The name of the store or repartition, if the topic is named like an internal one.
@@ -64,28 +64,28 @@ fn internal_name<'a>(application: &str, topic: &'a str) -> Option<&'a str> {
 }
 
 /// What the cluster holds of one application.
-struct Found {
-    committed: Committed,
-    history: Result<History>,
+struct ApplicationResources {
+    committed: CommittedOffsets,
+    history: Result<ManifestHistory>,
     /// With their partitions. The plan topic is not among them.
     internal: BTreeMap<String, i32>,
     has_plan: bool,
 }
 
-fn find(connection: Connection<'_>, application: &str) -> Result<Found> {
+fn find(connection: Connection<'_>, application: &str) -> Result<ApplicationResources> {
     let mut internal = topics::existing(connection.cluster)?;
     let offsets = connection.cluster.group_offsets(application)?.into_iter();
-    let committed: Committed =
+    let committed: CommittedOffsets =
         offsets.filter(|o| internal.contains_key(&*o.topic)).map(|o| (o.tp(), o)).collect();
     let has_plan = internal.contains_key(&*manifest::partition(application).topic);
     let history =
-        if has_plan { History::read(connection, application) } else { Ok(History::default()) };
+        if has_plan { ManifestHistory::read(connection, application) } else { Ok(ManifestHistory::default()) };
     // The name alone proves nothing: `shop-eu-totals-changelog` may belong to `shop-eu`.
     let entries = history.iter().flat_map(|history| history.0.values());
     let mut own: BTreeSet<String> = entries.flat_map(|e| e.manifest.topics(application)).collect();
     own.extend(committed.keys().map(|tp| tp.topic.to_string()));
     internal.retain(|topic, _| own.contains(topic) && internal_name(application, topic).is_some());
-    Ok(Found { committed, history, internal, has_plan })
+    Ok(ApplicationResources { committed, history, internal, has_plan })
 }
 
 /// Deletes an application's group and internal topics. Returns the topics.
@@ -107,13 +107,13 @@ pub(super) fn reset(connection: Connection<'_>, application: &str) -> Result<Vec
 impl Applications {
     /// `client` holds the connection's properties. `timeout` applies to each request.
     pub fn new(client: &[(String, String)], timeout: Duration) -> Result<Applications> {
-        let (bell, ending) = bell();
-        let cluster = Network::new(Clients::new(client)?, timeout, ending.clone())?;
-        Ok(Applications { cluster, clock: Arc::new(SystemClock::default()), ending, _bell: bell })
+        let (trigger, shutdown) = shutdown_channel();
+        let cluster = KafkaCluster::new(ClientConfig::new(client)?, timeout, shutdown.clone())?;
+        Ok(Applications { cluster, clock: Arc::new(SystemClock::default()), shutdown, _shutdown_trigger: trigger })
     }
 
     fn connection(&self) -> Connection<'_> {
-        Connection { cluster: &self.cluster, clock: &self.clock, ending: &self.ending }
+        Connection { cluster: &self.cluster, clock: &self.clock, shutdown: &self.shutdown }
     }
 
     /// The applications that have a recorded plan or state, by name.
@@ -148,8 +148,8 @@ impl Applications {
         reset(self.connection(), application)
     }
 
-    fn description(&self, application: &str, found: Found) -> Result<Description> {
-        let Found { committed, history, internal, .. } = found;
+    fn description(&self, application: &str, found: ApplicationResources) -> Result<Description> {
+        let ApplicationResources { committed, history, internal, .. } = found;
         let active = history?.active(application, &committed)?;
         let (mut stores, mut unused_topics) = (Vec::new(), Vec::new());
         if let Some(active) = &active {

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use wellhead_base::{Code, Result};
 
 /// A wait is made of slices, so that one which nobody awaits any more does not keep the program.
-const SLICE: Duration = Duration::from_millis(200);
+const WAIT_SLICE: Duration = Duration::from_millis(200);
 
 /// A shared handle: `AsyncApp::from(App::start(..)?)`. The program stops, without a commit, when
 /// the last one is dropped and no call is under way. A question whose future is dropped is still
@@ -69,11 +69,11 @@ impl AsyncApp {
         let began = Instant::now();
         loop {
             let left = timeout.saturating_sub(began.elapsed());
-            match self.call(move |app| wait(app, left.min(SLICE))).await {
+            match self.call(move |app| wait(app, left.min(WAIT_SLICE))).await {
                 // A program may have failed with that code, too: then it is said at once.
-                Err(e) if e.code == Code::TIMED_OUT && left > SLICE => {
-                    if let State::Failed(why) = self.0.state() {
-                        return Err(why);
+                Err(e) if e.code == Code::TIMED_OUT && left > WAIT_SLICE => {
+                    if let State::Failed(error) = self.0.state() {
+                        return Err(error);
                     }
                 }
                 done => return done,

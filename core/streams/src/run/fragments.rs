@@ -34,13 +34,13 @@ pub fn entry_key(key: &[u8]) -> &[u8] {
 
 /// Turns the records of one changelog partition back into entries.
 #[derive(Default)]
-pub struct Assembler {
+pub struct FragmentAssembler {
     fragments: BTreeMap<Vec<u8>, BTreeMap<u32, Vec<u8>>>,
     /// Compaction or a fenced writer can break an old value. A later record then replaces it.
     broken: BTreeSet<Vec<u8>>,
 }
 
-impl Assembler {
+impl FragmentAssembler {
     pub fn push(
         &mut self,
         key: &[u8],
@@ -82,7 +82,7 @@ mod tests {
     #[test]
     fn a_value_that_lacks_a_fragment_is_an_error_until_it_is_replaced() {
         let value: Vec<u8> = (0..=VALUE_BYTES_MAX).map(|i| i as u8).collect();
-        let mut assembler = Assembler::default();
+        let mut assembler = FragmentAssembler::default();
         for missing in [1, 0] {
             let mut applied = None;
             for (index, part) in value.chunks(VALUE_BYTES_MAX).enumerate().skip(missing) {

@@ -1,7 +1,7 @@
 //! From what a consumer fetched to what the engine is fed.
 
 use super::port::Consumer;
-use crate::engine::{Engine, Input};
+use crate::engine::{Engine, InputBatch};
 use crate::headers::Headers;
 use std::collections::BTreeSet;
 use wellhead_base::Result;
@@ -36,7 +36,7 @@ pub(super) fn pause_waiting(
 }
 
 /// The first `n` records of a set as the engine takes them.
-pub(super) fn input_of<R>(set: &RecordSet, n: usize, f: impl FnOnce(&Input<'_>) -> R) -> R {
+pub(super) fn with_input_batch<R>(set: &RecordSet, n: usize, f: impl FnOnce(&InputBatch<'_>) -> R) -> R {
     let (mut keys, mut values) = (Vec::with_capacity(n), Vec::with_capacity(n));
     let (mut times, mut offsets) = (Vec::with_capacity(n), Vec::with_capacity(n));
     for r in set.iter().take(n) {
@@ -47,7 +47,7 @@ pub(super) fn input_of<R>(set: &RecordSet, n: usize, f: impl FnOnce(&Input<'_>) 
     }
     let headers =
         if set.has_headers() { Headers::of(set.iter().take(n).map(|r| r.headers())) } else { None };
-    f(&Input {
+    f(&InputBatch {
         keys: &keys,
         values: &values,
         times: &times,

@@ -5,7 +5,7 @@
 //! Later records amend it with what needs no agreement, each naming the record that it replaces.
 
 use super::ranges::Connection;
-use crate::engine::{Checkpoint, Options};
+use crate::engine::{Checkpoint, EngineOptions};
 use crate::evolve::StoreLayout;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -19,15 +19,15 @@ const VERSION: u32 = 1;
 pub const GENERATION: &str = "plan";
 pub const FIRST_OFFSET: &str = "from";
 /// In a proposal: the generation that it proposes.
-pub const NEW: i64 = -1;
+pub const NEW_GENERATION: i64 = -1;
 
-pub type Committed = BTreeMap<TopicPartition, TopicPartitionOffset>;
+pub type CommittedOffsets = BTreeMap<TopicPartition, TopicPartitionOffset>;
 
 pub fn checkpoint(committed: &TopicPartitionOffset) -> Checkpoint {
     Checkpoint::parse(committed.metadata.as_deref())
 }
 
-pub fn committed_generation(committed: &Committed) -> Option<i64> {
+pub fn committed_generation(committed: &CommittedOffsets) -> Option<i64> {
     committed.values().filter_map(|o| checkpoint(o).get(GENERATION)).max()
 }
 
@@ -37,7 +37,7 @@ pub fn partition(application: &str) -> TopicPartition {
 
 /// How keys are spread over the partitions of an internal topic.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Spread {
+pub struct Partitioning {
     pub partitions: i32,
     /// None where keys stay in the partitions that their producers chose.
     pub partitioner: Option<String>,
@@ -45,10 +45,10 @@ pub struct Spread {
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Internal<T> {
+pub struct InternalTopic<T> {
     /// The generation that created the topic.
     pub generation: i64,
-    pub spread: Spread,
+    pub spread: Partitioning,
     pub layout: T,
 }
 
@@ -62,57 +62,57 @@ pub struct Placement {
 }
 
 /// A record that was not in the expected partition: topic, partition and offset.
-pub type Suspect = (String, i32, i64);
+pub type MisplacedRecord = (String, i32, i64);
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Manifest {
     pub topology: String,
-    pub stores: BTreeMap<String, Internal<StoreLayout>>,
+    pub stores: BTreeMap<String, InternalTopic<StoreLayout>>,
     /// The layout of a repartition is its columns.
-    pub repartitions: BTreeMap<String, Internal<String>>,
+    pub repartitions: BTreeMap<String, InternalTopic<String>>,
     pub sources: BTreeMap<String, Placement>,
 }
 
 impl Manifest {
-    pub fn options(&self, application: &str) -> Options {
+    pub fn options(&self, application: &str) -> EngineOptions {
         let stores = self.stores.iter().map(|(name, s)| (name.clone(), s.generation));
         let moves = self.repartitions.iter().map(|(name, m)| (name.clone(), m.generation));
         let partitioners = self.repartitions.iter().filter_map(|(name, m)| {
             Some((name.clone(), Partitioner::parse(m.spread.partitioner.as_deref()?)?))
         });
-        Options {
+        EngineOptions {
             generations: stores.chain(moves).collect(),
             partitioners: partitioners.collect(),
-            ..Options::new(application)
+            ..EngineOptions::new(application)
         }
     }
 
     pub fn topics(&self, application: &str) -> Vec<String> {
         let options = self.options(application);
         let changelogs = self.stores.keys().map(|name| options.changelog_topic(name));
-        changelogs.chain(self.repartitions.keys().map(|name| options.move_topic(name))).collect()
+        changelogs.chain(self.repartitions.keys().map(|name| options.repartition_topic(name))).collect()
     }
 
-    pub fn number(&mut self, generation: i64) {
+    pub fn assign_generation(&mut self, generation: i64) {
         let stores = self.stores.values_mut().map(|s| &mut s.generation);
         let all = stores.chain(self.repartitions.values_mut().map(|m| &mut m.generation));
-        all.filter(|g| **g == NEW).for_each(|g| *g = generation);
+        all.filter(|g| **g == NEW_GENERATION).for_each(|g| *g = generation);
     }
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Entry {
+pub struct ManifestEntry {
     version: u32,
     /// The generation that it amends, and the offset of the entry that it replaces.
     amends: Option<(i64, i64)>,
     /// Lets running members find the reason for a proposal.
-    suspects: Vec<Suspect>,
+    suspects: Vec<MisplacedRecord>,
     pub manifest: Manifest,
 }
 
-impl Entry {
-    pub fn proposal(manifest: &Manifest, suspects: &[Suspect]) -> Entry {
-        Entry {
+impl ManifestEntry {
+    pub fn proposal(manifest: &Manifest, suspects: &[MisplacedRecord]) -> ManifestEntry {
+        ManifestEntry {
             version: VERSION,
             amends: None,
             suspects: suspects.to_vec(),
@@ -120,12 +120,12 @@ impl Entry {
         }
     }
 
-    pub fn amendment(manifest: &Manifest, generation: i64, replaces: i64) -> Entry {
-        Entry { amends: Some((generation, replaces)), ..Entry::proposal(manifest, &[]) }
+    pub fn amendment(manifest: &Manifest, generation: i64, replaces: i64) -> ManifestEntry {
+        ManifestEntry { amends: Some((generation, replaces)), ..ManifestEntry::proposal(manifest, &[]) }
     }
 }
 
-pub struct Active {
+pub struct ActiveManifest {
     pub generation: i64,
     pub offset: i64,
     pub manifest: Manifest,
@@ -133,14 +133,14 @@ pub struct Active {
 
 /// The plan topic's entries by offset.
 #[derive(Default)]
-pub struct History(pub BTreeMap<i64, Entry>);
+pub struct ManifestHistory(pub BTreeMap<i64, ManifestEntry>);
 
-impl History {
-    pub fn read(connection: Connection<'_>, application: &str) -> Result<History> {
-        let mut history = History::default();
+impl ManifestHistory {
+    pub fn read(connection: Connection<'_>, application: &str) -> Result<ManifestHistory> {
+        let mut history = ManifestHistory::default();
         connection.read(connection.extents([partition(application)])?, |set| {
             for record in set.iter() {
-                let entry = serde_json::from_slice::<Entry>(record.value.unwrap_or_default());
+                let entry = serde_json::from_slice::<ManifestEntry>(record.value.unwrap_or_default());
                 let mut entry = entry.ok().filter(|e| e.version == VERSION).ok_or_else(|| {
                     let text = format!(
                         "offset {} of {} is damaged or from a later version of Wellhead. Use that \
@@ -149,7 +149,7 @@ impl History {
                     );
                     Error::new(Code::BAD_MSG, text)
                 })?;
-                entry.manifest.number(record.offset);
+                entry.manifest.assign_generation(record.offset);
                 history.0.insert(record.offset, entry);
             }
             Ok(())
@@ -163,7 +163,7 @@ impl History {
 
     /// The manifest that belongs to these offsets. An amendment proves that its generation took
     /// effect, also after another tool has replaced the offsets.
-    pub fn active(&self, application: &str, committed: &Committed) -> Result<Option<Active>> {
+    pub fn active(&self, application: &str, committed: &CommittedOffsets) -> Result<Option<ActiveManifest>> {
         let amended = self.0.values().filter_map(|entry| Some(entry.amends?.0)).max();
         let generation = committed_generation(committed).max(amended).unwrap_or(0);
         let mut offset = generation;
@@ -174,7 +174,7 @@ impl History {
         }
         match self.0.get(&offset) {
             Some(entry) => {
-                Ok(Some(Active { generation, offset, manifest: entry.manifest.clone() }))
+                Ok(Some(ActiveManifest { generation, offset, manifest: entry.manifest.clone() }))
             }
             None if generation == 0 && self.0.is_empty() => Ok(None),
             None => Err(Error::new(
@@ -187,7 +187,7 @@ impl History {
         }
     }
 
-    pub fn suspects_after(&self, offset: i64) -> impl Iterator<Item = &Suspect> {
+    pub fn suspects_after(&self, offset: i64) -> impl Iterator<Item = &MisplacedRecord> {
         self.0.range(offset + 1..).flat_map(|(_, entry)| &entry.suspects)
     }
 }

@@ -9,14 +9,14 @@
 
 pub mod admin;
 mod aio;
-mod changelog;
-mod clients;
-mod departed;
+mod writer;
+mod client_config;
+mod dead_members;
 mod deploy;
-mod ending;
+mod shutdown;
 #[cfg(test)]
-mod ends_tests;
-mod former;
+mod shutdown_tests;
+mod sink_ownership;
 mod fragments;
 mod input;
 mod manifest;
@@ -40,9 +40,9 @@ use crate::chunk::Chunk;
 use crate::keys::Keys;
 use crate::ops::{self, Counters, Functions};
 use crate::plan::{Checked, NodeOp, Plan, SourceKind};
-use clients::Clients;
+use client_config::ClientConfig;
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
-use ending::{Bell, Ending, bell};
+use shutdown::{ShutdownTrigger, ShutdownSignal, shutdown_channel};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -162,7 +162,7 @@ impl Config {
                 }
                 _ if k.starts_with("topic.") => c.topics.push(topics::setting(k, v)?),
                 _ => {
-                    clients::known(k)?;
+                    client_config::check_property_name(k)?;
                     c.client.push((k.to_owned(), v.to_owned()));
                 }
             }
@@ -245,29 +245,29 @@ fn prefixed<S: serde::Serializer>(
     to.collect_map(watermarks.iter().map(|(store, time)| (format!("watermark.{store}"), time)))
 }
 
-pub(crate) enum Ask {
+pub(crate) enum WorkerRequest {
     Find(usize, Keys, Sender<Result<Chunk>>),
     Metrics(Sender<Metrics>),
-    Told(Sender<Told>),
+    DroppedRecords(Sender<Told>),
     Commit(Sender<Result<()>>),
     CatchUp(Sender<Result<()>>),
 }
 
-pub(crate) struct Status {
+pub(crate) struct SharedStatus {
     state: Mutex<State>,
     changed: Condvar,
     /// Whether the program is to commit and end.
-    ending: Ending,
+    shutdown: ShutdownSignal,
     /// What was in no answer when it ended.
-    told: Mutex<Told>,
+    dropped_records: Mutex<Told>,
 }
-impl Status {
-    fn new(ending: Ending) -> Arc<Status> {
-        Arc::new(Status {
+impl SharedStatus {
+    fn new(shutdown: ShutdownSignal) -> Arc<SharedStatus> {
+        Arc::new(SharedStatus {
             state: Mutex::new(State::Starting),
             changed: Condvar::new(),
-            ending,
-            told: Mutex::new(Told::default()),
+            shutdown,
+            dropped_records: Mutex::new(Told::default()),
         })
     }
     /// Waits until `done` says something of the state, which is then the answer. The error of a
@@ -275,20 +275,20 @@ impl Status {
     fn wait<T>(
         &self,
         timeout: Duration,
-        late: impl FnOnce(&State) -> String,
+        timed_out: impl FnOnce(&State) -> String,
         done: impl Fn(&State) -> Option<Result<T>>,
     ) -> Result<T> {
         // A time that no clock reaches is for ever.
         let deadline = Instant::now().checked_add(timeout);
         let mut s = self.state.lock();
         loop {
-            if let Some(answer) = done(&s) {
-                return answer;
+            if let Some(result) = done(&s) {
+                return result;
             }
             match deadline {
                 None => self.changed.wait(&mut s),
                 Some(at) if self.changed.wait_until(&mut s, at).timed_out() => {
-                    return done(&s).unwrap_or_else(|| Err(Error::new(Code::TIMED_OUT, late(&s))));
+                    return done(&s).unwrap_or_else(|| Err(Error::new(Code::TIMED_OUT, timed_out(&s))));
                 }
                 Some(_) => {}
             }
@@ -310,11 +310,11 @@ impl Status {
 /// function for the program. Each such call is refused at once (STATE), but for `state`.
 pub struct App {
     plan: Arc<Checked>,
-    asks: Sender<Ask>,
-    bell: Bell,
+    requests: Sender<WorkerRequest>,
+    shutdown: ShutdownTrigger,
     /// Whether its thread is gone, so that nobody answers.
-    over: Ending,
-    status: Arc<Status>,
+    terminated: ShutdownSignal,
+    status: Arc<SharedStatus>,
     worker: ThreadId,
     thread: Mutex<Option<JoinHandle<()>>>,
 }
@@ -323,28 +323,28 @@ impl App {
     /// Checks the plan and the properties, and starts the program's thread. Does not wait for the
     /// broker: `wait_running` does.
     pub fn start(plan: &Plan, functions: Functions, config: Config) -> Result<App> {
-        let clients = Clients::new(&config.client)?;
+        let clients = ClientConfig::new(&config.client)?;
         clients.check(&config.application)?;
         let mut plan = plan.clone();
-        if clients.begins_latest() {
-            begin_at_the_end(&mut plan);
+        if clients.starts_from_latest() {
+            start_streams_from_latest(&mut plan);
         }
         let plan = Arc::new(plan.check()?);
         plan.log_warnings();
-        for remark in clients.ignored(&config.application) {
-            tracing::warn!("{}: {remark}", config.application);
+        for warning in clients.ignored(&config.application) {
+            tracing::warn!("{}: {warning}", config.application);
         }
         // At most so many questions wait; whoever asks then waits for room.
-        let (asks, inbox): (Sender<Ask>, Receiver<Ask>) = bounded(64);
-        let ((bell, ending), (leaves, over)) = (bell(), bell());
-        let status = Status::new(ending.clone());
-        let (of_thread, of_worker, checked) = (status.clone(), status.clone(), plan.clone());
+        let (requests, inbox): (Sender<WorkerRequest>, Receiver<WorkerRequest>) = bounded(64);
+        let ((trigger, shutdown), (exit_guard, terminated)) = (shutdown_channel(), shutdown_channel());
+        let status = SharedStatus::new(shutdown.clone());
+        let (thread_status, worker_status, checked) = (status.clone(), status.clone(), plan.clone());
         let thread = std::thread::Builder::new()
             .name("wellhead-streams".to_owned())
             .spawn(move || {
-                let _leaves = leaves;
+                let _exit_guard = exit_guard;
                 let run = || {
-                    let cluster = port::Network::new(clients, port::TIMEOUT, ending)?;
+                    let cluster = port::KafkaCluster::new(clients, port::TIMEOUT, shutdown)?;
                     Worker::new(
                         Box::new(cluster),
                         Arc::new(SystemClock::default()),
@@ -352,12 +352,12 @@ impl App {
                         functions,
                         config,
                         inbox,
-                        of_worker,
+                        worker_status,
                     )
                     .run()
                 };
                 // A panic must not leave the program looking alive.
-                of_thread.set(match ops::unwound(run) {
+                thread_status.set(match ops::catch_panic(run) {
                     Ok(()) => State::Stopped,
                     Err(e) => State::Failed(e),
                 });
@@ -365,9 +365,9 @@ impl App {
             .map_err(|e| Error::new(Code::CRIT_SYS_RESOURCE, format!("a thread: {e}")))?;
         Ok(App {
             plan,
-            asks,
-            bell,
-            over,
+            requests,
+            shutdown: trigger,
+            terminated,
             status,
             worker: thread.thread().id(),
             thread: Mutex::new(Some(thread)),
@@ -419,7 +419,7 @@ impl App {
             },
         )
     }
-    fn ask<T>(&self, make: impl FnOnce(Sender<T>) -> Ask, timeout: Duration) -> Result<T> {
+    fn request<T>(&self, make: impl FnOnce(Sender<T>) -> WorkerRequest, timeout: Duration) -> Result<T> {
         self.outside()?;
         let (to, from) = bounded(1);
         let ended = || {
@@ -430,18 +430,18 @@ impl App {
                 _ => Error::new(Code::STATE, "the program is stopped"),
             }
         };
-        let late = || {
+        let timed_out = || {
             Error::new(
                 Code::TIMED_OUT,
                 format!("the program did not answer in time: {:?}", self.state()),
             )
         };
-        self.asks
+        self.requests
             .send_timeout(make(to), timeout)
-            .map_err(|e| if e.is_timeout() { late() } else { ended() })?;
-        self.over
-            .answer(&from, timeout)
-            .map_err(|e| if e == RecvTimeoutError::Timeout { late() } else { ended() })
+            .map_err(|e| if e.is_timeout() { timed_out() } else { ended() })?;
+        self.terminated
+            .recv_timeout(&from, timeout)
+            .map_err(|e| if e == RecvTimeoutError::Timeout { timed_out() } else { ended() })
     }
     /// What a table of the plan holds in this process, as one chunk sorted by key. Blocks until the
     /// program is between two batches.
@@ -453,17 +453,17 @@ impl App {
     /// moment between two batches; a page is of its own moment. The program does nothing else while
     /// the rows are put together, so large tables are better read in pages than whole.
     pub fn find(&self, node: usize, keys: Keys, timeout: Duration) -> Result<Chunk> {
-        self.ask(|to| Ask::Find(node, keys, to), timeout)?
+        self.request(|to| WorkerRequest::Find(node, keys, to), timeout)?
     }
     pub fn metrics(&self, timeout: Duration) -> Result<Metrics> {
-        self.ask(Ask::Metrics, timeout)
+        self.request(WorkerRequest::Metrics, timeout)
     }
     /// What is in no answer, and why: rows that could not be read, were late or were skipped in
     /// this process since the program began. A program that has ended tells it too.
     pub fn told(&self, timeout: Duration) -> Result<Told> {
-        match self.ask(Ask::Told, timeout) {
+        match self.request(WorkerRequest::DroppedRecords, timeout) {
             Err(_) if matches!(self.state(), State::Stopped | State::Failed(_)) => {
-                Ok(self.status.told.lock().clone())
+                Ok(self.status.dropped_records.lock().clone())
             }
             other => other,
         }
@@ -472,12 +472,12 @@ impl App {
     /// UNKNOWN_MEMBER_ID, ILLEGAL_GENERATION, FENCED_INSTANCE_ID) does not end the program: what
     /// was not committed is done again from the commit before, here or elsewhere.
     pub fn commit(&self, timeout: Duration) -> Result<()> {
-        self.ask(Ask::Commit, timeout)?
+        self.request(WorkerRequest::Commit, timeout)?
     }
     /// Waits until everything that the program's topics hold now has been processed, written and
     /// committed. An answer of a table is then at least as new as the moment of the call.
     pub fn catch_up(&self, timeout: Duration) -> Result<()> {
-        self.ask(Ask::CatchUp, timeout)?
+        self.request(WorkerRequest::CatchUp, timeout)?
     }
     /// Commits, leaves the group and ends. The error by which the program failed, if it did; a last
     /// commit that the group refuses is none, and whoever goes on does what came after the one
@@ -485,7 +485,7 @@ impl App {
     /// that the cluster does not take is given up a few seconds later, and is an error.
     pub fn stop(&self, timeout: Duration) -> Result<()> {
         self.outside()?;
-        self.bell.ring();
+        self.shutdown.trigger();
         let end = self.wait_ended(timeout);
         if !matches!(self.state(), State::Starting | State::Restoring | State::Running)
             && let Some(t) = self.thread.lock().take()
@@ -497,7 +497,7 @@ impl App {
 }
 
 /// As `auto.offset.reset` says for all streams. Tables are what their topics hold.
-fn begin_at_the_end(plan: &mut Plan) {
+fn start_streams_from_latest(plan: &mut Plan) {
     for n in &mut plan.nodes {
         if let NodeOp::Source(s) = &mut n.op {
             s.from_latest |= s.kind == SourceKind::Stream;

@@ -2,7 +2,7 @@
 //! equal keys meet. Pure: the caller reads the records.
 
 use super::manifest::Placement;
-use crate::engine::{KeyEncoding, KeyGroup, feeding, key_groups, partition_of, short_name};
+use crate::engine::{KeyEncoding, KeyGroup, upstream_subtopologies, key_groups, partition_of, short_name};
 use crate::format::{Decoder, Encoder, Format, InputCheck, SourceDecoder};
 use crate::plan::{Checked, Kind, NodeKind, NodeOp, Source};
 use crate::state::rows::{self, Rows};
@@ -13,7 +13,7 @@ use wellhead_client::RecordSet;
 use wellhead_record::partitioner::Partitioner;
 
 /// The defaults of librdkafka, of Java and of Sarama.
-const KNOWN: [Partitioner; 3] =
+const KNOWN_PARTITIONERS: [Partitioner; 3] =
     [Partitioner::ConsistentRandom, Partitioner::Murmur2Random, Partitioner::Fnv1aRandom];
 /// How many keys of each batch of a stream are checked. Of a table, all are.
 const CHECKED_KEYS: usize = 32;
@@ -32,7 +32,7 @@ pub fn repartition_name(topic: &str) -> String {
 
 /// Whether the group's encoder may be used. That of a registry would register a schema.
 fn can_encode(group: &KeyGroup) -> bool {
-    !group.moves.is_empty()
+    !group.repartitions.is_empty()
         || !matches!(group.encoding.format, Format::Registered(_))
             && group.encoding.encoder().is_ok()
 }
@@ -46,7 +46,7 @@ pub fn repartitioned(plan: &Checked, chosen: impl Fn(&str) -> bool) -> Checked {
     for (at, encodes) in sources.into_iter().rev() {
         let Source { topic, key_format, .. } = source(plan, at);
         if chosen(topic) {
-            out.insert_move(at, None, repartition_name(topic), encodes.then(|| key_format.clone()));
+            out.insert_repartition(at, None, repartition_name(topic), encodes.then(|| key_format.clone()));
         }
     }
     out
@@ -61,20 +61,20 @@ pub fn without_self_joins(plan: &Checked) -> Checked {
         let at = nodes.iter().position(|n| n.store.as_ref().is_some_and(|s| s.name == *name));
         let at = at.expect("stores keep their names");
         let [left, right] = nodes[at].inputs[..] else { continue };
-        let feeding = feeding(&out);
-        let is_move = |n: usize| matches!(nodes[n].kind, NodeKind::Move { .. });
+        let feeding = upstream_subtopologies(&out);
+        let is_repartition = |n: usize| matches!(nodes[n].kind, NodeKind::Move { .. });
         let returns = |n: usize| {
             let from = || nodes[nodes[n].inputs[0].node].subtopology;
-            is_move(n) && feeding[from()].contains(&nodes[at].subtopology)
+            is_repartition(n) && feeding[from()].contains(&nodes[at].subtopology)
         };
         let direct = match (left.node, right.node) {
             (l, r) if nodes[l].shape != Kind::Stream || nodes[r].shape != Kind::Stream => continue,
-            (l, r) if returns(l) && !is_move(r) => r,
-            (l, r) if returns(r) && !is_move(l) => l,
+            (l, r) if returns(l) && !is_repartition(r) => r,
+            (l, r) if returns(r) && !is_repartition(l) => l,
             _ => continue,
         };
         let format = KeyEncoding::declared(&out, direct).format;
-        out.insert_move(direct, Some(at), format!("{name}-self"), Some(format));
+        out.insert_repartition(direct, Some(at), format!("{name}-self"), Some(format));
     }
     out
 }
@@ -137,7 +137,7 @@ pub struct SampledKey {
 }
 
 /// What is known of one source of a group.
-pub struct Evidence<'a> {
+pub struct SourceSample<'a> {
     pub source: &'a Source,
     pub partitions: i32,
     pub recorded: Option<&'a Placement>,
@@ -145,7 +145,7 @@ pub struct Evidence<'a> {
 }
 
 /// What existing state requires of a group.
-pub struct Constraints {
+pub struct PlacementConstraints {
     pub partitions: i32,
     pub partitioner: Option<Partitioner>,
     pub has_state: bool,
@@ -153,7 +153,7 @@ pub struct Constraints {
     pub joined: bool,
 }
 
-pub struct Decision {
+pub struct PlacementDecision {
     /// None: a custom partitioner that keeps equal keys together.
     pub partitioner: Option<Partitioner>,
     /// Per source.
@@ -162,12 +162,12 @@ pub struct Decision {
     pub misplaced: bool,
 }
 
-pub fn decide(group: &KeyGroup, sources: &[Evidence<'_>], needs: &Constraints) -> Decision {
+pub fn decide(group: &KeyGroup, sources: &[SourceSample<'_>], needs: &PlacementConstraints) -> PlacementDecision {
     let hashable = can_encode(group) || needs.partitions == 1;
     let fits =
         |p, k: &SampledKey| hashable && partition_of(p, &k.key, needs.partitions) == k.partition;
-    let already = |s: &Evidence<'_>| s.recorded.is_some_and(|r| r.repartitioned);
-    let must_move = |p, s: &Evidence<'_>| {
+    let already = |s: &SourceSample<'_>| s.recorded.is_some_and(|r| r.repartitioned);
+    let must_repartition = |p, s: &SourceSample<'_>| {
         already(s) || s.partitions != needs.partitions || !s.keys.iter().all(|k| fits(p, k))
     };
     let misplaced = |p| {
@@ -178,8 +178,8 @@ pub fn decide(group: &KeyGroup, sources: &[Evidence<'_>], needs: &Constraints) -
         sources.iter().find_map(|s| Partitioner::parse(s.recorded?.partitioner.as_deref()?));
     let cost = |p: &Partitioner| {
         // A repartitioned table needs a changelog, so it costs more than a stream.
-        let weight = |s: &Evidence<'_>| 1 + s.source.kind as usize * sources.len();
-        let moved: usize = sources.iter().filter(|s| must_move(*p, s)).map(weight).sum();
+        let weight = |s: &SourceSample<'_>| 1 + s.source.kind as usize * sources.len();
+        let moved: usize = sources.iter().filter(|s| must_repartition(*p, s)).map(weight).sum();
         let unexplained = sources.iter().filter(|s| {
             s.keys
                 .iter()
@@ -196,8 +196,8 @@ pub fn decide(group: &KeyGroup, sources: &[Evidence<'_>], needs: &Constraints) -
             changes,
         )
     };
-    let best = needs.partitioner.or(KNOWN.into_iter().min_by_key(cost)).unwrap_or(KNOWN[0]);
-    let repartitioned: Vec<bool> = sources.iter().map(|s| must_move(best, s)).collect();
+    let best = needs.partitioner.or(KNOWN_PARTITIONERS.into_iter().min_by_key(cost)).unwrap_or(KNOWN_PARTITIONERS[0]);
+    let repartitioned: Vec<bool> = sources.iter().map(|s| must_repartition(best, s)).collect();
 
     let mut seen = HashMap::new();
     let mut keys = sources.iter().flat_map(|s| &s.keys);
@@ -207,7 +207,7 @@ pub fn decide(group: &KeyGroup, sources: &[Evidence<'_>], needs: &Constraints) -
     // A sample cannot prove that two topics agree. It is trusted only where they have run so.
     let custom = (repartitioned.contains(&true) || unproven && needs.partitions > 1)
         && !settled
-        && group.moves.is_empty()
+        && group.repartitions.is_empty()
         && needs.partitioner.is_none()
         && (sources.len() == 1 || needs.has_state && recorded.is_none())
         && sources.iter().all(|s| {
@@ -216,17 +216,17 @@ pub fn decide(group: &KeyGroup, sources: &[Evidence<'_>], needs: &Constraints) -
         })
         && keys.all(|k| *seen.entry(&k.key).or_insert(k.partition) == k.partition);
     if custom {
-        return Decision {
+        return PlacementDecision {
             partitioner: None,
             repartitioned: vec![false; sources.len()],
             misplaced: false,
         };
     }
-    Decision { partitioner: Some(best), repartitioned, misplaced: misplaced(best) > 0 }
+    PlacementDecision { partitioner: Some(best), repartitioned, misplaced: misplaced(best) > 0 }
 }
 
 /// Checks the batches of one source while the program runs.
-pub struct Monitor {
+pub struct PlacementMonitor {
     reader: KeyReader,
     pub placement: Placement,
     table: bool,
@@ -235,18 +235,18 @@ pub struct Monitor {
     quiet_until: usize,
 }
 
-impl Monitor {
+impl PlacementMonitor {
     pub fn all(
         plan: &Checked,
         sources: &BTreeMap<String, Placement>,
-    ) -> Result<BTreeMap<String, Monitor>> {
+    ) -> Result<BTreeMap<String, PlacementMonitor>> {
         let mut out = BTreeMap::new();
         for group in key_groups(plan) {
             for &at in &group.sources {
                 let (source, table) = (source(plan, at), plan.nodes[at].shape == Kind::Table);
                 if let Some(placement) = sources.get(&source.topic).filter(|p| p.partitions > 1) {
                     let (reader, placement) = (KeyReader::new(source, &group)?, placement.clone());
-                    let monitor = Monitor { reader, placement, table, records: 0, quiet_until: 0 };
+                    let monitor = PlacementMonitor { reader, placement, table, records: 0, quiet_until: 0 };
                     out.insert(source.topic.clone(), monitor);
                 }
             }

@@ -5,15 +5,15 @@
 //! as in a program. Does not own: what becomes of the rows. State lies in memory and begins empty,
 //! so an answer costs reading the topics once.
 
-use super::clients::Clients;
+use super::client_config::ClientConfig;
 use super::deploy::sample;
-use super::ending::{Bell, bell};
-use super::placement::{self, Constraints, Evidence};
-use super::port::{Cluster, Network, ends};
+use super::shutdown::{ShutdownTrigger, shutdown_channel};
+use super::placement::{self, PlacementConstraints, SourceSample};
+use super::port::{Cluster, KafkaCluster, is_fatal};
 use super::ranges::Connection;
-use super::{Config, Told, input::input_of, topics};
+use super::{Config, Told, input::with_input_batch, topics};
 use crate::chunk::{Chunk, Op};
-use crate::engine::{Engine, Moves, Options, key_groups};
+use crate::engine::{Engine, RepartitionMode, EngineOptions, key_groups};
 use crate::ops::Functions;
 use crate::plan::{Checked, Kind, NodeId, NodeOp, Plan};
 use crate::state::rows::{self, Layout, Rows};
@@ -28,7 +28,7 @@ use wellhead_base::{Error, Result};
 use wellhead_client::{Consumer, Event, TopicPartition};
 
 /// The function by which rows come out.
-const OUT: &str = "wellhead query";
+const OUTPUT_FUNCTION: &str = "wellhead query";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Until {
@@ -47,13 +47,13 @@ pub struct Query {
     /// Partitions of global tables, which everything else waits for.
     globals: HashSet<TopicPartition>,
     /// The ends that are still to be reached; of globals at any rate, of others until now.
-    left: HashMap<TopicPartition, i64>,
+    remaining: HashMap<TopicPartition, i64>,
     waiting: Vec<TopicPartition>,
     until: Until,
     clock: Arc<dyn Clock>,
-    cluster: Network,
+    cluster: KafkaCluster,
     partitions: Vec<TopicPartition>,
-    _bell: Bell,
+    _shutdown_trigger: ShutdownTrigger,
     ended: bool,
 }
 
@@ -76,13 +76,13 @@ fn with_output(plan: &Plan, node: NodeId) -> Result<(Arc<Checked>, Kind, Arc<Sch
             return Err(Error::invalid_arg("a global table is joined with and not read by itself"));
         }
     };
-    plan.push(NodeOp::Foreach { function: OUT.to_owned() }, vec![from]);
+    plan.push(NodeOp::Foreach { function: OUTPUT_FUNCTION.to_owned() }, vec![from]);
     Ok((Arc::new(plan.check()?), shape, schema))
 }
 
 /// The plan in which equal keys meet. Joined sources are always repartitioned, which is cheap in
 /// memory. Another source is if a sample has a key in two partitions.
-fn placed(
+fn copartitioned(
     connection: Connection<'_>,
     plan: &Checked,
     counts: &BTreeMap<String, i32>,
@@ -93,17 +93,17 @@ fn placed(
         let partitions = sources.clone().map(|s| counts[&s.topic]).max().unwrap_or(1);
         let moves = match group.sources[..] {
             _ if partitions == 1 => false,
-            [at] if group.moves.is_empty() => {
+            [at] if group.repartitions.is_empty() => {
                 let keys =
                     sample(connection, (plan, &group, at), partitions, &BTreeMap::new(), &[])?;
-                let evidence = [Evidence {
+                let evidence = [SourceSample {
                     source: placement::source(plan, at),
                     partitions,
                     recorded: None,
                     keys,
                 }];
                 let needs =
-                    Constraints { partitions, partitioner: None, has_state: false, joined: false };
+                    PlacementConstraints { partitions, partitioner: None, has_state: false, joined: false };
                 placement::decide(&group, &evidence, &needs).repartitioned[0]
             }
             _ => true,
@@ -121,7 +121,7 @@ fn engine(
 ) -> Result<Engine> {
     let mut functions = Functions::default();
     functions.chunks.insert(
-        OUT.to_owned(),
+        OUTPUT_FUNCTION.to_owned(),
         Arc::new(move |c: &Chunk| {
             out.lock().push(c.clone());
             Ok(())
@@ -130,13 +130,13 @@ fn engine(
     let mut engine = Engine::new(
         checked.clone(),
         functions,
-        Options {
-            past_max: 0,
+        EngineOptions {
+            closed_results_max: 0,
             timestamp_ahead_ms: Some(Config::new("", "").timestamp_ahead_ms),
-            ..Options::new("query")
+            ..EngineOptions::new("query")
         },
         counts,
-        Moves::Local,
+        RepartitionMode::Local,
     )?;
     engine.open_all()?;
     Ok(engine)
@@ -155,12 +155,12 @@ impl Query {
         let (checked, shape, schema) = with_output(plan, node)?;
         let mut config = Config::new("query", "");
         config.client = client.to_vec();
-        let (bell, ending) = bell();
-        let cluster = Network::new(Clients::new(client)?, timeout, ending.clone())?;
+        let (trigger, shutdown) = shutdown_channel();
+        let cluster = KafkaCluster::new(ClientConfig::new(client)?, timeout, shutdown.clone())?;
         let counts = topics::sources(&cluster, &checked, &config)?;
         let clock: Arc<dyn Clock> = Arc::new(SystemClock::default());
-        let connection = Connection { cluster: &cluster, clock: &clock, ending: &ending };
-        let checked = Arc::new(placed(connection, &checked, &counts)?);
+        let connection = Connection { cluster: &cluster, clock: &clock, shutdown: &shutdown };
+        let checked = Arc::new(copartitioned(connection, &checked, &counts)?);
         let rows: Arc<Mutex<Vec<Chunk>>> = Arc::default();
         let mut engine = engine(&checked, &counts, rows.clone())?;
         let (mut all, mut globals, mut latest) = (Vec::new(), HashSet::new(), BTreeSet::new());
@@ -175,24 +175,24 @@ impl Query {
                 all.push(tp);
             }
         }
-        let mut left = HashMap::new();
-        let (extents, mut places) = (connection.extents(all.iter().cloned())?, Vec::new());
+        let mut remaining = HashMap::new();
+        let (extents, mut offsets) = (connection.extents(all.iter().cloned())?, Vec::new());
         for (tp, extent) in &extents {
             let first = if latest.contains(tp) { extent.end } else { extent.start };
             engine.set_position(&tp.topic, tp.partition, first);
-            places.push(tp.at(first));
+            offsets.push(tp.at(first));
             if !extent.is_empty() && (until == Until::Now || globals.contains(tp)) {
-                left.insert(tp.clone(), extent.end);
+                remaining.insert(tp.clone(), extent.end);
             }
         }
         engine.probed(
             clock.wall_ms(),
             extents.iter().map(|(tp, extent)| (&*tp.topic, tp.partition, extent.end)),
         );
-        let consumer = cluster.own_reader()?;
-        consumer.assign(&places)?;
+        let consumer = cluster.new_standalone_consumer()?;
+        consumer.assign(&offsets)?;
         let mut waiting = Vec::new();
-        if left.keys().any(|t| globals.contains(t)) {
+        if remaining.keys().any(|t| globals.contains(t)) {
             waiting = all.iter().filter(|t| !globals.contains(t)).cloned().collect();
             consumer.pause(&waiting)?;
         }
@@ -203,13 +203,13 @@ impl Query {
             consumer,
             rows,
             globals,
-            left,
+            remaining,
             waiting,
             until,
             clock,
             cluster,
             partitions: all,
-            _bell: bell,
+            _shutdown_trigger: trigger,
             ended: false,
         })
     }
@@ -225,13 +225,13 @@ impl Query {
                 Event::Records(set) => {
                     let tp = TopicPartition::new(set.topic.clone(), set.partition);
                     let now = self.clock.wall_ms();
-                    input_of(&set, set.len(), |i| {
+                    with_input_batch(&set, set.len(), |i| {
                         self.engine.feed(&set.topic, set.partition, i, now)
                     })?;
                     let next = set.last_offset() + 1;
                     self.engine.set_position(&tp.topic, tp.partition, next);
-                    if self.left.get(&tp).is_some_and(|end| next >= *end) {
-                        self.left.remove(&tp);
+                    if self.remaining.get(&tp).is_some_and(|end| next >= *end) {
+                        self.remaining.remove(&tp);
                     }
                 }
                 // Markers and compaction leave offsets without a record, so that the end may be no
@@ -239,17 +239,17 @@ impl Query {
                 Event::PartitionEof { topic, partition, offset } => {
                     self.engine.set_position(&topic, partition, offset);
                     let tp = TopicPartition::new(topic, partition);
-                    self.left.remove(&tp);
+                    self.remaining.remove(&tp);
                 }
-                Event::Error(e) if ends(&e) => return Err(e),
+                Event::Error(e) if is_fatal(&e) => return Err(e),
                 Event::Error(e) => tracing::warn!("{}", e.message()),
                 Event::Assign(_) | Event::Revoke { .. } | Event::Committed { .. } => {}
             }
         }
-        if !self.waiting.is_empty() && !self.left.keys().any(|t| self.globals.contains(t)) {
+        if !self.waiting.is_empty() && !self.remaining.keys().any(|t| self.globals.contains(t)) {
             self.consumer.resume(&std::mem::take(&mut self.waiting))?;
         }
-        self.ended = self.until == Until::Now && self.left.is_empty();
+        self.ended = self.until == Until::Now && self.remaining.is_empty();
         let now = (self.until == Until::Dropped).then(|| self.clock.wall_ms());
         if let Some(now) =
             now.filter(|now| self.engine.needs_probe() || self.engine.has_idle_partitions(*now))
@@ -270,7 +270,7 @@ impl Query {
                 Err(e) => tracing::warn!("the query waits for end offsets: {}", e.message()),
             }
         }
-        self.engine.turn(self.ended, now)?;
+        self.engine.step(self.ended, now)?;
         // What a plan would write stays here.
         self.engine.take_outputs();
         Ok(Some(std::mem::take(&mut *self.rows.lock())))
@@ -279,7 +279,7 @@ impl Query {
     /// What is in no answer so far, and why: rows that could not be read, were late or were
     /// skipped.
     pub fn told(&self) -> Told {
-        self.engine.told()
+        self.engine.dropped_records()
     }
     /// The columns of the rows.
     pub fn schema(&self) -> &Arc<Schema> {
@@ -293,25 +293,25 @@ impl Query {
     /// The whole answer of a query until now: a table's rows as they are at the end, sorted by key;
     /// a stream's in their order, `limit` of them at most. None when `go_on`, which is asked now
     /// and then, says no.
-    pub fn answer(mut self, limit: usize, go_on: impl FnMut() -> bool) -> Result<Option<Chunk>> {
-        self.finish(limit, go_on)
+    pub fn answer(mut self, limit: usize, should_continue: impl FnMut() -> bool) -> Result<Option<Chunk>> {
+        self.finish(limit, should_continue)
     }
     /// The same for those who ask behind it what was left out (`told`).
     pub fn finish(
         &mut self,
         limit: usize,
-        mut go_on: impl FnMut() -> bool,
+        mut should_continue: impl FnMut() -> bool,
     ) -> Result<Option<Chunk>> {
-        let mut kept = Kept::new(&self.schema);
+        let mut latest = LatestRows::new(&self.schema);
         let mut parts: Vec<Chunk> = Vec::new();
         let mut n = 0;
         while let Some(chunks) = self.next(Duration::from_millis(100))? {
-            if !go_on() {
+            if !should_continue() {
                 return Ok(None);
             }
             for c in chunks {
                 if self.table {
-                    kept.take(c)?;
+                    latest.apply(c)?;
                     continue;
                 }
                 n += c.len();
@@ -322,7 +322,7 @@ impl Query {
             }
         }
         let all = if self.table {
-            kept.finish()?
+            latest.finish()?
         } else {
             Chunk::concat(&parts)?.unwrap_or_else(|| Chunk::empty(&self.schema))
         };
@@ -331,7 +331,7 @@ impl Query {
 }
 
 /// The latest row of each key.
-struct Kept {
+struct LatestRows {
     schema: Arc<Schema>,
     key: Vec<Type>,
     chunks: Vec<Chunk>,
@@ -339,12 +339,12 @@ struct Kept {
     /// Encoded keys to where their rows lie.
     latest: BTreeMap<Vec<u8>, (usize, usize)>,
 }
-impl Kept {
-    fn new(schema: &Arc<Schema>) -> Kept {
+impl LatestRows {
+    fn new(schema: &Arc<Schema>) -> LatestRows {
         let key = schema.key_fields().iter().map(|f| f.ty.clone()).collect();
-        Kept { schema: schema.clone(), key, chunks: Vec::new(), rows: 0, latest: BTreeMap::new() }
+        LatestRows { schema: schema.clone(), key, chunks: Vec::new(), rows: 0, latest: BTreeMap::new() }
     }
-    fn take(&mut self, c: Chunk) -> Result<()> {
+    fn apply(&mut self, c: Chunk) -> Result<()> {
         let mut keys = Rows::default();
         rows::encode(&self.key, c.key_columns(), c.len(), Layout::Ordered, &mut keys);
         for (i, key) in keys.iter().enumerate() {
@@ -362,14 +362,14 @@ impl Kept {
         self.chunks.push(c);
         // Rows that were replaced must not pile up: what is kept is at most about twice what holds.
         if self.rows > 2 * self.latest.len() + 100_000 {
-            let whole = self.whole()?;
+            let whole = self.to_chunk()?;
             self.rows = whole.len();
             self.latest.values_mut().enumerate().for_each(|(i, at)| *at = (0, i));
             self.chunks = vec![whole];
         }
         Ok(())
     }
-    fn whole(&self) -> Result<Chunk> {
+    fn to_chunk(&self) -> Result<Chunk> {
         if self.chunks.is_empty() {
             return Ok(Chunk::empty(&self.schema));
         }
@@ -386,7 +386,7 @@ impl Kept {
         Ok(Chunk::new(self.schema.clone(), columns, times))
     }
     fn finish(self) -> Result<Chunk> {
-        self.whole()
+        self.to_chunk()
     }
 }
 
@@ -409,14 +409,14 @@ mod tests {
                 vec![Arc::new(StringArray::from(keys)), Arc::new(Int64Array::from(values))];
             Chunk::new(schema.clone(), columns, times).with_ops(Some(ops.into()))
         };
-        let mut kept = Kept::new(&schema);
-        kept.take(chunk(
+        let mut latest = LatestRows::new(&schema);
+        latest.apply(chunk(
             vec!["b".into(), "a".into(), "c".into()],
             vec![1, 2, 3],
             vec![Op::Insert; 3],
         ))
         .unwrap();
-        kept.take(chunk(
+        latest.apply(chunk(
             vec!["b".into(), "b".into(), "c".into()],
             vec![1, 4, 3],
             vec![Op::Before, Op::After, Op::Delete],
@@ -425,19 +425,19 @@ mod tests {
         for round in 0..300 {
             let n = 1000;
             let keys = (0..n).map(|i| format!("k{:02}", i % 50)).collect();
-            kept.take(chunk(
+            latest.apply(chunk(
                 keys,
                 (0..n).map(|i| round * n + i).collect(),
                 vec![Op::Insert; n as usize],
             ))
             .unwrap();
         }
-        assert!(kept.rows <= 2 * 52 + 101_000, "{}", kept.rows);
-        let whole = kept.finish().unwrap();
+        assert!(latest.rows <= 2 * 52 + 101_000, "{}", latest.rows);
+        let whole = latest.finish().unwrap();
         let keys: Vec<&str> = whole.columns[0].as_string::<i32>().iter().flatten().collect();
         assert_eq!((whole.len(), &keys[..3]), (52, &["a", "b", "k00"][..]));
         let values = whole.columns[1].as_primitive::<Int64Type>().values();
         assert_eq!((values[0], values[1], values[2], values[51]), (2, 4, 299_950, 299_999));
-        assert_eq!(Kept::new(&schema).finish().unwrap().len(), 0);
+        assert_eq!(LatestRows::new(&schema).finish().unwrap().len(), 0);
     }
 }

@@ -1,7 +1,7 @@
 //! Reads bounded offset ranges of several partitions, outside the consumer group.
 
-use super::ending::{Ending, stopped};
-use super::port::{Cluster, Consumer, TIMEOUT, ends};
+use super::shutdown::{ShutdownSignal, stopped};
+use super::port::{Cluster, Consumer, TIMEOUT, is_fatal};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use wellhead_base::{Code, Error, Result};
 use wellhead_client::admin::OffsetSpec;
 use wellhead_client::{Event, RecordSet, TopicPartition};
 
-pub type Ranges = BTreeMap<TopicPartition, Range<i64>>;
+pub type OffsetRanges = BTreeMap<TopicPartition, Range<i64>>;
 
 pub fn partitions_of(topic: &str, count: i32) -> impl Iterator<Item = TopicPartition> + use<> {
     let topic: Arc<str> = topic.into();
@@ -27,31 +27,31 @@ pub fn partition_of(set: &RecordSet) -> TopicPartition {
 pub struct Connection<'a> {
     pub cluster: &'a dyn Cluster,
     pub clock: &'a Arc<dyn Clock>,
-    pub ending: &'a Ending,
+    pub shutdown: &'a ShutdownSignal,
 }
 
 impl<'a> Connection<'a> {
     /// From the log start offset to the last stable offset.
-    pub fn extents(self, partitions: impl IntoIterator<Item = TopicPartition>) -> Result<Ranges> {
+    pub fn extents(self, partitions: impl IntoIterator<Item = TopicPartition>) -> Result<OffsetRanges> {
         let partitions: Vec<TopicPartition> = partitions.into_iter().collect();
         if partitions.is_empty() {
-            return Ok(Ranges::new());
+            return Ok(OffsetRanges::new());
         }
-        let starts = self.cluster.offsets(&partitions, OffsetSpec::Earliest, true)?;
-        let ends = self.cluster.offsets(&partitions, OffsetSpec::Latest, true)?;
+        let starts = self.cluster.list_offsets(&partitions, OffsetSpec::Earliest, true)?;
+        let ends = self.cluster.list_offsets(&partitions, OffsetSpec::Latest, true)?;
         Ok(partitions.into_iter().zip(starts.into_iter().zip(ends).map(|(s, e)| s..e)).collect())
     }
 
-    pub fn open(self, mut left: Ranges) -> Result<RangeReader<'a>> {
-        left.retain(|_, range| !range.is_empty());
-        let consumer = self.cluster.reader()?;
-        consumer.assign(&left.iter().map(|(tp, range)| tp.at(range.start)).collect::<Vec<_>>())?;
-        Ok(RangeReader { connection: self, consumer, left })
+    pub fn open(self, mut remaining: OffsetRanges) -> Result<RangeReader<'a>> {
+        remaining.retain(|_, range| !range.is_empty());
+        let consumer = self.cluster.standalone_consumer()?;
+        consumer.assign(&remaining.iter().map(|(tp, range)| tp.at(range.start)).collect::<Vec<_>>())?;
+        Ok(RangeReader { connection: self, consumer, remaining })
     }
 
     pub fn read(
         self,
-        ranges: Ranges,
+        ranges: OffsetRanges,
         mut each: impl FnMut(&RecordSet) -> Result<()>,
     ) -> Result<()> {
         if ranges.values().all(Range::is_empty) {
@@ -69,28 +69,28 @@ pub struct RangeReader<'a> {
     connection: Connection<'a>,
     pub consumer: Box<dyn Consumer>,
     /// The partitions that are not read to their ends.
-    pub left: Ranges,
+    pub remaining: OffsetRanges,
 }
 
 impl RangeReader<'_> {
     /// Waits for records or for the end of a range. None after the last.
     pub fn poll(&mut self) -> Result<Option<Vec<RecordSet>>> {
-        let Some(first) = self.left.keys().next().cloned() else {
+        let Some(first) = self.remaining.keys().next().cloned() else {
             return self.consumer.close().map(|()| None);
         };
-        let Connection { clock, ending, .. } = self.connection;
-        let (begun, open, mut sets) = (clock.mono_ms(), self.left.len(), Vec::new());
-        while sets.is_empty() && self.left.len() == open {
-            if ending.asked() {
+        let Connection { clock, shutdown, .. } = self.connection;
+        let (started_ms, open, mut sets) = (clock.mono_ms(), self.remaining.len(), Vec::new());
+        while sets.is_empty() && self.remaining.len() == open {
+            if shutdown.is_requested() {
                 return Err(stopped());
             }
-            if clock.mono_ms() - begun > TIMEOUT.as_millis() as i64 {
+            if clock.mono_ms() - started_ms > TIMEOUT.as_millis() as i64 {
                 return Err(Error::new(Code::TIMED_OUT, format!("reading {first} timed out")));
             }
             for event in self.consumer.poll(50_000, Duration::from_millis(100))? {
                 match event {
                     Event::Records(set) => {
-                        let Some(range) = self.left.get(&partition_of(&set)) else { continue };
+                        let Some(range) = self.remaining.get(&partition_of(&set)) else { continue };
                         let len = set.offsets().partition_point(|offset| *offset < range.end);
                         if set.last_offset() + 1 >= range.end {
                             self.finish(partition_of(&set))?;
@@ -99,11 +99,11 @@ impl RangeReader<'_> {
                     }
                     Event::PartitionEof { topic, partition, offset } => {
                         let tp = TopicPartition::new(topic, partition);
-                        if self.left.get(&tp).is_some_and(|range| offset >= range.end) {
+                        if self.remaining.get(&tp).is_some_and(|range| offset >= range.end) {
                             self.finish(tp)?;
                         }
                     }
-                    Event::Error(e) if ends(&e) => return Err(e),
+                    Event::Error(e) if is_fatal(&e) => return Err(e),
                     Event::Error(e) => tracing::warn!("while reading {first}: {}", e.message()),
                     _ => {}
                 }
@@ -113,6 +113,6 @@ impl RangeReader<'_> {
     }
 
     pub fn finish(&mut self, tp: TopicPartition) -> Result<()> {
-        self.left.remove(&tp).map_or(Ok(()), |_| self.consumer.incremental_unassign(&[tp]))
+        self.remaining.remove(&tp).map_or(Ok(()), |_| self.consumer.incremental_unassign(&[tp]))
     }
 }

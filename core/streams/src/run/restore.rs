@@ -2,10 +2,10 @@
 //! What lies behind that was written by a program that ended before its commit; the keys it names
 //! are given back, to be written again with what they have now.
 
-use super::ending::{Ending, stopped};
-use super::fragments::{Assembler, entry_key};
-use super::input::input_of;
-use super::port::{Cluster, ends};
+use super::shutdown::{ShutdownSignal, stopped};
+use super::fragments::{FragmentAssembler, entry_key};
+use super::input::with_input_batch;
+use super::port::{Cluster, is_fatal};
 use super::snapshot;
 use crate::engine::{Checkpoint, Engine, TaskId};
 use crate::plan::StoreSpec;
@@ -19,18 +19,18 @@ use wellhead_client::admin::OffsetSpec;
 use wellhead_client::{Event, TopicPartition, TopicPartitionOffset};
 
 /// The longest that a restore hears nothing from the broker.
-const SILENCE_MS: i64 = 60_000;
+const STALL_TIMEOUT_MS: i64 = 60_000;
 
 /// What is committed with the offset of a store's changelog.
 pub fn store_checkpoint(engine: &mut Engine, task: TaskId, store: &str) -> Checkpoint {
     let time = engine.store_time(task, store);
     Checkpoint::default()
         .with("time", time)
-        .with("since", time.and(engine.store_since(task, store)))
+        .with("since", time.and(engine.store_retained_since(task, store)))
         .with("grace", time.and(engine.grace(store)).map(|(grace, _)| grace))
 }
 
-pub fn unrestorable(
+pub fn restore_error(
     application: &str,
     store: &str,
     changelog: &TopicPartition,
@@ -45,7 +45,7 @@ pub fn unrestorable(
 }
 
 /// One store to bring back.
-pub struct Wanted {
+pub struct StoreToRestore {
     pub task: TaskId,
     pub spec: StoreSpec,
     /// The changelog: an internal topic, or a table's source.
@@ -56,17 +56,17 @@ pub struct Wanted {
     /// From where on it has closed windows; None: an earlier release committed.
     pub since: Option<i64>,
     /// The task still has what was committed: only what lies behind it is looked at.
-    pub kept: bool,
+    pub in_memory: bool,
 }
 
-impl Wanted {
+impl StoreToRestore {
     pub fn changelog(&self) -> TopicPartition {
         TopicPartition::new(self.topic.clone(), self.task.partition)
     }
 }
 
 #[derive(Debug, Default)]
-pub struct Restored {
+pub struct RestoreOutcome {
     pub from_snapshot: u64,
     pub from_changelog: u64,
     /// Where each changelog ends now.
@@ -75,7 +75,7 @@ pub struct Restored {
     pub repair: Vec<(TaskId, String, Vec<u8>)>,
 }
 
-pub struct Restore<'a> {
+pub struct StateRestorer<'a> {
     pub cluster: &'a dyn Cluster,
     pub clock: &'a dyn Clock,
     pub application: &'a str,
@@ -83,13 +83,13 @@ pub struct Restore<'a> {
     /// Topic ids, as text.
     pub topic_ids: &'a BTreeMap<String, String>,
     /// What an unfinished commit left is looked for, to be written again.
-    pub mends: bool,
-    pub ending: &'a Ending,
+    pub repair_uncommitted: bool,
+    pub shutdown: &'a ShutdownSignal,
 }
 
 /// What is still to be read of one changelog.
-struct Reading {
-    wanted: usize,
+struct ChangelogProgress {
+    store: usize,
     next: i64,
     /// Up to here its records are state ...
     committed: i64,
@@ -97,17 +97,17 @@ struct Reading {
     end: i64,
 }
 
-impl Restore<'_> {
-    pub fn run(&self, engine: &mut Engine, wanted: &[Wanted]) -> Result<Restored> {
-        let mut done = Restored::default();
-        if wanted.is_empty() {
-            return Ok(done);
+impl StateRestorer<'_> {
+    pub fn run(&self, engine: &mut Engine, stores: &[StoreToRestore]) -> Result<RestoreOutcome> {
+        let mut outcome = RestoreOutcome::default();
+        if stores.is_empty() {
+            return Ok(outcome);
         }
-        let tps: Vec<TopicPartition> = wanted.iter().map(Wanted::changelog).collect();
-        let starts = self.cluster.offsets(&tps, OffsetSpec::Earliest, false)?;
-        let ends = self.cluster.offsets(&tps, OffsetSpec::Latest, false)?;
-        let mut reading: BTreeMap<TopicPartition, Reading> = BTreeMap::new();
-        for (i, w) in wanted.iter().enumerate() {
+        let tps: Vec<TopicPartition> = stores.iter().map(StoreToRestore::changelog).collect();
+        let starts = self.cluster.list_offsets(&tps, OffsetSpec::Earliest, false)?;
+        let ends = self.cluster.list_offsets(&tps, OffsetSpec::Latest, false)?;
+        let mut reading: BTreeMap<TopicPartition, ChangelogProgress> = BTreeMap::new();
+        for (i, w) in stores.iter().enumerate() {
             let (start, end) = (starts[i], ends[i]);
             let is_source = w.spec.source.is_some();
             let committed = w.committed.unwrap_or(0).min(end);
@@ -115,7 +115,7 @@ impl Restore<'_> {
                 engine.set_time(w.task, &w.spec.name, t, w.since)?;
             }
             let trimmed = start > 0 && committed > 0 && w.spec.retention_ms.is_none();
-            if !is_source && !w.kept && self.mends && (trimmed || w.committed > Some(end)) {
+            if !is_source && !w.in_memory && self.repair_uncommitted && (trimmed || w.committed > Some(end)) {
                 tracing::warn!(
                     "{} has lost records, so the store {} may be incomplete. Stop the program and \
                      delete that topic to rebuild the store from its sources",
@@ -124,34 +124,34 @@ impl Restore<'_> {
                 );
             }
             let mut from = start;
-            if w.kept {
+            if w.in_memory {
                 from = committed;
             } else if let Some(dir) = self.state_dir
                 && let Some(offset) =
-                    self.load(engine, w, dir, start, committed, &mut done.from_snapshot)
+                    self.load_snapshot(engine, w, dir, start, committed, &mut outcome.from_snapshot)
             {
                 from = offset;
             }
             // A table's source is its own changelog: what is not committed will be read as input.
-            let end = if is_source || !self.mends { committed } else { end };
+            let end = if is_source || !self.repair_uncommitted { committed } else { end };
             if !is_source {
-                done.ends.push((w.topic.clone(), w.task.partition, end));
+                outcome.ends.push((w.topic.clone(), w.task.partition, end));
             }
             if from < end {
-                reading.insert(tps[i].clone(), Reading { wanted: i, next: from, committed, end });
+                reading.insert(tps[i].clone(), ChangelogProgress { store: i, next: from, committed, end });
             }
         }
         if !reading.is_empty() {
-            self.read(engine, wanted, reading, &mut done)?;
+            self.read_changelogs(engine, stores, reading, &mut outcome)?;
         }
-        Ok(done)
+        Ok(outcome)
     }
 
     /// Loads the store's snapshot where it fits; gives the changelog's offset to go on at.
-    fn load(
+    fn load_snapshot(
         &self,
         engine: &mut Engine,
-        w: &Wanted,
+        w: &StoreToRestore,
         dir: &Path,
         start: i64,
         committed: i64,
@@ -195,29 +195,29 @@ impl Restore<'_> {
         }
     }
 
-    fn read(
+    fn read_changelogs(
         &self,
         engine: &mut Engine,
-        wanted: &[Wanted],
-        mut reading: BTreeMap<TopicPartition, Reading>,
-        done: &mut Restored,
+        stores: &[StoreToRestore],
+        mut reading: BTreeMap<TopicPartition, ChangelogProgress>,
+        outcome: &mut RestoreOutcome,
     ) -> Result<()> {
-        let consumer = self.cluster.reader()?;
-        let places: Vec<TopicPartitionOffset> =
+        let consumer = self.cluster.standalone_consumer()?;
+        let offsets: Vec<TopicPartitionOffset> =
             reading.iter().map(|(tp, r)| tp.at(r.next)).collect();
-        consumer.assign(&places)?;
+        consumer.assign(&offsets)?;
         let mut repair: BTreeSet<(TaskId, String, Vec<u8>)> = BTreeSet::new();
-        let mut assemblers: BTreeMap<usize, Assembler> = BTreeMap::new();
+        let mut assemblers: BTreeMap<usize, FragmentAssembler> = BTreeMap::new();
         let failed =
-            |w: &Wanted, e: Error| unrestorable(self.application, &w.spec.name, &w.changelog(), &e);
-        let mut heard = self.clock.mono_ms();
+            |w: &StoreToRestore, e: Error| restore_error(self.application, &w.spec.name, &w.changelog(), &e);
+        let mut last_progress_ms = self.clock.mono_ms();
         while !reading.is_empty() {
             // All that is read here is committed, and will be read again.
-            if self.ending.asked() {
+            if self.shutdown.is_requested() {
                 return Err(stopped());
             }
             let events = consumer.poll(100_000, Duration::from_millis(200))?;
-            if events.is_empty() && self.clock.mono_ms() - heard > SILENCE_MS {
+            if events.is_empty() && self.clock.mono_ms() - last_progress_ms > STALL_TIMEOUT_MS {
                 return Err(Error::new(
                     Code::TIMED_OUT,
                     format!(
@@ -228,20 +228,20 @@ impl Restore<'_> {
                 ));
             }
             for e in events {
-                heard = self.clock.mono_ms();
+                last_progress_ms = self.clock.mono_ms();
                 match e {
                     Event::Records(set) => {
                         let tp = TopicPartition::new(set.topic.clone(), set.partition);
                         let Some(r) = reading.get_mut(&tp) else { continue };
-                        let w = &wanted[r.wanted];
+                        let w = &stores[r.store];
                         if w.spec.source.is_some() {
                             let below = set.iter().take_while(|x| x.offset < r.committed).count();
-                            input_of(&set, below, |input| {
+                            with_input_batch(&set, below, |input| {
                                 engine.restore_source(&w.topic, w.task.partition, input)
                             })?;
-                            done.from_changelog += below as u64;
+                            outcome.from_changelog += below as u64;
                         } else {
-                            let assembler = assemblers.entry(r.wanted).or_default();
+                            let assembler = assemblers.entry(r.store).or_default();
                             for x in set.iter().filter(|x| x.offset < r.end) {
                                 let Some(key) = x.key else { continue };
                                 if x.offset < r.committed {
@@ -250,7 +250,7 @@ impl Restore<'_> {
                                             engine.restore(w.task, &w.spec.name, key, value)
                                         })
                                         .map_err(|e| failed(w, e))?;
-                                    done.from_changelog += 1;
+                                    outcome.from_changelog += 1;
                                 } else {
                                     repair.insert((
                                         w.task,
@@ -271,16 +271,16 @@ impl Restore<'_> {
                     Event::PartitionEof { topic, partition, .. } => {
                         reading.remove(&TopicPartition::new(topic, partition));
                     }
-                    Event::Error(e) if ends(&e) => return Err(e),
+                    Event::Error(e) if is_fatal(&e) => return Err(e),
                     Event::Error(e) => tracing::warn!("while state comes back: {}", e.message()),
                     _ => {}
                 }
             }
         }
         for (i, assembler) in assemblers {
-            assembler.finish().map_err(|e| failed(&wanted[i], e))?;
+            assembler.finish().map_err(|e| failed(&stores[i], e))?;
         }
-        done.repair = repair.into_iter().collect();
+        outcome.repair = repair.into_iter().collect();
         consumer.close()
     }
 }

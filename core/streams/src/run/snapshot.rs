@@ -45,9 +45,9 @@ pub fn write(
 ) -> Result<()> {
     let dir = path.parent().expect("a snapshot lies in the application's folder");
     fs::create_dir_all(dir).map_err(|e| io(dir, e))?;
-    let beside = path.with_extension("writing");
-    let file = File::create(&beside).map_err(|e| io(&beside, e))?;
-    let mut out = Checked {
+    let temporary = path.with_extension("writing");
+    let file = File::create(&temporary).map_err(|e| io(&temporary, e))?;
+    let mut out = ChecksumWriter {
         out: BufWriter::with_capacity(1 << 20, file),
         digest: wellhead_record::Crc32c::new(),
         failed: None,
@@ -69,20 +69,20 @@ pub fn write(
     let crc = out.digest.finish();
     out.put(&crc.to_be_bytes());
     if let Some(e) = out.failed {
-        return Err(io(&beside, e));
+        return Err(io(&temporary, e));
     }
-    let file = out.out.into_inner().map_err(|e| io(&beside, e.into_error()))?;
-    file.sync_all().map_err(|e| io(&beside, e))?;
-    fs::rename(&beside, path).map_err(|e| io(path, e))?;
+    let file = out.out.into_inner().map_err(|e| io(&temporary, e.into_error()))?;
+    file.sync_all().map_err(|e| io(&temporary, e))?;
+    fs::rename(&temporary, path).map_err(|e| io(path, e))?;
     File::open(dir).and_then(|d| d.sync_all()).map_err(|e| io(dir, e))
 }
 
-struct Checked {
+struct ChecksumWriter {
     out: BufWriter<File>,
     digest: wellhead_record::Crc32c,
     failed: Option<std::io::Error>,
 }
-impl Checked {
+impl ChecksumWriter {
     fn put(&mut self, bytes: &[u8]) {
         if self.failed.is_none() {
             self.digest.update(bytes);

@@ -2,7 +2,7 @@
 
 use super::Config;
 use super::port::Cluster;
-use crate::engine::{Engine, Options};
+use crate::engine::{Engine, EngineOptions};
 use crate::plan::{Checked, CheckedNode, Kind, NodeKind, NodeOp, Sink, SourceKind};
 use crate::types::nearest;
 use std::collections::BTreeMap;
@@ -19,10 +19,10 @@ const COMPACTION_LAG_MS: i64 = 86_400_000;
 pub fn setting(property: &str, value: &str) -> Result<(String, String)> {
     let name = property.strip_prefix("topic.").unwrap_or(property);
     let p = find(topic::TABLE, name).ok_or_else(|| {
-        let near = nearest_of(topic::TABLE.iter().map(|p| p.name), name)
+        let suggestion = nearest_of(topic::TABLE.iter().map(|p| p.name), name)
             .map(|n| format!(" (did you mean \"topic.{n}\"?)"))
             .unwrap_or_default();
-        Error::invalid_arg(format!("No such configuration property: \"{property}\"{near}"))
+        Error::invalid_arg(format!("No such configuration property: \"{property}\"{suggestion}"))
     })?;
     Ok((p.name.to_owned(), p.check(value)?))
 }
@@ -37,7 +37,7 @@ pub fn settings_of(table: bool) -> Vec<(String, String)> {
 const EVENT_TIME: (&str, &str) = ("message.timestamp.type", "CreateTime");
 
 /// Settings under which others count more.
-fn with(mut settings: Vec<(String, String)>, first: &[(String, String)]) -> Vec<(String, String)> {
+fn with_overrides(mut settings: Vec<(String, String)>, first: &[(String, String)]) -> Vec<(String, String)> {
     settings.retain(|(k, _)| first.iter().all(|(o, _)| o != k));
     settings.extend(first.iter().cloned());
     settings
@@ -69,13 +69,13 @@ pub fn sources(
     if !missing.is_empty() {
         if !config.create_sources {
             let names: Vec<&str> = have.keys().map(String::as_str).collect();
-            let near = nearest(missing[0], &names)
+            let suggestion = nearest(missing[0], &names)
                 .map(|n| format!("; did you mean {n}?"))
                 .unwrap_or_default();
             return Err(Error::new(
                 Code::UNKNOWN_TOPIC_OR_PART,
                 format!(
-                    "the source topic {} is not there{near} (create.sources=true makes it)",
+                    "the source topic {} is not there{suggestion} (create.sources=true makes it)",
                     missing.join(", ")
                 ),
             ));
@@ -85,7 +85,7 @@ pub fn sources(
             .map(|t| {
                 let table =
                     plan.sources().any(|(_, s)| s.topic == *t && s.kind != SourceKind::Stream);
-                let configs = with(settings_of(table), &config.topics);
+                let configs = with_overrides(settings_of(table), &config.topics);
                 NewTopic {
                     name: (*t).to_owned(),
                     partitions: -1,
@@ -115,7 +115,7 @@ pub fn create(cluster: &dyn Cluster, topics: &[NewTopic]) -> Result<()> {
     if topics.is_empty() {
         return Ok(());
     }
-    for (name, outcome) in cluster.create(topics)? {
+    for (name, outcome) in cluster.create_topics(topics)? {
         match outcome {
             Ok(()) => {}
             // Another process of the program was quicker.
@@ -127,9 +127,9 @@ pub fn create(cluster: &dyn Cluster, topics: &[NewTopic]) -> Result<()> {
 }
 
 /// Changelogs, repartition topics and sinks, and whether each needs exactly so many partitions.
-fn needed(
+fn required_topics(
     plan: &Checked,
-    options: &Options,
+    options: &EngineOptions,
     partitions: &[i32],
     config: &Config,
 ) -> Vec<(NewTopic, bool)> {
@@ -145,7 +145,7 @@ fn needed(
     };
     // What the program rests on counts more than what was asked for all topics.
     let internal = |name, count, ours: Vec<(String, String)>| {
-        (new(name, count, with(config.topics.clone(), &ours)), true)
+        (new(name, count, with_overrides(config.topics.clone(), &ours)), true)
     };
     let mut out = Vec::new();
     for n in &plan.nodes {
@@ -163,13 +163,13 @@ fn needed(
             // Rows leave it when they are committed, not by age.
             NodeKind::Move { topic, .. } => {
                 out.push(internal(
-                    options.move_topic(topic),
+                    options.repartition_topic(topic),
                     count,
                     text(&[EVENT_TIME, ("cleanup.policy", "delete"), ("retention.ms", "-1")]),
                 ));
             }
             NodeKind::Plan(NodeOp::Sink(s)) => {
-                let configs = with(settings_of(writes_table(n, s)), &config.topics);
+                let configs = with_overrides(settings_of(writes_table(n, s)), &config.topics);
                 out.push((new(s.topic.clone(), s.partitions.unwrap_or(count), configs), false));
             }
             _ => {}
@@ -185,22 +185,22 @@ pub fn plan_topic(config: &Config) -> NewTopic {
         name: super::manifest::partition(&config.application).topic.to_string(),
         partitions: 1,
         replication: config.replication,
-        configs: with(config.topics.clone(), &kept.map(|(k, v)| (k.to_owned(), v.to_owned()))),
+        configs: with_overrides(config.topics.clone(), &kept.map(|(k, v)| (k.to_owned(), v.to_owned()))),
         ..NewTopic::default()
     }
 }
 
 /// Creates missing changelogs, repartition topics and sinks, and with `records` the plan topic.
-pub fn internal(
+pub fn create_missing(
     cluster: &dyn Cluster,
     engine: &Engine,
-    options: &Options,
+    options: &EngineOptions,
     config: &Config,
     records: bool,
 ) -> Result<()> {
     let have = existing(cluster)?;
     let mut new: Vec<NewTopic> = Vec::new();
-    let mut topics = needed(engine.effective_plan(), options, engine.partitions(), config);
+    let mut topics = required_topics(engine.effective_plan(), options, engine.partitions(), config);
     topics.extend(records.then(|| (plan_topic(config), false)));
     for (t, exact) in topics {
         match have.get(&t.name) {
@@ -233,7 +233,7 @@ mod tests {
     fn made(b: &Builder, config: &Config) -> BTreeMap<String, BTreeMap<String, String>> {
         let plan = b.plan().and_then(|p| p.check()).expect("a sound plan");
         let partitions = vec![1; plan.subtopologies.len()];
-        let all = needed(&plan, &Options::new("app"), &partitions, config);
+        let all = required_topics(&plan, &EngineOptions::new("app"), &partitions, config);
         all.into_iter().map(|(t, _)| (t.name, t.configs.into_iter().collect())).collect()
     }
 

@@ -2,23 +2,23 @@
 
 mod commit;
 mod inputs;
-mod onlooker;
+mod idle_member;
 mod rebalance;
 
-use super::changelog::Writer;
-use super::deploy::{Deployer, Deployment, Start};
-use super::ending::stopped;
-use super::input::{input_of, pause_waiting};
-use super::manifest::{Committed, Suspect};
-use super::placement::{Monitor, without_self_joins};
-use super::port::{Cluster, Consumer, ends};
+use super::writer::RecordWriter;
+use super::deploy::{Deployer, Deployment, StartOutcome};
+use super::shutdown::stopped;
+use super::input::{with_input_batch, pause_waiting};
+use super::manifest::{CommittedOffsets, MisplacedRecord};
+use super::placement::{PlacementMonitor, without_self_joins};
+use super::port::{Cluster, Consumer, is_fatal};
 use super::ranges::{Connection, partitions_of};
-use super::{Ask, Config, Former, Metrics, State, Status, Told, former, topics};
-use crate::engine::{Engine, Options, TaskId};
+use super::{WorkerRequest, Config, Former, Metrics, State, SharedStatus, Told, sink_ownership, topics};
+use crate::engine::{Engine, EngineOptions, TaskId};
 use crate::ops::{self, Functions};
 use crate::plan::{Checked, Kind, NodeKind};
 use crossbeam_channel::{Receiver, Sender};
-use onlooker::Onlooker;
+use idle_member::StandbyState;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,7 +28,7 @@ use wellhead_client::admin::OffsetSpec;
 use wellhead_client::{Event, OFFSET_BEGINNING, TopicPartition, TopicPartitionOffset};
 
 /// How long the thread waits for records at most before it looks at its clock and its questions.
-const POLL: Duration = Duration::from_millis(20);
+const POLL_TIMEOUT: Duration = Duration::from_millis(20);
 /// Other processes see repartitioned rows only after a commit, so it comes this soon.
 const EXCHANGE_COMMIT_MS: i64 = 100;
 /// How long a start waits for the members of an earlier generation to leave, and how often it
@@ -39,15 +39,15 @@ const MEMBERS_POLL: Duration = Duration::from_millis(200);
 pub struct Worker {
     cluster: Box<dyn Cluster>,
     /// The plan as it was written, and with the repartitions that its deployment adds.
-    program: Checked,
+    declared_plan: Checked,
     plan: Arc<Checked>,
     functions: Functions,
     config: Config,
-    options: Options,
-    inbox: Receiver<Ask>,
-    status: Arc<Status>,
+    options: EngineOptions,
+    inbox: Receiver<WorkerRequest>,
+    status: Arc<SharedStatus>,
     clock: Arc<dyn Clock>,
-    suspects: Vec<Suspect>,
+    suspects: Vec<MisplacedRecord>,
     /// Since when the start waits for other members to leave.
     waiting_since: Option<i64>,
     /// An earlier deployment of this process became outdated.
@@ -55,25 +55,25 @@ pub struct Worker {
 }
 
 /// Somebody who waits until the program has processed what there was.
-struct Behind {
+struct CatchUpWaiter {
     /// The stamp that the engine must complete. None until partitions are assigned.
     stamp: Option<i64>,
     /// The offsets that the group must commit, for a member without partitions.
     ends: Option<BTreeMap<TopicPartition, i64>>,
-    to: Sender<Result<()>>,
+    reply: Sender<Result<()>>,
 }
 
 /// What there is once the topics are known.
-pub struct Running {
+pub struct WorkerState {
     pub engine: Engine,
     consumer: Box<dyn Consumer>,
     globals: Option<Box<dyn Consumer>>,
-    writer: Writer,
+    writer: RecordWriter,
     topic_ids: BTreeMap<String, String>,
     assigned: BTreeSet<TopicPartition>,
     /// Every partition that the program reads, over all its processes.
-    all: BTreeSet<TopicPartition>,
-    move_topics: BTreeSet<String>,
+    all_partitions: BTreeSet<TopicPartition>,
+    repartition_topics: BTreeSet<String>,
     /// The next offset of each partition to be fed.
     positions: BTreeMap<TopicPartition, i64>,
     /// Move topics have to be read to these ends before rows move in memory.
@@ -82,31 +82,31 @@ pub struct Running {
     /// What this process committed when its partitions were taken: tasks that come back to it, with
     /// nobody's commit in between, go on with the state they have. None: the last commit did not go
     /// through, or there was none.
-    kept: Option<Committed>,
+    commit_at_revoke: Option<CommittedOffsets>,
     /// The last commit that succeeded.
-    last_commit: Committed,
+    last_commit: CommittedOffsets,
     committed_ms: i64,
     snapshot_ms: i64,
     purged_ms: i64,
     /// When records last came.
     fed_ms: i64,
     /// Partitions that are paused, since too many of their rows wait for others.
-    held: BTreeSet<TopicPartition>,
+    paused: BTreeSet<TopicPartition>,
     /// Up to where rows of the repartition topics were deleted.
     purged: BTreeMap<TopicPartition, i64>,
     dirty: bool,
     /// The last poll brought something, so that the next one does not wait.
     eager: bool,
     metrics: Metrics,
-    behind: Vec<Behind>,
+    catch_up_waiters: Vec<CatchUpWaiter>,
     /// What the metadata of committed inputs says.
-    mark: Option<String>,
+    sink_ids: Option<String>,
     deployment: Deployment,
-    monitors: BTreeMap<String, Monitor>,
+    monitors: BTreeMap<String, PlacementMonitor>,
     /// Follows the plan topic.
     plan_reader: Option<Box<dyn Consumer>>,
     /// The deployment is outdated: the member leaves its group and starts again.
-    pub restarts: bool,
+    pub needs_restart: bool,
     /// The tasks' new epochs are not committed yet, so nothing may be processed.
     taking_over: bool,
     /// Where each source partition was first read; -1 if that is not known.
@@ -117,15 +117,15 @@ pub struct Running {
     probe_failed: bool,
     warned_of_partial_table: bool,
     /// The group gave it nothing: others do the work.
-    onlooks: bool,
-    onlooker: Option<Onlooker>,
+    is_idle_member: bool,
+    standby: Option<StandbyState>,
     /// When the group was last asked how far it has come.
-    asked_ms: i64,
+    offsets_fetched_ms: i64,
     /// What the log was told of rows that are in no answer.
-    said: Told,
+    logged_drops: Told,
 }
 
-impl Running {
+impl WorkerState {
     /// Where each input goes on: at its first record that is not worked on.
     fn input_offsets(&self) -> Vec<TopicPartitionOffset> {
         let mine = self.positions.iter().filter(|(tp, _)| self.assigned.contains(tp));
@@ -138,15 +138,15 @@ impl Running {
     fn inputs(&self, repartitions: bool) -> Vec<TopicPartition> {
         self.assigned
             .iter()
-            .filter(|tp| self.move_topics.contains(&*tp.topic) == repartitions)
+            .filter(|tp| self.repartition_topics.contains(&*tp.topic) == repartitions)
             .cloned()
             .collect()
     }
 
     /// Others have all partitions.
     #[cfg(test)]
-    pub fn onlooks(&self) -> bool {
-        self.onlooks
+    pub fn is_idle_member(&self) -> bool {
+        self.is_idle_member
     }
     /// Leaves the group.
     pub fn close(&self) -> Result<()> {
@@ -155,8 +155,8 @@ impl Running {
         left
     }
     fn close_tasks(&mut self, stays: impl Fn(TaskId) -> bool) {
-        let gone: Vec<TaskId> = self.engine.tasks().filter(|id| !stays(*id)).collect();
-        for id in gone {
+        let closing: Vec<TaskId> = self.engine.tasks().filter(|id| !stays(*id)).collect();
+        for id in closing {
             self.engine.close(id);
         }
     }
@@ -169,14 +169,14 @@ impl Worker {
         plan: Arc<Checked>,
         functions: Functions,
         config: Config,
-        inbox: Receiver<Ask>,
-        status: Arc<Status>,
+        inbox: Receiver<WorkerRequest>,
+        status: Arc<SharedStatus>,
     ) -> Worker {
-        let options = Options::new(config.application.clone());
-        let (program, suspects, waiting_since) = (without_self_joins(&plan), Vec::new(), None);
+        let options = EngineOptions::new(config.application.clone());
+        let (declared_plan, suspects, waiting_since) = (without_self_joins(&plan), Vec::new(), None);
         Worker {
             cluster,
-            program,
+            declared_plan,
             plan,
             functions,
             config,
@@ -198,54 +198,54 @@ impl Worker {
     }
 
     fn run_deployments(&mut self) -> Result<()> {
-        let mut waiters: Vec<Behind> = Vec::new();
+        let mut waiters: Vec<CatchUpWaiter> = Vec::new();
         loop {
-            let Some(mut r) = self.begin()? else {
+            let Some(mut r) = self.initialize()? else {
                 std::thread::sleep(MEMBERS_POLL);
                 continue;
             };
-            r.behind =
-                waiters.into_iter().map(|b| Behind { stamp: None, ends: None, ..b }).collect();
-            r.said = self.status.told.lock().clone();
-            r.engine.report().merge(&r.said);
-            let end = ops::unwound(|| {
-                while !self.turn(&mut r)? {}
+            r.catch_up_waiters =
+                waiters.into_iter().map(|b| CatchUpWaiter { stamp: None, ends: None, ..b }).collect();
+            r.logged_drops = self.status.dropped_records.lock().clone();
+            r.engine.dropped_records_mut().merge(&r.logged_drops);
+            let end = ops::catch_panic(|| {
+                while !self.run_once(&mut r)? {}
                 Ok(())
             });
-            self.tell(&mut r, true);
-            *self.status.told.lock() = std::mem::take(&mut r.said);
+            self.log_dropped_records(&mut r, true);
+            *self.status.dropped_records.lock() = std::mem::take(&mut r.logged_drops);
             // A member that fails or panics leaves its group too, so that others take over at once.
             end.and(r.close())?;
-            if !r.restarts || self.status.ending.asked() {
+            if !r.needs_restart || self.status.shutdown.is_requested() {
                 return Ok(());
             }
             self.status.set(State::Restoring);
-            (waiters, self.restarted) = (r.behind, true);
+            (waiters, self.restarted) = (r.catch_up_waiters, true);
         }
     }
 
     fn connection(&self) -> Connection<'_> {
-        Connection { cluster: &*self.cluster, clock: &self.clock, ending: &self.status.ending }
+        Connection { cluster: &*self.cluster, clock: &self.clock, shutdown: &self.status.shutdown }
     }
 
     fn deployer(&self) -> Deployer<'_> {
-        let Worker { program, functions, config, suspects, .. } = self;
-        Deployer { connection: self.connection(), program, functions, config, suspects }
+        let Worker { declared_plan, functions, config, suspects, .. } = self;
+        Deployer { connection: self.connection(), program: declared_plan, functions, config, suspects }
     }
 
     /// None while other members use state that has to change.
-    fn deploy(&mut self, writer: &mut Writer) -> Result<Option<(Deployment, Engine)>> {
+    fn deploy(&mut self, writer: &mut RecordWriter) -> Result<Option<(Deployment, Engine)>> {
         let members = loop {
-            if self.status.ending.asked() {
+            if self.status.shutdown.is_requested() {
                 return Err(stopped());
             }
             match self.deployer().start(writer, self.waiting_since.is_some())? {
-                Start::Ready(deployment, engine) => {
+                StartOutcome::Ready(deployment, engine) => {
                     (self.suspects, self.waiting_since) = (Vec::new(), None);
                     return Ok(Some((deployment, engine)));
                 }
-                Start::Again => self.waiting_since = None,
-                Start::Wait(members) => break members,
+                StartOutcome::Retry => self.waiting_since = None,
+                StartOutcome::Wait(members) => break members,
             }
         };
         let text = format!(
@@ -274,33 +274,33 @@ impl Worker {
     /// Whether an error only says that the program was told to end before it ran, or while its
     /// state came back: nothing is lost.
     pub fn ended_early(&self, e: &Error) -> bool {
-        self.status.ending.asked() && e.code == Code::DESTROY
+        self.status.shutdown.is_requested() && e.code == Code::DESTROY
     }
 
     /// Prepares topics, state, clients and global tables. None: call it again later.
-    pub fn begin(&mut self) -> Result<Option<Running>> {
+    pub fn initialize(&mut self) -> Result<Option<WorkerState>> {
         if self.config.former != Former::Joined {
             // A statement that cannot run replaces nothing.
             topics::sources(&*self.cluster, &self.plan, &self.config)?;
-            former::make_room(self.connection(), &self.plan, &self.config)?;
+            sink_ownership::claim_sinks(self.connection(), &self.plan, &self.config)?;
         }
         let producer = self.cluster.producer(self.options.partitioner.name())?;
-        let mut writer = Writer::new(producer, self.clock.clone(), self.status.ending.clone());
+        let mut writer = RecordWriter::new(producer, self.clock.clone(), self.status.shutdown.clone());
         let Some((deployment, engine)) = self.deploy(&mut writer)? else { return Ok(None) };
         (self.plan, self.options) = (deployment.plan.clone(), deployment.options.clone());
         let counts = deployment.counts.clone();
         let topic_ids: BTreeMap<String, String> =
             self.cluster.topics()?.into_iter().map(|t| (t.name, t.id)).collect();
         let into =
-            former::sinks(&self.plan).into_iter().filter(|_| self.config.former != Former::Joined);
-        let mark = former::mark(&into.filter_map(|t| topic_ids.get(t).cloned()).collect());
-        let mut all = BTreeSet::new();
-        let mut move_topics = BTreeSet::new();
+            sink_ownership::sinks(&self.plan).into_iter().filter(|_| self.config.former != Former::Joined);
+        let sink_ids = sink_ownership::encode_sink_ids(&into.filter_map(|t| topic_ids.get(t).cloned()).collect());
+        let mut all_partitions = BTreeSet::new();
+        let mut repartition_topics = BTreeSet::new();
         for n in &self.plan.nodes {
             let (topic, count) = match &n.kind {
                 NodeKind::Move { topic, .. } => {
-                    let topic = self.options.move_topic(topic);
-                    move_topics.insert(topic.clone());
+                    let topic = self.options.repartition_topic(topic);
+                    repartition_topics.insert(topic.clone());
                     (topic, engine.partitions()[n.subtopology])
                 }
                 NodeKind::Plan(crate::plan::NodeOp::Source(s)) if n.shape != Kind::Global => {
@@ -308,38 +308,38 @@ impl Worker {
                 }
                 _ => continue,
             };
-            all.extend(partitions_of(&topic, count));
+            all_partitions.extend(partitions_of(&topic, count));
         }
         let now = self.clock.mono_ms();
-        let mut running = Running {
+        let mut running = WorkerState {
             engine,
-            consumer: self.cluster.member(&self.config.application)?,
+            consumer: self.cluster.group_consumer(&self.config.application)?,
             globals: None,
             writer,
             topic_ids,
             assigned: BTreeSet::new(),
-            all,
-            move_topics,
+            all_partitions,
+            repartition_topics,
             positions: BTreeMap::new(),
             draining: None,
             repair: Vec::new(),
-            kept: None,
-            last_commit: Committed::new(),
+            commit_at_revoke: None,
+            last_commit: CommittedOffsets::new(),
             committed_ms: now,
             snapshot_ms: now,
             purged_ms: now,
             fed_ms: now,
-            held: BTreeSet::new(),
+            paused: BTreeSet::new(),
             purged: BTreeMap::new(),
             dirty: false,
             eager: true,
             metrics: Metrics::default(),
-            behind: Vec::new(),
-            mark,
-            monitors: Monitor::all(&self.plan, &deployment.manifest.sources)?,
+            catch_up_waiters: Vec::new(),
+            sink_ids,
+            monitors: PlacementMonitor::all(&self.plan, &deployment.manifest.sources)?,
             deployment,
             plan_reader: None,
-            restarts: false,
+            needs_restart: false,
             taking_over: false,
             first_offsets: BTreeMap::new(),
             started_ms: now,
@@ -347,20 +347,20 @@ impl Worker {
             probed_ms: now,
             probe_failed: false,
             warned_of_partial_table: false,
-            onlooks: false,
-            onlooker: None,
-            asked_ms: now,
-            said: Told::default(),
+            is_idle_member: false,
+            standby: None,
+            offsets_fetched_ms: now,
+            logged_drops: Told::default(),
         };
-        self.globals(&mut running, &counts)?;
-        let topics: BTreeSet<String> = running.all.iter().map(|t| t.topic.to_string()).collect();
+        self.load_global_tables(&mut running, &counts)?;
+        let topics: BTreeSet<String> = running.all_partitions.iter().map(|t| t.topic.to_string()).collect();
         let topics: Vec<&str> = topics.iter().map(String::as_str).collect();
         running.consumer.subscribe(&topics)?;
         Ok(Some(running))
     }
 
     /// Global tables are read to their ends before anything that looks them up.
-    fn globals(&self, r: &mut Running, counts: &BTreeMap<String, i32>) -> Result<()> {
+    fn load_global_tables(&self, r: &mut WorkerState, counts: &BTreeMap<String, i32>) -> Result<()> {
         let mut tps: Vec<TopicPartition> = Vec::new();
         for (at, s) in self.plan.sources() {
             if self.plan.nodes[at].shape == Kind::Global {
@@ -370,16 +370,16 @@ impl Worker {
         if tps.is_empty() {
             return Ok(());
         }
-        let mut left = self.ends(&tps)?;
+        let mut left = self.end_offsets(&tps)?;
         left.retain(|_, end| *end > 0);
-        let consumer = self.cluster.reader()?;
+        let consumer = self.cluster.standalone_consumer()?;
         consumer.assign(&tps.iter().map(|t| t.at(OFFSET_BEGINNING)).collect::<Vec<_>>())?;
         while !left.is_empty() {
-            for e in consumer.poll(self.config.poll_records, POLL)? {
+            for e in consumer.poll(self.config.poll_records, POLL_TIMEOUT)? {
                 match e {
                     Event::Records(set) => {
                         let now = self.clock.wall_ms();
-                        input_of(&set, set.len(), |i| {
+                        with_input_batch(&set, set.len(), |i| {
                             r.engine.feed(&set.topic, set.partition, i, now)
                         })?;
                         let tp = TopicPartition::new(set.topic.clone(), set.partition);
@@ -390,14 +390,14 @@ impl Worker {
                     Event::PartitionEof { topic, partition, .. } => {
                         left.remove(&TopicPartition::new(topic, partition));
                     }
-                    Event::Error(e) if ends(&e) => return Err(e),
+                    Event::Error(e) if is_fatal(&e) => return Err(e),
                     Event::Error(e) => {
                         tracing::warn!("while global tables are read: {}", e.message());
                     }
                     _ => {}
                 }
             }
-            if self.status.ending.asked() {
+            if self.status.shutdown.is_requested() {
                 return Err(stopped());
             }
         }
@@ -406,18 +406,18 @@ impl Worker {
     }
 
     /// Where the partitions end now, before the first open transaction.
-    fn ends(&self, partitions: &[TopicPartition]) -> Result<BTreeMap<TopicPartition, i64>> {
+    fn end_offsets(&self, partitions: &[TopicPartition]) -> Result<BTreeMap<TopicPartition, i64>> {
         Ok(partitions
             .iter()
             .cloned()
-            .zip(self.cluster.offsets(partitions, OffsetSpec::Latest, true)?)
+            .zip(self.cluster.list_offsets(partitions, OffsetSpec::Latest, true)?)
             .collect())
     }
 
     /// One round: what came is processed and written, what is due is committed, what was asked is
     /// answered. True at the end, when everything is committed.
-    pub fn turn(&mut self, r: &mut Running) -> Result<bool> {
-        let wait = if r.eager { Duration::ZERO } else { POLL };
+    pub fn run_once(&mut self, r: &mut WorkerState) -> Result<bool> {
+        let wait = if r.eager { Duration::ZERO } else { POLL_TIMEOUT };
         let events = r.consumer.poll(self.config.poll_records, wait)?;
         r.eager = !events.is_empty();
         let mut rebalanced = false;
@@ -425,8 +425,8 @@ impl Worker {
             let rebalances = matches!(e, Event::Assign(_) | Event::Revoke { .. });
             // What was fetched before a rebalance is fetched again.
             let stale = rebalanced && matches!(e, Event::Records(_) | Event::PartitionEof { .. });
-            if !r.restarts && !stale {
-                self.event(r, e)?;
+            if !r.needs_restart && !stale {
+                self.handle_event(r, e)?;
             }
             rebalanced |= rebalances;
         }
@@ -436,21 +436,21 @@ impl Worker {
             let events = g.poll(self.config.poll_records, Duration::ZERO)?;
             for e in events {
                 if let Event::Records(set) = e {
-                    input_of(&set, set.len(), |i| {
+                    with_input_batch(&set, set.len(), |i| {
                         r.engine.feed(&set.topic, set.partition, i, self.clock.wall_ms())
                     })?;
                 }
             }
         }
         self.process(r)?;
-        self.drained(r)?;
-        self.caught_up(r)?;
+        self.finish_draining(r)?;
+        self.complete_catch_ups(r)?;
         let now = self.clock.mono_ms();
         let since = now - r.committed_ms;
         if r.dirty && since >= self.config.commit_interval_ms
-            || since >= EXCHANGE_COMMIT_MS && r.engine.has_news()
+            || since >= EXCHANGE_COMMIT_MS && r.engine.has_pending_markers()
         {
-            self.tell(r, false);
+            self.log_dropped_records(r, false);
             self.commit(r)?;
         }
         if self.config.state_dir.is_some()
@@ -458,46 +458,46 @@ impl Worker {
             && r.dirty
         {
             self.commit(r)?;
-            self.snapshots(r)?;
+            self.write_snapshots(r)?;
         }
-        while let Ok(ask) = self.inbox.try_recv() {
-            match ask {
-                Ask::Find(node, keys, to) => {
-                    let _ = to.send(self.find(r, node, &keys));
+        while let Ok(request) = self.inbox.try_recv() {
+            match request {
+                WorkerRequest::Find(node, keys, reply) => {
+                    let _ = reply.send(self.find(r, node, &keys));
                 }
-                Ask::Metrics(to) => {
+                WorkerRequest::Metrics(reply) => {
                     let mut m = r.metrics.clone();
                     m.counters = r.engine.counters();
                     m.tasks = r.engine.tasks().count();
                     m.watermarks = r.engine.watermarks();
                     m.state_bytes = r.engine.state_bytes();
-                    let _ = to.send(m);
+                    let _ = reply.send(m);
                 }
-                Ask::Told(to) => {
-                    let _ = to.send(r.engine.told());
+                WorkerRequest::DroppedRecords(reply) => {
+                    let _ = reply.send(r.engine.dropped_records());
                 }
-                Ask::Commit(to) => {
+                WorkerRequest::Commit(reply) => {
                     let done = self.commit(r);
-                    let _ = to.send(done.clone().and_then(|refused| refused.map_or(Ok(()), Err)));
+                    let _ = reply.send(done.clone().and_then(|refused| refused.map_or(Ok(()), Err)));
                     done?;
                 }
-                Ask::CatchUp(to) => r.behind.push(Behind { stamp: None, ends: None, to }),
+                WorkerRequest::CatchUp(reply) => r.catch_up_waiters.push(CatchUpWaiter { stamp: None, ends: None, reply }),
             }
         }
-        if self.status.ending.asked() || r.restarts {
+        if self.status.shutdown.is_requested() || r.needs_restart {
             self.commit(r)?;
-            self.snapshots(r)?;
+            self.write_snapshots(r)?;
             return Ok(true);
         }
         Ok(false)
     }
 
-    fn event(&mut self, r: &mut Running, e: Event) -> Result<()> {
+    fn handle_event(&mut self, r: &mut WorkerState, e: Event) -> Result<()> {
         match e {
             Event::Records(set) => self.feed(r, &set)?,
             Event::Assign(list) => self.assign(r, &list)?,
             Event::Revoke { lost, .. } => self.revoke(r, lost)?,
-            Event::Error(e) if ends(&e) => return Err(e),
+            Event::Error(e) if is_fatal(&e) => return Err(e),
             Event::Error(e) => tracing::warn!("{}: {}", self.config.application, e.message()),
             // Also where the last offsets are no records, but the marks of a transaction.
             Event::PartitionEof { topic, partition, offset } => {
@@ -510,7 +510,7 @@ impl Worker {
     }
 
     /// Works on what was fed and sends what comes of it.
-    fn process(&mut self, r: &mut Running) -> Result<()> {
+    fn process(&mut self, r: &mut WorkerState) -> Result<()> {
         if r.taking_over || r.assigned.is_empty() {
             return r.writer.poll();
         }
@@ -518,10 +518,10 @@ impl Worker {
         if self.probe(r) {
             r.engine.advance_idle(now)?;
         }
-        r.engine.turn(false, Some(now))?;
+        r.engine.step(false, Some(now))?;
         r.dirty |= r.engine.take_progress();
         if r.draining.is_none() {
-            pause_waiting(&r.engine, &*r.consumer, &r.assigned, &mut r.held)?;
+            pause_waiting(&r.engine, &*r.consumer, &r.assigned, &mut r.paused)?;
         }
         for b in r.engine.take_outputs() {
             r.writer.write(&b)?;
@@ -532,45 +532,45 @@ impl Worker {
 
     /// The first row of each kind that is in no answer is in the log, too, and at the end how many
     /// there were; what a program asked for is not.
-    fn tell(&self, r: &mut Running, ends: bool) {
-        let told = r.engine.told();
-        for e in told
+    fn log_dropped_records(&self, r: &mut WorkerState, ends: bool) {
+        let dropped = r.engine.dropped_records();
+        for e in dropped
             .lost()
-            .filter(|e| if ends { !r.said.entries().contains(e) } else { !r.said.has(e) })
+            .filter(|e| if ends { !r.logged_drops.entries().contains(e) } else { !r.logged_drops.has(e) })
         {
             tracing::warn!("{}: {e}", self.config.application);
         }
-        r.said = told;
+        r.logged_drops = dropped;
     }
 
     /// Answers those who waited until the program has processed what there was when they asked.
-    fn caught_up(&mut self, r: &mut Running) -> Result<()> {
+    fn complete_catch_ups(&mut self, r: &mut WorkerState) -> Result<()> {
         // Whoever waits for a program that ends is told so by its end.
-        if r.onlooks && !r.behind.is_empty() && !self.status.ending.asked() {
-            return self.others_caught_up(r);
+        if r.is_idle_member && !r.catch_up_waiters.is_empty() && !self.status.shutdown.is_requested() {
+            return self.complete_idle_catch_ups(r);
         }
-        if r.behind.is_empty()
+        if r.catch_up_waiters.is_empty()
             || r.assigned.is_empty()
             || r.draining.is_some()
             || r.taking_over
-            || r.restarts
-            || self.status.ending.asked()
+            || r.needs_restart
+            || self.status.shutdown.is_requested()
         {
             return Ok(());
         }
         // The group notices new partitions only with its next metadata refresh.
-        if r.behind.iter().any(|b| b.stamp.is_none()) && self.sources_grew(r)? {
-            r.restarts = true;
+        if r.catch_up_waiters.iter().any(|b| b.stamp.is_none()) && self.sources_grew(r)? {
+            r.needs_restart = true;
             return Ok(());
         }
-        for waiter in r.behind.iter_mut().filter(|b| b.stamp.is_none()) {
+        for waiter in r.catch_up_waiters.iter_mut().filter(|b| b.stamp.is_none()) {
             waiter.stamp = Some(r.engine.request_progress(self.clock.wall_ms()));
             r.eager = true;
         }
-        let done = |b: &Behind| b.stamp.is_some_and(|stamp| r.engine.is_complete(stamp));
+        let done = |b: &CatchUpWaiter| b.stamp.is_some_and(|stamp| r.engine.is_complete(stamp));
         let (ready, rest): (Vec<_>, Vec<_>) =
-            std::mem::take(&mut r.behind).into_iter().partition(done);
-        r.behind = rest;
+            std::mem::take(&mut r.catch_up_waiters).into_iter().partition(done);
+        r.catch_up_waiters = rest;
         if ready.is_empty() {
             return Ok(());
         }
@@ -579,14 +579,14 @@ impl Worker {
             // A refused commit is no answer yet: what is assigned next tells what is left to wait
             // for.
             Ok(Some(_)) => {
-                r.behind.extend(ready);
+                r.catch_up_waiters.extend(ready);
                 return Ok(());
             }
             Ok(None) => Ok(()),
             Err(e) => Err(e),
         };
         for b in ready {
-            let _ = b.to.send(outcome.clone());
+            let _ = b.reply.send(outcome.clone());
         }
         outcome
     }

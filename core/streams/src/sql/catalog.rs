@@ -9,7 +9,7 @@ mod insert;
 
 use super::lower::{self, Relation};
 use super::names;
-use super::options::Reader;
+use super::options::OptionReader;
 use super::{Column, Kind, Options, Place, Query, Show, Statement};
 use crate::expr::Expr;
 use crate::format::Format;
@@ -55,7 +55,7 @@ pub enum Answer {
 }
 
 #[derive(Clone)]
-struct Object {
+struct CatalogObject {
     entry: Entry,
     kind: Kind,
     schema: Arc<Schema>,
@@ -66,9 +66,9 @@ struct Object {
     /// For CREATE ... AS: its grace period is that of its sources.
     inherits_grace: bool,
 }
-impl Object {
-    fn new(entry: Entry, kind: Kind, schema: Arc<Schema>) -> Object {
-        Object { entry, kind, schema, queried: false, time: None, inherits_grace: false }
+impl CatalogObject {
+    fn new(entry: Entry, kind: Kind, schema: Arc<Schema>) -> CatalogObject {
+        CatalogObject { entry, kind, schema, queried: false, time: None, inherits_grace: false }
     }
     fn topic(&self) -> Option<&str> {
         self.entry.sink.as_ref().map(|s| s.topic.as_str()).or(self
@@ -83,12 +83,12 @@ impl Object {
 pub struct Catalog {
     /// In the order in which they were made. Shared with copies of the catalog, which cost little
     /// so.
-    objects: Vec<Arc<Object>>,
+    objects: Vec<Arc<CatalogObject>>,
     /// Where each lies among them.
-    places: HashMap<String, usize>,
+    indexes: HashMap<String, usize>,
     /// Those that the statement at hand was the first to read: where it is wrong they are not read
     /// yet.
-    read: Vec<usize>,
+    newly_read: Vec<usize>,
     /// The schema registry that formats without a schema of their own are looked up in, unless a
     /// statement names another.
     pub registry: Option<String>,
@@ -104,7 +104,7 @@ impl Catalog {
             if entries.iter().any(|e| e.node.is_some()) { Some(plan.check()?) } else { None };
         let mut c = Catalog::new();
         for e in entries {
-            c.taken(&e.name, false)?;
+            c.check_name(&e.name, false)?;
             c.add(object(plan, checked.as_ref(), e)?);
         }
         Ok(c)
@@ -114,7 +114,7 @@ impl Catalog {
     }
     /// Names a node of the plan.
     pub fn name(&mut self, plan: &Plan, name: &str, node: NodeId) -> Result<()> {
-        self.taken(name, false)?;
+        self.check_name(name, false)?;
         let checked = plan.check()?;
         let entry = Entry {
             name: name.to_owned(),
@@ -127,11 +127,11 @@ impl Catalog {
         Ok(())
     }
     pub fn contains(&self, name: &str) -> bool {
-        self.places.contains_key(name)
+        self.indexes.contains_key(name)
     }
     /// How what a name means is written: exactly so, or the only one that is equal but for case.
     pub fn name_of(&self, name: &str) -> Option<&str> {
-        self.place(name).map(|at| self.objects[at].entry.name.as_str())
+        self.index_of(name).map(|at| self.objects[at].entry.name.as_str())
     }
     /// What it is and its columns; an error that offers the nearest name.
     pub fn find(&self, name: &str) -> Result<(&Entry, Kind, &Arc<Schema>)> {
@@ -140,32 +140,32 @@ impl Catalog {
     }
     /// Forgets a name; the plan stays as it is.
     pub fn forget(&mut self, name: &str) {
-        if let Some(at) = self.places.get(name).copied() {
+        if let Some(at) = self.indexes.get(name).copied() {
             self.remove(at);
         }
     }
-    fn add(&mut self, o: Object) {
-        self.places.insert(o.entry.name.clone(), self.objects.len());
+    fn add(&mut self, o: CatalogObject) {
+        self.indexes.insert(o.entry.name.clone(), self.objects.len());
         self.objects.push(Arc::new(o));
     }
-    fn remove(&mut self, at: usize) -> Arc<Object> {
+    fn remove(&mut self, at: usize) -> Arc<CatalogObject> {
         let o = self.objects.remove(at);
-        self.places.remove(&o.entry.name);
-        self.places.values_mut().filter(|p| **p > at).for_each(|p| *p -= 1);
+        self.indexes.remove(&o.entry.name);
+        self.indexes.values_mut().filter(|p| **p > at).for_each(|p| *p -= 1);
         o
     }
     /// Takes back what a statement did before it failed: it only adds, and marks what it reads.
     fn undo(&mut self, objects: usize) {
         for o in self.objects.drain(objects..) {
-            self.places.remove(&o.entry.name);
+            self.indexes.remove(&o.entry.name);
         }
-        for at in self.read.drain(..).filter(|at| *at < objects) {
+        for at in self.newly_read.drain(..).filter(|at| *at < objects) {
             Arc::make_mut(&mut self.objects[at]).entry.node = None;
         }
     }
     /// The plan's node of a stream or table, made if need be.
     pub fn node(&mut self, plan: &mut Plan, name: &str) -> Result<(NodeId, Kind)> {
-        self.adopt(plan)?;
+        self.register_sources(plan)?;
         let r = self.relation(plan, name)?;
         self.mark_queried(name);
         Ok((r.node, self.objects[self.object(name)?].kind))
@@ -221,20 +221,20 @@ impl Catalog {
     /// were.
     pub fn execute(&mut self, plan: &mut Plan, s: &Statement) -> Result<Answer> {
         let (nodes, objects) = (plan.nodes.len(), self.objects.len());
-        self.read.clear();
-        let answer = self.adopt(plan).and_then(|()| self.statement(plan, s));
-        if answer.is_err() {
+        self.newly_read.clear();
+        let result = self.register_sources(plan).and_then(|()| self.statement(plan, s));
+        if result.is_err() {
             plan.nodes.truncate(nodes);
             self.undo(objects);
         } else {
             insert::read_by(s).for_each(|name| self.mark_queried(name));
         }
         // The plan's checker speaks of nodes, which are not what was written.
-        answer.map_err(|e| Place::default().of(&e))
+        result.map_err(|e| Place::default().of(&e))
     }
 
     /// Topics that the plan reads are there under their own names.
-    fn adopt(&mut self, plan: &Plan) -> Result<()> {
+    fn register_sources(&mut self, plan: &Plan) -> Result<()> {
         let mut checked = None;
         let named: HashSet<NodeId> = self.objects.iter().filter_map(|o| o.entry.node).collect();
         for (node, n) in plan.nodes.iter().enumerate() {
@@ -260,29 +260,29 @@ impl Catalog {
     fn statement(&mut self, plan: &mut Plan, s: &Statement) -> Result<Answer> {
         match s {
             Statement::Create { kind, name, if_not_exists, columns, with } => {
-                if self.taken(name, *if_not_exists)? {
+                if self.check_name(name, *if_not_exists)? {
                     return Ok(Answer::Done(format!("{name} is there already")));
                 }
-                let made = source(*kind, name, columns, with, self.registry.as_deref())?;
-                self.add(made);
+                let created = source(*kind, name, columns, with, self.registry.as_deref())?;
+                self.add(created);
                 Ok(Answer::Done(format!("{name} is {}", article(*kind))))
             }
             Statement::CreateAs { kind, name, if_not_exists, with, query } => {
-                if self.taken(name, *if_not_exists)? {
+                if self.check_name(name, *if_not_exists)? {
                     return Ok(Answer::Done(format!("{name} is there already")));
                 }
                 let object = self.create_as(plan, *kind, name, with, query)?;
-                let made = Answer::Made {
+                let created = Answer::Made {
                     name: name.clone(),
                     node: object.entry.node.expect("a query has a node"),
                 };
                 self.add(object);
-                Ok(made)
+                Ok(created)
             }
             Statement::Replace(s) => self.replace(plan, s),
             Statement::Insert { into, query } => self.insert(plan, into, query),
             Statement::Select(q) => {
-                no_limit(q)?;
+                reject_limit(q)?;
                 let node = self.query(plan, q)?.node;
                 plan.check()?;
                 Ok(Answer::Query(node))
@@ -296,17 +296,17 @@ impl Catalog {
             Statement::Show(what) => self.show(*what),
             Statement::Describe(name) => self.describe(name),
             Statement::Drop { kind, name, if_exists, delete_topic } => {
-                if *if_exists && self.place(name).is_none() {
+                if *if_exists && self.index_of(name).is_none() {
                     return Ok(Answer::Done(format!("{name} is not there")));
                 }
                 if *delete_topic {
-                    return Err(by_hand("DELETE TOPIC"));
+                    return Err(cli_only("DELETE TOPIC"));
                 }
                 self.drop_object(*kind, name)
             }
-            Statement::Values { .. } => Err(by_hand("INSERT INTO ... VALUES")),
-            Statement::Ask(_) => Err(by_hand("a question that ends")),
-            Statement::Terminate(_) => Err(by_hand("TERMINATE")),
+            Statement::Values { .. } => Err(cli_only("INSERT INTO ... VALUES")),
+            Statement::Ask(_) => Err(cli_only("a question that ends")),
+            Statement::Terminate(_) => Err(cli_only("TERMINATE")),
         }
     }
 
@@ -314,11 +314,11 @@ impl Catalog {
         let streams = match what {
             Show::Streams => true,
             Show::Tables => false,
-            Show::Topics => return Err(by_hand("SHOW TOPICS")),
-            Show::Queries => return Err(by_hand("SHOW QUERIES")),
+            Show::Topics => return Err(cli_only("SHOW TOPICS")),
+            Show::Queries => return Err(cli_only("SHOW QUERIES")),
         };
-        let of = |o: &&Arc<Object>| (o.kind == Kind::Stream) == streams;
-        let one = |o: &Arc<Object>| {
+        let of = |o: &&Arc<CatalogObject>| (o.kind == Kind::Stream) == streams;
+        let one = |o: &Arc<CatalogObject>| {
             let on = o
                 .topic()
                 .map_or_else(|| "made by the program".to_owned(), |t| format!("on topic {t}"));
@@ -346,27 +346,27 @@ impl Catalog {
                 if is == Kind::Stream { "STREAM" } else { "TABLE" }
             )));
         }
-        self.no_part(at)?;
+        self.check_unused(at)?;
         self.remove(at);
         Ok(Answer::Done(format!("{name} is gone")))
     }
 
-    fn taken(&self, name: &str, may_be: bool) -> Result<bool> {
-        let there = self.contains(name);
-        if there && !may_be {
+    fn check_name(&self, name: &str, if_not_exists: bool) -> Result<bool> {
+        let exists = self.contains(name);
+        if exists && !if_not_exists {
             Err(Error::invalid_arg(format!("there is a stream or table {name} already")))
         } else {
-            Ok(there)
+            Ok(exists)
         }
     }
-    fn place(&self, name: &str) -> Option<usize> {
-        self.places
+    fn index_of(&self, name: &str) -> Option<usize> {
+        self.indexes
             .get(name)
             .copied()
             .or_else(|| names::find(name, self.objects.iter().map(|o| o.entry.name.as_str())))
     }
     fn object(&self, name: &str) -> Result<usize> {
-        self.place(name).ok_or_else(|| {
+        self.index_of(name).ok_or_else(|| {
             let all: Vec<&str> = self.objects.iter().map(|o| o.entry.name.as_str()).collect();
             let near = match nearest(name, &all) {
                 Some(n) => format!("; did you mean {n}?"),
@@ -376,7 +376,7 @@ impl Catalog {
             Error::invalid_arg(format!("there is no stream or table {name}{near}"))
         })
     }
-    fn no_part(&self, at: usize) -> Result<()> {
+    fn check_unused(&self, at: usize) -> Result<()> {
         let e = &self.objects[at].entry;
         if e.node.is_none() {
             Ok(())
@@ -392,17 +392,17 @@ impl Catalog {
         let (Statement::Create { name, .. } | Statement::CreateAs { name, .. }) = s else {
             return self.statement(plan, s);
         };
-        let Some(at) = self.places.get(name).copied() else { return self.statement(plan, s) };
-        self.no_part(at)?;
+        let Some(at) = self.indexes.get(name).copied() else { return self.statement(plan, s) };
+        self.check_unused(at)?;
         let before = self.remove(at);
-        let made = self.statement(plan, s);
-        if made.is_err() {
+        let created = self.statement(plan, s);
+        if created.is_err() {
             self.undo(self.objects.len());
             self.objects.insert(at, before.clone());
-            self.places.values_mut().filter(|p| **p >= at).for_each(|p| *p += 1);
-            self.places.insert(before.entry.name.clone(), at);
+            self.indexes.values_mut().filter(|p| **p >= at).for_each(|p| *p += 1);
+            self.indexes.insert(before.entry.name.clone(), at);
         }
-        made
+        created
     }
 
     fn create_as(
@@ -412,10 +412,10 @@ impl Catalog {
         name: &str,
         with: &Options,
         q: &Query,
-    ) -> Result<Object> {
-        no_limit(q)?;
+    ) -> Result<CatalogObject> {
+        reject_limit(q)?;
         let registry = self.registry.clone();
-        let mut o = Reader::new(with, registry.as_deref());
+        let mut o = OptionReader::new(with, registry.as_deref());
         let topic = o.text("topic")?.unwrap_or_else(|| name.to_owned());
         let format = o.value_format(&topic)?.unwrap_or(Format::Json).written()?;
         let key_format = o.key_format(&topic)?.map(Format::written).transpose()?;
@@ -448,7 +448,7 @@ impl Catalog {
             grace_ms: grace_ms.unwrap_or(r.grace_ms),
         };
         let (time, inherits_grace) = (self.time_of(plan, r.node), grace_ms.is_none());
-        Ok(Object { time, inherits_grace, ..Object::new(entry, kind, r.schema) })
+        Ok(CatalogObject { time, inherits_grace, ..CatalogObject::new(entry, kind, r.schema) })
     }
 
     fn query(&mut self, plan: &mut Plan, q: &Query) -> Result<Relation> {
@@ -472,7 +472,7 @@ impl Catalog {
             let same =
                 plan.nodes.iter().position(|n| matches!(&n.op, NodeOp::Source(s) if *s == source));
             entry.node = Some(same.unwrap_or_else(|| plan.push(NodeOp::Source(source), vec![])));
-            self.read.push(at);
+            self.newly_read.push(at);
         }
         let o = &self.objects[at];
         let node = o.with_inserted_rows(plan)?;
@@ -526,12 +526,12 @@ impl Catalog {
     }
 }
 
-fn by_hand(what: &str) -> Error {
+fn cli_only(what: &str) -> Error {
     Error::invalid_arg(format!(
         "{what} is for the prompt, `wellhead sql`: a program has no rows and no topics of its own"
     ))
 }
-fn no_limit(q: &Query) -> Result<()> {
+fn reject_limit(q: &Query) -> Result<()> {
     match q.limit {
         None => Ok(()),
         Some(_) => Err(Error::invalid_arg(
@@ -550,7 +550,7 @@ fn article(kind: Kind) -> &'static str {
 }
 
 /// An entry with what the plan, or its topic, says of it.
-fn object(plan: &Plan, checked: Option<&Checked>, mut entry: Entry) -> Result<Object> {
+fn object(plan: &Plan, checked: Option<&Checked>, mut entry: Entry) -> Result<CatalogObject> {
     let name = entry.name.clone();
     if let (Some(node), Some(checked)) = (entry.node, checked) {
         let at = checked
@@ -567,7 +567,7 @@ fn object(plan: &Plan, checked: Option<&Checked>, mut entry: Entry) -> Result<Ob
             plan::Kind::Table => Kind::Table,
             plan::Kind::Global => Kind::GlobalTable,
         };
-        return Ok(Object::new(entry, kind, n.schema.clone()));
+        return Ok(CatalogObject::new(entry, kind, n.schema.clone()));
     }
     let Some(s) = &entry.source else {
         return Err(Error::invalid_arg(format!(
@@ -580,7 +580,7 @@ fn object(plan: &Plan, checked: Option<&Checked>, mut entry: Entry) -> Result<Ob
         SourceKind::Table => Kind::Table,
         SourceKind::Global => Kind::GlobalTable,
     };
-    Ok(Object::new(entry, kind, schema))
+    Ok(CatalogObject::new(entry, kind, schema))
 }
 fn sink_of(s: &Source) -> Sink {
     Sink {
@@ -599,9 +599,9 @@ fn source(
     columns: &[Column],
     with: &Options,
     registry: Option<&str>,
-) -> Result<Object> {
+) -> Result<CatalogObject> {
     let declared = |key: bool| columns.iter().any(|c| c.key == key);
-    let mut o = Reader::new(with, registry);
+    let mut o = OptionReader::new(with, registry);
     let topic = o.text("topic")?.unwrap_or_else(|| name.to_owned());
     let format = o.value_format(&topic)?.unwrap_or(Format::Json).read(declared(false))?;
     let key_format = o.key_format(&topic)?.map(|f| f.read(declared(true))).transpose()?;

@@ -324,7 +324,7 @@ impl Engine {
         } = function;
         self.one_off(over.is_some(), "OVER", WINDOW_FUNCTION)?;
         let name = name.to_string();
-        if functions::lookup(&name).is_some() && agg::named(&name).is_none() {
+        if functions::lookup(&name).is_some() && agg::resolve_name(&name).is_none() {
             scalar_function(function)?;
         }
         let case = "aggregate CASE WHEN condition THEN value END";

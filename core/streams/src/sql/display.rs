@@ -1,6 +1,6 @@
 //! Statements as text that reads back to them.
 
-use super::parse::clause;
+use super::parse::is_clause_keyword;
 use super::{Column, From, Item, Join, Kind, Options, Query, Show, Statement, Windowed};
 use crate::expr::ident;
 use crate::plan::{Emit, How, Window};
@@ -10,7 +10,7 @@ use std::fmt::{self, Display, Formatter};
 struct Name<'a>(&'a str);
 impl Display for Name<'_> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        if clause(self.0) { write!(f, "\"{}\"", self.0) } else { ident(self.0, f) }
+        if is_clause_keyword(self.0) { write!(f, "\"{}\"", self.0) } else { ident(self.0, f) }
     }
 }
 

@@ -5,7 +5,7 @@
 //! A column with its stream's name before it, `b.price`, is the column `b.price` in an expression
 //! here; of two streams that are joined it has to be written so where both have it.
 
-mod ask;
+mod one_off;
 mod catalog;
 #[doc(hidden)]
 pub mod clauses;
@@ -30,7 +30,7 @@ mod writers_tests;
 
 #[doc(hidden)]
 pub use crate::expr::text::Sql as Dialect;
-pub use ask::{Question, WINDOWS, aggregates, like_pattern, type_of};
+pub use one_off::{Question, WINDOWS, aggregates, like_pattern, type_of};
 pub use catalog::{Answer, Catalog, Entry};
 pub use parse::{ended, parse, parse_one, parse_placed, parse_script};
 pub(crate) use session::run;
@@ -145,7 +145,7 @@ pub struct Place {
 impl Place {
     /// The error with the place behind it, unless it names one already.
     pub fn of(self, e: &Error) -> Error {
-        let what = bare(e.message());
+        let what = strip_node_prefix(e.message());
         if self.line == 0 || what.contains("(line ") || what.ends_with("(at the end)") {
             return Error::new(e.code, what);
         }
@@ -154,7 +154,7 @@ impl Place {
 }
 /// A message of the plan's checker without the number of the node, which means nothing to who wrote
 /// the text.
-fn bare(message: &str) -> &str {
+fn strip_node_prefix(message: &str) -> &str {
     match message.split_once(" (node ") {
         Some((_, rest)) => rest.split_once("): ").map_or(message, |(_, what)| what),
         None => message,

@@ -35,10 +35,10 @@ const FORMATS: [&str; 14] = [
 ];
 
 /// What ksqlDB calls an option that is here, and its name here.
-const OTHERS: [(&str, &str); 2] = [("kafka_topic", "topic"), ("value_format", "format")];
+const KSQLDB_ALIASES: [(&str, &str); 2] = [("kafka_topic", "topic"), ("value_format", "format")];
 
 /// What the options of a format are called.
-struct Names {
+struct OptionNames {
     format: &'static str,
     schema: &'static str,
     schema_file: &'static str,
@@ -53,7 +53,7 @@ struct Names {
     single_object: &'static str,
     subject: &'static str,
 }
-const OF_VALUE: Names = Names {
+const VALUE_OPTIONS: OptionNames = OptionNames {
     format: "format",
     schema: "schema",
     schema_file: "schema_file",
@@ -68,7 +68,7 @@ const OF_VALUE: Names = Names {
     single_object: "single_object",
     subject: "subject",
 };
-const OF_KEY: Names = Names {
+const KEY_OPTIONS: OptionNames = OptionNames {
     format: "key_format",
     schema: "key_schema",
     schema_file: "key_schema_file",
@@ -85,64 +85,64 @@ const OF_KEY: Names = Names {
 };
 
 /// Options, each read once; what is left over is a mistake.
-pub(super) struct Reader<'a> {
+pub(super) struct OptionReader<'a> {
     with: &'a Options,
     known: Vec<&'static str>,
     /// Where schemas are looked up, unless the option `registry` says it.
     registry: Option<&'a str>,
 }
-impl<'a> Reader<'a> {
-    pub fn new(with: &'a Options, registry: Option<&'a str>) -> Reader<'a> {
-        Reader { with, known: Vec::new(), registry }
+impl<'a> OptionReader<'a> {
+    pub fn new(with: &'a Options, registry: Option<&'a str>) -> OptionReader<'a> {
+        OptionReader { with, known: Vec::new(), registry }
     }
     fn get(&mut self, name: &'static str) -> Option<&'a Scalar> {
         self.known.push(name);
-        let other = OTHERS.iter().find(|(_, here)| *here == name).map(|(there, _)| *there);
+        let other = KSQLDB_ALIASES.iter().find(|(_, here)| *here == name).map(|(there, _)| *there);
         self.known.extend(other);
         self.with.iter().find(|(n, _)| n == name || Some(n.as_str()) == other).map(|(_, v)| v)
     }
-    fn wrong<T>(name: &str, want: &str, got: &Scalar) -> Result<T> {
+    fn type_error<T>(name: &str, want: &str, got: &Scalar) -> Result<T> {
         Err(Error::invalid_arg(format!("the option {name} is {want}, not {got}")))
     }
     pub fn text(&mut self, name: &'static str) -> Result<Option<String>> {
         match self.get(name) {
             None => Ok(None),
             Some(Scalar::String(s)) => Ok(Some(s.clone())),
-            Some(other) => Self::wrong(name, "a text", other),
+            Some(other) => Self::type_error(name, "a text", other),
         }
     }
     pub fn int(&mut self, name: &'static str) -> Result<Option<i64>> {
         match self.get(name) {
             None => Ok(None),
             Some(Scalar::Int(i)) => Ok(Some(*i)),
-            Some(other) => Self::wrong(name, "a whole number", other),
+            Some(other) => Self::type_error(name, "a whole number", other),
         }
     }
     pub fn bool(&mut self, name: &'static str) -> Result<Option<bool>> {
         match self.get(name) {
             None => Ok(None),
             Some(Scalar::Bool(b)) => Ok(Some(*b)),
-            Some(other) => Self::wrong(name, "true or false", other),
+            Some(other) => Self::type_error(name, "true or false", other),
         }
     }
     pub fn duration(&mut self, name: &'static str) -> Result<Option<i64>> {
         match self.get(name) {
             None => Ok(None),
             Some(Scalar::String(s)) => parse_duration(s).map(Some),
-            Some(other) => Self::wrong(name, "a length of time as '10 seconds'", other),
+            Some(other) => Self::type_error(name, "a length of time as '10 seconds'", other),
         }
     }
     /// The format of a topic's values.
     pub fn value_format(&mut self, topic: &str) -> Result<Option<Format>> {
-        self.format(&format!("{topic}-value"), &OF_VALUE)
+        self.format(&format!("{topic}-value"), &VALUE_OPTIONS)
     }
     pub fn key_format(&mut self, topic: &str) -> Result<Option<Format>> {
-        self.format(&format!("{topic}-key"), &OF_KEY)
+        self.format(&format!("{topic}-key"), &KEY_OPTIONS)
     }
     /// A format, and the options that some formats need: they are read only with a format that has
     /// them, so that others are left over.
-    fn format(&mut self, of_topic: &str, names: &Names) -> Result<Option<Format>> {
-        let Names { format, schema_id, framed, delimiter, .. } = *names;
+    fn format(&mut self, default_subject: &str, names: &OptionNames) -> Result<Option<Format>> {
+        let OptionNames { format, schema_id, framed, delimiter, .. } = *names;
         let Some(text) = self.text(format)? else { return Ok(None) };
         Ok(Some(match text.to_ascii_lowercase().as_str() {
             "raw" | "bytes" => Format::Raw,
@@ -152,13 +152,13 @@ impl<'a> Reader<'a> {
                 _ => Format::Json,
             },
             "connect_json" => Format::ConnectJson,
-            "debezium" | "debezium_json" | "debezium-json" if format == OF_VALUE.format => {
+            "debezium" | "debezium_json" | "debezium-json" if format == VALUE_OPTIONS.format => {
                 Format::Debezium(Box::new(Format::Json))
             }
-            "debezium_avro" | "debezium-avro-confluent" if format == OF_VALUE.format => {
-                Format::Debezium(Box::new(self.avro(of_topic, names)?))
+            "debezium_avro" | "debezium-avro-confluent" if format == VALUE_OPTIONS.format => {
+                Format::Debezium(Box::new(self.avro(default_subject, names)?))
             }
-            other if other.starts_with("debezium") && format == OF_KEY.format => {
+            other if other.starts_with("debezium") && format == KEY_OPTIONS.format => {
                 return Err(Error::invalid_arg(
                     "keys are not change events: omit key_format, or use connect_json or avro",
                 ));
@@ -180,12 +180,12 @@ impl<'a> Reader<'a> {
             "int64" | "long" => Format::Int64,
             "int32" => Format::Int32,
             "double" => Format::Double,
-            "avro" => self.avro(of_topic, names)?,
-            "protobuf" => self.protobuf(of_topic, names)?,
+            "avro" => self.avro(default_subject, names)?,
+            "protobuf" => self.protobuf(default_subject, names)?,
             "json_schema" | "json_sr" => {
-                self.registered(of_topic, Some(SchemaKind::Json), names, "")?
+                self.registered(default_subject, Some(SchemaKind::Json), names, "")?
             }
-            "registry" => self.registered(of_topic, None, names, "")?,
+            "registry" => self.registered(default_subject, None, names, "")?,
             other => {
                 let near = nearest(other, &FORMATS)
                     .map(|n| format!("; did you mean '{n}'?"))
@@ -197,15 +197,15 @@ impl<'a> Reader<'a> {
             }
         }))
     }
-    fn avro(&mut self, of_topic: &str, names: &Names) -> Result<Format> {
-        let Names { schema, schema_file, schema_id, framed, single_object, .. } = *names;
+    fn avro(&mut self, default_subject: &str, names: &OptionNames) -> Result<Format> {
+        let OptionNames { schema, schema_file, schema_id, framed, single_object, .. } = *names;
         let schema = match self.inline_or_file(schema, schema_file)? {
-            Some(Given::Inline(text)) => text,
-            Some(Given::File(path, bytes)) => String::from_utf8(bytes)
+            Some(OptionContent::Inline(text)) => text,
+            Some(OptionContent::File(path, bytes)) => String::from_utf8(bytes)
                 .map_err(|_| Error::invalid_arg(format!("{path} is not UTF-8")))?,
             None => {
                 let own = format!("{schema} = '...', {schema_file} = 'bid.avsc'");
-                return self.registered(of_topic, Some(SchemaKind::Avro), names, &own);
+                return self.registered(default_subject, Some(SchemaKind::Avro), names, &own);
             }
         };
         let (is_framed, schema_id) = self.frame(framed, schema_id)?;
@@ -229,18 +229,18 @@ impl<'a> Reader<'a> {
             Format::AvroWith(AvroOptions { schema, head, schema_id, writers: others })
         })
     }
-    fn protobuf(&mut self, of_topic: &str, names: &Names) -> Result<Format> {
-        let Names { descriptors, descriptors_file, message, schema_id, framed, .. } = *names;
+    fn protobuf(&mut self, default_subject: &str, names: &OptionNames) -> Result<Format> {
+        let OptionNames { descriptors, descriptors_file, message, schema_id, framed, .. } = *names;
         let descriptors = match self.inline_or_file(descriptors, descriptors_file)? {
-            Some(Given::Inline(text)) => from_base64(&text)
+            Some(OptionContent::Inline(text)) => from_base64(&text)
                 .map_err(|e| Error::invalid_arg(format!("the option {descriptors}: {e}")))?,
-            Some(Given::File(_, bytes)) => bytes,
+            Some(OptionContent::File(_, bytes)) => bytes,
             None => {
                 let own = format!(
                     "what protoc writes in {descriptors_file} = 'bid.desc' or {descriptors} = \
                      '...' in base64"
                 );
-                return self.registered(of_topic, Some(SchemaKind::Protobuf), names, &own);
+                return self.registered(default_subject, Some(SchemaKind::Protobuf), names, &own);
             }
         };
         let Some(message) = self.text(message)? else {
@@ -256,9 +256,9 @@ impl<'a> Reader<'a> {
     /// What a registry knows; `own` is how the schema can be given without one.
     fn registered(
         &mut self,
-        of_topic: &str,
+        default_subject: &str,
         kind: Option<SchemaKind>,
-        names: &Names,
+        names: &OptionNames,
         own: &str,
     ) -> Result<Format> {
         let registry = self.text("registry")?.or_else(|| self.registry.map(str::to_owned));
@@ -269,7 +269,7 @@ impl<'a> Reader<'a> {
                  has it"
             )));
         };
-        let subject = self.text(names.subject)?.unwrap_or_else(|| of_topic.to_owned());
+        let subject = self.text(names.subject)?.unwrap_or_else(|| default_subject.to_owned());
         let message =
             if kind == Some(SchemaKind::Protobuf) { self.text(names.message)? } else { None };
         Ok(Format::Registered(Registered { registry, subject, kind, message, schemas: Vec::new() }))
@@ -292,8 +292,8 @@ impl<'a> Reader<'a> {
     fn writers(&mut self, inline: &'static str, file: &'static str) -> Result<Vec<WriterSchema>> {
         let (what, text) = match self.inline_or_file(inline, file)? {
             None => return Ok(Vec::new()),
-            Some(Given::Inline(text)) => (format!("the option {inline}"), text),
-            Some(Given::File(path, bytes)) => {
+            Some(OptionContent::Inline(text)) => (format!("the option {inline}"), text),
+            Some(OptionContent::File(path, bytes)) => {
                 let text = String::from_utf8(bytes)
                     .map_err(|_| Error::invalid_arg(format!("{path} is not UTF-8")))?;
                 (path, text)
@@ -321,9 +321,9 @@ impl<'a> Reader<'a> {
         &mut self,
         inline: &'static str,
         file: &'static str,
-    ) -> Result<Option<Given>> {
+    ) -> Result<Option<OptionContent>> {
         let text = self.text(inline)?;
-        let Some(path) = self.text(file)? else { return Ok(text.map(Given::Inline)) };
+        let Some(path) = self.text(file)? else { return Ok(text.map(OptionContent::Inline)) };
         if text.is_some() {
             return Err(Error::invalid_arg(format!(
                 "{inline} and {file} are both given: one is enough"
@@ -332,7 +332,7 @@ impl<'a> Reader<'a> {
         let bytes = std::fs::read(&path).map_err(|e| {
             Error::new(Code::FS, format!("the option {file}: {path} cannot be read: {e}"))
         })?;
-        Ok(Some(Given::File(path, bytes)))
+        Ok(Some(OptionContent::File(path, bytes)))
     }
     pub fn finish(self) -> Result<()> {
         match self.with.iter().find(|(n, _)| !self.known.contains(&n.as_str())) {
@@ -342,7 +342,7 @@ impl<'a> Reader<'a> {
                     .known
                     .iter()
                     .copied()
-                    .filter(|k| OTHERS.iter().all(|(there, _)| there != k))
+                    .filter(|k| KSQLDB_ALIASES.iter().all(|(there, _)| there != k))
                     .collect();
                 let near =
                     nearest(n, &known).map(|n| format!("; did you mean {n}?")).unwrap_or_default();
@@ -380,7 +380,7 @@ pub(super) fn with_time_units(
     Ok(format)
 }
 
-enum Given {
+enum OptionContent {
     Inline(String),
     File(String, Vec<u8>),
 }

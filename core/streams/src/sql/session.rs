@@ -69,20 +69,20 @@ struct SavedEntry {
 }
 
 #[derive(Deserialize)]
-struct Given {
+struct SavedCatalog {
     entries: Vec<SavedEntry>,
     registry: Option<String>,
 }
 
 #[derive(Serialize)]
-struct Ran<'a> {
+struct RunOutput<'a> {
     plan: &'a Plan,
     catalog: Vec<SavedEntry>,
-    answers: Vec<Told<'a>>,
+    answers: Vec<ResultWithKind<'a>>,
 }
 /// An answer, and for one that is rows whether they are a table's.
 #[derive(Serialize)]
-struct Told<'a> {
+struct ResultWithKind<'a> {
     #[serde(flatten)]
     answer: &'a Answer,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -100,7 +100,7 @@ pub fn run_json(plan: &str, catalog: &str, text: &str) -> Result<String> {
     let (entries, registry): (Vec<SavedEntry>, _) = match catalog.trim() {
         "" => (Vec::new(), None),
         object if object.starts_with('{') => {
-            let given: Given = serde_json::from_str(object).map_err(wrong)?;
+            let given: SavedCatalog = serde_json::from_str(object).map_err(wrong)?;
             (given.entries, given.registry)
         }
         list => (serde_json::from_str(list).map_err(wrong)?, None),
@@ -109,8 +109,8 @@ pub fn run_json(plan: &str, catalog: &str, text: &str) -> Result<String> {
     entries.iter().filter(|e| e.queried).for_each(|e| c.mark_queried(&e.entry.name));
     c.registry = registry;
     let answers = run(&mut c, &mut plan, text)?;
-    let asked = answers.iter().any(|a| matches!(a, Answer::Query(_) | Answer::Made { .. }));
-    let checked = if asked { Some(plan.check()?) } else { None };
+    let has_rows = answers.iter().any(|a| matches!(a, Answer::Query(_) | Answer::Made { .. }));
+    let checked = if has_rows { Some(plan.check()?) } else { None };
     let kind = |node: NodeId| {
         checked.as_ref().map(|c| match c.nodes[c.of_plan[node]].shape {
             plan::Kind::Stream => "stream",
@@ -119,12 +119,12 @@ pub fn run_json(plan: &str, catalog: &str, text: &str) -> Result<String> {
         })
     };
     let answers = answers.iter().map(|answer| match answer {
-        Answer::Query(node) | Answer::Made { node, .. } => Told { answer, kind: kind(*node) },
-        _ => Told { answer, kind: None },
+        Answer::Query(node) | Answer::Made { node, .. } => ResultWithKind { answer, kind: kind(*node) },
+        _ => ResultWithKind { answer, kind: None },
     });
     let saved = |e: &Entry| SavedEntry { entry: e.clone(), queried: c.is_queried(&e.name) };
-    let ran =
-        Ran { plan: &plan, catalog: c.entries().map(saved).collect(), answers: answers.collect() };
-    serde_json::to_string(&ran)
+    let output =
+        RunOutput { plan: &plan, catalog: c.entries().map(saved).collect(), answers: answers.collect() };
+    serde_json::to_string(&output)
         .map_err(|e| Error::new(Code::FAIL, format!("an answer as JSON: {e}")))
 }

@@ -5,7 +5,7 @@
 
 use super::{Entry, names};
 use crate::chunk::{Chunk, kernel};
-use crate::engine::{Input, SourceReader};
+use crate::engine::{InputBatch, SourceReader};
 use crate::expr::{Bound, Expr, Scalar};
 use crate::format::Format;
 use crate::plan::{self, SourceKind};
@@ -100,7 +100,7 @@ pub fn rows_of(
             }),
         });
     let written: Vec<Written> = written.collect();
-    read_again(entry, schema, &cells, &written)?;
+    check_round_trip(entry, schema, &cells, &written)?;
     Ok(written)
 }
 
@@ -120,7 +120,7 @@ fn cells(schema: &Arc<Schema>, at: &[usize], rows: &[Vec<Expr>]) -> Result<Vec<A
             return Ok(new_null_array(&f.ty.arrow(), 1));
         }
         if let (Type::Decimal { .. }, Expr::Lit(Scalar::Float(x))) = (&f.ty, e)
-            && crate::Decimal::of_float(*x).is_none()
+            && crate::Decimal::from_exact_float(*x).is_none()
         {
             return Err(Error::invalid_arg(format!(
                 "{x} has lost digits on its way to {}, which is {}: write it as a text, '...'",
@@ -141,10 +141,10 @@ fn cells(schema: &Arc<Schema>, at: &[usize], rows: &[Vec<Expr>]) -> Result<Vec<A
         Ok(value)
     };
     let column = |(i, f): (usize, &Field)| -> Result<ArrayRef> {
-        let Some(place) = at.iter().position(|a| *a == i) else {
+        let Some(index) = at.iter().position(|a| *a == i) else {
             return Ok(new_null_array(&f.ty.arrow(), rows.len()));
         };
-        let parts = rows.iter().map(|r| cell(f, &r[place])).collect::<Result<Vec<_>>>()?;
+        let parts = rows.iter().map(|r| cell(f, &r[index])).collect::<Result<Vec<_>>>()?;
         if parts.is_empty() {
             return Ok(new_null_array(&f.ty.arrow(), 0));
         }
@@ -155,7 +155,7 @@ fn cells(schema: &Arc<Schema>, at: &[usize], rows: &[Vec<Expr>]) -> Result<Vec<A
 }
 
 /// Reads the records as the stream or table itself would, and refuses what comes back otherwise.
-fn read_again(
+fn check_round_trip(
     entry: &Entry,
     schema: &Arc<Schema>,
     cells: &[ArrayRef],
@@ -170,7 +170,7 @@ fn read_again(
     let read = reader.read(
         &source.topic,
         0,
-        &Input { keys: &keys, values: &values, times: &times, offsets: &offsets, headers: None },
+        &InputBatch { keys: &keys, values: &values, times: &times, offsets: &offsets, headers: None },
     )?;
     let refused = |row: i64, why: String| {
         Err(Error::invalid_arg(format!(
@@ -178,9 +178,9 @@ fn read_again(
             entry.name
         )))
     };
-    if !read.dead.is_empty() {
-        let row = read.dead.column("offset")?.as_primitive::<Int64Type>().value(0);
-        let why = read.dead.column("reason")?.as_string::<i32>().value(0).to_owned();
+    if !read.dead_letters.is_empty() {
+        let row = read.dead_letters.column("offset")?.as_primitive::<Int64Type>().value(0);
+        let why = read.dead_letters.column("reason")?.as_string::<i32>().value(0).to_owned();
         return refused(row, why);
     }
     if source.kind == SourceKind::Stream

@@ -9,7 +9,7 @@ pub mod rows;
 pub mod table;
 
 pub use rows::{Layout, Rows};
-pub use table::{Dirty, Keys, TableStore};
+pub use table::{DirtySlots, KeyIndex, TableStore};
 use wellhead_base::Result;
 
 /// Told of a key and its value now; None: it is gone.
@@ -33,10 +33,10 @@ pub trait Store: Send {
     fn set_time(&mut self, _time: i64) {}
     /// From where on the changelog has closed windows whole; what is earlier does not come back.
     /// None: it keeps none.
-    fn since(&self) -> Option<i64> {
+    fn retained_since(&self) -> Option<i64> {
         None
     }
     /// Comes behind `set_time`, before any input. None: an earlier release wrote the changelog,
     /// which kept closed windows less long.
-    fn set_since(&mut self, _since: Option<i64>) {}
+    fn set_retained_since(&mut self, _since: Option<i64>) {}
 }

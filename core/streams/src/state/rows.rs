@@ -60,7 +60,7 @@ impl Rows {
     }
 }
 
-enum Col<'a> {
+enum TypedColumn<'a> {
     Bool(&'a BooleanArray),
     Int(&'a Int64Array),
     Time(&'a TimestampMillisecondArray),
@@ -70,30 +70,30 @@ enum Col<'a> {
     Bytes(&'a BinaryArray),
     /// A list or map with its offsets, or a struct without, and the child columns. It is encoded
     /// as the number of entries (but for a struct), then each entry's children.
-    Nested(&'a ArrayRef, Option<&'a [i32]>, Vec<Col<'a>>),
+    Nested(&'a ArrayRef, Option<&'a [i32]>, Vec<TypedColumn<'a>>),
 }
 
-fn typed<'a>(t: &Type, c: &'a ArrayRef) -> Col<'a> {
+fn typed<'a>(t: &Type, c: &'a ArrayRef) -> TypedColumn<'a> {
     match t {
-        Type::Bool => Col::Bool(c.as_boolean()),
-        Type::Int => Col::Int(c.as_primitive::<Int64Type>()),
-        Type::Timestamp => Col::Time(c.as_primitive::<TimestampMillisecondType>()),
-        Type::Float => Col::Float(c.as_primitive::<Float64Type>()),
-        Type::Decimal { .. } => Col::Decimal(c.as_primitive::<Decimal128Type>()),
-        Type::String | Type::Json => Col::Text(c.as_string::<i32>()),
-        Type::Bytes => Col::Bytes(c.as_binary::<i32>()),
+        Type::Bool => TypedColumn::Bool(c.as_boolean()),
+        Type::Int => TypedColumn::Int(c.as_primitive::<Int64Type>()),
+        Type::Timestamp => TypedColumn::Time(c.as_primitive::<TimestampMillisecondType>()),
+        Type::Float => TypedColumn::Float(c.as_primitive::<Float64Type>()),
+        Type::Decimal { .. } => TypedColumn::Decimal(c.as_primitive::<Decimal128Type>()),
+        Type::String | Type::Json => TypedColumn::Text(c.as_string::<i32>()),
+        Type::Bytes => TypedColumn::Bytes(c.as_binary::<i32>()),
         Type::List(of) => {
             let list = c.as_list::<i32>();
-            Col::Nested(c, Some(list.value_offsets()), vec![typed(of, list.values())])
+            TypedColumn::Nested(c, Some(list.value_offsets()), vec![typed(of, list.values())])
         }
         Type::Map(key, value) => {
             let map = c.as_map();
             let children = vec![typed(key, map.keys()), typed(value, map.values())];
-            Col::Nested(c, Some(map.value_offsets()), children)
+            TypedColumn::Nested(c, Some(map.value_offsets()), children)
         }
         Type::Struct(members) => {
             let children = members.iter().zip(c.as_struct().columns());
-            Col::Nested(c, None, children.map(|(m, c)| typed(&m.ty, c)).collect())
+            TypedColumn::Nested(c, None, children.map(|(m, c)| typed(&m.ty, c)).collect())
         }
     }
 }
@@ -110,13 +110,13 @@ fn float_from(bits: u64) -> f64 {
 }
 
 /// What stands in keys for all floats that are equal to it.
-fn one_of_equals(x: f64) -> f64 {
+fn canonical_float(x: f64) -> f64 {
     if x.is_nan() { f64::NAN } else { x + 0.0 }
 }
 /// Columns of a key as records carry them, so that equal keys are equal bytes in any format and lie
 /// in one partition.
 pub(crate) fn key_columns(columns: &[ArrayRef]) -> Vec<ArrayRef> {
-    let odd = |x: &f64| x.to_bits() != one_of_equals(*x).to_bits();
+    let odd = |x: &f64| x.to_bits() != canonical_float(*x).to_bits();
     let one = |c: &ArrayRef| -> ArrayRef {
         if let Some(s) = c.as_struct_opt() {
             let members = key_columns(s.columns());
@@ -128,7 +128,7 @@ pub(crate) fn key_columns(columns: &[ArrayRef]) -> Vec<ArrayRef> {
         }
         match c.as_primitive_opt::<Float64Type>() {
             Some(f) if f.values().iter().any(odd) => {
-                Arc::new(f.unary::<_, Float64Type>(one_of_equals))
+                Arc::new(f.unary::<_, Float64Type>(canonical_float))
             }
             _ => c.clone(),
         }
@@ -166,17 +166,17 @@ pub(crate) fn put_len(out: &mut Vec<u8>, mut n: usize) {
     out.push(n as u8);
 }
 
-impl Col<'_> {
+impl TypedColumn<'_> {
     fn put(&self, row: usize, layout: Layout, out: &mut Vec<u8>) {
         let valid = match self {
-            Col::Bool(a) => a.is_valid(row),
-            Col::Int(a) => a.is_valid(row),
-            Col::Time(a) => a.is_valid(row),
-            Col::Float(a) => a.is_valid(row),
-            Col::Decimal(a) => a.is_valid(row),
-            Col::Text(a) => a.is_valid(row),
-            Col::Bytes(a) => a.is_valid(row),
-            Col::Nested(a, ..) => a.is_valid(row),
+            TypedColumn::Bool(a) => a.is_valid(row),
+            TypedColumn::Int(a) => a.is_valid(row),
+            TypedColumn::Time(a) => a.is_valid(row),
+            TypedColumn::Float(a) => a.is_valid(row),
+            TypedColumn::Decimal(a) => a.is_valid(row),
+            TypedColumn::Text(a) => a.is_valid(row),
+            TypedColumn::Bytes(a) => a.is_valid(row),
+            TypedColumn::Nested(a, ..) => a.is_valid(row),
         };
         if !valid {
             out.push(0);
@@ -192,20 +192,20 @@ impl Col<'_> {
             }
         };
         match self {
-            Col::Bool(a) => out.push(u8::from(a.value(row))),
-            Col::Int(a) => out.extend_from_slice(&(a.value(row) as u64 ^ SIGN).to_be_bytes()),
-            Col::Time(a) => out.extend_from_slice(&(a.value(row) as u64 ^ SIGN).to_be_bytes()),
-            Col::Float(a) if layout == Layout::Ordered => {
-                out.extend_from_slice(&float_ordered(one_of_equals(a.value(row))).to_be_bytes());
+            TypedColumn::Bool(a) => out.push(u8::from(a.value(row))),
+            TypedColumn::Int(a) => out.extend_from_slice(&(a.value(row) as u64 ^ SIGN).to_be_bytes()),
+            TypedColumn::Time(a) => out.extend_from_slice(&(a.value(row) as u64 ^ SIGN).to_be_bytes()),
+            TypedColumn::Float(a) if layout == Layout::Ordered => {
+                out.extend_from_slice(&float_ordered(canonical_float(a.value(row))).to_be_bytes());
             }
-            Col::Float(a) => out.extend_from_slice(&float_ordered(a.value(row)).to_be_bytes()),
-            Col::Decimal(a) => {
+            TypedColumn::Float(a) => out.extend_from_slice(&float_ordered(a.value(row)).to_be_bytes()),
+            TypedColumn::Decimal(a) => {
                 out.extend_from_slice(&(a.value(row) as u128 ^ WIDE_SIGN).to_be_bytes());
             }
-            Col::Text(a) => text(out, a.value(row).as_bytes()),
-            Col::Bytes(a) => text(out, a.value(row)),
-            Col::Nested(_, None, members) => members.iter().for_each(|m| m.put(row, layout, out)),
-            Col::Nested(_, Some(offsets), children) => {
+            TypedColumn::Text(a) => text(out, a.value(row).as_bytes()),
+            TypedColumn::Bytes(a) => text(out, a.value(row)),
+            TypedColumn::Nested(_, None, members) => members.iter().for_each(|m| m.put(row, layout, out)),
+            TypedColumn::Nested(_, Some(offsets), children) => {
                 let entries = nested::range(offsets, row);
                 put_len(out, entries.len());
                 for i in entries {
@@ -219,7 +219,7 @@ impl Col<'_> {
 /// Writes the columns' rows behind those that `rows` has.
 pub fn encode(types: &[Type], columns: &[ArrayRef], len: usize, layout: Layout, rows: &mut Rows) {
     assert_eq!(types.len(), columns.len(), "a column for each type");
-    let cols: Vec<Col<'_>> = types.iter().zip(columns).map(|(t, c)| typed(t, c)).collect();
+    let cols: Vec<TypedColumn<'_>> = types.iter().zip(columns).map(|(t, c)| typed(t, c)).collect();
     rows.ends.reserve(len);
     for row in 0..len {
         for c in &cols {
@@ -230,7 +230,7 @@ pub fn encode(types: &[Type], columns: &[ArrayRef], len: usize, layout: Layout, 
 }
 
 /// A row's bytes that are not what `encode` writes for these columns.
-pub fn damaged() -> Error {
+pub fn corrupt_row() -> Error {
     Error::new(
         Code::BAD_MSG,
         "a stored row cannot be read: it was damaged, or written for other columns",
@@ -239,7 +239,7 @@ pub fn damaged() -> Error {
 
 pub(crate) fn take<'a>(from: &mut &'a [u8], n: usize) -> Result<&'a [u8]> {
     if n > from.len() {
-        return Err(damaged());
+        return Err(corrupt_row());
     }
     let (head, rest) = from.split_at(n);
     *from = rest;
@@ -254,7 +254,7 @@ pub(crate) fn take_len(from: &mut &[u8]) -> Result<usize> {
             return Ok(n);
         }
     }
-    Err(damaged())
+    Err(corrupt_row())
 }
 pub(crate) fn take_u64(from: &mut &[u8]) -> Result<u64> {
     Ok(u64::from_be_bytes(take(from, 8)?.try_into().expect("eight bytes were taken")))
@@ -263,17 +263,17 @@ pub(crate) fn take_u64(from: &mut &[u8]) -> Result<u64> {
 fn take_ordered(from: &mut &[u8], scratch: &mut Vec<u8>) -> Result<()> {
     scratch.clear();
     loop {
-        let zero = from.iter().position(|b| *b == 0).ok_or_else(damaged)?;
+        let zero = from.iter().position(|b| *b == 0).ok_or_else(corrupt_row)?;
         scratch.extend_from_slice(take(from, zero)?);
         match take(from, 2)?[1] {
             0 => return Ok(()),
             0xff => scratch.push(0),
-            _ => return Err(damaged()),
+            _ => return Err(corrupt_row()),
         }
     }
 }
 
-enum Build {
+enum ColumnBuilder {
     Bool(BooleanBuilder),
     Int(Int64Builder),
     Time(Int64Builder),
@@ -284,18 +284,18 @@ enum Build {
     Nested(Box<NestedBuilder>),
 }
 
-impl Build {
-    fn new(t: &Type, len: usize) -> Build {
+impl ColumnBuilder {
+    fn new(t: &Type, len: usize) -> ColumnBuilder {
         match t {
-            Type::Bool => Build::Bool(BooleanBuilder::with_capacity(len)),
-            Type::Int => Build::Int(Int64Builder::with_capacity(len)),
-            Type::Timestamp => Build::Time(Int64Builder::with_capacity(len)),
-            Type::Float => Build::Float(Float64Builder::with_capacity(len)),
+            Type::Bool => ColumnBuilder::Bool(BooleanBuilder::with_capacity(len)),
+            Type::Int => ColumnBuilder::Int(Int64Builder::with_capacity(len)),
+            Type::Timestamp => ColumnBuilder::Time(Int64Builder::with_capacity(len)),
+            Type::Float => ColumnBuilder::Float(Float64Builder::with_capacity(len)),
             Type::Decimal { .. } => {
-                Build::Decimal(Decimal128Builder::with_capacity(len).with_data_type(t.arrow()))
+                ColumnBuilder::Decimal(Decimal128Builder::with_capacity(len).with_data_type(t.arrow()))
             }
-            Type::String | Type::Json => Build::Text(StringBuilder::with_capacity(len, len * 8)),
-            Type::Bytes => Build::Bytes(BinaryBuilder::with_capacity(len, len * 8)),
+            Type::String | Type::Json => ColumnBuilder::Text(StringBuilder::with_capacity(len, len * 8)),
+            Type::Bytes => ColumnBuilder::Bytes(BinaryBuilder::with_capacity(len, len * 8)),
             Type::List(of) => NestedBuilder::start(t, [&**of]),
             Type::Map(key, value) => NestedBuilder::start(t, [&**key, &**value]),
             Type::Struct(members) => NestedBuilder::start(t, members.iter().map(|m| &m.ty)),
@@ -303,13 +303,13 @@ impl Build {
     }
     fn null(&mut self) {
         match self {
-            Build::Bool(b) => b.append_null(),
-            Build::Int(b) | Build::Time(b) => b.append_null(),
-            Build::Float(b) => b.append_null(),
-            Build::Decimal(b) => b.append_null(),
-            Build::Text(b) => b.append_null(),
-            Build::Bytes(b) => b.append_null(),
-            Build::Nested(b) => b.null(),
+            ColumnBuilder::Bool(b) => b.append_null(),
+            ColumnBuilder::Int(b) | ColumnBuilder::Time(b) => b.append_null(),
+            ColumnBuilder::Float(b) => b.append_null(),
+            ColumnBuilder::Decimal(b) => b.append_null(),
+            ColumnBuilder::Text(b) => b.append_null(),
+            ColumnBuilder::Bytes(b) => b.append_null(),
+            ColumnBuilder::Nested(b) => b.null(),
         }
     }
     fn read(&mut self, from: &mut &[u8], layout: Layout, scratch: &mut Vec<u8>) -> Result<()> {
@@ -319,59 +319,59 @@ impl Build {
                 return Ok(());
             }
             1 => {}
-            _ => return Err(damaged()),
+            _ => return Err(corrupt_row()),
         }
         match self {
-            Build::Bool(b) => b.append_value(take(from, 1)?[0] != 0),
-            Build::Int(b) | Build::Time(b) => b.append_value((take_u64(from)? ^ SIGN) as i64),
-            Build::Float(b) => b.append_value(float_from(take_u64(from)?)),
-            Build::Decimal(b) => {
+            ColumnBuilder::Bool(b) => b.append_value(take(from, 1)?[0] != 0),
+            ColumnBuilder::Int(b) | ColumnBuilder::Time(b) => b.append_value((take_u64(from)? ^ SIGN) as i64),
+            ColumnBuilder::Float(b) => b.append_value(float_from(take_u64(from)?)),
+            ColumnBuilder::Decimal(b) => {
                 let units = u128::from_be_bytes(
                     take(from, 16)?.try_into().expect("sixteen bytes were taken"),
                 );
                 b.append_value((units ^ WIDE_SIGN) as i128);
             }
-            Build::Text(b) => b.append_value(
-                std::str::from_utf8(text(from, layout, scratch)?).map_err(|_| damaged())?,
+            ColumnBuilder::Text(b) => b.append_value(
+                std::str::from_utf8(text(from, layout, scratch)?).map_err(|_| corrupt_row())?,
             ),
-            Build::Bytes(b) => b.append_value(text(from, layout, scratch)?),
-            Build::Nested(b) => b.read(from, layout, scratch)?,
+            ColumnBuilder::Bytes(b) => b.append_value(text(from, layout, scratch)?),
+            ColumnBuilder::Nested(b) => b.read(from, layout, scratch)?,
         }
         Ok(())
     }
     fn finish(mut self) -> ArrayRef {
         match &mut self {
-            Build::Bool(b) => Arc::new(b.finish()),
-            Build::Int(b) => Arc::new(b.finish()),
-            Build::Time(b) => Arc::new(b.finish().reinterpret_cast::<TimestampMillisecondType>()),
-            Build::Float(b) => Arc::new(b.finish()),
-            Build::Decimal(b) => Arc::new(b.finish()),
-            Build::Text(b) => Arc::new(b.finish()),
-            Build::Bytes(b) => Arc::new(b.finish()),
-            Build::Nested(b) => b.finish(),
+            ColumnBuilder::Bool(b) => Arc::new(b.finish()),
+            ColumnBuilder::Int(b) => Arc::new(b.finish()),
+            ColumnBuilder::Time(b) => Arc::new(b.finish().reinterpret_cast::<TimestampMillisecondType>()),
+            ColumnBuilder::Float(b) => Arc::new(b.finish()),
+            ColumnBuilder::Decimal(b) => Arc::new(b.finish()),
+            ColumnBuilder::Text(b) => Arc::new(b.finish()),
+            ColumnBuilder::Bytes(b) => Arc::new(b.finish()),
+            ColumnBuilder::Nested(b) => b.finish(),
         }
     }
 }
 
 struct NestedBuilder {
     ty: Type,
-    children: Vec<Build>,
+    children: Vec<ColumnBuilder>,
     lengths: Vec<usize>,
     valid: NullBufferBuilder,
 }
 
 impl NestedBuilder {
-    fn start<'a>(ty: &Type, children: impl IntoIterator<Item = &'a Type>) -> Build {
-        Build::Nested(Box::new(NestedBuilder {
+    fn start<'a>(ty: &Type, children: impl IntoIterator<Item = &'a Type>) -> ColumnBuilder {
+        ColumnBuilder::Nested(Box::new(NestedBuilder {
             ty: ty.clone(),
-            children: children.into_iter().map(|t| Build::new(t, 0)).collect(),
+            children: children.into_iter().map(|t| ColumnBuilder::new(t, 0)).collect(),
             lengths: Vec::new(),
             valid: NullBufferBuilder::new(0),
         }))
     }
     fn null(&mut self) {
         if let Type::Struct(_) = self.ty {
-            self.children.iter_mut().for_each(Build::null);
+            self.children.iter_mut().for_each(ColumnBuilder::null);
         }
         self.lengths.push(0);
         self.valid.append_null();
@@ -386,7 +386,7 @@ impl NestedBuilder {
         Ok(())
     }
     fn finish(&mut self) -> ArrayRef {
-        let mut children: Vec<ArrayRef> = self.children.drain(..).map(Build::finish).collect();
+        let mut children: Vec<ArrayRef> = self.children.drain(..).map(ColumnBuilder::finish).collect();
         let offsets = OffsetBuffer::from_lengths(self.lengths.drain(..));
         let nulls = self.valid.finish();
         match &self.ty {
@@ -423,22 +423,22 @@ pub fn decode<'a>(
     layout: Layout,
 ) -> Result<Vec<ArrayRef>> {
     let rows = rows.into_iter();
-    let mut builds: Vec<Build> = types.iter().map(|t| Build::new(t, rows.size_hint().0)).collect();
+    let mut builds: Vec<ColumnBuilder> = types.iter().map(|t| ColumnBuilder::new(t, rows.size_hint().0)).collect();
     let mut scratch = Vec::new();
     for row in rows {
         match row {
-            None => builds.iter_mut().for_each(Build::null),
+            None => builds.iter_mut().for_each(ColumnBuilder::null),
             Some(mut from) => {
                 for b in &mut builds {
                     b.read(&mut from, layout, &mut scratch)?;
                 }
                 if !from.is_empty() {
-                    return Err(damaged());
+                    return Err(corrupt_row());
                 }
             }
         }
     }
-    Ok(builds.into_iter().map(Build::finish).collect())
+    Ok(builds.into_iter().map(ColumnBuilder::finish).collect())
 }
 
 /// One array of the rows at `pick` = (which array, which row): what operators that put rows of

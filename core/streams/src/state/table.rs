@@ -26,14 +26,14 @@ impl KeyHash {
 /// Encoded keys to slot numbers, which are small and used again: per slot, others keep what belongs
 /// to the key.
 #[derive(Default)]
-pub struct Keys {
+pub struct KeyIndex {
     hash: KeyHash,
     index: HashTable<u32>,
     slots: Vec<Slot>,
     arena: Vec<u8>,
     free: Vec<u32>,
     /// Bytes of the arena that belong to removed keys.
-    waste: usize,
+    garbage_bytes: usize,
 }
 
 #[derive(Clone, Copy)]
@@ -44,7 +44,7 @@ struct Slot {
     live: bool,
 }
 
-impl Keys {
+impl KeyIndex {
     pub fn len(&self) -> usize {
         self.index.len()
     }
@@ -98,20 +98,20 @@ impl Keys {
         }
         self.slots[slot as usize].live = false;
         self.free.push(slot);
-        self.waste += s.len as usize;
-        if self.waste > 4096 && self.waste * 2 > self.arena.len() {
+        self.garbage_bytes += s.len as usize;
+        if self.garbage_bytes > 4096 && self.garbage_bytes * 2 > self.arena.len() {
             self.compact();
         }
     }
     fn compact(&mut self) {
-        let mut arena = Vec::with_capacity(self.arena.len() - self.waste);
+        let mut arena = Vec::with_capacity(self.arena.len() - self.garbage_bytes);
         for s in self.slots.iter_mut().filter(|s| s.live) {
             let at = arena.len();
             arena.extend_from_slice(&self.arena[s.at..s.at + s.len as usize]);
             s.at = at;
         }
         self.arena = arena;
-        self.waste = 0;
+        self.garbage_bytes = 0;
     }
     pub fn iter(&self) -> impl Iterator<Item = u32> + '_ {
         (0..self.slots.len() as u32).filter(|s| self.live(*s))
@@ -126,11 +126,11 @@ impl Keys {
 
 /// Slots or keys that changed since they were last taken, each once.
 #[derive(Default)]
-pub struct Dirty {
+pub struct DirtySlots {
     list: Vec<u32>,
     marked: Vec<bool>,
 }
-impl Dirty {
+impl DirtySlots {
     pub fn mark(&mut self, slot: u32) {
         let i = slot as usize;
         if i >= self.marked.len() {
@@ -167,12 +167,12 @@ pub struct Entry<'a> {
 
 #[derive(Default)]
 pub struct TableStore {
-    keys: Keys,
+    keys: KeyIndex,
     rows: Vec<Vec<u8>>,
     times: Vec<i64>,
-    dirty: Dirty,
+    dirty: DirtySlots,
     /// Keys that went, for the changelog: their slots may have been used again.
-    gone: std::collections::HashSet<Vec<u8>>,
+    tombstones: std::collections::HashSet<Vec<u8>>,
 }
 
 impl TableStore {
@@ -193,8 +193,8 @@ impl TableStore {
             self.rows.resize_with(i + 1, Vec::new);
             self.times.resize(i + 1, 0);
         }
-        if new && !self.gone.is_empty() {
-            self.gone.remove(key);
+        if new && !self.tombstones.is_empty() {
+            self.tombstones.remove(key);
         }
         self.rows[i].clear();
         self.rows[i].extend_from_slice(row);
@@ -204,7 +204,7 @@ impl TableStore {
     /// Whether the key was there.
     pub fn remove(&mut self, key: &[u8]) -> bool {
         let Some(s) = self.keys.find(key) else { return false };
-        self.gone.insert(key.to_vec());
+        self.tombstones.insert(key.to_vec());
         self.rows[s as usize] = Vec::new();
         self.keys.remove(s);
         true
@@ -225,7 +225,7 @@ impl TableStore {
 
 impl super::Store for TableStore {
     fn drain(&mut self, each: &mut crate::state::OnKey<'_>) {
-        for k in std::mem::take(&mut self.gone) {
+        for k in std::mem::take(&mut self.tombstones) {
             each(&k, None);
         }
         let mut value = Vec::new();
@@ -244,7 +244,7 @@ impl super::Store for TableStore {
         match value {
             None => {
                 self.remove(key);
-                self.gone.clear();
+                self.tombstones.clear();
             }
             Some(mut v) => {
                 let time = super::rows::take_u64(&mut v)? as i64;

@@ -117,7 +117,7 @@ fn write_member(name: &str, values: &ArrayRef, ty: &Type, row: usize, out: &mut 
     json::quote(name, out);
     out.push(':');
     if *ty == Type::Bytes && values.is_valid(row) {
-        json::quote(&format::base64_of(values.as_binary::<i32>().value(row)), out);
+        json::quote(&format::to_base64(values.as_binary::<i32>().value(row)), out);
     } else if values.is_null(row) || !write_value(values, ty, row, true, out) {
         out.push_str("null");
     }

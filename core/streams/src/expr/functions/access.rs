@@ -6,8 +6,8 @@ use super::nested::{at_path, list_get};
 use crate::chunk::kernel as arrow_error;
 use crate::expr::Scalar;
 use crate::expr::eval::{Kernel, Value, strict};
-use crate::expr::json::{Step, path_text};
-use crate::expr::typed::{Args, Outcome, Typed, constant, node};
+use crate::expr::json::{PathStep, path_text};
+use crate::expr::typed::{Args, BoundCall, TypedNode, constant, node};
 use crate::types::{Field, Type, nearest, nested};
 use arrow_array::UInt32Array;
 use arrow_array::cast::AsArray;
@@ -15,12 +15,12 @@ use arrow_schema::SortOptions;
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 
-pub(super) fn path(mut value: Typed, steps: &[Step]) -> Result<Typed> {
+pub(super) fn path(mut value: TypedNode, steps: &[PathStep]) -> Result<TypedNode> {
     for (i, step) in steps.iter().enumerate() {
         value = match (value.ty.clone().unwrap_or(Type::Json), step) {
-            (Type::Struct(members), Step::Key(name)) => member(value, &members, name)?,
-            (Type::Map(..), Step::Key(key)) => call(list_get, value, &Scalar::String(key.clone()))?,
-            (Type::List(_) | Type::Map(..), Step::Index(n)) => {
+            (Type::Struct(members), PathStep::Key(name)) => member(value, &members, name)?,
+            (Type::Map(..), PathStep::Key(key)) => call(list_get, value, &Scalar::String(key.clone()))?,
+            (Type::List(_) | Type::Map(..), PathStep::Index(n)) => {
                 call(list_get, value, &Scalar::Int(*n))?
             }
             (Type::Json | Type::String, _) => {
@@ -37,17 +37,17 @@ pub(super) fn path(mut value: Typed, steps: &[Step]) -> Result<Typed> {
 }
 
 fn call(
-    bind: fn(&mut Args<'_>) -> Result<Outcome>,
-    value: Typed,
+    bind: fn(&mut Args<'_>) -> Result<BoundCall>,
+    value: TypedNode,
     argument: &Scalar,
-) -> Result<Typed> {
+) -> Result<TypedNode> {
     let source = [crate::expr::col("value"), crate::expr::Expr::Lit(argument.clone())];
     let mut args = Args { function: "[]", list: vec![value, constant(argument)], source: &source };
-    let Outcome::Kernel(ty, kernel) = bind(&mut args)? else { unreachable!("a step is a kernel") };
+    let BoundCall::Kernel(ty, kernel) = bind(&mut args)? else { unreachable!("a step is a kernel") };
     node(args.list, ty, kernel, true)
 }
 
-fn member(value: Typed, members: &[Field], name: &str) -> Result<Typed> {
+fn member(value: TypedNode, members: &[Field], name: &str) -> Result<TypedNode> {
     let names: Vec<&str> = members.iter().map(|m| m.name.as_str()).collect();
     let Some(index) = names.iter().position(|n| *n == name) else {
         let hint =

@@ -2,8 +2,8 @@
 //! negative number) is null: one row must not fail its chunk. `/` of ints gives a float; `div` and
 //! `%` of ints give ints. Decimals have rules of their own: `exact`.
 
-use super::{Args, Function, Outcome, exact, row};
-use crate::expr::eval::{Kernel, Numbers, Value, int_column, strict};
+use super::{Args, Function, BoundCall, decimal_arith, row};
+use crate::expr::eval::{Kernel, NumberArg, Value, int_column, strict};
 use crate::types::Type;
 use arrow_array::types::Float64Type;
 use arrow_array::{ArrayRef, Float64Array};
@@ -17,17 +17,17 @@ pub(super) const TABLE: &[Function] = &[
         &["add"],
         (2, 2),
         "a + b; a timestamp plus milliseconds is a timestamp; null where an int overflows",
-        |a| sum(a, i64::overflowing_add, |a, b| a + b),
+        |a| bind_add_sub(a, i64::overflowing_add, |a, b| a + b),
     ),
     row(
         "-",
         &["sub", "subtract"],
         (2, 2),
         "a - b; between two timestamps the milliseconds; null where an int overflows",
-        |a| sum(a, i64::overflowing_sub, |a, b| a - b),
+        |a| bind_add_sub(a, i64::overflowing_sub, |a, b| a - b),
     ),
     row("*", &["mul", "multiply"], (2, 2), "a * b; null where an int overflows", |a| {
-        both(a, |a, b| bad_if(a.overflowing_mul(b)), |a, b| (a * b, true))
+        bind_binary(a, |a, b| null_on_overflow(a.overflowing_mul(b)), |a, b| (a * b, true))
     }),
     row(
         "/",
@@ -35,14 +35,14 @@ pub(super) const TABLE: &[Function] = &[
         (2, 2),
         "a / b as a float, of a decimal as a decimal; null where b is zero",
         |a| {
-            if let Some(exact) = exact::binary(a)? {
+            if let Some(exact) = decimal_arith::binary(a)? {
                 return Ok(exact);
             }
             for i in 0..2 {
-                a.want_number(i)?;
-                a.want(i, &Type::Float)?;
+                a.coerce_number(i)?;
+                a.coerce(i, &Type::Float)?;
             }
-            Ok(Outcome::Kernel(Type::Float, floats2(|a, b| (a / b, b != 0.0))))
+            Ok(BoundCall::Kernel(Type::Float, floats2(|a, b| (a / b, b != 0.0))))
         },
     ),
     row(
@@ -52,9 +52,9 @@ pub(super) const TABLE: &[Function] = &[
         "div(a, b): the int of a / b, cut toward zero; null where b is zero",
         |a| {
             for i in 0..2 {
-                a.want(i, &Type::Int)?;
+                a.coerce(i, &Type::Int)?;
             }
-            Ok(Outcome::Kernel(
+            Ok(BoundCall::Kernel(
                 Type::Int,
                 ints2(Type::Int, |a, b| a.checked_div(b).map_or((0, false), |x| (x, true))),
             ))
@@ -66,7 +66,7 @@ pub(super) const TABLE: &[Function] = &[
         (2, 2),
         "a % b: what remains, with the sign of a; null where b is zero",
         |a| {
-            both(
+            bind_binary(
                 a,
                 |a, b| if b == 0 { (0, false) } else { (a.wrapping_rem(b), true) },
                 |a, b| (a % b, b != 0.0),
@@ -74,36 +74,36 @@ pub(super) const TABLE: &[Function] = &[
         },
     ),
     row("neg", &["negate"], (1, 1), "-a", |a| {
-        each(a, |a| bad_if(a.overflowing_neg()), |a| (-a, true))
+        bind_unary(a, |a| null_on_overflow(a.overflowing_neg()), |a| (-a, true))
     }),
     row("abs", &[], (1, 1), "abs(a): without its sign", |a| {
-        each(a, |a| bad_if(a.overflowing_abs()), |a| (a.abs(), true))
+        bind_unary(a, |a| null_on_overflow(a.overflowing_abs()), |a| (a.abs(), true))
     }),
     row("sign", &["signum"], (1, 1), "sign(a): -1, 0 or 1", |a| {
-        if let Some(exact) = exact::unary(a)? {
+        if let Some(exact) = decimal_arith::unary(a)? {
             return Ok(exact);
         }
-        Ok(match a.want_number(0)? {
-            Type::Int => Outcome::Kernel(Type::Int, ints1(|a| (a.signum(), true))),
+        Ok(match a.coerce_number(0)? {
+            Type::Int => BoundCall::Kernel(Type::Int, ints1(|a| (a.signum(), true))),
             // NaN has no sign.
-            _ => Outcome::Kernel(
+            _ => BoundCall::Kernel(
                 Type::Int,
                 float_to_int(|x| (i64::from(x > 0.0) - i64::from(x < 0.0), !x.is_nan())),
             ),
         })
     }),
     row("floor", &[], (1, 1), "floor(a): the largest whole number not above it", |a| {
-        each(a, |a| (a, true), |a| (a.floor(), true))
+        bind_unary(a, |a| (a, true), |a| (a.floor(), true))
     }),
     row("ceil", &["ceiling"], (1, 1), "ceil(a): the smallest whole number not below it", |a| {
-        each(a, |a| (a, true), |a| (a.ceil(), true))
+        bind_unary(a, |a| (a, true), |a| (a.ceil(), true))
     }),
     row(
         "trunc",
         &[],
         (1, 2),
         "trunc(a), trunc(a, digits): without what is behind the point, or behind so many digits",
-        |a| digits(a, |a, unit| a / unit * unit, f64::trunc),
+        |a| bind_rounding(a, |a, unit| a / unit * unit, f64::trunc),
     ),
     row(
         "round",
@@ -111,20 +111,20 @@ pub(super) const TABLE: &[Function] = &[
         (1, 2),
         "round(a), round(a, digits): halves go away from zero; negative digits are before the \
          point",
-        |a| digits(a, |a, unit| (a.abs() + unit / 2) / unit * unit * a.signum(), f64::round),
+        |a| bind_rounding(a, |a, unit| (a.abs() + unit / 2) / unit * unit * a.signum(), f64::round),
     ),
 ];
 
-fn bad_if((value, overflowed): (i64, bool)) -> (i64, bool) {
+fn null_on_overflow((value, overflowed): (i64, bool)) -> (i64, bool) {
     (value, !overflowed)
 }
 
 /// Addition and subtraction, which know times too.
-fn sum(
+fn bind_add_sub(
     args: &mut Args<'_>,
     int: fn(i64, i64) -> (i64, bool),
     float: fn(f64, f64) -> f64,
-) -> Result<Outcome> {
+) -> Result<BoundCall> {
     let minus = args.function == "-";
     let is = |args: &Args<'_>, i: usize| args.ty(i) == Some(&Type::Timestamp);
     if is(args, 0) || is(args, 1) {
@@ -135,17 +135,17 @@ fn sum(
         };
         for i in 0..2 {
             if minus && is(args, 1 - i) && text(args, i) {
-                args.want(i, &Type::Timestamp)?;
+                args.coerce(i, &Type::Timestamp)?;
             }
         }
         let result = match (is(args, 0), is(args, 1)) {
             (true, true) if minus => Type::Int,
             (true, false) => {
-                args.want(1, &Type::Int)?;
+                args.coerce(1, &Type::Int)?;
                 Type::Timestamp
             }
             (false, true) if !minus => {
-                args.want(0, &Type::Int)?;
+                args.coerce(0, &Type::Int)?;
                 Type::Timestamp
             }
             _ => {
@@ -156,66 +156,66 @@ fn sum(
                 )));
             }
         };
-        return Ok(Outcome::Kernel(result.clone(), ints2(result, move |a, b| bad_if(int(a, b)))));
+        return Ok(BoundCall::Kernel(result.clone(), ints2(result, move |a, b| null_on_overflow(int(a, b)))));
     }
-    both(args, move |a, b| bad_if(int(a, b)), move |a, b| (float(a, b), true))
+    bind_binary(args, move |a, b| null_on_overflow(int(a, b)), move |a, b| (float(a, b), true))
 }
 
 /// A function of two ints that gives an int, and of two floats that gives a float; false beside the
 /// result makes it null.
-fn both(
+fn bind_binary(
     args: &mut Args<'_>,
     int: impl Fn(i64, i64) -> (i64, bool) + Send + Sync + 'static,
     float: impl Fn(f64, f64) -> (f64, bool) + Send + Sync + 'static,
-) -> Result<Outcome> {
-    if let Some(exact) = exact::binary(args)? {
+) -> Result<BoundCall> {
+    if let Some(exact) = decimal_arith::binary(args)? {
         return Ok(exact);
     }
     for i in 0..2 {
-        args.want_number(i)?;
+        args.coerce_number(i)?;
     }
-    Ok(match args.common(&[0, 1])? {
-        Type::Int => Outcome::Kernel(Type::Int, ints2(Type::Int, int)),
-        _ => Outcome::Kernel(Type::Float, floats2(float)),
+    Ok(match args.unify(&[0, 1])? {
+        Type::Int => BoundCall::Kernel(Type::Int, ints2(Type::Int, int)),
+        _ => BoundCall::Kernel(Type::Float, floats2(float)),
     })
 }
-fn each(
+fn bind_unary(
     args: &mut Args<'_>,
     int: impl Fn(i64) -> (i64, bool) + Send + Sync + 'static,
     float: impl Fn(f64) -> (f64, bool) + Send + Sync + 'static,
-) -> Result<Outcome> {
-    if let Some(exact) = exact::unary(args)? {
+) -> Result<BoundCall> {
+    if let Some(exact) = decimal_arith::unary(args)? {
         return Ok(exact);
     }
-    Ok(match args.want_number(0)? {
-        Type::Int => Outcome::Kernel(Type::Int, ints1(int)),
-        _ => Outcome::Kernel(Type::Float, floats1(float)),
+    Ok(match args.coerce_number(0)? {
+        Type::Int => BoundCall::Kernel(Type::Int, ints1(int)),
+        _ => BoundCall::Kernel(Type::Float, floats1(float)),
     })
 }
 pub(super) fn float(
     args: &mut Args<'_>,
     f: impl Fn(f64) -> (f64, bool) + Send + Sync + 'static,
-) -> Result<Outcome> {
-    args.want_number(0)?;
-    args.want(0, &Type::Float)?;
-    Ok(Outcome::Kernel(Type::Float, floats1(f)))
+) -> Result<BoundCall> {
+    args.coerce_number(0)?;
+    args.coerce(0, &Type::Float)?;
+    Ok(BoundCall::Kernel(Type::Float, floats1(f)))
 }
 
 /// round and trunc: to the point, or to a number of digits behind it (before it, where that is
 /// negative). `int` cuts to a unit of ten, a hundred and so on, `float` to the point.
-fn digits(
+fn bind_rounding(
     args: &mut Args<'_>,
     int: fn(i128, i128) -> i128,
     float: fn(f64) -> f64,
-) -> Result<Outcome> {
+) -> Result<BoundCall> {
     if args.len() == 1 {
-        return each(args, |a| (a, true), move |a| (float(a), true));
+        return bind_unary(args, |a| (a, true), move |a| (float(a), true));
     }
-    args.want(1, &Type::Int)?;
-    if let Some(exact) = exact::unary(args)? {
+    args.coerce(1, &Type::Int)?;
+    if let Some(exact) = decimal_arith::unary(args)? {
         return Ok(exact);
     }
-    if args.want_number(0)? == Type::Int {
+    if args.coerce_number(0)? == Type::Int {
         let one = move |a: i64, digits: i64| {
             if digits >= 0 {
                 return (a, true);
@@ -227,12 +227,12 @@ fn digits(
             };
             i64::try_from(int(a.into(), unit)).map_or((0, false), |r| (r, true))
         };
-        return Ok(Outcome::Kernel(Type::Int, ints2(Type::Int, one)));
+        return Ok(BoundCall::Kernel(Type::Int, ints2(Type::Int, one)));
     }
-    Ok(Outcome::Kernel(
+    Ok(BoundCall::Kernel(
         Type::Float,
         strict(Type::Float, move |args, rows, nulls| {
-            let (x, digits) = (Numbers::of::<Float64Type>(&args[0]), Numbers::ints(&args[1]));
+            let (x, digits) = (NumberArg::of::<Float64Type>(&args[0]), NumberArg::ints(&args[1]));
             let one = |i: usize| {
                 let (x, d) = (x.get(i), digits.get(i).clamp(-400, 400) as i32);
                 let scale = 10f64.powi(d);
@@ -252,9 +252,9 @@ fn digits(
 
 /// Applies a function by row. The second part of its result says whether there is one; the check
 /// for that costs a second pass only in chunks where a row had none.
-fn pairs<N: ArrowNativeType, O>(
-    a: Numbers<'_, N>,
-    b: Numbers<'_, N>,
+fn map_binary<N: ArrowNativeType, O>(
+    a: NumberArg<'_, N>,
+    b: NumberArg<'_, N>,
     rows: usize,
     nulls: Option<NullBuffer>,
     f: impl Fn(N, N) -> (O, bool),
@@ -286,8 +286,8 @@ fn pairs<N: ArrowNativeType, O>(
     };
     (out, nulls)
 }
-fn singles<N: ArrowNativeType, O>(
-    a: Numbers<'_, N>,
+fn map_unary<N: ArrowNativeType, O>(
+    a: NumberArg<'_, N>,
     nulls: Option<NullBuffer>,
     f: impl Fn(N) -> (O, bool),
 ) -> (Vec<O>, Option<NullBuffer>) {
@@ -317,15 +317,15 @@ fn float_column((values, nulls): (Vec<f64>, Option<NullBuffer>)) -> ArrayRef {
 fn ints2(ty: Type, f: impl Fn(i64, i64) -> (i64, bool) + Send + Sync + 'static) -> Kernel {
     strict(ty.clone(), move |args: &[Value], rows, nulls| {
         let (values, nulls) =
-            pairs(Numbers::ints(&args[0]), Numbers::ints(&args[1]), rows, nulls, &f);
+            map_binary(NumberArg::ints(&args[0]), NumberArg::ints(&args[1]), rows, nulls, &f);
         Ok(int_column(values, nulls, &ty))
     })
 }
 pub(super) fn floats2(f: impl Fn(f64, f64) -> (f64, bool) + Send + Sync + 'static) -> Kernel {
     strict(Type::Float, move |args, rows, nulls| {
-        Ok(float_column(pairs(
-            Numbers::of::<Float64Type>(&args[0]),
-            Numbers::of::<Float64Type>(&args[1]),
+        Ok(float_column(map_binary(
+            NumberArg::of::<Float64Type>(&args[0]),
+            NumberArg::of::<Float64Type>(&args[1]),
             rows,
             nulls,
             &f,
@@ -334,18 +334,18 @@ pub(super) fn floats2(f: impl Fn(f64, f64) -> (f64, bool) + Send + Sync + 'stati
 }
 fn ints1(f: impl Fn(i64) -> (i64, bool) + Send + Sync + 'static) -> Kernel {
     strict(Type::Int, move |args, _, nulls| {
-        let (values, nulls) = singles(Numbers::ints(&args[0]), nulls, &f);
+        let (values, nulls) = map_unary(NumberArg::ints(&args[0]), nulls, &f);
         Ok(int_column(values, nulls, &Type::Int))
     })
 }
 fn floats1(f: impl Fn(f64) -> (f64, bool) + Send + Sync + 'static) -> Kernel {
     strict(Type::Float, move |args, _, nulls| {
-        Ok(float_column(singles(Numbers::of::<Float64Type>(&args[0]), nulls, &f)))
+        Ok(float_column(map_unary(NumberArg::of::<Float64Type>(&args[0]), nulls, &f)))
     })
 }
 fn float_to_int(f: impl Fn(f64) -> (i64, bool) + Send + Sync + 'static) -> Kernel {
     strict(Type::Int, move |args, _, nulls| {
-        let (values, nulls) = singles(Numbers::of::<Float64Type>(&args[0]), nulls, &f);
+        let (values, nulls) = map_unary(NumberArg::of::<Float64Type>(&args[0]), nulls, &f);
         Ok(int_column(values, nulls, &Type::Int))
     })
 }

@@ -9,9 +9,9 @@
 //! that it differs from an empty text. So `hash('abc')` is the XXH64 that other tools print for
 //! those bytes.
 
-use super::{Args, Function, MANY, Outcome, row};
+use super::{Args, Function, VARIADIC, BoundCall, row};
 use crate::decimal;
-use crate::expr::eval::{Blobs, Numbers, Value, int_column, strict};
+use crate::expr::eval::{BytesArg, NumberArg, Value, int_column, strict};
 use crate::types::Type;
 use arrow_array::builder::{BinaryBuilder, StringBuilder};
 use arrow_array::cast::AsArray;
@@ -28,24 +28,24 @@ pub(super) const TABLE: &[Function] = &[
     row(
         "hash",
         &["xxh64"],
-        (1, MANY),
+        (1, VARIADIC),
         "hash(a, b, ...): 64 bits that are the same everywhere (XXH64), never null",
         |a| {
             for i in 0..a.len() {
                 match a.ty(i) {
-                    None => a.want(i, &Type::String)?,
+                    None => a.coerce(i, &Type::String)?,
                     Some(Type::List(_)) => {
                         return Err(
                             a.error(format!("{} is a list; hash what is in it", a.describe(i)))
                         );
                     }
-                    Some(Type::Struct(_) | Type::Map(..)) => a.force(i, &Type::Json)?,
+                    Some(Type::Struct(_) | Type::Map(..)) => a.cast(i, &Type::Json)?,
                     Some(_) => {}
                 }
             }
             let types: Vec<Type> =
                 a.list.iter().map(|x| x.ty.clone().unwrap_or(Type::String)).collect();
-            Ok(Outcome::Kernel(
+            Ok(BoundCall::Kernel(
                 Type::Int,
                 Arc::new(move |args, rows| {
                     let mut hashes = vec![0u64; rows];
@@ -78,7 +78,7 @@ pub(super) const TABLE: &[Function] = &[
          partitions",
         |a| {
             text_or_bytes(a, 0)?;
-            a.want(1, &Type::Int)?;
+            a.coerce(1, &Type::Int)?;
             Ok(on_bytes_to_int(|b, n| {
                 let n = n.filter(|n| *n > 0)?;
                 Some(i64::from(wellhead_record::partitioner::murmur2(b) & 0x7fff_ffff) % n)
@@ -92,7 +92,7 @@ pub(super) const TABLE: &[Function] = &[
         "hex(text or bytes): its bytes as hexadecimal digits in lower case",
         |a| {
             text_or_bytes(a, 0)?;
-            Ok(encode(digits))
+            Ok(encode(write_hex))
         },
     ),
     row(
@@ -102,7 +102,7 @@ pub(super) const TABLE: &[Function] = &[
         "md5(text or bytes): the hash of RFC 1321 as 32 hexadecimal digits",
         |a| {
             text_or_bytes(a, 0)?;
-            Ok(encode(|b, out| digits(&<md5::Md5 as md5::Digest>::digest(b), out)))
+            Ok(encode(|b, out| write_hex(&<md5::Md5 as md5::Digest>::digest(b), out)))
         },
     ),
     row(
@@ -111,7 +111,7 @@ pub(super) const TABLE: &[Function] = &[
         (1, 1),
         "unhex(text): the bytes that hexadecimal digits say; null where they are none",
         |a| {
-            a.want(0, &Type::String)?;
+            a.coerce(0, &Type::String)?;
             Ok(decode(|s, out| {
                 let begin = out.len();
                 out.resize(begin + s.len() / 2, 0);
@@ -136,9 +136,9 @@ pub(super) const TABLE: &[Function] = &[
         (1, 1),
         "unbase64(text): the bytes that base 64 says, padded or not; null where it is none",
         |a| {
-            a.want(0, &Type::String)?;
+            a.coerce(0, &Type::String)?;
             Ok(decode(|s, out| {
-                (if s.contains(['-', '_']) { URL_SAFE } else { EITHER }).decode_vec(s, out).is_ok()
+                (if s.contains(['-', '_']) { URL_SAFE } else { STANDARD_LENIENT }).decode_vec(s, out).is_ok()
             }))
         },
     ),
@@ -147,24 +147,24 @@ pub(super) const TABLE: &[Function] = &[
 /// With padding or without, as writers differ.
 const LENIENT: GeneralPurposeConfig =
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent);
-const EITHER: GeneralPurpose = GeneralPurpose::new(&alphabet::STANDARD, LENIENT);
+const STANDARD_LENIENT: GeneralPurpose = GeneralPurpose::new(&alphabet::STANDARD, LENIENT);
 const URL_SAFE: GeneralPurpose = GeneralPurpose::new(&alphabet::URL_SAFE, LENIENT);
 
 /// Makes an argument text or bytes: a number is its text.
 fn text_or_bytes(args: &mut Args<'_>, i: usize) -> Result<()> {
     match args.ty(i) {
         Some(Type::Bytes) => Ok(()),
-        _ => args.force(i, &Type::String),
+        _ => args.cast(i, &Type::String),
     }
 }
-fn digits(bytes: &[u8], out: &mut String) {
+fn write_hex(bytes: &[u8], out: &mut String) {
     HEXLOWER_PERMISSIVE.encode_append(bytes, out);
 }
-fn encode(f: fn(&[u8], &mut String)) -> Outcome {
-    Outcome::Kernel(
+fn encode(f: fn(&[u8], &mut String)) -> BoundCall {
+    BoundCall::Kernel(
         Type::String,
         strict(Type::String, move |args, rows, _| {
-            let b = Blobs::of(&args[0]);
+            let b = BytesArg::of(&args[0]);
             let mut out = StringBuilder::with_capacity(rows, rows * 16);
             let mut text = String::new();
             for i in 0..rows {
@@ -181,8 +181,8 @@ fn encode(f: fn(&[u8], &mut String)) -> Outcome {
         }),
     )
 }
-fn decode(f: fn(&str, &mut Vec<u8>) -> bool) -> Outcome {
-    Outcome::Kernel(
+fn decode(f: fn(&str, &mut Vec<u8>) -> bool) -> BoundCall {
+    BoundCall::Kernel(
         Type::Bytes,
         strict(Type::Bytes, move |args, rows, _| {
             let s = args[0].array().as_string::<i32>();
@@ -200,12 +200,12 @@ fn decode(f: fn(&str, &mut Vec<u8>) -> bool) -> Outcome {
         }),
     )
 }
-fn on_bytes_to_int(f: fn(&[u8], Option<i64>) -> Option<i64>) -> Outcome {
-    Outcome::Kernel(
+fn on_bytes_to_int(f: fn(&[u8], Option<i64>) -> Option<i64>) -> BoundCall {
+    BoundCall::Kernel(
         Type::Int,
         strict(Type::Int, move |args, rows, nulls| {
-            let b = Blobs::of(&args[0]);
-            let n = args.get(1).map(Numbers::ints);
+            let b = BytesArg::of(&args[0]);
+            let n = args.get(1).map(NumberArg::ints);
             let one = |i: usize| {
                 if nulls.as_ref().is_some_and(|x| x.is_null(i)) {
                     return None;
@@ -217,7 +217,7 @@ fn on_bytes_to_int(f: fn(&[u8], Option<i64>) -> Option<i64>) -> Outcome {
     )
 }
 
-const NULL: u64 = 0x9e37_79b9_7f4a_7c15;
+const NULL_SEED: u64 = 0x9e37_79b9_7f4a_7c15;
 
 fn hash_column(v: &Value, ty: &Type, hashes: &mut [u64]) {
     let a = v.array();
@@ -225,12 +225,12 @@ fn hash_column(v: &Value, ty: &Type, hashes: &mut [u64]) {
     let run = |hashes: &mut [u64], f: &dyn Fn(usize, u64) -> u64| {
         for (i, h) in hashes.iter_mut().enumerate() {
             let i = i * step;
-            *h = if a.is_null(i) { xxh64(&[], *h ^ NULL) } else { f(i, *h) };
+            *h = if a.is_null(i) { xxh64(&[], *h ^ NULL_SEED) } else { f(i, *h) };
         }
     };
     match ty {
         Type::Int | Type::Timestamp => {
-            let n = Numbers::ints(v).values;
+            let n = NumberArg::ints(v).values;
             run(hashes, &|i, seed| xxh64(&n[i].to_le_bytes(), seed));
         }
         Type::Float => {

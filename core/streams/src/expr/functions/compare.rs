@@ -1,9 +1,9 @@
 //! Comparisons. Null beside anything is null, but for is_null, is_not_null and is_distinct. Floats
 //! compare as SQL has it: zero equals minus zero, NaN equals NaN and is the largest.
 
-use super::{Args, Function, MANY, Outcome, row};
+use super::{Args, Function, VARIADIC, BoundCall, row};
 use crate::chunk::kernel as arrow_error;
-use crate::expr::eval::{Kernel, Numbers, Texts, Value, apply, nulls, strict};
+use crate::expr::eval::{Kernel, NumberArg, StringArg, Value, apply, nulls, strict};
 use crate::expr::json_order;
 use crate::types::Type;
 use arrow_array::cast::AsArray;
@@ -15,12 +15,12 @@ use std::sync::Arc;
 use wellhead_base::Result;
 
 pub(super) const TABLE: &[Function] = &[
-    row("=", &["==", "eq"], (2, 2), "a = b: equal", |a| binary(a, Op::Eq)),
-    row("!=", &["<>", "ne"], (2, 2), "a != b: not equal", |a| binary(a, Op::Ne)),
-    row("<", &["lt"], (2, 2), "a < b", |a| binary(a, Op::Lt)),
-    row("<=", &["le"], (2, 2), "a <= b", |a| binary(a, Op::Le)),
-    row(">", &["gt"], (2, 2), "a > b", |a| binary(a, Op::Gt)),
-    row(">=", &["ge"], (2, 2), "a >= b", |a| binary(a, Op::Ge)),
+    row("=", &["==", "eq"], (2, 2), "a = b: equal", |a| binary(a, CompareOp::Eq)),
+    row("!=", &["<>", "ne"], (2, 2), "a != b: not equal", |a| binary(a, CompareOp::Ne)),
+    row("<", &["lt"], (2, 2), "a < b", |a| binary(a, CompareOp::Lt)),
+    row("<=", &["le"], (2, 2), "a <= b", |a| binary(a, CompareOp::Le)),
+    row(">", &["gt"], (2, 2), "a > b", |a| binary(a, CompareOp::Gt)),
+    row(">=", &["ge"], (2, 2), "a >= b", |a| binary(a, CompareOp::Ge)),
     row(
         "is_distinct",
         &["is_distinct_from"],
@@ -33,7 +33,7 @@ pub(super) const TABLE: &[Function] = &[
     row(
         "in",
         &["is_in"],
-        (1, MANY),
+        (1, VARIADIC),
         "a IN (b, ...): equal to one of them; null where none is and one of them is null",
         is_in,
     ),
@@ -41,7 +41,7 @@ pub(super) const TABLE: &[Function] = &[
 ];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Op {
+pub(crate) enum CompareOp {
     Eq,
     Ne,
     Lt,
@@ -51,7 +51,7 @@ pub(crate) enum Op {
 }
 
 pub(super) fn comparable(args: &mut Args<'_>, of: &[usize]) -> Result<Type> {
-    let ty = args.common(of)?;
+    let ty = args.unify(of)?;
     if ty.is_nested() {
         let kind = if let Type::List(_) = ty { "lists" } else { "structs and maps" };
         let first = args.describe(of[0]);
@@ -62,34 +62,34 @@ pub(super) fn comparable(args: &mut Args<'_>, of: &[usize]) -> Result<Type> {
     Ok(ty)
 }
 
-fn binary(args: &mut Args<'_>, op: Op) -> Result<Outcome> {
+fn binary(args: &mut Args<'_>, op: CompareOp) -> Result<BoundCall> {
     let ty = comparable(args, &[0, 1])?;
-    Ok(Outcome::Kernel(Type::Bool, kernel(op, &ty)))
+    Ok(BoundCall::Kernel(Type::Bool, kernel(op, &ty)))
 }
 
 /// Compares two values of one type.
-pub(crate) fn kernel(op: Op, ty: &Type) -> Kernel {
+pub(crate) fn kernel(op: CompareOp, ty: &Type) -> Kernel {
     if *ty == Type::Json {
         return by_json_order(kernel(op, &Type::String));
     }
     if *ty == Type::Float {
         // Arrow's kernels have IEEE's total order, in which minus zero is below zero.
         return match op {
-            Op::Eq => floats(same),
-            Op::Ne => floats(|a, b| !same(a, b)),
-            Op::Lt => floats(less),
-            Op::Le => floats(|a, b| !less(b, a)),
-            Op::Gt => floats(|a, b| less(b, a)),
-            Op::Ge => floats(|a, b| !less(a, b)),
+            CompareOp::Eq => floats(same),
+            CompareOp::Ne => floats(|a, b| !same(a, b)),
+            CompareOp::Lt => floats(less),
+            CompareOp::Le => floats(|a, b| !less(b, a)),
+            CompareOp::Gt => floats(|a, b| less(b, a)),
+            CompareOp::Ge => floats(|a, b| !less(a, b)),
         };
     }
     let f = match op {
-        Op::Eq => arrow_ord::cmp::eq,
-        Op::Ne => arrow_ord::cmp::neq,
-        Op::Lt => arrow_ord::cmp::lt,
-        Op::Le => arrow_ord::cmp::lt_eq,
-        Op::Gt => arrow_ord::cmp::gt,
-        Op::Ge => arrow_ord::cmp::gt_eq,
+        CompareOp::Eq => arrow_ord::cmp::eq,
+        CompareOp::Ne => arrow_ord::cmp::neq,
+        CompareOp::Lt => arrow_ord::cmp::lt,
+        CompareOp::Le => arrow_ord::cmp::lt_eq,
+        CompareOp::Gt => arrow_ord::cmp::gt,
+        CompareOp::Ge => arrow_ord::cmp::gt_eq,
     };
     Arc::new(move |args, _| Ok(Arc::new(f(&args[0], &args[1]).map_err(arrow_error)?)))
 }
@@ -111,7 +111,7 @@ fn less(a: f64, b: f64) -> bool {
 }
 fn floats(f: impl Fn(f64, f64) -> bool + Send + Sync + 'static) -> Kernel {
     strict(Type::Bool, move |args, rows, nulls| {
-        let (a, b) = (Numbers::of::<Float64Type>(&args[0]), Numbers::of::<Float64Type>(&args[1]));
+        let (a, b) = (NumberArg::of::<Float64Type>(&args[0]), NumberArg::of::<Float64Type>(&args[1]));
         let bits = match (a.scalar(), b.scalar()) {
             (false, true) => {
                 let y = b.get(0);
@@ -124,19 +124,19 @@ fn floats(f: impl Fn(f64, f64) -> bool + Send + Sync + 'static) -> Kernel {
     })
 }
 
-fn distinct(args: &mut Args<'_>) -> Result<Outcome> {
+fn distinct(args: &mut Args<'_>) -> Result<BoundCall> {
     let ty = comparable(args, &[0, 1])?;
     if ty != Type::Float {
         let f = arrow_ord::cmp::distinct;
         let differ: Kernel =
             Arc::new(move |args, _| Ok(Arc::new(f(&args[0], &args[1]).map_err(arrow_error)?)));
-        return Ok(Outcome::Kernel(
+        return Ok(BoundCall::Kernel(
             Type::Bool,
             if ty == Type::Json { by_json_order(differ) } else { differ },
         ));
     }
-    let differ = kernel(Op::Ne, &ty);
-    Ok(Outcome::Kernel(
+    let differ = kernel(CompareOp::Ne, &ty);
+    Ok(BoundCall::Kernel(
         Type::Bool,
         Arc::new(move |args, rows| {
             let ne = differ(args, rows)?;
@@ -150,20 +150,20 @@ fn distinct(args: &mut Args<'_>) -> Result<Outcome> {
     ))
 }
 
-fn null_test(wanted: bool) -> Outcome {
+fn null_test(wanted: bool) -> BoundCall {
     let f = if wanted { arrow_arith::boolean::is_null } else { arrow_arith::boolean::is_not_null };
-    Outcome::Kernel(
+    BoundCall::Kernel(
         Type::Bool,
         Arc::new(move |args, _| Ok(Arc::new(f(args[0].array()).map_err(arrow_error)?))),
     )
 }
 
 /// How many constants are compared one by one; more of them are looked up.
-const FEW: usize = 4;
+const LINEAR_SEARCH_MAX: usize = 4;
 
-fn is_in(args: &mut Args<'_>) -> Result<Outcome> {
+fn is_in(args: &mut Args<'_>) -> Result<BoundCall> {
     if args.len() == 1 {
-        return Ok(Outcome::Kernel(
+        return Ok(BoundCall::Kernel(
             Type::Bool,
             Arc::new(|_, rows| {
                 Ok(Arc::new(BooleanArray::new(BooleanBuffer::new_unset(rows), None)))
@@ -175,16 +175,16 @@ fn is_in(args: &mut Args<'_>) -> Result<Outcome> {
     let constants: Option<Vec<ArrayRef>> =
         args.list[1..].iter().map(|a| a.constant().cloned()).collect();
     if let Some(list) = constants
-        .filter(|l| l.len() > FEW && matches!(ty, Type::Int | Type::Timestamp | Type::String))
+        .filter(|l| l.len() > LINEAR_SEARCH_MAX && matches!(ty, Type::Int | Type::Timestamp | Type::String))
     {
         let has_null = list.iter().any(|a| a.is_null(0));
         let list: Vec<Value> =
             list.into_iter().filter(|a| a.is_valid(0)).map(Value::Scalar).collect();
         args.list.truncate(1);
-        return Ok(Outcome::Kernel(Type::Bool, lookup(&list, &ty, has_null)));
+        return Ok(BoundCall::Kernel(Type::Bool, lookup(&list, &ty, has_null)));
     }
-    let eq = kernel(Op::Eq, &ty);
-    Ok(Outcome::Kernel(
+    let eq = kernel(CompareOp::Eq, &ty);
+    Ok(BoundCall::Kernel(
         Type::Bool,
         Arc::new(move |args, rows| {
             let mut found: Option<BooleanArray> = None;
@@ -214,24 +214,24 @@ fn lookup(list: &[Value], ty: &Type, has_null: bool) -> Kernel {
     };
     if *ty == Type::String {
         let set: HashSet<String, foldhash::fast::RandomState> =
-            list.iter().map(|v| Texts::of(v).at(0).to_owned()).collect();
+            list.iter().map(|v| StringArg::of(v).at(0).to_owned()).collect();
         return Arc::new(move |args, rows| {
-            let a = Texts::of(&args[0]);
+            let a = StringArg::of(&args[0]);
             finish(BooleanBuffer::collect_bool(rows, |i| set.contains(a.at(i))), args)
         });
     }
     let set: HashSet<i64, foldhash::fast::RandomState> =
-        list.iter().map(|v| Numbers::ints(v).get(0)).collect();
+        list.iter().map(|v| NumberArg::ints(v).get(0)).collect();
     Arc::new(move |args, rows| {
-        let a = Numbers::ints(&args[0]);
+        let a = NumberArg::ints(&args[0]);
         finish(BooleanBuffer::collect_bool(rows, |i| set.contains(&a.get(i))), args)
     })
 }
 
-fn between(args: &mut Args<'_>) -> Result<Outcome> {
+fn between(args: &mut Args<'_>) -> Result<BoundCall> {
     let ty = comparable(args, &[0, 1, 2])?;
-    let (ge, le) = (kernel(Op::Ge, &ty), kernel(Op::Le, &ty));
-    Ok(Outcome::Kernel(
+    let (ge, le) = (kernel(CompareOp::Ge, &ty), kernel(CompareOp::Le, &ty));
+    Ok(BoundCall::Kernel(
         Type::Bool,
         Arc::new(move |args, rows| {
             let low = apply(&ge, vec![args[0].clone(), args[1].clone()], rows)?.into_array(rows)?;

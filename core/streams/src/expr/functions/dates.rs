@@ -2,10 +2,10 @@
 //! by a pattern.
 
 use super::strings::write_text;
-use super::time::{of_time, part};
-use super::{Args, Function, Outcome, row};
-use crate::expr::civil::{DAY_MS, date_of, unit_millis};
-use crate::expr::eval::{Numbers, Texts, int_column, strict};
+use super::time::{timestamp_kernel, part};
+use super::{Args, Function, BoundCall, row};
+use crate::expr::datetime::{DAY_MS, date_of, unit_millis};
+use crate::expr::eval::{NumberArg, StringArg, int_column, strict};
 use crate::types::Type;
 use std::fmt::Write;
 use wellhead_base::Result;
@@ -16,17 +16,17 @@ pub(super) const TABLE: &[Function] = &[
         &[],
         (1, 1),
         "year(time), and so are month, day, hour ...: as date_part('year', time)",
-        |a| named(a, "year"),
+        |a| bind_part(a, "year"),
     ),
-    row("quarter", &[], (1, 1), "quarter(time): 1 to 4", |a| named(a, "quarter")),
-    row("month", &[], (1, 1), "month(time): 1 to 12", |a| named(a, "month")),
-    row("week", &["weekofyear"], (1, 1), "week(time): of ISO 8601", |a| named(a, "week")),
-    row("day", &["dayofmonth"], (1, 1), "day(time): of its month", |a| named(a, "day")),
-    row("dayofweek", &["weekday"], (1, 1), "dayofweek(time): 0 is Sunday", |a| named(a, "dow")),
-    row("dayofyear", &[], (1, 1), "dayofyear(time)", |a| named(a, "doy")),
-    row("hour", &[], (1, 1), "hour(time)", |a| named(a, "hour")),
-    row("minute", &[], (1, 1), "minute(time)", |a| named(a, "minute")),
-    row("second", &[], (1, 1), "second(time): whole ones", |a| named(a, "second")),
+    row("quarter", &[], (1, 1), "quarter(time): 1 to 4", |a| bind_part(a, "quarter")),
+    row("month", &[], (1, 1), "month(time): 1 to 12", |a| bind_part(a, "month")),
+    row("week", &["weekofyear"], (1, 1), "week(time): of ISO 8601", |a| bind_part(a, "week")),
+    row("day", &["dayofmonth"], (1, 1), "day(time): of its month", |a| bind_part(a, "day")),
+    row("dayofweek", &["weekday"], (1, 1), "dayofweek(time): 0 is Sunday", |a| bind_part(a, "dow")),
+    row("dayofyear", &[], (1, 1), "dayofyear(time)", |a| bind_part(a, "doy")),
+    row("hour", &[], (1, 1), "hour(time)", |a| bind_part(a, "hour")),
+    row("minute", &[], (1, 1), "minute(time)", |a| bind_part(a, "minute")),
+    row("second", &[], (1, 1), "second(time): whole ones", |a| bind_part(a, "second")),
     row(
         "date_diff",
         &["datediff"],
@@ -34,14 +34,14 @@ pub(super) const TABLE: &[Function] = &[
         "date_diff(unit, from, to): how often a new day, month ... begins between two times",
         |a| {
             let unit = a.constant_word(0, "a unit of time", &UNITS)?;
-            a.want(1, &Type::Timestamp)?;
-            a.want(2, &Type::Timestamp)?;
+            a.coerce(1, &Type::Timestamp)?;
+            a.coerce(2, &Type::Timestamp)?;
             a.list.remove(0);
-            let number = count(&unit);
-            Ok(Outcome::Kernel(
+            let number = unit_index(&unit);
+            Ok(BoundCall::Kernel(
                 Type::Int,
                 strict(Type::Int, move |args, rows, nulls| {
-                    let (from, to) = (Numbers::ints(&args[0]), Numbers::ints(&args[1]));
+                    let (from, to) = (NumberArg::ints(&args[0]), NumberArg::ints(&args[1]));
                     Ok(int_column(
                         (0..rows)
                             .map(|i| number(to.get(i)).saturating_sub(number(from.get(i))))
@@ -64,19 +64,19 @@ pub(super) const TABLE: &[Function] = &[
             if a.constant_text(0).is_some() && a.constant_text(1).is_none() {
                 a.list.swap(0, 1);
             }
-            a.want(0, &Type::Timestamp)?;
-            a.want(1, &Type::String)?;
+            a.coerce(0, &Type::Timestamp)?;
+            a.coerce(1, &Type::String)?;
             if let Some(pattern) = a.constant_text(1)
-                && !formatted(0, pattern, &mut String::new())
+                && !write_strftime(0, pattern, &mut String::new())
             {
                 return Err(a.error(format!(
-                    "'{pattern}' has a letter behind % that is not known: there are {LETTERS}"
+                    "'{pattern}' has a letter behind % that is not known: there are {SPECIFIERS}"
                 )));
             }
-            Ok(Outcome::Kernel(
+            Ok(BoundCall::Kernel(
                 Type::String,
                 write_text(|args, row, out| {
-                    formatted(Numbers::ints(&args[0]).get(row), Texts::of(&args[1]).at(row), out)
+                    write_strftime(NumberArg::ints(&args[0]).get(row), StringArg::of(&args[1]).at(row), out)
                 }),
             ))
         },
@@ -86,13 +86,13 @@ pub(super) const TABLE: &[Function] = &[
 const UNITS: [&str; 9] =
     ["millisecond", "second", "minute", "hour", "day", "week", "month", "quarter", "year"];
 
-fn named(a: &mut Args<'_>, unit: &str) -> Result<Outcome> {
-    a.want(0, &Type::Timestamp)?;
-    Ok(of_time(Type::Int, part(unit)))
+fn bind_part(a: &mut Args<'_>, unit: &str) -> Result<BoundCall> {
+    a.coerce(0, &Type::Timestamp)?;
+    Ok(timestamp_kernel(Type::Int, part(unit)))
 }
 
 /// The number of a time's day, month ... since some beginning.
-fn count(unit: &str) -> Box<dyn Fn(i64) -> i64 + Send + Sync> {
+fn unit_index(unit: &str) -> Box<dyn Fn(i64) -> i64 + Send + Sync> {
     let months = |of: i64| -> Box<dyn Fn(i64) -> i64 + Send + Sync> {
         Box::new(move |t| {
             let (year, month, _) = date_of(t.div_euclid(DAY_MS));
@@ -112,7 +112,7 @@ fn count(unit: &str) -> Box<dyn Fn(i64) -> i64 + Send + Sync> {
     }
 }
 
-const LETTERS: &str = "%Y %y %m %d %H %I %M %S %p %f %g %j %a %A %b %B %u %w %V %G %%";
+const SPECIFIERS: &str = "%Y %y %m %d %H %I %M %S %p %f %g %j %a %A %b %B %u %w %V %G %%";
 const DAYS: [&str; 7] =
     ["Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday"];
 const MONTHS: [&str; 12] = [
@@ -131,7 +131,7 @@ const MONTHS: [&str; 12] = [
 ];
 
 /// Appends a time by a pattern; false where the pattern has a letter that is not known.
-fn formatted(t: i64, pattern: &str, out: &mut String) -> bool {
+fn write_strftime(t: i64, pattern: &str, out: &mut String) -> bool {
     let of = |unit: &str| part(unit)(t);
     let mut rest = pattern.chars();
     while let Some(c) = rest.next() {

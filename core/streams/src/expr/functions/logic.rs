@@ -1,7 +1,7 @@
 //! and, or, not with three values: null is unknown, so `null AND false` is false and `null OR true`
 //! is true.
 
-use super::{Args, Function, MANY, Outcome, row};
+use super::{Args, Function, VARIADIC, BoundCall, row};
 use crate::chunk::kernel as arrow_error;
 use crate::types::Type;
 use arrow_arith::boolean::{and_kleene, not, or_kleene};
@@ -15,20 +15,20 @@ pub(super) const TABLE: &[Function] = &[
     row(
         "and",
         &[],
-        (1, MANY),
+        (1, VARIADIC),
         "a AND b ...: true where all are; false where one is false, whatever the others",
         |a| fold(a, false),
     ),
     row(
         "or",
         &[],
-        (1, MANY),
+        (1, VARIADIC),
         "a OR b ...: true where one is, whatever the others; false where all are false",
         |a| fold(a, true),
     ),
     row("not", &[], (1, 1), "NOT a", |a| {
-        a.want(0, &Type::Bool)?;
-        Ok(Outcome::Kernel(
+        a.coerce(0, &Type::Bool)?;
+        Ok(BoundCall::Kernel(
             Type::Bool,
             Arc::new(|args, _| {
                 Ok(Arc::new(not(args[0].array().as_boolean()).map_err(arrow_error)?))
@@ -38,25 +38,25 @@ pub(super) const TABLE: &[Function] = &[
 ];
 
 /// `decides` is the value of one argument that settles the result.
-fn fold(args: &mut Args<'_>, decides: bool) -> Result<Outcome> {
+fn fold(args: &mut Args<'_>, absorbing: bool) -> Result<BoundCall> {
     for i in 0..args.len() {
-        args.want(i, &Type::Bool)?;
+        args.coerce(i, &Type::Bool)?;
     }
     // Constants either settle it or say nothing.
     let value = |a: &BooleanArray| a.is_valid(0).then(|| a.value(0));
-    let known = |a: &super::super::typed::Typed| a.constant().and_then(|c| value(c.as_boolean()));
-    if let Some(i) = args.list.iter().position(|a| known(a) == Some(decides)) {
-        return Ok(Outcome::Done(args.list.swap_remove(i)));
+    let known = |a: &super::super::typed::TypedNode| a.constant().and_then(|c| value(c.as_boolean()));
+    if let Some(i) = args.list.iter().position(|a| known(a) == Some(absorbing)) {
+        return Ok(BoundCall::Done(args.list.swap_remove(i)));
     }
     if args.list.iter().any(|a| known(a).is_none()) {
         args.list.retain(|a| known(a).is_none());
     }
     if args.len() == 1 {
-        return Ok(Outcome::Done(args.list.swap_remove(0)));
+        return Ok(BoundCall::Done(args.list.swap_remove(0)));
     }
     let f: fn(&BooleanArray, &BooleanArray) -> Result<BooleanArray, ArrowError> =
-        if decides { or_kleene } else { and_kleene };
-    Ok(Outcome::Kernel(
+        if absorbing { or_kleene } else { and_kleene };
+    Ok(BoundCall::Kernel(
         Type::Bool,
         Arc::new(move |args, rows| {
             let first = args[0].clone().into_array(rows)?;

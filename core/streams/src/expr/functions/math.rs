@@ -2,8 +2,8 @@
 //! DataFusion share. What has no result is null.
 
 use super::arith::{float, floats2};
-use super::{Args, Function, Outcome, row};
-use crate::expr::eval::{Kernel, Numbers, int_column, strict};
+use super::{Args, Function, BoundCall, row};
+use crate::expr::eval::{Kernel, NumberArg, int_column, strict};
 use crate::types::Type;
 use wellhead_base::Result;
 
@@ -25,7 +25,7 @@ pub(super) const TABLE: &[Function] = &[
             if a.len() == 1 {
                 return float(a, |x| (x.log10(), positive(x)));
             }
-            both(a, |base, x| {
+            bind_float_pair(a, |base, x| {
                 (x.log2() / base.log2(), positive(x) && positive(base) && base.log2() != 0.0)
             })
         },
@@ -37,10 +37,10 @@ pub(super) const TABLE: &[Function] = &[
         float(a, |x| (x.log2(), positive(x)))
     }),
     row("pow", &["power"], (2, 2), "pow(a, b): a to the power of b, a float", |a| {
-        both(a, |a, b| (a.powf(b), true))
+        bind_float_pair(a, |a, b| (a.powf(b), true))
     }),
     row("pi", &[], (0, 0), "pi()", |_| {
-        Ok(Outcome::Done(crate::expr::typed::constant(&crate::expr::Scalar::Float(
+        Ok(BoundCall::Done(crate::expr::typed::constant(&crate::expr::Scalar::Float(
             std::f64::consts::PI,
         ))))
     }),
@@ -64,13 +64,13 @@ pub(super) const TABLE: &[Function] = &[
     }),
     row("atan", &[], (1, 1), "atan(a), in radians", |a| float(a, |x| (x.atan(), true))),
     row("atan2", &[], (2, 2), "atan2(y, x): the angle of a point, in radians", |a| {
-        both(a, |y, x| (y.atan2(x), true))
+        bind_float_pair(a, |y, x| (y.atan2(x), true))
     }),
     row("sinh", &[], (1, 1), "sinh(a)", |a| float(a, |x| (x.sinh(), true))),
     row("cosh", &[], (1, 1), "cosh(a)", |a| float(a, |x| (x.cosh(), true))),
     row("tanh", &[], (1, 1), "tanh(a)", |a| float(a, |x| (x.tanh(), true))),
     row("gcd", &[], (2, 2), "gcd(a, b): the greatest int that divides both", |a| {
-        whole(a, |a, b| i64::try_from(gcd(a, b)).ok())
+        bind_int_pair(a, |a, b| i64::try_from(gcd(a, b)).ok())
     }),
     row(
         "lcm",
@@ -78,7 +78,7 @@ pub(super) const TABLE: &[Function] = &[
         (2, 2),
         "lcm(a, b): the least int that both divide; null where it overflows",
         |a| {
-            whole(a, |a, b| {
+            bind_int_pair(a, |a, b| {
                 let by = gcd(a, b);
                 a.unsigned_abs().checked_div(by).map_or(Some(0), |x| {
                     x.checked_mul(b.unsigned_abs()).and_then(|x| x.try_into().ok())
@@ -87,8 +87,8 @@ pub(super) const TABLE: &[Function] = &[
         },
     ),
     row("factorial", &[], (1, 1), "factorial(a); null for a negative number and above 20", |a| {
-        a.want(0, &Type::Int)?;
-        Ok(Outcome::Kernel(
+        a.coerce(0, &Type::Int)?;
+        Ok(BoundCall::Kernel(
             Type::Int,
             ints(|a, _| if (0..=20).contains(&a) { Some((1..=a).product()) } else { None }),
         ))
@@ -111,25 +111,25 @@ fn gcd(a: i64, b: i64) -> u64 {
     a
 }
 
-fn both(
+fn bind_float_pair(
     args: &mut Args<'_>,
     f: impl Fn(f64, f64) -> (f64, bool) + Send + Sync + 'static,
-) -> Result<Outcome> {
+) -> Result<BoundCall> {
     for i in 0..2 {
-        args.want_number(i)?;
-        args.want(i, &Type::Float)?;
+        args.coerce_number(i)?;
+        args.coerce(i, &Type::Float)?;
     }
-    Ok(Outcome::Kernel(Type::Float, floats2(f)))
+    Ok(BoundCall::Kernel(Type::Float, floats2(f)))
 }
-fn whole(args: &mut Args<'_>, f: fn(i64, i64) -> Option<i64>) -> Result<Outcome> {
+fn bind_int_pair(args: &mut Args<'_>, f: fn(i64, i64) -> Option<i64>) -> Result<BoundCall> {
     for i in 0..2 {
-        args.want(i, &Type::Int)?;
+        args.coerce(i, &Type::Int)?;
     }
-    Ok(Outcome::Kernel(Type::Int, ints(f)))
+    Ok(BoundCall::Kernel(Type::Int, ints(f)))
 }
 fn ints(f: fn(i64, i64) -> Option<i64>) -> Kernel {
     strict(Type::Int, move |args, rows, nulls| {
-        let (a, b) = (Numbers::ints(&args[0]), args.get(1).map(Numbers::ints));
+        let (a, b) = (NumberArg::ints(&args[0]), args.get(1).map(NumberArg::ints));
         let values: Vec<Option<i64>> =
             (0..rows).map(|i| f(a.get(i), b.map_or(0, |b| b.get(i)))).collect();
         let good = arrow_buffer::BooleanBuffer::collect_bool(rows, |i| values[i].is_some());

@@ -6,18 +6,18 @@ mod access;
 mod arith;
 mod bytes;
 mod compare;
-mod cond;
+mod conditional;
 mod dates;
-mod exact;
-mod letters;
+mod decimal_arith;
+mod characters;
 mod logic;
 mod math;
-mod more_strings;
+mod substrings;
 mod nested;
 mod strings;
 mod time;
 
-use super::typed::{Args, Outcome};
+use super::typed::{Args, BoundCall};
 use crate::types::nearest;
 use wellhead_base::{Error, Result};
 
@@ -31,17 +31,17 @@ pub struct Function {
     pub doc: &'static str,
     /// The same arguments give the same result. All of today's do.
     pub deterministic: bool,
-    pub(crate) bind: fn(&mut Args<'_>) -> Result<Outcome>,
+    pub(crate) bind: fn(&mut Args<'_>) -> Result<BoundCall>,
 }
 
-pub(crate) const MANY: usize = usize::MAX;
+pub(crate) const VARIADIC: usize = usize::MAX;
 
 const fn row(
     name: &'static str,
     aliases: &'static [&'static str],
     args: (usize, usize),
     doc: &'static str,
-    bind: fn(&mut Args<'_>) -> Result<Outcome>,
+    bind: fn(&mut Args<'_>) -> Result<BoundCall>,
 ) -> Function {
     Function { name, aliases, args, doc, deterministic: true, bind }
 }
@@ -51,10 +51,10 @@ const TABLES: [&[Function]; 12] = [
     logic::TABLE,
     arith::TABLE,
     math::TABLE,
-    cond::TABLE,
+    conditional::TABLE,
     strings::TABLE,
-    letters::TABLE,
-    more_strings::TABLE,
+    characters::TABLE,
+    substrings::TABLE,
     time::TABLE,
     dates::TABLE,
     nested::TABLE,

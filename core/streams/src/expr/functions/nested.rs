@@ -1,11 +1,11 @@
 //! What looks into JSON and lists. Paths are `$.a.b[0]`; places begin at 0 there, and negative ones
 //! count from the end.
 
-use super::compare::{self, Op};
-use super::{Args, Function, Outcome, access, row};
+use super::compare::{self, CompareOp};
+use super::{Args, Function, BoundCall, access, row};
 use crate::chunk::kernel as arrow_error;
-use crate::expr::eval::{Kernel, Numbers, Texts, Value, strict};
-use crate::expr::json::{self, Step};
+use crate::expr::eval::{Kernel, NumberArg, StringArg, Value, strict};
+use crate::expr::json::{self, PathStep};
 use crate::expr::json_order;
 use crate::expr::typed::convert;
 use crate::types::Type;
@@ -34,10 +34,10 @@ pub(super) const TABLE: &[Function] = &[
     row("json_valid", &[], (1, 1), "json_valid(text): whether it is JSON", |a| {
         text_or_json(a)?;
         let valid = |s: &str| serde_json::from_str::<serde::de::IgnoredAny>(s).is_ok();
-        Ok(Outcome::Kernel(
+        Ok(BoundCall::Kernel(
             Type::Bool,
             strict(Type::Bool, move |args, rows, nulls| {
-                let s = Texts::of(&args[0]);
+                let s = StringArg::of(&args[0]);
                 let bits = BooleanBuffer::collect_bool(rows, |i| s.get(i).is_some_and(valid));
                 Ok(Arc::new(BooleanArray::new(bits, nulls)))
             }),
@@ -50,10 +50,10 @@ pub(super) const TABLE: &[Function] = &[
         "json_length(json): how many items an array has; null for what is none",
         |a| {
             text_or_json(a)?;
-            Ok(Outcome::Kernel(
+            Ok(BoundCall::Kernel(
                 Type::Int,
                 strict(Type::Int, |args, rows, _| {
-                    let s = Texts::of(&args[0]);
+                    let s = StringArg::of(&args[0]);
                     let one = |i: usize| json::length(s.get(i)?);
                     Ok(Arc::new((0..rows).map(one).collect::<arrow_array::Int64Array>()))
                 }),
@@ -66,8 +66,8 @@ pub(super) const TABLE: &[Function] = &[
         (1, 1),
         "json_sort_key(json): a string that sorts, groups and joins as the value compares",
         |a| {
-            a.force(0, &Type::Json)?;
-            Ok(Outcome::Kernel(
+            a.cast(0, &Type::Json)?;
+            Ok(BoundCall::Kernel(
                 Type::String,
                 Arc::new(|args, _| Ok(json_order::keys(args[0].array()))),
             ))
@@ -91,32 +91,32 @@ pub(super) const TABLE: &[Function] = &[
 
 fn text_or_json(args: &mut Args<'_>) -> Result<()> {
     if args.ty(0).is_some_and(|ty| *ty == Type::Json || ty.is_nested()) {
-        args.force(0, &Type::Json)
+        args.cast(0, &Type::Json)
     } else {
-        args.want(0, &Type::String)
+        args.coerce(0, &Type::String)
     }
 }
 
-pub(super) fn at_path(args: &mut Args<'_>, scalar: bool) -> Result<Outcome> {
+pub(super) fn at_path(args: &mut Args<'_>, scalar: bool) -> Result<BoundCall> {
     if let Some(path) = args.constant_text(1)
         && args.ty(0).is_some_and(Type::is_nested)
     {
         let steps = json::parse_path(path).map_err(|e| args.error(e))?;
         let found = access::path(args.list[0].clone(), &steps)?;
-        return Ok(Outcome::Done(if scalar { convert(found, &Type::String)? } else { found }));
+        return Ok(BoundCall::Done(if scalar { convert(found, &Type::String)? } else { found }));
     }
     text_or_json(args)?;
-    args.want(1, &Type::String)?;
+    args.coerce(1, &Type::String)?;
     let ty = if scalar { Type::String } else { Type::Json };
     let fixed = match args.constant_text(1) {
         Some(p) => Some(json::parse_path(p).map_err(|e| args.error(e))?),
         None => None,
     };
-    Ok(Outcome::Kernel(
+    Ok(BoundCall::Kernel(
         ty.clone(),
         strict(ty, move |args, rows, _| {
-            let (s, path) = (Texts::of(&args[0]), Texts::of(&args[1]));
-            let mut last: Option<(&str, Option<Vec<Step>>)> = None;
+            let (s, path) = (StringArg::of(&args[0]), StringArg::of(&args[1]));
+            let mut last: Option<(&str, Option<Vec<PathStep>>)> = None;
             Ok(Arc::new(json_column(rows, scalar, |i| {
                 let text = s.get(i)?;
                 if let Some(steps) = &fixed {
@@ -147,19 +147,19 @@ fn json_column<'a>(
     out.finish()
 }
 
-pub(super) fn list_get(args: &mut Args<'_>) -> Result<Outcome> {
+pub(super) fn list_get(args: &mut Args<'_>) -> Result<BoundCall> {
     if let Some(Type::Map(key, value)) = args.ty(0).cloned() {
-        args.want(1, &key)?;
-        return Ok(Outcome::Kernel((*value).clone(), access::map_lookup(*value)));
+        args.coerce(1, &key)?;
+        return Ok(BoundCall::Kernel((*value).clone(), access::map_lookup(*value)));
     }
-    args.want(1, &Type::Int)?;
+    args.coerce(1, &Type::Int)?;
     if args.ty(0) == Some(&Type::Json) {
-        return Ok(Outcome::Kernel(
+        return Ok(BoundCall::Kernel(
             Type::Json,
             strict(Type::Json, |args, rows, _| {
-                let (s, n) = (Texts::of(&args[0]), Numbers::ints(&args[1]));
+                let (s, n) = (StringArg::of(&args[0]), NumberArg::ints(&args[1]));
                 Ok(Arc::new(json_column(rows, false, |i| {
-                    json::find(s.get(i)?, &[Step::Index(n.get(i))])
+                    json::find(s.get(i)?, &[PathStep::Index(n.get(i))])
                 })))
             }),
         ));
@@ -167,10 +167,10 @@ pub(super) fn list_get(args: &mut Args<'_>) -> Result<Outcome> {
     let Some(Type::List(of)) = args.ty(0).cloned() else {
         return Err(args.error(format!("{} is no list", args.describe(0))));
     };
-    Ok(Outcome::Kernel(
+    Ok(BoundCall::Kernel(
         (*of).clone(),
         strict(*of, |args, rows, nulls| {
-            let n = Numbers::ints(&args[1]);
+            let n = NumberArg::ints(&args[1]);
             let (list, step) = lists(&args[0]);
             let one = |i: usize| {
                 if nulls.as_ref().is_some_and(|x| x.is_null(i)) {
@@ -193,7 +193,7 @@ fn lists(v: &Value) -> (&ListArray, usize) {
     (v.array().as_list::<i32>(), usize::from(!v.is_scalar()))
 }
 
-fn list_contains(args: &mut Args<'_>) -> Result<Outcome> {
+fn list_contains(args: &mut Args<'_>) -> Result<BoundCall> {
     let Some(Type::List(of)) = args.ty(0).cloned() else {
         return Err(args.error(format!("{} is no list", args.describe(0))));
     };
@@ -201,14 +201,14 @@ fn list_contains(args: &mut Args<'_>) -> Result<Outcome> {
         return Err(args.error("lists of lists, structs or maps cannot be compared"));
     }
     if let Type::Decimal { .. } = *of {
-        args.settle(1);
+        args.literal_to_decimal(1);
     }
     if *of == Type::Json && args.ty(1).is_some_and(Type::numeric) {
-        args.force(1, &of)?;
+        args.cast(1, &of)?;
     }
-    args.want(1, &of)?;
-    let eq: Kernel = compare::kernel(Op::Eq, &of);
-    Ok(Outcome::Kernel(
+    args.coerce(1, &of)?;
+    let eq: Kernel = compare::kernel(CompareOp::Eq, &of);
+    Ok(BoundCall::Kernel(
         Type::Bool,
         strict(Type::Bool, move |args, rows, nulls| {
             let (list, step) = lists(&args[0]);

@@ -1,8 +1,8 @@
 //! Texts. Places count characters and begin at 1, as SQL has it.
 
-use super::{Args, Function, MANY, Outcome, row};
+use super::{Args, Function, VARIADIC, BoundCall, row};
 use crate::chunk::kernel as arrow_error;
-use crate::expr::eval::{Kernel, Texts, Value, int_column, strict};
+use crate::expr::eval::{Kernel, StringArg, Value, int_column, strict};
 use crate::types::Type;
 use arrow_array::builder::StringBuilder;
 use arrow_array::cast::AsArray;
@@ -26,8 +26,8 @@ pub(super) const TABLE: &[Function] = &[
         "length(text): characters; of bytes the bytes, of a list the items",
         length,
     ),
-    row("||", &[], (2, MANY), "a || b: joined; null where one is null", |a| join(a, true)),
-    row("concat", &[], (1, MANY), "concat(a, b, ...): joined; nulls are passed over", |a| {
+    row("||", &[], (2, VARIADIC), "a || b: joined; null where one is null", |a| join(a, true)),
+    row("concat", &[], (1, VARIADIC), "concat(a, b, ...): joined; nulls are passed over", |a| {
         join(a, false)
     }),
     row("contains", &[], (2, 2), "contains(text, part)", |a| {
@@ -52,8 +52,8 @@ pub(super) const TABLE: &[Function] = &[
 ];
 
 /// Makes the first `n` arguments texts.
-pub(super) fn want_texts(args: &mut Args<'_>, n: usize) -> Result<()> {
-    (0..n.min(args.len())).try_for_each(|i| args.want(i, &Type::String))
+pub(super) fn coerce_strings(args: &mut Args<'_>, n: usize) -> Result<()> {
+    (0..n.min(args.len())).try_for_each(|i| args.coerce(i, &Type::String))
 }
 /// A kernel that writes a text per row where no argument is null; false makes it null.
 pub(super) fn write_text(
@@ -85,9 +85,9 @@ pub(super) fn write_text_with<S: Default>(
 fn predicate(
     args: &mut Args<'_>,
     f: fn(&dyn Datum, &dyn Datum) -> Result<BooleanArray, ArrowError>,
-) -> Result<Outcome> {
-    want_texts(args, 2)?;
-    Ok(Outcome::Kernel(
+) -> Result<BoundCall> {
+    coerce_strings(args, 2)?;
+    Ok(BoundCall::Kernel(
         Type::Bool,
         Arc::new(move |args, _| Ok(Arc::new(f(&args[0], &args[1]).map_err(arrow_error)?))),
     ))
@@ -98,9 +98,9 @@ fn recase(
     args: &mut Args<'_>,
     ascii: fn(&[u8]) -> Vec<u8>,
     other: fn(&str) -> String,
-) -> Result<Outcome> {
-    want_texts(args, 1)?;
-    Ok(Outcome::Kernel(
+) -> Result<BoundCall> {
+    coerce_strings(args, 1)?;
+    Ok(BoundCall::Kernel(
         Type::String,
         Arc::new(move |args, _| {
             let a = args[0].array().as_string::<i32>();
@@ -117,11 +117,11 @@ fn recase(
     ))
 }
 
-fn length(args: &mut Args<'_>) -> Result<Outcome> {
+fn length(args: &mut Args<'_>) -> Result<BoundCall> {
     if !matches!(args.ty(0), Some(Type::Bytes | Type::List(_) | Type::Map(..))) {
-        want_texts(args, 1)?;
+        coerce_strings(args, 1)?;
     }
-    Ok(Outcome::Kernel(
+    Ok(BoundCall::Kernel(
         Type::Int,
         Arc::new(|args, rows| {
             let a = args[0].array();
@@ -143,15 +143,15 @@ fn length(args: &mut Args<'_>) -> Result<Outcome> {
     ))
 }
 
-fn join(args: &mut Args<'_>, null_spoils: bool) -> Result<Outcome> {
+fn join(args: &mut Args<'_>, propagate_null: bool) -> Result<BoundCall> {
     for i in 0..args.len() {
-        args.force(i, &Type::String)?;
+        args.cast(i, &Type::String)?;
     }
-    Ok(Outcome::Kernel(
+    Ok(BoundCall::Kernel(
         Type::String,
         Arc::new(move |args, rows| {
-            let parts: Vec<Texts<'_>> = args.iter().map(Texts::of).collect();
-            let nulls: Option<NullBuffer> = if null_spoils {
+            let parts: Vec<StringArg<'_>> = args.iter().map(StringArg::of).collect();
+            let nulls: Option<NullBuffer> = if propagate_null {
                 if args.iter().any(|a| a.is_scalar() && a.array().is_null(0)) {
                     return Ok(arrow_array::new_null_array(&Type::String.arrow(), rows));
                 }
@@ -177,12 +177,12 @@ fn join(args: &mut Args<'_>, null_spoils: bool) -> Result<Outcome> {
                 }
                 lengths.push(data.len() - start);
             }
-            texts_of(data, lengths, nulls)
+            string_column(data, lengths, nulls)
         }),
     ))
 }
 /// A column of texts that lie one behind the other.
-fn texts_of(data: Vec<u8>, lengths: Vec<usize>, nulls: Option<NullBuffer>) -> Result<ArrayRef> {
+fn string_column(data: Vec<u8>, lengths: Vec<usize>, nulls: Option<NullBuffer>) -> Result<ArrayRef> {
     let offsets = arrow_buffer::OffsetBuffer::<i32>::from_lengths(lengths);
     Ok(Arc::new(StringArray::try_new(offsets, data.into(), nulls).map_err(arrow_error)?))
 }

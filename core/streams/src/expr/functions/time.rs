@@ -1,10 +1,10 @@
 //! Times: milliseconds since the epoch in UTC. A length of time is an int of milliseconds, which
 //! `INTERVAL '10' SECOND` is too.
 
-use super::{Args, Function, Outcome, row};
+use super::{Args, Function, BoundCall, row};
 use crate::calendar::days_in;
-use crate::expr::civil::{DAY_MS, date_of, days_of, unit_millis};
-use crate::expr::eval::{Numbers, Value, int_column, strict};
+use crate::expr::datetime::{DAY_MS, date_of, days_of, unit_millis};
+use crate::expr::eval::{NumberArg, Value, int_column, strict};
 use crate::types::Type;
 use arrow_array::ArrayRef;
 use arrow_array::types::Float64Type;
@@ -20,7 +20,7 @@ pub(super) const TABLE: &[Function] = &[
         |a| {
             let unit = a.constant_word(0, "a unit of time", &TRUNC)?;
             let f = truncation(&unit);
-            on_time(a, Type::Timestamp, f)
+            bind_unit_function(a, Type::Timestamp, f)
         },
     ),
     row(
@@ -32,7 +32,7 @@ pub(super) const TABLE: &[Function] = &[
         |a| {
             let unit = a.constant_word(0, "a part of a time", &PARTS)?;
             let f = part(&unit);
-            on_time(a, Type::Int, f)
+            bind_unit_function(a, Type::Int, f)
         },
     ),
     row(
@@ -47,13 +47,13 @@ pub(super) const TABLE: &[Function] = &[
                     let ms = crate::expr::parse_duration(text).map_err(|e| a.error(e.message()))?;
                     a.list[0] = super::super::typed::constant(&crate::expr::Scalar::Int(ms));
                 }
-                None => a.want(0, &Type::Int)?,
+                None => a.coerce(0, &Type::Int)?,
             }
-            a.want(1, &Type::Timestamp)?;
-            Ok(Outcome::Kernel(
+            a.coerce(1, &Type::Timestamp)?;
+            Ok(BoundCall::Kernel(
                 Type::Timestamp,
                 strict(Type::Timestamp, |args: &[Value], rows, nulls| {
-                    let (length, time) = (Numbers::ints(&args[0]), Numbers::ints(&args[1]));
+                    let (length, time) = (NumberArg::ints(&args[0]), NumberArg::ints(&args[1]));
                     let floor = |i: usize| {
                         let (n, t) = (length.get(i), time.get(i));
                         if n <= 0 { None } else { t.div_euclid(n).checked_mul(n) }
@@ -69,13 +69,13 @@ pub(super) const TABLE: &[Function] = &[
         (1, 1),
         "to_timestamp(text or milliseconds): null where the text is not ISO 8601",
         |a| {
-            a.force(0, &Type::Timestamp)?;
-            Ok(Outcome::Done(a.list.swap_remove(0)))
+            a.cast(0, &Type::Timestamp)?;
+            Ok(BoundCall::Done(a.list.swap_remove(0)))
         },
     ),
     row("to_timestamp_millis", &[], (1, 1), "to_timestamp_millis(text or milliseconds)", |a| {
-        a.force(0, &Type::Timestamp)?;
-        Ok(Outcome::Done(a.list.swap_remove(0)))
+        a.cast(0, &Type::Timestamp)?;
+        Ok(BoundCall::Done(a.list.swap_remove(0)))
     }),
     row(
         "to_timestamp_seconds",
@@ -84,17 +84,17 @@ pub(super) const TABLE: &[Function] = &[
         "to_timestamp_seconds(text or seconds): a number may have a fraction",
         |a| {
             if matches!(a.ty(0), None | Some(Type::String | Type::Timestamp)) {
-                a.force(0, &Type::Timestamp)?;
-                return Ok(Outcome::Done(a.list.swap_remove(0)));
+                a.cast(0, &Type::Timestamp)?;
+                return Ok(BoundCall::Done(a.list.swap_remove(0)));
             }
-            a.want_number(0)?;
-            a.want(0, &Type::Float)?;
+            a.coerce_number(0)?;
+            a.coerce(0, &Type::Float)?;
             let ms = |x: f64| (x * 1000.0).round();
             let read = move |x: f64| if ms(x).abs() < 9e18 { Some(ms(x) as i64) } else { None };
-            Ok(Outcome::Kernel(
+            Ok(BoundCall::Kernel(
                 Type::Timestamp,
                 strict(Type::Timestamp, move |args, rows, nulls| {
-                    let x = Numbers::of::<Float64Type>(&args[0]);
+                    let x = NumberArg::of::<Float64Type>(&args[0]);
                     Ok(times((0..rows).map(|i| read(x.get(i))).collect(), nulls))
                 }),
             ))
@@ -106,15 +106,15 @@ pub(super) const TABLE: &[Function] = &[
         (6, 6),
         "make_timestamp(year, month, day, hour, minute, seconds): null where there is no such time",
         |a| {
-            (0..5).try_for_each(|i| a.want(i, &Type::Int))?;
-            a.want_number(5)?;
-            a.want(5, &Type::Float)?;
-            Ok(Outcome::Kernel(
+            (0..5).try_for_each(|i| a.coerce(i, &Type::Int))?;
+            a.coerce_number(5)?;
+            a.coerce(5, &Type::Float)?;
+            Ok(BoundCall::Kernel(
                 Type::Timestamp,
                 strict(Type::Timestamp, |args, rows, nulls| {
-                    let at = |i: usize, row: usize| Numbers::ints(&args[i]).get(row);
+                    let at = |i: usize, row: usize| NumberArg::ints(&args[i]).get(row);
                     let one = |r: usize| {
-                        let ms = (Numbers::of::<Float64Type>(&args[5]).get(r) * 1000.0).round();
+                        let ms = (NumberArg::of::<Float64Type>(&args[5]).get(r) * 1000.0).round();
                         let (h, m) = (at(3, r), at(4, r));
                         let there = (0..24).contains(&h)
                             && (0..60).contains(&m)
@@ -140,11 +140,11 @@ pub(super) const TABLE: &[Function] = &[
         (3, 3),
         "make_date(year, month, day): its midnight; null where there is no such day",
         |a| {
-            (0..3).try_for_each(|i| a.want(i, &Type::Int))?;
-            Ok(Outcome::Kernel(
+            (0..3).try_for_each(|i| a.coerce(i, &Type::Int))?;
+            Ok(BoundCall::Kernel(
                 Type::Timestamp,
                 strict(Type::Timestamp, |args, rows, nulls| {
-                    let at = |i: usize, row: usize| Numbers::ints(&args[i]).get(row);
+                    let at = |i: usize, row: usize| NumberArg::ints(&args[i]).get(row);
                     Ok(times(
                         (0..rows).map(|r| midnight(at(0, r), at(1, r), at(2, r))).collect(),
                         nulls,
@@ -160,12 +160,12 @@ pub(super) const TABLE: &[Function] = &[
         "add_months(time, n), time + INTERVAL '1 month': the same day n months on, or that month's \
          last",
         |a| {
-            a.want(0, &Type::Timestamp)?;
-            a.want(1, &Type::Int)?;
-            Ok(Outcome::Kernel(
+            a.coerce(0, &Type::Timestamp)?;
+            a.coerce(1, &Type::Int)?;
+            Ok(BoundCall::Kernel(
                 Type::Timestamp,
                 strict(Type::Timestamp, |args, rows, nulls| {
-                    let (t, n) = (Numbers::ints(&args[0]), Numbers::ints(&args[1]));
+                    let (t, n) = (NumberArg::ints(&args[0]), NumberArg::ints(&args[1]));
                     let one = |i: usize| {
                         let t = t.get(i);
                         let (year, month, day) = date_of(t.div_euclid(DAY_MS));
@@ -184,17 +184,17 @@ pub(super) const TABLE: &[Function] = &[
         },
     ),
     row("epoch_ms", &["unix_millis"], (1, 1), "epoch_ms(time): milliseconds since 1970", |a| {
-        a.want(0, &Type::Timestamp)?;
-        a.force(0, &Type::Int)?;
-        Ok(Outcome::Done(a.list.swap_remove(0)))
+        a.coerce(0, &Type::Timestamp)?;
+        a.cast(0, &Type::Int)?;
+        Ok(BoundCall::Done(a.list.swap_remove(0)))
     }),
 ];
 
 fn midnight(year: i64, month: i64, day: i64) -> Option<i64> {
-    let there = (-250_000..250_000).contains(&year)
+    let valid = (-250_000..250_000).contains(&year)
         && (1..=12).contains(&month)
         && (1..=days_in(year, month)).contains(&day);
-    there.then(|| days_of(year, month, day) * DAY_MS)
+    valid.then(|| days_of(year, month, day) * DAY_MS)
 }
 fn times(values: Vec<Option<i64>>, nulls: Option<NullBuffer>) -> ArrayRef {
     let good = BooleanBuffer::collect_bool(values.len(), |i| values[i].is_some());
@@ -203,23 +203,23 @@ fn times(values: Vec<Option<i64>>, nulls: Option<NullBuffer>) -> ArrayRef {
 }
 
 /// A function of the second argument, a time; the first is a constant that made the function.
-fn on_time(
+fn bind_unit_function(
     args: &mut Args<'_>,
     result: Type,
     f: Box<dyn Fn(i64) -> i64 + Send + Sync>,
-) -> Result<Outcome> {
-    args.want(1, &Type::Timestamp)?;
+) -> Result<BoundCall> {
+    args.coerce(1, &Type::Timestamp)?;
     args.list.remove(0);
-    Ok(of_time(result, f))
+    Ok(timestamp_kernel(result, f))
 }
 /// A function of the only argument, a time.
-pub(super) fn of_time(result: Type, f: Box<dyn Fn(i64) -> i64 + Send + Sync>) -> Outcome {
+pub(super) fn timestamp_kernel(result: Type, f: Box<dyn Fn(i64) -> i64 + Send + Sync>) -> BoundCall {
     let ty = result.clone();
-    Outcome::Kernel(
+    BoundCall::Kernel(
         result,
         strict(ty.clone(), move |args, _, nulls| {
             Ok(int_column(
-                Numbers::ints(&args[0]).values.iter().map(|t| f(*t)).collect(),
+                NumberArg::ints(&args[0]).values.iter().map(|t| f(*t)).collect(),
                 nulls,
                 &ty,
             ))

@@ -174,5 +174,5 @@ fn columns_that_are_read() {
 }
 
 mod functions;
-mod meaning;
+mod semantics;
 mod text;

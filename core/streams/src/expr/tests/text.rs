@@ -308,8 +308,8 @@ proptest! {
         for k in keys.iter().rev() {
             value = serde_json::json!({"zz": [1, {"a": "]}"}], k.as_str(): value, "~": "\""});
         }
-        let mut steps: Vec<json::Step> = keys.iter().map(|k| json::Step::Key(k.clone())).collect();
-        steps.push(json::Step::Index(n as i64));
+        let mut steps: Vec<json::PathStep> = keys.iter().map(|k| json::PathStep::Key(k.clone())).collect();
+        steps.push(json::PathStep::Index(n as i64));
         let mut want = &value;
         for k in &keys {
             want = &want[k.as_str()];

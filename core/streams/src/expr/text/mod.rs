@@ -4,13 +4,13 @@
 
 mod dialect;
 pub(crate) mod nested_type;
-mod read;
+mod convert;
 mod source;
 mod unicode;
 
 pub use dialect::Sql;
-pub(crate) use read::{Reader, Tree, like_pattern, type_of};
-pub(crate) use source::Source;
+pub(crate) use convert::{ExprConverter, ParsedExpr, like_pattern, type_of};
+pub(crate) use source::SourceText;
 
 use super::{DEPTH_MAX, Expr};
 use sqlparser::ast;
@@ -22,7 +22,7 @@ use wellhead_base::{Error, Result};
 /// The longest expression, in words. The parser's tree of `a + b + c` is as deep as it is long, and
 /// is dropped recursively. What stands between commas counts for itself, so that lists and the rows
 /// of an INSERT have any length.
-pub(crate) const WORDS_MAX: usize = 4000;
+pub(crate) const TOKENS_MAX: usize = 4000;
 /// Set operations nest like operators, and the commas of their select lists do not end the chain.
 const SET_OPERATORS_MAX: usize = 2000;
 const SET_OPERATORS: &[Keyword] =
@@ -30,13 +30,13 @@ const SET_OPERATORS: &[Keyword] =
 const UNION_ADVICE: &str = "list rows with VALUES, or read many files with a pattern ('*.csv')";
 
 pub(crate) fn parser<'a>(text: &'a str, dialect: &'a Sql) -> Result<Parser<'a>> {
-    let source = Source(text);
+    let source = SourceText(text);
     let tokens = Tokenizer::new(dialect, text).tokenize_with_location();
     let tokens = tokens.map_err(|e| source.parser(e.into(), Location { line: 1, column: 1 }))?;
     if let Some(at) = too_deep(&tokens) {
-        let advice = shortening_advice(&tokens[at.saturating_sub(WORDS_MAX)..at]);
+        let advice = shortening_advice(&tokens[at.saturating_sub(TOKENS_MAX)..at]);
         let why =
-            format!("an expression or a chain of queries has at most {WORDS_MAX} words: {advice}");
+            format!("an expression or a chain of queries has at most {TOKENS_MAX} words: {advice}");
         return Err(source.error(tokens[at].span.start, why));
     }
     for statement in tokens.split(|t| t.token == Token::SemiColon) {
@@ -81,7 +81,7 @@ fn too_deep(tokens: &[TokenWithSpan]) -> Option<usize> {
     #[derive(Default)]
     struct Level {
         /// Since the last comma.
-        words: usize,
+        tokens: usize,
         /// The deepest bracket since the last comma.
         within: usize,
         /// The deepest part before it.
@@ -89,7 +89,7 @@ fn too_deep(tokens: &[TokenWithSpan]) -> Option<usize> {
     }
     impl Level {
         fn depth(&self) -> usize {
-            self.before.max(self.words + self.within)
+            self.before.max(self.tokens + self.within)
         }
     }
     let mut open: Vec<Level> = Vec::new();
@@ -103,7 +103,7 @@ fn too_deep(tokens: &[TokenWithSpan]) -> Option<usize> {
             }
             Token::Comma => at = Level { before: at.depth(), ..Level::default() },
             Token::LParen | Token::LBracket | Token::LBrace => {
-                at.words += 1;
+                at.tokens += 1;
                 open.push(std::mem::take(&mut at));
             }
             Token::RParen | Token::RBracket | Token::RBrace => {
@@ -111,9 +111,9 @@ fn too_deep(tokens: &[TokenWithSpan]) -> Option<usize> {
                 at = open.pop().unwrap_or_default();
                 at.within = at.within.max(depth);
             }
-            _ => at.words += 1,
+            _ => at.tokens += 1,
         }
-        if at.words + at.within > WORDS_MAX {
+        if at.tokens + at.within > TOKENS_MAX {
             return Some(index);
         }
     }
@@ -123,7 +123,7 @@ fn too_deep(tokens: &[TokenWithSpan]) -> Option<usize> {
 impl Expr {
     /// Reads one expression: `price * 1.1 > 100 AND lower(side) = 'buy'`.
     pub fn parse(text: &str) -> Result<Expr> {
-        let source = Source(text);
+        let source = SourceText(text);
         let mut p = parser(text, &Sql)?;
         let at = p.peek_token_ref().span.start;
         let tree = p.parse_expr().map_err(|e| source.parser(e, p.peek_token_ref().span.start))?;
@@ -131,7 +131,7 @@ impl Expr {
         if rest.token != Token::EOF {
             return Err(source.error(rest.span.start, "the expression ends before this"));
         }
-        Reader::new(source, &Plain).expr(&Tree { e: tree, at })
+        ExprConverter::new(source, &DefaultResolver).expr(&ParsedExpr { e: tree, at })
     }
 }
 impl std::str::FromStr for Expr {
@@ -143,18 +143,18 @@ impl std::str::FromStr for Expr {
 
 /// What names mean where the text stands: in a query `a.b` may be a column of a stream, and `sum` a
 /// function.
-pub(crate) trait Names {
+pub(crate) trait NameResolver {
     /// How many of the parts of `a.b.c` name a column, and the column.
     fn column(&self, parts: &[&str], at: Location) -> Result<(usize, Expr)>;
     /// A function that is no function of a row. None: look for it in the table.
-    fn function(&self, reader: &Reader<'_>, name: &str, f: &ast::Function) -> Option<Result<Expr>>;
+    fn function(&self, reader: &ExprConverter<'_>, name: &str, f: &ast::Function) -> Option<Result<Expr>>;
 }
-pub(crate) struct Plain;
-impl Names for Plain {
+pub(crate) struct DefaultResolver;
+impl NameResolver for DefaultResolver {
     fn column(&self, parts: &[&str], _: Location) -> Result<(usize, Expr)> {
         Ok((1, Expr::Col(parts[0].to_owned())))
     }
-    fn function(&self, _: &Reader<'_>, _: &str, _: &ast::Function) -> Option<Result<Expr>> {
+    fn function(&self, _: &ExprConverter<'_>, _: &str, _: &ast::Function) -> Option<Result<Expr>> {
         None
     }
 }

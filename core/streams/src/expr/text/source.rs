@@ -9,9 +9,9 @@ use sqlparser::tokenizer::{Location, Token, Tokenizer};
 use wellhead_base::Error;
 
 #[derive(Clone, Copy)]
-pub(crate) struct Source<'a>(pub &'a str);
+pub(crate) struct SourceText<'a>(pub &'a str);
 
-impl Source<'_> {
+impl SourceText<'_> {
     /// An error at a place of the text.
     pub fn error(&self, at: Location, what: impl std::fmt::Display) -> Error {
         if at.line == 0 {
@@ -29,7 +29,7 @@ impl Source<'_> {
     /// The parser's own error; it names the place itself, or it is where the parser stopped.
     pub fn parser(&self, e: ParserError, stopped: Location) -> Error {
         match e {
-            ParserError::TokenizerError(m) | ParserError::ParserError(m) => match place(&m) {
+            ParserError::TokenizerError(m) | ParserError::ParserError(m) => match split_location(&m) {
                 Some((what, at)) => self.error(at, what),
                 // The parser knows no place for what is missing at the end.
                 None if m.ends_with("found: EOF") => {
@@ -77,7 +77,7 @@ fn excerpt(text: &str) -> String {
     if short.len() < text.len() { format!("{short}...") } else { short }
 }
 /// Splits "what at Line: 1, Column: 2".
-fn place(message: &str) -> Option<(&str, Location)> {
+fn split_location(message: &str) -> Option<(&str, Location)> {
     let (what, rest) = message.rsplit_once(" at Line: ")?;
     let (line, column) = rest.split_once(", Column: ")?;
     Some((what, Location { line: line.parse().ok()?, column: column.trim().parse().ok()? }))
@@ -85,21 +85,21 @@ fn place(message: &str) -> Option<(&str, Location)> {
 
 /// One of these words stands before a part, at the beginning of what it is a part of. None:
 /// whatever the one token before it is.
-type Before = &'static [&'static str];
-const TOKEN: Before = &[];
+type LeadingKeywords = &'static [&'static str];
+const TOKEN: LeadingKeywords = &[];
 
 /// The place of the first name or constant, and what stands before it, outermost first. Every kind
 /// of expression is here, so that a new version of the parser cannot bring one without a place.
-fn first(mut e: &ast::Expr, before: &mut Vec<Before>) -> Option<Location> {
+fn first(mut e: &ast::Expr, before: &mut Vec<LeadingKeywords>) -> Option<Location> {
     loop {
-        let (words, part): (Option<Before>, &ast::Expr) = match e {
+        let (words, part): (Option<LeadingKeywords>, &ast::Expr) = match e {
             E::Identifier(i) | E::Prefixed { prefix: i, .. } => return Some(i.span.start),
             E::CompoundIdentifier(parts) => return parts.first().map(|i| i.span.start),
             E::Value(v) => return Some(v.span.start),
             E::Case { case_token, .. } => return Some(case_token.0.span.start),
             E::Wildcard(star) => return Some(star.0.span.start),
             E::Function(ast::Function { name, .. }) | E::QualifiedWildcard(name, _) => {
-                return of_name(name);
+                return name_location(name);
             }
             E::TypedString(t) => {
                 before.push(type_words(&t.data_type));
@@ -107,7 +107,7 @@ fn first(mut e: &ast::Expr, before: &mut Vec<Before>) -> Option<Location> {
             }
             E::MatchAgainst { columns, .. } => {
                 before.push(&["MATCH"]);
-                return columns.first().and_then(of_name);
+                return columns.first().and_then(name_location);
             }
             E::Dictionary(fields) => {
                 before.push(TOKEN);
@@ -124,14 +124,14 @@ fn first(mut e: &ast::Expr, before: &mut Vec<Before>) -> Option<Location> {
             }
             E::Subquery(q) => {
                 before.push(TOKEN);
-                return of_query(q, before);
+                return query_location(q, before);
             }
             E::Exists { subquery, negated } => {
                 if *negated {
                     before.push(&["NOT"]);
                 }
                 before.push(&["EXISTS"]);
-                return of_query(subquery, before);
+                return query_location(subquery, before);
             }
             E::CompoundFieldAccess { root: part, .. }
             | E::JsonAccess { value: part, .. }
@@ -193,13 +193,13 @@ fn first(mut e: &ast::Expr, before: &mut Vec<Before>) -> Option<Location> {
     }
 }
 
-fn of_name(name: &ast::ObjectName) -> Option<Location> {
+fn name_location(name: &ast::ObjectName) -> Option<Location> {
     match name.0.first()? {
         ast::ObjectNamePart::Identifier(i) => Some(i.span.start),
         ast::ObjectNamePart::Function(_) => None,
     }
 }
-fn of_query(mut q: &ast::Query, before: &mut Vec<Before>) -> Option<Location> {
+fn query_location(mut q: &ast::Query, before: &mut Vec<LeadingKeywords>) -> Option<Location> {
     loop {
         if let Some(w) = &q.with {
             return Some(w.with_token.0.span.start);
@@ -219,7 +219,7 @@ fn of_query(mut q: &ast::Query, before: &mut Vec<Before>) -> Option<Location> {
     }
 }
 /// What a constant with a type before it begins with: `DATE '2024-01-31'`.
-fn type_words(t: &ast::DataType) -> Before {
+fn type_words(t: &ast::DataType) -> LeadingKeywords {
     match t {
         ast::DataType::Date => &["DATE"],
         ast::DataType::Time(..) => &["TIME", "TIMETZ"],

@@ -2,14 +2,14 @@
 //! schema says where one ends.
 
 use super::AvroOptions;
-use super::read::Reader;
-use crate::format::column::Rows;
+use super::read::AvroDecoder;
+use crate::format::column::RowBuilder;
 use crate::types::Field;
 use arrow_array::ArrayRef;
 use wellhead_base::Result;
 
 pub struct Blocks {
-    reader: Reader,
+    reader: AvroDecoder,
     fields: Vec<Field>,
 }
 
@@ -26,7 +26,7 @@ impl Blocks {
     pub fn new(schema: &str, fields: &[Field]) -> Result<Blocks> {
         let options = AvroOptions { schema: schema.to_owned(), ..AvroOptions::default() };
         Ok(Blocks {
-            reader: Reader::new(&options, fields)?.with_logical_json(),
+            reader: AvroDecoder::new(&options, fields)?.with_logical_json(),
             fields: fields.to_vec(),
         })
     }
@@ -40,13 +40,13 @@ impl Blocks {
 
     /// The timestamps among the columns whose writer has more digits than milliseconds.
     pub fn shortened(&self) -> Vec<&str> {
-        self.reader.shortened()
+        self.reader.truncated_timestamps()
     }
 
     /// Reads `count` records, which are a claim and pay for nothing: memory grows with what is
     /// read.
     pub fn decode(&mut self, mut block: &[u8], count: usize) -> Block {
-        let mut rows = Rows::new(&self.fields, count.min(block.len()));
+        let mut rows = RowBuilder::new(&self.fields, count.min(block.len()));
         let mut n = 0;
         let bad = loop {
             if n == count {
@@ -56,7 +56,7 @@ impl Blocks {
             if block.is_empty() {
                 break Some("the block ends before it".to_owned());
             }
-            match self.reader.first(block, &mut rows) {
+            match self.reader.read_first(block, &mut rows) {
                 Ok(used) => block = &block[used..],
                 Err(why) => break Some(why),
             }

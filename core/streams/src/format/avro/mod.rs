@@ -38,7 +38,7 @@ mod blocks;
 mod read;
 mod resolve;
 mod schema;
-mod single;
+mod single_object;
 mod typed;
 mod write;
 
@@ -46,9 +46,9 @@ mod write;
 mod tests;
 
 pub use blocks::{Block, Blocks};
-pub(super) use read::Reader;
+pub(super) use read::AvroDecoder;
 pub(super) use schema::Schema;
-pub(super) use write::Writer;
+pub(super) use write::AvroEncoder;
 
 use crate::types::Field;
 use serde::{Deserialize, Serialize};
@@ -85,7 +85,7 @@ pub struct AvroOptions {
     pub writers: Vec<WriterSchema>,
 }
 
-fn one_value(fields: &[Field]) -> Error {
+fn single_value_error(fields: &[Field]) -> Error {
     let names: Vec<&str> = fields.iter().map(|f| f.name.as_str()).collect();
     Error::invalid_arg(format!(
         "the Avro schema is no record but one value, for one column and not {}: {}",

@@ -4,46 +4,46 @@ mod typed;
 
 use super::resolve::resolve;
 use super::schema::{Id, Node, Schema};
-use super::{AvroHead, AvroOptions, DEPTH_MAX, single};
-use crate::format::column::{Column, Rows};
+use super::{AvroHead, AvroOptions, DEPTH_MAX, single_object};
+use crate::format::column::{Column, RowBuilder};
 use crate::format::{Decoded, Decoder, frame, json, write_base64};
 use crate::types::{Field, Type};
 use crate::{calendar, decimal};
 use wellhead_base::{Error, Result};
 
 /// What is done with a value.
-enum Plan {
+enum ReadPlan {
     Skip(Id),
     Column(usize, Id),
     /// The fields of a record in the writer's order; where the record is null they all are.
-    Record(Vec<Plan>),
+    Record(Vec<ReadPlan>),
     /// A column of the whole, and columns in it.
-    Both(Box<Plan>, Box<Plan>),
+    Both(Box<ReadPlan>, Box<ReadPlan>),
 }
 
 /// A schema that records may be written under, and how they become columns.
-struct Source {
+struct WriterPlan {
     id: Option<u32>,
     schema: Schema,
-    plan: Plan,
+    plan: ReadPlan,
 }
 
-pub(crate) struct Reader {
-    sources: Vec<Source>,
+pub(crate) struct AvroDecoder {
+    sources: Vec<WriterPlan>,
     fields: Vec<Field>,
     head: AvroHead,
 }
 
-impl Reader {
-    pub fn new(options: &AvroOptions, fields: &[Field]) -> Result<Reader> {
+impl AvroDecoder {
+    pub fn new(options: &AvroOptions, fields: &[Field]) -> Result<AvroDecoder> {
         let schema = Schema::parse(&options.schema)?;
         let own = root(&schema, fields, true)?;
         let mut sources = Vec::with_capacity(options.writers.len() + 1);
         for w in &options.writers {
             let mut resolved = resolve(&Schema::parse(&w.schema)?, &schema)?;
-            resolved.rest(options.head);
+            resolved.apply_framing(options.head);
             let plan = root(&resolved, fields, false)?;
-            sources.push(Source { id: w.id, schema: resolved, plan });
+            sources.push(WriterPlan { id: w.id, schema: resolved, plan });
         }
         let alone = sources.is_empty();
         if !alone && options.head == AvroHead::None {
@@ -56,8 +56,8 @@ impl Reader {
             }
         } else if alone || options.schema_id.is_some() || options.head == AvroHead::SingleObject {
             let mut schema = schema;
-            schema.rest(options.head);
-            sources.push(Source { id: options.schema_id, schema, plan: own });
+            schema.apply_framing(options.head);
+            sources.push(WriterPlan { id: options.schema_id, schema, plan: own });
         }
         if let (AvroHead::Confluent, false, Some(w)) =
             (options.head, alone, sources.iter().position(|s| s.id.is_none()))
@@ -66,27 +66,27 @@ impl Reader {
                 "schema {w} of the writers has no id, and framed records name theirs by it"
             )));
         }
-        Ok(Reader { sources, fields: fields.to_vec(), head: options.head })
+        Ok(AvroDecoder { sources, fields: fields.to_vec(), head: options.head })
     }
     /// Shows logical types inside json columns as text.
-    pub(super) fn with_logical_json(mut self) -> Reader {
+    pub(super) fn with_logical_json(mut self) -> AvroDecoder {
         self.sources.iter_mut().for_each(|s| s.schema.logical_json = true);
         self
     }
     /// The timestamps among the columns of a record that lose digits.
-    pub(super) fn shortened(&self) -> Vec<&str> {
-        let Some(Source { schema, plan: Plan::Record(plan), .. }) = self.sources.first() else {
+    pub(super) fn truncated_timestamps(&self) -> Vec<&str> {
+        let Some(WriterPlan { schema, plan: ReadPlan::Record(plan), .. }) = self.sources.first() else {
             return Vec::new();
         };
-        let one = |p: &Plan| match p {
-            Plan::Column(i, id) if self.fields[*i].ty == Type::Timestamp && schema.finer(*id) => {
+        let one = |p: &ReadPlan| match p {
+            ReadPlan::Column(i, id) if self.fields[*i].ty == Type::Timestamp && schema.is_sub_millisecond(*id) => {
                 Some(self.fields[*i].name.as_str())
             }
             _ => None,
         };
         plan.iter().filter_map(one).collect()
     }
-    fn row(&self, payload: &[u8], rows: &mut Rows) -> Result<(), String> {
+    fn row(&self, payload: &[u8], rows: &mut RowBuilder) -> Result<(), String> {
         let (source, record) = match self.head {
             AvroHead::None => (&self.sources[0], payload),
             AvroHead::Confluent => self.framed(payload)?,
@@ -104,15 +104,15 @@ impl Reader {
     }
     /// Reads the first of several records that lie one behind the other, without a head; where it
     /// ends.
-    pub(super) fn first(&self, records: &[u8], rows: &mut Rows) -> Result<usize, String> {
+    pub(super) fn read_first(&self, records: &[u8], rows: &mut RowBuilder) -> Result<usize, String> {
         let source = &self.sources[0];
         let mut c = Cursor::new(&source.schema, records);
         field(&mut c, &source.plan, source.schema.root, &mut rows.columns)?;
         Ok(c.at)
     }
-    fn framed<'a>(&self, payload: &'a [u8]) -> Result<(&Source, &'a [u8]), String> {
+    fn framed<'a>(&self, payload: &'a [u8]) -> Result<(&WriterPlan, &'a [u8]), String> {
         let (id, record) = frame::open(payload)?;
-        if let [Source { id: None, .. }] = self.sources[..] {
+        if let [WriterPlan { id: None, .. }] = self.sources[..] {
             return Ok((&self.sources[0], record));
         }
         let found = self.sources.iter().find(|s| s.id == Some(id));
@@ -128,9 +128,9 @@ impl Reader {
             .map(|s| (s, record))
             .ok_or_else(|| format!("written under schema {id} where {} is read", known()))
     }
-    fn single<'a>(&self, payload: &'a [u8]) -> Result<(&Source, &'a [u8]), String> {
+    fn single<'a>(&self, payload: &'a [u8]) -> Result<(&WriterPlan, &'a [u8]), String> {
         let Some((head, record)) =
-            payload.split_first_chunk::<10>().filter(|(head, _)| head.starts_with(&single::MARK))
+            payload.split_first_chunk::<10>().filter(|(head, _)| head.starts_with(&single_object::MAGIC))
         else {
             return Err(
                 "it does not begin as an object of Avro's single-object encoding".to_owned()
@@ -144,7 +144,7 @@ impl Reader {
     }
 }
 
-fn record(c: &mut Cursor, plan: &[Plan], id: Id, columns: &mut [Column]) -> Result<(), String> {
+fn record(c: &mut Cursor, plan: &[ReadPlan], id: Id, columns: &mut [Column]) -> Result<(), String> {
     let names = c.schema.record(id).unwrap_or_default();
     for (p, (name, id)) in plan.iter().zip(names) {
         let what = || {
@@ -158,11 +158,11 @@ fn record(c: &mut Cursor, plan: &[Plan], id: Id, columns: &mut [Column]) -> Resu
     }
     Ok(())
 }
-fn field(c: &mut Cursor, plan: &Plan, id: Id, columns: &mut [Column]) -> Result<(), String> {
+fn field(c: &mut Cursor, plan: &ReadPlan, id: Id, columns: &mut [Column]) -> Result<(), String> {
     match plan {
-        Plan::Skip(id) => c.skip(*id, 0),
-        Plan::Column(i, id) => c.read(*id, &mut columns[*i], 0),
-        Plan::Record(within) => {
+        ReadPlan::Skip(id) => c.skip(*id, 0),
+        ReadPlan::Column(i, id) => c.read(*id, &mut columns[*i], 0),
+        ReadPlan::Record(within) => {
             let (schema, mut id) = (c.schema, id);
             loop {
                 match schema.node(id) {
@@ -176,7 +176,7 @@ fn field(c: &mut Cursor, plan: &Plan, id: Id, columns: &mut [Column]) -> Result<
                 }
             }
         }
-        Plan::Both(whole, within) => {
+        ReadPlan::Both(whole, within) => {
             let at = c.at;
             field(c, whole, id, columns)?;
             c.at = at;
@@ -187,20 +187,20 @@ fn field(c: &mut Cursor, plan: &Plan, id: Id, columns: &mut [Column]) -> Result<
 
 /// The plan of a whole schema. `own`: it is the one whose columns the fields are, so their types
 /// are checked.
-fn root(schema: &Schema, fields: &[Field], own: bool) -> Result<Plan> {
+fn root(schema: &Schema, fields: &[Field], own: bool) -> Result<ReadPlan> {
     if schema.record(schema.root).is_some() {
         let mut found = vec![false; fields.len()];
         let plan = plan(schema, schema.root, "", fields, &mut found, own)?;
         return match found.iter().position(|f| !f) {
-            Some(i) => Err(schema.no_field(&fields[i].name)?),
-            None => Ok(Plan::Record(plan)),
+            Some(i) => Err(schema.unknown_field(&fields[i].name)?),
+            None => Ok(ReadPlan::Record(plan)),
         };
     }
     match fields {
-        [] => Ok(Plan::Skip(schema.root)),
-        [f] if own && !schema.reads(schema.root, &f.ty) => Err(schema.misfit(schema.root, f)),
-        [_] => Ok(Plan::Column(0, schema.root)),
-        _ => Err(super::one_value(fields)),
+        [] => Ok(ReadPlan::Skip(schema.root)),
+        [f] if own && !schema.can_read(schema.root, &f.ty) => Err(schema.type_mismatch(schema.root, f)),
+        [_] => Ok(ReadPlan::Column(0, schema.root)),
+        _ => Err(super::single_value_error(fields)),
     }
 }
 
@@ -211,40 +211,40 @@ fn plan(
     fields: &[Field],
     found: &mut [bool],
     own: bool,
-) -> Result<Vec<Plan>> {
+) -> Result<Vec<ReadPlan>> {
     let mut out = Vec::new();
     for (name, id) in schema.record(record).unwrap_or_default() {
         if name.is_empty() {
-            out.push(Plan::Skip(*id));
+            out.push(ReadPlan::Skip(*id));
             continue;
         }
         let name = format!("{prefix}{name}");
         let whole = fields.iter().position(|f| f.name == name);
         if let Some(i) = whole {
-            if own && !schema.reads(*id, &fields[i].ty) {
-                return Err(schema.misfit(*id, &fields[i]));
+            if own && !schema.can_read(*id, &fields[i].ty) {
+                return Err(schema.type_mismatch(*id, &fields[i]));
             }
             found[i] = true;
         }
         let inner = format!("{name}.");
         let within =
             if schema.record(*id).is_some() && fields.iter().any(|f| f.name.starts_with(&inner)) {
-                Some(Plan::Record(plan(schema, *id, &inner, fields, found, own)?))
+                Some(ReadPlan::Record(plan(schema, *id, &inner, fields, found, own)?))
             } else {
                 None
             };
-        out.push(match (whole.map(|i| Plan::Column(i, *id)), within) {
-            (Some(w), Some(n)) => Plan::Both(Box::new(w), Box::new(n)),
+        out.push(match (whole.map(|i| ReadPlan::Column(i, *id)), within) {
+            (Some(w), Some(n)) => ReadPlan::Both(Box::new(w), Box::new(n)),
             (Some(p), None) | (None, Some(p)) => p,
-            (None, None) => Plan::Skip(*id),
+            (None, None) => ReadPlan::Skip(*id),
         });
     }
     Ok(out)
 }
 
-impl Decoder for Reader {
+impl Decoder for AvroDecoder {
     fn decode(&mut self, payloads: &[Option<&[u8]>]) -> Decoded {
-        let mut rows = Rows::new(&self.fields, payloads.len());
+        let mut rows = RowBuilder::new(&self.fields, payloads.len());
         for p in payloads {
             let outcome = p.map_or(Ok(()), |p| self.row(p, &mut rows));
             rows.end(outcome);
@@ -329,7 +329,7 @@ impl<'a> Cursor<'a> {
         let symbol = usize::try_from(i).ok().and_then(|i| symbols.get(i));
         symbol.map(String::as_str).ok_or_else(|| format!("symbol {i} of {}", symbols.len()))
     }
-    fn known(&mut self, symbols: &'a [Result<String, String>]) -> Result<&'a str, String> {
+    fn resolved_symbol(&mut self, symbols: &'a [Result<String, String>]) -> Result<&'a str, String> {
         let i = self.int()?;
         let symbol = usize::try_from(i)
             .ok()
@@ -372,7 +372,7 @@ impl<'a> Cursor<'a> {
         })
     }
     /// A time as text, with all its digits.
-    fn digits(&mut self, node: &Node, to: &mut Vec<u8>) -> Result<(), String> {
+    fn write_timestamp(&mut self, node: &Node, to: &mut Vec<u8>) -> Result<(), String> {
         let Node::Time(per_ms) = node else {
             calendar::write(self.millis(node)?, to);
             return Ok(());
@@ -387,7 +387,7 @@ impl<'a> Cursor<'a> {
         Ok(())
     }
     /// The units of a decimal: a big-endian number in as many bytes as its writer took.
-    fn units(&mut self, size: Option<usize>) -> Result<i128, String> {
+    fn unscaled_decimal(&mut self, size: Option<usize>) -> Result<i128, String> {
         let bytes = if let Some(n) = size { self.take(n)? } else { self.prefixed()? };
         let sign = if bytes.first().ok_or("a decimal of no bytes")? & 0x80 == 0 { 0 } else { 0xff };
         let (lead, last) = bytes.split_at(bytes.len().saturating_sub(16));
@@ -492,13 +492,13 @@ impl<'a> Cursor<'a> {
                 if *column.ty() == Type::Float { column.float(x as f64) } else { column.int(x) }
             }
             Node::Date | Node::Time(_) if *column.ty() == Type::String => {
-                column.bytes_with(|to| self.digits(node, to))?;
+                column.bytes_with(|to| self.write_timestamp(node, to))?;
             }
             Node::Date | Node::Time(_) => column.int(self.millis(node)?),
             Node::Float => column.float(f64::from(f32::from_le_bytes(self.array()?))),
             Node::Double => column.float(f64::from_le_bytes(self.array()?)),
             Node::Decimal { scale, size, .. } if *column.ty() != Type::Bytes => {
-                let units = self.units(*size)?;
+                let units = self.unscaled_decimal(*size)?;
                 match *column.ty() {
                     Type::Float => column.float(decimal::to_float(units, *scale)),
                     Type::String => column.bytes_with(|to| {
@@ -521,7 +521,7 @@ impl<'a> Cursor<'a> {
             }
             Node::String => column.bytes(self.text()?.as_bytes())?,
             Node::Enum(symbols) => column.bytes(self.symbol(symbols)?.as_bytes())?,
-            Node::Symbols(symbols) => column.bytes(self.known(symbols)?.as_bytes())?,
+            Node::Symbols(symbols) => column.bytes(self.resolved_symbol(symbols)?.as_bytes())?,
             Node::Array(of) => {
                 loop {
                     let n = self.block()?;
@@ -564,7 +564,7 @@ impl<'a> Cursor<'a> {
             Node::Float => put(&f32::from_le_bytes(self.array()?), to),
             Node::Double => put(&f64::from_le_bytes(self.array()?), to),
             Node::Decimal { scale, size, .. } => {
-                decimal::write_bytes(self.units(*size)?, *scale, to);
+                decimal::write_bytes(self.unscaled_decimal(*size)?, *scale, to);
             }
             Node::Default(bytes, of) => Cursor::new(schema, bytes).json(*of, to, depth)?,
             Node::Never(why) => return Err(why.clone()),
@@ -576,7 +576,7 @@ impl<'a> Cursor<'a> {
             }
             Node::String => put(self.text()?, to),
             Node::Enum(symbols) => put(self.symbol(symbols)?, to),
-            Node::Symbols(symbols) => put(self.known(symbols)?, to),
+            Node::Symbols(symbols) => put(self.resolved_symbol(symbols)?, to),
             Node::Union(_) => {
                 let (_, branch) = self.branch(id)?;
                 self.json(branch, to, depth)?;

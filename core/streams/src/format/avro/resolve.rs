@@ -11,7 +11,7 @@
 use super::DEPTH_MAX;
 use super::binary::{long, prefixed};
 use super::schema::{Id, Node, Schema};
-use crate::format::logical::Logical;
+use crate::format::logical::LogicalType;
 use serde_json::Value;
 use std::collections::{BTreeMap, HashMap};
 use std::mem::discriminant;
@@ -22,7 +22,7 @@ pub(super) fn resolve(writer: &Schema, reader: &Schema) -> Result<Schema> {
     let mut nodes = writer.nodes.clone();
     let shift = nodes.len();
     nodes.extend(reader.nodes.iter().map(|n| shifted(n, shift)));
-    let mut r = Resolver { writer, reader, shift, nodes, made: HashMap::new() };
+    let mut r = Resolver { writer, reader, shift, nodes, resolved: HashMap::new() };
     let root = r.node(writer.root, reader.root);
     let root = root.map_err(|e| {
         Error::invalid_arg(format!(
@@ -31,12 +31,12 @@ pub(super) fn resolve(writer: &Schema, reader: &Schema) -> Result<Schema> {
     })?;
     let mut logical: BTreeMap<_, _> =
         reader.logical.iter().map(|(id, l)| (id + shift, *l)).collect();
-    for ((written, read), id) in &r.made {
+    for ((written, read), id) in &r.resolved {
         let Some(wanted) = reader.logical.get(read) else { continue };
         // The writer's unit and scale apply, as after ALTER COLUMN from timestamp(3) to (6).
         let own = writer.logical.get(written).filter(|own| {
             discriminant(*own) == discriminant(wanted)
-                || matches!((own, wanted), (Logical::Date, Logical::Timestamp { .. }))
+                || matches!((own, wanted), (LogicalType::Date, LogicalType::Timestamp { .. }))
         });
         logical.insert(*id, *own.unwrap_or(wanted));
     }
@@ -46,7 +46,7 @@ pub(super) fn resolve(writer: &Schema, reader: &Schema) -> Result<Schema> {
         logical_json: false,
         root,
         named: HashMap::new(),
-        extras: HashMap::new(),
+        field_attributes: HashMap::new(),
         fingerprint: writer.fingerprint,
     })
 }
@@ -69,14 +69,14 @@ struct Resolver<'a> {
     /// Where the reader's nodes begin.
     shift: usize,
     nodes: Vec<Node>,
-    made: HashMap<(Id, Id), Id>,
+    resolved: HashMap<(Id, Id), Id>,
 }
 
 /// What may be read as what, apart from unions.
 #[derive(Clone, Copy, PartialEq, PartialOrd)]
 enum Match {
     No,
-    Becomes,
+    Promotable,
     Same,
 }
 
@@ -87,13 +87,13 @@ impl Resolver<'_> {
         {
             // The first branch of the very type, else the first that it may become.
             let of = |least: Match| branches.iter().copied().find(|b| self.matches(w, *b) >= least);
-            let branch = of(Match::Same).or_else(|| of(Match::Becomes));
+            let branch = of(Match::Same).or_else(|| of(Match::Promotable));
             return self.node(
                 w,
-                branch.ok_or_else(|| format!("{} is no branch of the union", self.word(w)))?,
+                branch.ok_or_else(|| format!("{} is no branch of the union", self.describe(w)))?,
             );
         }
-        if let Some(id) = self.made.get(&(w, r)) {
+        if let Some(id) = self.resolved.get(&(w, r)) {
             return if let Node::Never(why) = &self.nodes[*id] {
                 Err(why.clone())
             } else {
@@ -102,8 +102,8 @@ impl Resolver<'_> {
         }
         // It is known before it is made: a record may contain itself.
         let id = self.add(Node::Null);
-        self.made.insert((w, r), id);
-        let node = self.make(w, r);
+        self.resolved.insert((w, r), id);
+        let node = self.resolve_node(w, r);
         self.nodes[id] = node.clone().unwrap_or_else(Node::Never);
         node.map(|_| id)
     }
@@ -111,7 +111,7 @@ impl Resolver<'_> {
         self.nodes.push(node);
         self.nodes.len() - 1
     }
-    fn word(&self, w: Id) -> String {
+    fn describe(&self, w: Id) -> String {
         let name =
             self.writer.named.get(&w).map(|n| format!(" \"{}\"", n.name)).unwrap_or_default();
         let kind = match self.writer.node(w) {
@@ -176,37 +176,37 @@ impl Resolver<'_> {
             (Enum(_), Enum(_)) | (Record(_), Record(_)) if self.same_name(w, r) => Match::Same,
             (Int | Date, Long | Time(_) | Float | Double)
             | (Long | Time(_), Float | Double)
-            | (Float, Double) => Match::Becomes,
-            (String, Bytes) | (Bytes, String) => Match::Becomes,
+            | (Float, Double) => Match::Promotable,
+            (String, Bytes) | (Bytes, String) => Match::Promotable,
             _ => Match::No,
         }
     }
-    fn make(&mut self, w: Id, r: Id) -> Result<Node, String> {
+    fn resolve_node(&mut self, w: Id, r: Id) -> Result<Node, String> {
         let (writer, reader) = (self.writer, self.reader);
         Ok(match (writer.node(w), reader.node(r)) {
             (Node::Union(branches), _) => {
-                let made: Vec<Result<Id, String>> =
+                let resolved: Vec<Result<Id, String>> =
                     branches.iter().map(|b| self.node(*b, r)).collect();
-                if let (false, Some(Err(why))) = (made.iter().any(Result::is_ok), made.first()) {
+                if let (false, Some(Err(why))) = (resolved.iter().any(Result::is_ok), resolved.first()) {
                     return Err(why.clone());
                 }
                 Node::Union(
-                    made.into_iter()
+                    resolved.into_iter()
                         .map(|m| m.unwrap_or_else(|why| self.add(Node::Never(why))))
                         .collect(),
                 )
             }
-            (Node::Record(theirs), Node::Record(ours)) => self.record(theirs, r, ours)?,
+            (Node::Record(writer_items), Node::Record(reader_items)) => self.record(writer_items, r, reader_items)?,
             (Node::Array(a), Node::Array(b)) => Node::Array(self.node(*a, *b)?),
             (Node::Map(a), Node::Map(b)) => Node::Map(self.node(*a, *b)?),
-            (Node::Enum(theirs), Node::Enum(ours)) if self.same_name(w, r) => {
+            (Node::Enum(writer_items), Node::Enum(reader_items)) if self.same_name(w, r) => {
                 let default = reader.named.get(&r).and_then(|n| n.default.clone());
                 let one = |s: &String| match &default {
-                    _ if ours.contains(s) => Ok(s.clone()),
+                    _ if reader_items.contains(s) => Ok(s.clone()),
                     Some(d) => Ok(d.clone()),
                     None => Err(format!("the symbol \"{s}\", which the reader's schema has not")),
                 };
-                Node::Symbols(theirs.iter().map(one).collect())
+                Node::Symbols(writer_items.iter().map(one).collect())
             }
             // An integer is written alike whatever its width is, and so are texts and bytes: what
             // it means is for the reader's schema to say.
@@ -215,41 +215,41 @@ impl Resolver<'_> {
             (Node::Float, Node::Double) => Node::Float,
             (_, node) if self.matches(w, r) > Match::No => node.clone(),
             _ => {
-                return Err(format!("{} where the reader's schema has another type", self.word(w)));
+                return Err(format!("{} where the reader's schema has another type", self.describe(w)));
             }
         })
     }
     fn record(
         &mut self,
-        theirs: &[(String, Id)],
+        writer_items: &[(String, Id)],
         r: Id,
-        ours: &[(String, Id)],
+        reader_items: &[(String, Id)],
     ) -> Result<Node, String> {
         let reader = self.reader;
-        let extra = |i: usize| reader.extras.get(&(r, i));
-        let mut found = vec![false; ours.len()];
-        let mut fields = Vec::with_capacity(theirs.len());
-        for (name, w) in theirs {
+        let extra = |i: usize| reader.field_attributes.get(&(r, i));
+        let mut found = vec![false; reader_items.len()];
+        let mut fields = Vec::with_capacity(writer_items.len());
+        for (name, w) in writer_items {
             let by_alias =
-                || (0..ours.len()).find(|i| extra(*i).is_some_and(|e| e.aliases.contains(name)));
+                || (0..reader_items.len()).find(|i| extra(*i).is_some_and(|e| e.aliases.contains(name)));
             let Some(i) =
-                ours.iter().position(|(n, _)| n == name).or_else(by_alias).filter(|i| !found[*i])
+                reader_items.iter().position(|(n, _)| n == name).or_else(by_alias).filter(|i| !found[*i])
             else {
                 // A field without a name is passed over.
                 fields.push((String::new(), *w));
                 continue;
             };
             found[i] = true;
-            let of = self.node(*w, ours[i].1).map_err(|e| format!("field \"{name}\": {e}"))?;
-            fields.push((ours[i].0.clone(), of));
+            let of = self.node(*w, reader_items[i].1).map_err(|e| format!("field \"{name}\": {e}"))?;
+            fields.push((reader_items[i].0.clone(), of));
         }
-        for (i, (name, of)) in ours.iter().enumerate().filter(|(i, _)| !found[*i]) {
+        for (i, (name, of)) in reader_items.iter().enumerate().filter(|(i, _)| !found[*i]) {
             let default = extra(i).and_then(|e| e.default.as_ref());
             let default = default.ok_or_else(|| {
                 format!("field \"{name}\" was not written, and it has no default")
             })?;
             let mut bytes = Vec::new();
-            value(reader, *of, default, &mut bytes, 0)
+            encode_default(reader, *of, default, &mut bytes, 0)
                 .map_err(|e| format!("the default of field \"{name}\": {e}"))?;
             let node = self.add(Node::Default(bytes, of + self.shift));
             fields.push((name.clone(), node));
@@ -260,7 +260,7 @@ impl Resolver<'_> {
 
 /// Appends a default as a writer would: it is JSON in which bytes are a text of the letters U+0000
 /// to U+00FF.
-fn value(schema: &Schema, id: Id, v: &Value, out: &mut Vec<u8>, depth: u32) -> Result<(), String> {
+fn encode_default(schema: &Schema, id: Id, v: &Value, out: &mut Vec<u8>, depth: u32) -> Result<(), String> {
     if depth > DEPTH_MAX {
         return Err("it is too deep".to_owned());
     }
@@ -307,7 +307,7 @@ fn value(schema: &Schema, id: Id, v: &Value, out: &mut Vec<u8>, depth: u32) -> R
         (Node::Array(of), Value::Array(items)) => {
             if !items.is_empty() {
                 long(items.len() as i64, out);
-                items.iter().try_for_each(|i| value(schema, *of, i, out, depth))?;
+                items.iter().try_for_each(|i| encode_default(schema, *of, i, out, depth))?;
             }
             out.push(0);
         }
@@ -316,22 +316,22 @@ fn value(schema: &Schema, id: Id, v: &Value, out: &mut Vec<u8>, depth: u32) -> R
                 long(members.len() as i64, out);
                 for (name, m) in members {
                     prefixed(name.as_bytes(), out);
-                    value(schema, *of, m, out, depth)?;
+                    encode_default(schema, *of, m, out, depth)?;
                 }
             }
             out.push(0);
         }
         (Node::Record(fields), Value::Object(members)) => {
             for (i, (name, f)) in fields.iter().enumerate() {
-                let own = || schema.extras.get(&(id, i)).and_then(|e| e.default.as_ref());
-                value(schema, *f, members.get(name).or_else(own).ok_or_else(wrong)?, out, depth)?;
+                let own = || schema.field_attributes.get(&(id, i)).and_then(|e| e.default.as_ref());
+                encode_default(schema, *f, members.get(name).or_else(own).ok_or_else(wrong)?, out, depth)?;
             }
         }
         (Node::Union(branches), _) => {
             let start = out.len();
             for (i, b) in branches.iter().enumerate() {
                 long(i as i64, out);
-                if value(schema, *b, v, out, depth).is_ok() {
+                if encode_default(schema, *b, v, out, depth).is_ok() {
                     return Ok(());
                 }
                 out.truncate(start);

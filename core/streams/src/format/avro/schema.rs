@@ -1,7 +1,7 @@
 //! An Avro schema as a table of nodes, and the columns that it has.
 
-use super::{AvroHead, binary, single};
-use crate::format::logical::Logical;
+use super::{AvroHead, binary, single_object};
+use crate::format::logical::LogicalType;
 use crate::types::{Field, Type, nearest};
 use serde_json::Value;
 use std::collections::{BTreeMap, HashMap};
@@ -53,14 +53,14 @@ pub(super) enum Node {
 /// What a record, an enum or a fixed is called, and the symbol that stands for those an enum does
 /// not know.
 #[derive(Clone, Default)]
-pub(super) struct Named {
+pub(super) struct NamedType {
     pub name: String,
     pub aliases: Vec<String>,
     pub default: Option<String>,
 }
 /// What a field says beside its type.
 #[derive(Clone, Default)]
-pub(super) struct Extra {
+pub(super) struct FieldAttributes {
     pub aliases: Vec<String>,
     pub default: Option<Value>,
 }
@@ -70,11 +70,11 @@ pub(super) struct Extra {
 pub(crate) struct Schema {
     pub(super) nodes: Vec<Node>,
     pub(super) root: Id,
-    pub(super) named: HashMap<Id, Named>,
+    pub(super) named: HashMap<Id, NamedType>,
     /// By record and place.
-    pub(super) extras: HashMap<(Id, usize), Extra>,
+    pub(super) field_attributes: HashMap<(Id, usize), FieldAttributes>,
     /// Logical types that have no node of their own.
-    pub(super) logical: BTreeMap<Id, Logical>,
+    pub(super) logical: BTreeMap<Id, LogicalType>,
     /// Whether json columns show those as text instead of their raw values. Set for files.
     pub(super) logical_json: bool,
     /// Of its canonical form.
@@ -86,21 +86,21 @@ pub(super) const COLUMNS_MAX: usize = 4096;
 
 impl Schema {
     /// Whether a time in it has digits that a timestamp column has not.
-    pub fn has_finer_times(&self) -> bool {
+    pub fn has_sub_millisecond_times(&self) -> bool {
         self.nodes.iter().any(|n| matches!(n, Node::Time(per_ms) if *per_ms > 1))
     }
     pub fn parse(text: &str) -> Result<Schema> {
-        let parsed = Avro::parse(text).map_err(wrong)?;
-        let (nodes, named, extras, logical) = Default::default();
-        let fingerprint = single::fingerprint(&parsed);
+        let parsed = Avro::parse(text).map_err(invalid_schema)?;
+        let (nodes, named, field_attributes, logical) = Default::default();
+        let fingerprint = single_object::fingerprint(&parsed);
         let schema =
-            Schema { nodes, root: 0, named, extras, logical, logical_json: false, fingerprint };
+            Schema { nodes, root: 0, named, field_attributes, logical, logical_json: false, fingerprint };
         let mut builder = Builder { parsed: &parsed, ids: HashMap::new(), schema };
         let root = builder.node(&parsed.root)?;
         Ok(Schema { root, ..builder.schema })
     }
     /// What Confluent's serializers do with a schema of nothing but bytes.
-    pub(super) fn rest(&mut self, head: AvroHead) {
+    pub(super) fn apply_framing(&mut self, head: AvroHead) {
         if head == AvroHead::Confluent && self.nodes[self.root] == Node::Bytes {
             self.nodes[self.root] = Node::Rest;
         }
@@ -139,7 +139,7 @@ impl Schema {
         }
     }
     /// The one branch of a union that has values; a node that is no union is itself.
-    fn only(&self, id: Id) -> Option<Id> {
+    fn non_null_branch(&self, id: Id) -> Option<Id> {
         let Node::Union(branches) = self.node(id) else { return Some(id) };
         let mut some =
             branches.iter().filter(|b| !matches!(self.node(**b), Node::Null | Node::Never(_)));
@@ -147,11 +147,11 @@ impl Schema {
     }
     /// A union that is one type or null.
     pub(super) fn optional(&self, id: Id) -> bool {
-        self.only(id).is_some()
+        self.non_null_branch(id).is_some()
     }
     /// The fields of a record, or of a record that may be null.
     pub(super) fn record(&self, id: Id) -> Option<&[(String, Id)]> {
-        match self.node(self.only(id)?) {
+        match self.node(self.non_null_branch(id)?) {
             Node::Record(fields) => Some(fields),
             Node::Default(_, of) => self.record(*of),
             _ => None,
@@ -201,7 +201,7 @@ impl Schema {
         }
     }
     /// Whether it is a time with digits that no timestamp of streams has.
-    pub(super) fn finer(&self, id: Id) -> bool {
+    pub(super) fn is_sub_millisecond(&self, id: Id) -> bool {
         matches!(self.node(self.nullable(id).0), Node::Time(per_ms) if *per_ms > 1)
     }
     /// The columns, records within the record as dotted names. A record that contains itself is a
@@ -215,7 +215,7 @@ impl Schema {
         Ok(out)
     }
     /// The error for a column that the schema has not.
-    pub(super) fn no_field(&self, name: &str) -> Result<Error> {
+    pub(super) fn unknown_field(&self, name: &str) -> Result<Error> {
         let known = self.fields("value")?;
         let names: Vec<&str> = known.iter().map(|f| f.name.as_str()).collect();
         let near =
@@ -226,7 +226,7 @@ impl Schema {
         )))
     }
     /// The error for a column whose type is not that of its field.
-    pub(super) fn misfit(&self, id: Id, f: &Field) -> Error {
+    pub(super) fn type_mismatch(&self, id: Id, f: &Field) -> Error {
         let is = if f.ty.is_nested() { self.typed_column(id) } else { self.column(id) };
         Error::invalid_arg(format!(
             "column \"{}\" is {} where the Avro schema's field is {is}",
@@ -270,7 +270,7 @@ struct Builder<'a> {
     schema: Schema,
 }
 
-fn wrong(what: impl std::fmt::Display) -> Error {
+fn invalid_schema(what: impl std::fmt::Display) -> Error {
     Error::invalid_arg(format!("the Avro schema is wrong: {what}"))
 }
 
@@ -286,7 +286,7 @@ impl<'a> Builder<'a> {
             avro::Node::Array(items, _) => Node::Array(self.node(items)?),
             avro::Node::Map(values, _) => Node::Map(self.node(values)?),
             avro::Node::Union(branches) if branches.is_empty() => {
-                return Err(wrong("a union of no types"));
+                return Err(invalid_schema("a union of no types"));
             }
             avro::Node::Union(branches) => {
                 Node::Union(branches.iter().map(|b| self.node(b)).collect::<Result<_>>()?)
@@ -312,7 +312,7 @@ impl<'a> Builder<'a> {
         let definition = self.parsed.named(name);
         let properties = object(&definition.properties);
         let aliases = definition.aliases.iter().map(avro::Name::full).collect();
-        let mut named = Named { name: name.to_owned(), aliases, default: None };
+        let mut named = NamedType { name: name.to_owned(), aliases, default: None };
         let node = match &definition.shape {
             Shape::Enum { symbols, default } => {
                 named.default.clone_from(default);
@@ -325,12 +325,12 @@ impl<'a> Builder<'a> {
                 let mut columns = Vec::new();
                 for (position, field) in fields.iter().enumerate() {
                     if field.name.is_empty() {
-                        return Err(wrong(format!("a field of \"{name}\" has an empty name")));
+                        return Err(invalid_schema(format!("a field of \"{name}\" has an empty name")));
                     }
                     let default = field.default.as_ref().map(Json::to_value);
                     self.schema
-                        .extras
-                        .insert((id, position), Extra { aliases: field.aliases.clone(), default });
+                        .field_attributes
+                        .insert((id, position), FieldAttributes { aliases: field.aliases.clone(), default });
                     columns.push((field.name.clone(), self.node(&field.node)?));
                 }
                 Node::Record(columns)
@@ -367,25 +367,25 @@ fn primitive(plain: Primitive, properties: &Value) -> Node {
 
 /// The logical type of a node, by Avro's `logicalType` or the `connect.name` of Connect's
 /// converters.
-fn annotation(node: &Node, v: &Value, aliases: &[String]) -> Option<Logical> {
+fn annotation(node: &Node, v: &Value, aliases: &[String]) -> Option<LogicalType> {
     Some(match (node, v["logicalType"].as_str().unwrap_or_default()) {
-        (Node::Int, "time-millis") => Logical::Time { per_ms: 1 },
-        (Node::Long, "time-micros") => Logical::Time { per_ms: 1000 },
+        (Node::Int, "time-millis") => LogicalType::Time { per_ms: 1 },
+        (Node::Long, "time-micros") => LogicalType::Time { per_ms: 1000 },
         (Node::Bytes | Node::Fixed(_), "decimal") => {
-            Logical::Decimal { scale: v["scale"].as_i64().unwrap_or(0) }
+            LogicalType::Decimal { scale: v["scale"].as_i64().unwrap_or(0) }
         }
-        (Node::Bytes, "big-decimal") => Logical::VariableDecimal,
-        (Node::Fixed(12), "duration") => Logical::Duration,
-        (Node::Fixed(16), "uuid") => Logical::Uuid,
+        (Node::Bytes, "big-decimal") => LogicalType::VariableDecimal,
+        (Node::Fixed(12), "duration") => LogicalType::Duration,
+        (Node::Fixed(16), "uuid") => LogicalType::Uuid,
         (Node::Int | Node::Long | Node::Bytes | Node::String, _) => {
-            Logical::of_connect(v["connect.name"].as_str()?, &v["connect.parameters"])?
+            LogicalType::from_connect(v["connect.name"].as_str()?, &v["connect.parameters"])?
         }
         // The union of a subject's versions keeps a record's full name only as an alias.
         (Node::Record(_), _) => aliases
             .iter()
             .map(String::as_str)
             .chain(v["connect.name"].as_str())
-            .find_map(|name| Logical::of_connect(name, &Value::Null))?,
+            .find_map(|name| LogicalType::from_connect(name, &Value::Null))?,
         _ => return None,
     })
 }

@@ -6,30 +6,30 @@ use crate::types::{Field, Type};
 
 impl Schema {
     /// Whether the decoder can read this node into a column of type `ty`.
-    pub(super) fn reads(&self, id: Id, ty: &Type) -> bool {
+    pub(super) fn can_read(&self, id: Id, ty: &Type) -> bool {
         if self.logical.get(&id).is_some_and(|logical| logical.converts_to(ty)) {
             return true;
         }
         match (self.node(id), ty) {
-            (Node::Union(branches), _) => branches.iter().all(|b| self.reads(*b, ty)),
+            (Node::Union(branches), _) => branches.iter().all(|b| self.can_read(*b, ty)),
             (Node::Array(of), Type::List(ty)) | (Node::Map(of), Type::Map(_, ty)) => {
-                self.reads(*of, ty)
+                self.can_read(*of, ty)
             }
             // Connect's converters write a map with other keys than strings as an array of entries.
             (Node::Array(of), Type::Map(key, value)) => match self.node(*of) {
                 Node::Record(entry) => {
-                    self.reads_member(entry, "key", key) && self.reads_member(entry, "value", value)
+                    self.can_read_field(entry, "key", key) && self.can_read_field(entry, "value", value)
                 }
                 _ => false,
             },
             (Node::Record(fields), Type::Struct(members)) => {
-                members.iter().all(|m| self.reads_member(fields, &m.name, &m.ty))
+                members.iter().all(|m| self.can_read_field(fields, &m.name, &m.ty))
             }
             _ => self.fits(id, ty),
         }
     }
-    fn reads_member(&self, fields: &[(String, Id)], name: &str, ty: &Type) -> bool {
-        fields.iter().any(|(n, id)| n == name && self.reads(*id, ty))
+    fn can_read_field(&self, fields: &[(String, Id)], name: &str, ty: &Type) -> bool {
+        fields.iter().any(|(n, id)| n == name && self.can_read(*id, ty))
     }
 
     /// The columns with nested and logical types: those of the root record, or of its member

@@ -7,10 +7,10 @@
 
 use super::binary::{long, prefixed};
 use super::schema::{Id, Node, Schema};
-use super::{AvroHead, AvroOptions, single};
+use super::{AvroHead, AvroOptions, single_object};
 use crate::decimal;
-use crate::format::logical::Logical;
-use crate::format::{BASE64, Encoder, columns_of, frame, integers};
+use crate::format::logical::LogicalType;
+use crate::format::{BASE64, Encoder, check_columns, frame, integers};
 use crate::types::{Field, Type, nested};
 use arrow_array::types::{Decimal128Type, Float64Type};
 use arrow_array::{Array, ArrayRef, cast::AsArray};
@@ -18,34 +18,34 @@ use base64::Engine;
 use serde_json::Value;
 use wellhead_base::{Error, Result};
 
-enum Plan {
+enum WritePlan {
     /// Null, as these bytes.
     Null(Vec<u8>),
     Column(usize, Id),
     /// A record from the columns of its names. Where it may be null: the branches of null and of
     /// the record, and the columns in it.
-    Record(Option<(usize, usize, Vec<usize>)>, Vec<Plan>),
+    Record(Option<(usize, usize, Vec<usize>)>, Vec<WritePlan>),
 }
 
-pub(crate) struct Writer {
+pub(crate) struct AvroEncoder {
     schema: Schema,
-    plan: Vec<Plan>,
+    plan: Vec<WritePlan>,
     fields: Vec<Field>,
-    head: Vec<u8>,
+    header: Vec<u8>,
     /// It is no record but one value, of which a null is no payload.
-    alone: bool,
+    single_value: bool,
 }
 
-impl Writer {
-    pub fn new(options: &AvroOptions, fields: &[Field]) -> Result<Writer> {
+impl AvroEncoder {
+    pub fn new(options: &AvroOptions, fields: &[Field]) -> Result<AvroEncoder> {
         let mut schema = Schema::parse(&options.schema)?;
-        schema.rest(options.head);
-        let head = match (options.head, options.schema_id) {
+        schema.apply_framing(options.head);
+        let header = match (options.head, options.schema_id) {
             (AvroHead::None, _) => Vec::new(),
             (AvroHead::SingleObject, _) => {
-                [&single::MARK[..], &schema.fingerprint.to_le_bytes()].concat()
+                [&single_object::MAGIC[..], &schema.fingerprint.to_le_bytes()].concat()
             }
-            (AvroHead::Confluent, Some(id)) => frame::head(id),
+            (AvroHead::Confluent, Some(id)) => frame::header(id),
             (AvroHead::Confluent, None) => {
                 return Err(Error::invalid_arg(
                     "framed Avro is written with the schema's id: give schema_id",
@@ -53,40 +53,40 @@ impl Writer {
             }
         };
         if schema.record(schema.root).is_none() {
-            let [f] = fields else { return Err(super::one_value(fields)) };
-            if !takes(&schema, schema.root, &f.ty) {
-                return Err(schema.misfit(schema.root, f));
+            let [f] = fields else { return Err(super::single_value_error(fields)) };
+            if !can_write(&schema, schema.root, &f.ty) {
+                return Err(schema.type_mismatch(schema.root, f));
             }
-            return Ok(Writer {
-                plan: vec![Plan::Column(0, schema.root)],
+            return Ok(AvroEncoder {
+                plan: vec![WritePlan::Column(0, schema.root)],
                 schema,
                 fields: fields.to_vec(),
-                head,
-                alone: true,
+                header,
+                single_value: true,
             });
         }
         let mut used = vec![false; fields.len()];
         let mut plan = plan(&schema, schema.root, "", fields, &mut used)?;
         if let Some(i) = used.iter().position(|u| !u) {
-            return Err(schema.no_field(&fields[i].name)?);
+            return Err(schema.unknown_field(&fields[i].name)?);
         }
         if let (inner, Some(null)) = schema.nullable(schema.root) {
             debug_assert!(inner != schema.root);
-            plan = vec![Plan::Record(Some((null, 1 - null, (0..fields.len()).collect())), plan)];
+            plan = vec![WritePlan::Record(Some((null, 1 - null, (0..fields.len()).collect())), plan)];
         }
-        Ok(Writer { schema, plan, fields: fields.to_vec(), head, alone: false })
+        Ok(AvroEncoder { schema, plan, fields: fields.to_vec(), header, single_value: false })
     }
     fn record(
         &self,
-        plan: &[Plan],
+        plan: &[WritePlan],
         columns: &[ArrayRef],
         row: usize,
         out: &mut Vec<u8>,
     ) -> Result<()> {
         for p in plan {
             match p {
-                Plan::Null(bytes) => out.extend_from_slice(bytes),
-                Plan::Column(i, id) => {
+                WritePlan::Null(bytes) => out.extend_from_slice(bytes),
+                WritePlan::Column(i, id) => {
                     self.value(*id, &self.fields[*i].ty, &columns[*i], row, out).map_err(|e| {
                         Error::invalid_arg(format!(
                             "column \"{}\", row {row}: {e}",
@@ -94,13 +94,13 @@ impl Writer {
                         ))
                     })?;
                 }
-                Plan::Record(None, inner) => self.record(inner, columns, row, out)?,
-                Plan::Record(Some((null, _, within)), _)
+                WritePlan::Record(None, inner) => self.record(inner, columns, row, out)?,
+                WritePlan::Record(Some((null, _, within)), _)
                     if within.iter().all(|i| columns[*i].is_null(row)) =>
                 {
                     long(*null as i64, out);
                 }
-                Plan::Record(Some((_, branch, _)), inner) => {
+                WritePlan::Record(Some((_, branch, _)), inner) => {
                     long(*branch as i64, out);
                     self.record(inner, columns, row, out)?;
                 }
@@ -174,16 +174,16 @@ impl Writer {
                 .extend_from_slice(&column.as_primitive::<Float64Type>().value(row).to_le_bytes()),
             (Node::Decimal { precision, scale, size }, Type::Decimal { scale: from, .. }) => {
                 let units = column.as_primitive::<Decimal128Type>().value(row);
-                let there = decimal::rescale(units, *from, *scale);
+                let target = decimal::rescale(units, *from, *scale);
                 if *from > *scale
-                    && there.and_then(|u| decimal::rescale(u, *scale, *from)) != Some(units)
+                    && target.and_then(|u| decimal::rescale(u, *scale, *from)) != Some(units)
                 {
                     return Err(format!("a number with more than {scale} digits behind the point"));
                 }
-                units_of(there, *precision, *size, out)?;
+                write_decimal(target, *precision, *size, out)?;
             }
             (Node::Decimal { precision, scale, size }, Type::Int) => {
-                units_of(
+                write_decimal(
                     decimal::rescale(integers(column)[row].into(), 0, *scale),
                     *precision,
                     *size,
@@ -278,7 +278,7 @@ impl Writer {
                     ));
                 }
                 match decimal::read(text.trim().as_bytes(), *scale) {
-                    Ok((units, true)) => units_of(Some(units), *precision, *size, out)?,
+                    Ok((units, true)) => write_decimal(Some(units), *precision, *size, out)?,
                     _ => return Err(format!("{text} is no decimal({precision},{scale})")),
                 }
             }
@@ -333,7 +333,7 @@ impl Writer {
 }
 
 /// A decimal's units: in as few bytes as hold them, or in as many as the schema has.
-fn units_of(
+fn write_decimal(
     units: Option<i128>,
     precision: u8,
     size: Option<usize>,
@@ -404,22 +404,22 @@ fn bytes(node: &Node, x: &[u8], out: &mut Vec<u8>) -> Result<(), String> {
 /// The Avro time with the same unit as a node's Connect logical type.
 fn time_node(schema: &Schema, id: Id) -> Option<Node> {
     match schema.logical.get(&id)? {
-        Logical::Date => Some(Node::Date),
-        Logical::Timestamp { per_ms } | Logical::Time { per_ms } => Some(Node::Time(*per_ms)),
+        LogicalType::Date => Some(Node::Date),
+        LogicalType::Timestamp { per_ms } | LogicalType::Time { per_ms } => Some(Node::Time(*per_ms)),
         _ => None,
     }
 }
 
 /// Whether a column of that type can be written; an int is a double and a decimal too.
-fn takes(schema: &Schema, id: Id, ty: &Type) -> bool {
+fn can_write(schema: &Schema, id: Id, ty: &Type) -> bool {
     let inner = schema.nullable(id).0;
     match (schema.node(inner), ty) {
-        (Node::Array(of), Type::List(ty)) if ty.is_nested() => return takes(schema, *of, ty),
-        (Node::Map(of), Type::Map(_, ty)) => return takes(schema, *of, ty),
+        (Node::Array(of), Type::List(ty)) if ty.is_nested() => return can_write(schema, *of, ty),
+        (Node::Map(of), Type::Map(_, ty)) => return can_write(schema, *of, ty),
         (Node::Record(fields), Type::Struct(members)) => {
             let written = |(name, id): &(String, Id)| match members.iter().find(|m| m.name == *name)
             {
-                Some(member) => takes(schema, *id, &member.ty),
+                Some(member) => can_write(schema, *id, &member.ty),
                 None => schema.null(*id).is_some(),
             };
             return fields.iter().all(written)
@@ -434,7 +434,7 @@ fn takes(schema: &Schema, id: Id, ty: &Type) -> bool {
     match (ty, &schema.column(id)) {
         (Type::Int, Type::Float | Type::Decimal { .. }) => true,
         // A float would have to be rounded, and a longer decimal too: a cast says that it may be.
-        (Type::Float | Type::Decimal { .. }, there @ Type::Decimal { .. }) => ty.fits(there),
+        (Type::Float | Type::Decimal { .. }, target @ Type::Decimal { .. }) => ty.fits(target),
         // Texts that are read of times have digits that are not written.
         (Type::String, Type::Timestamp) => false,
         _ => schema.fits(id, ty),
@@ -447,7 +447,7 @@ fn plan(
     prefix: &str,
     fields: &[Field],
     used: &mut [bool],
-) -> Result<Vec<Plan>> {
+) -> Result<Vec<WritePlan>> {
     let mut out = Vec::new();
     for (name, id) in schema.record(record).unwrap_or_default() {
         let name = format!("{prefix}{name}");
@@ -456,16 +456,16 @@ fn plan(
             (0..fields.len()).filter(|i| fields[*i].name.starts_with(&inner)).collect();
         let (_, null) = schema.nullable(*id);
         out.push(if let Some(i) = fields.iter().position(|f| f.name == name) {
-            if !takes(schema, *id, &fields[i].ty) {
-                return Err(schema.misfit(*id, &fields[i]));
+            if !can_write(schema, *id, &fields[i].ty) {
+                return Err(schema.type_mismatch(*id, &fields[i]));
             }
             used[i] = true;
-            Plan::Column(i, *id)
+            WritePlan::Column(i, *id)
         } else if schema.record(*id).is_some() && !within.is_empty() {
             let inner = plan(schema, *id, &inner, fields, used)?;
-            Plan::Record(null.map(|n| (n, 1 - n, within)), inner)
+            WritePlan::Record(null.map(|n| (n, 1 - n, within)), inner)
         } else if let Some(null) = schema.null(*id) {
-            Plan::Null(null)
+            WritePlan::Null(null)
         } else {
             return Err(Error::invalid_arg(format!(
                 "the Avro schema's field \"{name}\" has no column, and it cannot be null"
@@ -475,16 +475,16 @@ fn plan(
     Ok(out)
 }
 
-impl Encoder for Writer {
+impl Encoder for AvroEncoder {
     fn encode(
         &mut self,
         columns: &[ArrayRef],
         out: &mut Vec<u8>,
         ends: &mut Vec<usize>,
     ) -> Result<()> {
-        for row in 0..columns_of(&self.fields, columns)? {
-            if !self.alone || columns[0].is_valid(row) {
-                out.extend_from_slice(&self.head);
+        for row in 0..check_columns(&self.fields, columns)? {
+            if !self.single_value || columns[0].is_valid(row) {
+                out.extend_from_slice(&self.header);
                 self.record(&self.plan, columns, row, out)?;
             }
             ends.push(out.len());
@@ -492,6 +492,6 @@ impl Encoder for Writer {
         Ok(())
     }
     fn null_is_none(&self) -> bool {
-        self.alone
+        self.single_value
     }
 }

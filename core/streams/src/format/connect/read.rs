@@ -3,9 +3,9 @@
 //! The schema is most of a record and rarely changes. It is parsed once, and then recognised by
 //! comparing bytes.
 
-use crate::format::column::{Column, Rows};
-use crate::format::logical::{Logical, Raw};
-use crate::format::{Decoded, Decoder, from_base64, json, not_utf8, text, unmarked};
+use crate::format::column::{Column, RowBuilder};
+use crate::format::logical::{LogicalType, RawValue};
+use crate::format::{Decoded, Decoder, from_base64, json, not_utf8, text, strip_bom};
 use crate::types::{Field, Type};
 use arrow_array::Array;
 use arrow_array::cast::AsArray;
@@ -26,11 +26,11 @@ pub(in crate::format) enum Accept {
     Key,
 }
 
-pub(in crate::format) struct Reader {
+pub(in crate::format) struct ConnectDecoder {
     fields: Vec<Field>,
     accept: Accept,
     /// Extracts each field's JSON text from a payload.
-    members: json::Reader,
+    members: json::JsonDecoder,
     /// Newest first.
     schemas: VecDeque<Arc<Schema>>,
 }
@@ -45,7 +45,7 @@ struct Schema {
 /// The logical types in a schema.
 #[derive(Clone)]
 struct Node {
-    logical: Option<Logical>,
+    logical: Option<LogicalType>,
     /// A struct's fields, or `items`, `keys` and `values`.
     children: HashMap<String, Node>,
 }
@@ -55,13 +55,13 @@ struct Record<'a> {
     payload: &'a [u8],
 }
 
-impl Reader {
-    pub fn new(fields: &[Field], accept: Accept) -> Reader {
+impl ConnectDecoder {
+    pub fn new(fields: &[Field], accept: Accept) -> ConnectDecoder {
         let texts: Vec<Field> = fields.iter().map(|f| Field::new(&f.name, Type::Json)).collect();
-        Reader {
+        ConnectDecoder {
             fields: fields.to_vec(),
             accept,
-            members: json::Reader::new(&texts),
+            members: json::JsonDecoder::new(&texts),
             schemas: VecDeque::new(),
         }
     }
@@ -80,7 +80,7 @@ impl Reader {
         if let Some(record) = self.split_known(bytes) {
             return Ok(record);
         }
-        let object = unmarked(bytes).trim_ascii();
+        let object = strip_bom(bytes).trim_ascii();
         let (mut schema, mut payload) = (None, None);
         if object.starts_with(b"{") {
             json::check(object).map_err(|e| format!("not a JSON object: {e}"))?;
@@ -148,13 +148,13 @@ const NO_SCHEMA: &str = "it has no \"schema\" and \"payload\", as Kafka Connect'
                          with schemas.enable=true";
 const NO_SCALE: &str = " (a decimal needs schemas.enable=true or decimal.handling.mode=string)";
 
-impl Decoder for Reader {
+impl Decoder for ConnectDecoder {
     fn decode(&mut self, payloads: &[Option<&[u8]>]) -> Decoded {
         let records: Vec<_> = payloads.iter().map(|p| p.map(|p| self.split(p))).collect();
         let objects: Vec<_> =
             records.iter().map(|r| Some(r.as_ref()?.as_ref().ok()?.payload)).collect();
         let members = self.members.decode(&objects);
-        let mut rows = Rows::new(&self.fields, payloads.len());
+        let mut rows = RowBuilder::new(&self.fields, payloads.len());
         for (row, record) in records.into_iter().enumerate() {
             let outcome =
                 record.map_or(Ok(()), |r| self.row(&r?, &members, row, &mut rows.columns));
@@ -173,7 +173,7 @@ impl Node {
         Node {
             logical: schema["name"]
                 .as_str()
-                .and_then(|name| Logical::of_connect(name, &schema["parameters"])),
+                .and_then(|name| LogicalType::from_connect(name, &schema["parameters"])),
             children: fields
                 .chain(parts)
                 .map(|(name, s)| (name.to_owned(), Node::new(s)))
@@ -201,7 +201,7 @@ fn append(node: Option<&Node>, value: &[u8], column: &mut Column) -> Result<(), 
     match (column.ty(), value[0]) {
         (Type::Struct(_), b'{') => {
             json::children(value, |name, value| {
-                column.member(name.as_bytes()).map_or(Ok(()), |m| append(child(name), value, m))
+                column.struct_field(name.as_bytes()).map_or(Ok(()), |m| append(child(name), value, m))
             })?;
             column.end_struct();
             return Ok(());
@@ -237,25 +237,25 @@ fn append(node: Option<&Node>, value: &[u8], column: &mut Column) -> Result<(), 
     Ok(column.list()?)
 }
 
-fn append_logical(logical: Logical, value: &[u8], column: &mut Column) -> Result<(), String> {
+fn append_logical(logical: LogicalType, value: &[u8], column: &mut Column) -> Result<(), String> {
     #[derive(Deserialize)]
     struct VariableScaleDecimal {
         scale: i64,
         value: String,
     }
     match (logical, value[0]) {
-        (Logical::VariableDecimal, _) => {
+        (LogicalType::VariableDecimal, _) => {
             let VariableScaleDecimal { scale, value } = parse(value)?;
-            Logical::Decimal { scale }.append(Raw::Bytes(&from_base64(&value)?), column)
+            LogicalType::Decimal { scale }.append(RawValue::Bytes(&from_base64(&value)?), column)
         }
-        (Logical::Decimal { .. } | Logical::Bits, b'"') => {
-            logical.append(Raw::Bytes(&from_base64(&parse::<String>(value)?)?), column)
+        (LogicalType::Decimal { .. } | LogicalType::Bits, b'"') => {
+            logical.append(RawValue::Bytes(&from_base64(&parse::<String>(value)?)?), column)
         }
-        (Logical::Decimal { .. }, _) => {
-            logical.append(Raw::Text(&String::from_utf8_lossy(value)), column)
+        (LogicalType::Decimal { .. }, _) => {
+            logical.append(RawValue::Text(&String::from_utf8_lossy(value)), column)
         }
-        (_, b'"') => logical.append(Raw::Text(&parse::<String>(value)?), column),
-        _ => logical.append(Raw::Int(parse(value)?), column),
+        (_, b'"') => logical.append(RawValue::Text(&parse::<String>(value)?), column),
+        _ => logical.append(RawValue::Int(parse(value)?), column),
     }
 }
 

@@ -35,7 +35,7 @@ pub(super) enum Mode {
     Envelope,
 }
 
-pub(super) struct Reader {
+pub(super) struct DebeziumDecoder {
     mode: Mode,
     /// Decodes the columns, and `op` after them unless it is one of them.
     after: Box<dyn Decoder>,
@@ -46,8 +46,8 @@ pub(super) struct Reader {
     deleted: Vec<usize>,
 }
 
-impl Reader {
-    pub fn new(of: &Format, fields: &[Field], mode: Mode) -> Result<Reader> {
+impl DebeziumDecoder {
+    pub fn new(of: &Format, fields: &[Field], mode: Mode) -> Result<DebeziumDecoder> {
         let members = |image: &str| -> Vec<Field> {
             let name = |f: &Field| {
                 if mode == Mode::Envelope { f.name.clone() } else { path(image, &f.name) }
@@ -56,7 +56,7 @@ impl Reader {
         };
         let decoder = |fields: &[Field]| match of {
             Format::Json if mode != Mode::Envelope => {
-                Ok(Box::new(connect::Reader::new(fields, Accept::Any)) as Box<dyn Decoder>)
+                Ok(Box::new(connect::ConnectDecoder::new(fields, Accept::Any)) as Box<dyn Decoder>)
             }
             _ => of.decoder(fields),
         };
@@ -66,7 +66,7 @@ impl Reader {
             // As json, any value is readable.
             after.push(Field::new("op", if of.is_json() { Type::Json } else { Type::String }));
         }
-        Ok(Reader {
+        Ok(DebeziumDecoder {
             mode,
             after: decoder(&after)?,
             before: (mode == Mode::Events).then(|| decoder(&members("before"))).transpose()?,
@@ -115,7 +115,7 @@ impl Reader {
     }
 }
 
-impl Decoder for Reader {
+impl Decoder for DebeziumDecoder {
     fn decode(&mut self, payloads: &[Option<&[u8]>]) -> Decoded {
         self.read(payloads).unwrap_or_else(|e| Decoded { stop: Some(e), ..Decoded::default() })
     }

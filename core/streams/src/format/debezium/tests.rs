@@ -35,7 +35,7 @@ impl Capture {
     /// Runs `sql` over JSON, Avro, and Avro with a registry, replacing FORMAT by their options.
     fn in_all_formats(&self, sql: &str) -> [TestDriver; 3] {
         let Capture { key_schema, schema, .. } = self;
-        let registry = crate::registry::mock::Mock::new();
+        let registry = crate::registry::mock::MockRegistry::new();
         let ids = [("t-key", key_schema), ("t-value", schema)]
             .map(|(subject, s)| registry.register(subject, &json!({ "schema": s })));
         let avro = |fields: &[&str], i: usize| from_base64(fields[2 + i]).unwrap();
@@ -47,7 +47,7 @@ impl Capture {
             self.run(&with(&format!("'debezium_avro', {inline}")), avro),
             self.run(
                 &with(&format!("'debezium_avro', registry = '{}'", registry.url())),
-                |fields, i| [crate::format::frame::head(ids[i]), avro(fields, i)].concat(),
+                |fields, i| [crate::format::frame::header(ids[i]), avro(fields, i)].concat(),
             ),
         ]
     }

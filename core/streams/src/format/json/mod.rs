@@ -42,9 +42,9 @@ use super::column::Column;
 use super::{Decoded, Decoder};
 use crate::types::{Field, Type};
 pub(crate) use nested::{append, children};
-use scan::{Fault, Scan};
-use shape::{Leaf, Shapes};
-pub(crate) use write::{Writer, write_text, write_value};
+use scan::{SyntaxError, Scanner};
+use shape::{Leaf, ShapeCache};
+pub(crate) use write::{JsonEncoder, write_text, write_value};
 
 /// Where a value lies in its record, and whether it is a text with escapes. A value never begins at
 /// 0, where the record's brace is, so that says there is none.
@@ -76,24 +76,24 @@ impl Span {
 }
 
 /// The names that are looked for.
-struct Names {
+struct FieldNames {
     names: Vec<Box<[u8]>>,
     /// Some name has a dot, so nested objects matter.
     dotted: bool,
 }
 
-pub(crate) struct Reader {
+pub(crate) struct JsonDecoder {
     fields: Vec<Field>,
-    names: Names,
-    shapes: Shapes,
+    names: FieldNames,
+    shapes: ShapeCache,
     /// One for each field of each row, row after row.
     spans: Vec<Span>,
-    work: Work,
+    work: ScanState,
 }
 
 /// What the scan of one record writes down, kept from record to record.
 #[derive(Default)]
-struct Work {
+struct ScanState {
     /// The depth at which each field was found: the shallowest goes first. Kept only if names have
     /// dots.
     depth: Vec<u32>,
@@ -107,29 +107,29 @@ struct Work {
     name: Vec<u8>,
 }
 
-impl Reader {
-    pub fn new(fields: &[Field]) -> Reader {
+impl JsonDecoder {
+    pub fn new(fields: &[Field]) -> JsonDecoder {
         let names: Vec<Box<[u8]>> = fields.iter().map(|f| f.name.as_bytes().into()).collect();
         let dotted = names.iter().any(|n| n.contains(&b'.'));
-        let work = Work { depth: vec![0; names.len()], ..Work::default() };
-        Reader {
+        let work = ScanState { depth: vec![0; names.len()], ..ScanState::default() };
+        JsonDecoder {
             fields: fields.to_vec(),
-            names: Names { names, dotted },
-            shapes: Shapes::default(),
+            names: FieldNames { names, dotted },
+            shapes: ShapeCache::default(),
             spans: Vec::new(),
             work,
         }
     }
     /// Without prediction, so that the two ways can be held to each other.
     #[cfg(test)]
-    pub fn unpredicted(fields: &[Field]) -> Reader {
-        let mut r = Reader::new(fields);
+    pub fn unpredicted(fields: &[Field]) -> JsonDecoder {
+        let mut r = JsonDecoder::new(fields);
         r.shapes.disable();
         r
     }
 }
 
-impl Decoder for Reader {
+impl Decoder for JsonDecoder {
     fn decode(&mut self, payloads: &[Option<&[u8]>]) -> Decoded {
         let width = self.fields.len();
         let mut bad = Vec::new();
@@ -142,7 +142,7 @@ impl Decoder for Reader {
                 continue;
             }
             out.fill(Span::NONE);
-            match record(bytes, &self.names, &mut self.work, out) {
+            match scan_record(bytes, &self.names, &mut self.work, out) {
                 Ok(()) => self.shapes.learn(bytes, &self.work, out),
                 Err(fault) => {
                     out.fill(Span::NONE);
@@ -169,37 +169,37 @@ impl Decoder for Reader {
 }
 
 /// Finds the fields' values in a record.
-fn record(bytes: &[u8], names: &Names, work: &mut Work, out: &mut [Span]) -> Result<(), Fault> {
+fn scan_record(bytes: &[u8], names: &FieldNames, work: &mut ScanState, out: &mut [Span]) -> Result<(), SyntaxError> {
     if bytes.len() >= ESCAPED as usize {
-        return Err(Fault { at: 0, what: "more than 2 GiB" });
+        return Err(SyntaxError { at: 0, what: "more than 2 GiB" });
     }
     work.prefix.clear();
     work.leaves.clear();
     work.overlap = false;
-    let mut scan = Scan::new(bytes);
-    scan.at = bytes.len() - super::unmarked(bytes).len();
-    scan.space();
+    let mut scan = Scanner::new(bytes);
+    scan.at = bytes.len() - super::strip_bom(bytes).len();
+    scan.skip_whitespace();
     if scan.peek() != b'{' {
-        return scan.fault("a { was expected");
+        return scan.error("a { was expected");
     }
-    object(&mut scan, names, work, out, 0)?;
+    scan_object(&mut scan, names, work, out, 0)?;
     scan.end()
 }
 
 /// Through the object that begins here, whose names are looked up behind `work.prefix`. Calls
 /// itself only along the dots of the names.
-fn object(
-    scan: &mut Scan,
-    names: &Names,
-    work: &mut Work,
+fn scan_object(
+    scan: &mut Scanner,
+    names: &FieldNames,
+    work: &mut ScanState,
     out: &mut [Span],
     depth: u32,
-) -> Result<(), Fault> {
+) -> Result<(), SyntaxError> {
     if depth >= scan::DEPTH_MAX {
-        return scan.fault("more than 128 arrays and objects within each other");
+        return scan.error("more than 128 arrays and objects within each other");
     }
     scan.at += 1;
-    scan.space();
+    scan.skip_whitespace();
     if scan.peek() == b'}' {
         scan.at += 1;
         return Ok(());
@@ -223,7 +223,7 @@ fn object(
                 work.prefix.extend_from_slice(raw);
             }
             let found = names.names.iter().position(|n| **n == *work.prefix);
-            deep(scan, names, work, out, depth, found)?;
+            scan_nested_field(scan, names, work, out, depth, found)?;
             work.prefix.truncate(before);
         } else {
             let n = names.names.len();
@@ -242,29 +242,29 @@ fn object(
                 depth: depth + 1,
             });
         }
-        scan.space();
+        scan.skip_whitespace();
         match scan.peek() {
             b',' => scan.at += 1,
             b'}' => {
                 scan.at += 1;
                 return Ok(());
             }
-            _ => return scan.fault("a comma or } was expected"),
+            _ => return scan.error("a comma or } was expected"),
         }
-        scan.space();
+        scan.skip_whitespace();
     }
 }
 
 /// A member's value, where names with dots may reach into it. `work.prefix` is the member's whole
 /// name.
-fn deep(
-    scan: &mut Scan,
-    names: &Names,
-    work: &mut Work,
+fn scan_nested_field(
+    scan: &mut Scanner,
+    names: &FieldNames,
+    work: &mut ScanState,
     out: &mut [Span],
     depth: u32,
     found: Option<usize>,
-) -> Result<(), Fault> {
+) -> Result<(), SyntaxError> {
     let start = scan.at;
     let mut reached = false;
     if names.dotted {
@@ -286,7 +286,7 @@ fn deep(
         work.overlap |= found.is_some();
         let before = work.prefix.len();
         work.prefix.push(b'.');
-        object(scan, names, work, out, depth + 1)?;
+        scan_object(scan, names, work, out, depth + 1)?;
         work.prefix.truncate(before);
         false
     } else {
@@ -305,7 +305,7 @@ fn deep(
 
 /// Whether these bytes are one JSON value of any kind.
 pub(super) fn check(bytes: &[u8]) -> Result<(), String> {
-    let mut scan = Scan::new(bytes);
-    scan.space();
+    let mut scan = Scanner::new(bytes);
+    scan.skip_whitespace();
     scan.value(0).and_then(|_| scan.end()).map_err(|f| f.to_string())
 }

@@ -3,7 +3,7 @@
 //! All functions expect well-formed JSON without leading white space.
 
 use super::read::{unescape, value};
-use super::scan::Scan;
+use super::scan::Scanner;
 use crate::format::column::Column;
 
 /// Appends a value to a column of any type.
@@ -16,10 +16,10 @@ pub(crate) fn children<'a>(
     json: &'a [u8],
     mut visit: impl FnMut(&str, &'a [u8]) -> Result<(), String>,
 ) -> Result<(), String> {
-    let mut scan = Scan::new(json);
+    let mut scan = Scanner::new(json);
     let mut unescaped = Vec::new();
     scan.at = 1;
-    scan.space();
+    scan.skip_whitespace();
     while !matches!(scan.peek(), b']' | b'}') {
         let (mut name, escaped) = if json[0] == b'{' {
             scan.name().map_err(|f| f.to_string())?
@@ -41,10 +41,10 @@ pub(crate) fn children<'a>(
                 format!("an element: {e}")
             }
         })?;
-        scan.space();
+        scan.skip_whitespace();
         if scan.peek() == b',' {
             scan.at += 1;
-            scan.space();
+            scan.skip_whitespace();
         }
     }
     Ok(())
@@ -52,18 +52,18 @@ pub(crate) fn children<'a>(
 
 /// Does without `children`, since lists of scalars are on the decoder's hot path.
 pub(super) fn list(json: &[u8], column: &mut Column) -> Result<(), String> {
-    let mut scan = Scan::new(json);
+    let mut scan = Scanner::new(json);
     scan.at = 1;
-    scan.space();
+    scan.skip_whitespace();
     while scan.peek() != b']' {
         let start = scan.at;
         let escaped = scan.value(0).map_err(|f| f.to_string())?;
         value(&json[start..scan.at], escaped, column.elements())
             .map_err(|e| format!("an element: {e}"))?;
-        scan.space();
+        scan.skip_whitespace();
         if scan.peek() == b',' {
             scan.at += 1;
-            scan.space();
+            scan.skip_whitespace();
         }
     }
     Ok(column.list()?)
@@ -71,7 +71,7 @@ pub(super) fn list(json: &[u8], column: &mut Column) -> Result<(), String> {
 
 pub(super) fn structure(json: &[u8], column: &mut Column) -> Result<(), String> {
     children(json, |name, json| {
-        column.member(name.as_bytes()).map_or(Ok(()), |member| append(json, member))
+        column.struct_field(name.as_bytes()).map_or(Ok(()), |member| append(json, member))
     })?;
     column.end_struct();
     Ok(())

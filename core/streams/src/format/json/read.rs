@@ -1,6 +1,6 @@
 //! Values to columns: what each type takes of the JSON that `scan` found well-formed.
 
-use super::scan::{load, no_digit};
+use super::scan::{load, non_digit_mask};
 use super::{Field, Span, Type, nested};
 use crate::calendar;
 use crate::format::base64_text;
@@ -21,10 +21,10 @@ pub(super) fn column(
     // the general way.
     match field.ty {
         Type::Int | Type::Timestamp => {
-            cells.column(bad, |bytes, from, to, _, c| short_int(bytes, from, to).map(|x| c.int(x)))
+            cells.column(bad, |bytes, from, to, _, c| fast_int(bytes, from, to).map(|x| c.int(x)))
         }
         Type::Float => cells
-            .column(bad, |bytes, from, to, _, c| short_float(bytes, from, to).map(|x| c.float(x))),
+            .column(bad, |bytes, from, to, _, c| fast_float(bytes, from, to).map(|x| c.float(x))),
         Type::String => cells.column(bad, |bytes, from, to, escaped, c| {
             let plain = bytes.get(from) == Some(&b'"') && !escaped;
             if plain { c.short(bytes, from + 1, to - 1) } else { None }
@@ -69,37 +69,37 @@ impl Cells<'_> {
 
 /// The number of eight digits, the first in the lowest byte: pairs, then fours, then all.
 #[inline]
-fn eight(digits: u64) -> u64 {
+fn parse_eight_digits(digits: u64) -> u64 {
     let x = (digits & 0x0f0f_0f0f_0f0f_0f0f).wrapping_mul(2561) >> 8;
     let x = (x & 0x00ff_00ff_00ff_00ff).wrapping_mul(6_553_601) >> 16;
     (x & 0x0000_ffff_0000_ffff).wrapping_mul(42_949_672_960_001) >> 32
 }
 /// The number of the first `n` digits of a word, 1 to 8 of them.
 #[inline]
-fn first(digits: u64, n: usize) -> u64 {
+fn parse_leading_digits(digits: u64, n: usize) -> u64 {
     // What is not among them moves out at the top, and zeros come in as leading digits.
-    eight((digits & 0x0f0f_0f0f_0f0f_0f0f) << (8 * (8 - n)))
+    parse_eight_digits((digits & 0x0f0f_0f0f_0f0f_0f0f) << (8 * (8 - n)))
 }
 /// The lowest `n` bytes, 1 to 8 of them.
 #[inline]
-fn low(n: usize) -> u64 {
+fn low_bytes_mask(n: usize) -> u64 {
     u64::MAX >> (8 * (8 - n))
 }
 
 /// A value of up to 16 digits and nothing else.
 #[inline]
-fn short_int(bytes: &[u8], from: usize, to: usize) -> Option<i64> {
+fn fast_int(bytes: &[u8], from: usize, to: usize) -> Option<i64> {
     let n = to.wrapping_sub(from);
     let a = load(bytes, from);
     if n.wrapping_sub(1) < 8 {
-        return (no_digit(a) & low(n) == 0).then(|| first(a, n) as i64);
+        return (non_digit_mask(a) & low_bytes_mask(n) == 0).then(|| parse_leading_digits(a, n) as i64);
     }
     if n.wrapping_sub(9) < 8 {
         let b = load(bytes, from + 8);
-        return ((no_digit(a) | (no_digit(b) & low(n - 8))) == 0).then(|| {
+        return ((non_digit_mask(a) | (non_digit_mask(b) & low_bytes_mask(n - 8))) == 0).then(|| {
             const TENS: [u64; 9] =
                 [1, 10, 100, 1000, 10_000, 100_000, 1_000_000, 10_000_000, 100_000_000];
-            (eight(a) * TENS[n - 8] + first(b, n - 8)) as i64
+            (parse_eight_digits(a) * TENS[n - 8] + parse_leading_digits(b, n - 8)) as i64
         });
     }
     None
@@ -111,24 +111,24 @@ const POWERS: [f64; 16] =
 /// A value of up to 8 bytes, digits with or without a point among them. Its digits are exact in a
 /// double, and so is the power of ten: one division rounds once, to the nearest.
 #[inline]
-fn short_float(bytes: &[u8], from: usize, to: usize) -> Option<f64> {
+fn fast_float(bytes: &[u8], from: usize, to: usize) -> Option<f64> {
     let n = to.wrapping_sub(from);
     if n.wrapping_sub(1) >= 8 {
         return None;
     }
     let w = load(bytes, from);
-    let others = no_digit(w) & low(n);
+    let others = non_digit_mask(w) & low_bytes_mask(n);
     if others == 0 {
-        return Some(first(w, n) as f64);
+        return Some(parse_leading_digits(w, n) as f64);
     }
     let point = (others.trailing_zeros() / 8) as usize;
     // One other byte, which is a point after a digit: the value is well-formed, so a digit follows.
     if others & (others - 1) != 0 || point == 0 || (w >> (8 * point)) as u8 != b'.' {
         return None;
     }
-    let before = low(point);
+    let before = low_bytes_mask(point);
     let digits = (w & before) | (w >> 8 & !before);
-    Some(first(digits, n - 1) as f64 / POWERS[n - 1 - point])
+    Some(parse_leading_digits(digits, n - 1) as f64 / POWERS[n - 1 - point])
 }
 
 /// Appends a well-formed value.
@@ -143,30 +143,30 @@ pub(super) fn value(text: &[u8], escaped: bool, column: &mut Column) -> Result<(
         Type::Json => column.bytes(text)?,
         Type::String if first == b'"' => string(text, escaped, column)?,
         Type::Int if number => {
-            column.int(int(text).ok_or_else(|| not(text, "an integer of 64 bits"))?);
+            column.int(int(text).ok_or_else(|| mismatch(text, "an integer of 64 bits"))?);
         }
         Type::Timestamp if number => {
-            column.int(int(text).ok_or_else(|| not(text, "a whole number of milliseconds"))?);
+            column.int(int(text).ok_or_else(|| mismatch(text, "a whole number of milliseconds"))?);
         }
         Type::Timestamp if first == b'"' => {
-            let ms = plain(text, escaped)
-                .and_then(|t| calendar::parse(&t).ok_or_else(|| not(text, "a time in ISO 8601")))?;
+            let ms = unquote(text, escaped)
+                .and_then(|t| calendar::parse(&t).ok_or_else(|| mismatch(text, "a time in ISO 8601")))?;
             column.int(ms);
         }
         Type::Float if number => {
-            column.float(float(text).ok_or_else(|| not(text, "within a double's range"))?);
+            column.float(float(text).ok_or_else(|| mismatch(text, "within a double's range"))?);
         }
         Type::Decimal { .. } if number => column.decimal_text(text)?,
         // Programs that care for their digits write them as text.
         Type::Decimal { .. } if first == b'"' => {
-            column.decimal_text(plain(text, escaped)?.as_bytes())?;
+            column.decimal_text(unquote(text, escaped)?.as_bytes())?;
         }
         Type::Bool if matches!(first, b't' | b'f') => column.bool(first == b't'),
-        Type::Bytes if first == b'"' => base64_text(plain(text, escaped)?.as_bytes(), column)?,
+        Type::Bytes if first == b'"' => base64_text(unquote(text, escaped)?.as_bytes(), column)?,
         Type::List(_) if first == b'[' => nested::list(text, column)?,
         Type::Struct(_) if first == b'{' => nested::structure(text, column)?,
         Type::Map(..) if first == b'{' => nested::map(text, column)?,
-        ty => return Err(format!("{} where {} was declared", kind(first), a(ty))),
+        ty => return Err(format!("{} where {} was declared", kind(first), with_article(ty))),
     }
     Ok(())
 }
@@ -180,11 +180,11 @@ fn kind(first: u8) -> &'static str {
         _ => "a number",
     }
 }
-fn a(ty: &Type) -> String {
+fn with_article(ty: &Type) -> String {
     if *ty == Type::Int { format!("an {ty}") } else { format!("a {ty}") }
 }
 /// The value as it stands, shortened; a text brings its quotes.
-fn not(text: &[u8], what: &str) -> String {
+fn mismatch(text: &[u8], what: &str) -> String {
     let text = String::from_utf8_lossy(text);
     let head: String = text.chars().take(40).collect();
     format!("{head}{} is not {what}", if head.len() < text.len() { "..." } else { "" })
@@ -201,7 +201,7 @@ fn string(text: &[u8], escaped: bool, column: &mut Column) -> Result<(), String>
 }
 
 /// A text of which the caller makes something else.
-fn plain(text: &[u8], escaped: bool) -> Result<String, String> {
+fn unquote(text: &[u8], escaped: bool) -> Result<String, String> {
     let inner = &text[1..text.len() - 1];
     let mut bytes = Vec::with_capacity(inner.len());
     if escaped {
@@ -262,17 +262,17 @@ fn int(text: &[u8]) -> Option<i64> {
     if digits.len() <= 18 {
         for d in digits {
             if !d.is_ascii_digit() {
-                return whole(negative, digits);
+                return slow_int(negative, digits);
             }
             x = x * 10 + u64::from(d - b'0');
         }
         return Some(if negative { -(x as i64) } else { x as i64 });
     }
-    whole(negative, digits)
+    slow_int(negative, digits)
 }
 
 /// The slow way of `int`: fractions and exponents, by the digits and so without a double's loss.
-fn whole(negative: bool, text: &[u8]) -> Option<i64> {
+fn slow_int(negative: bool, text: &[u8]) -> Option<i64> {
     let (mantissa, exponent) = match text.iter().position(|b| matches!(b, b'e' | b'E')) {
         Some(e) => (&text[..e], &text[e + 1..]),
         None => (text, &b"0"[..]),
@@ -331,7 +331,7 @@ fn slow_float(text: &[u8]) -> Option<f64> {
 #[cfg(test)]
 pub(super) fn int_of(text: &str) -> Option<i64> {
     let x = int(text.as_bytes());
-    if let Some(s) = short_int(text.as_bytes(), 0, text.len()) {
+    if let Some(s) = fast_int(text.as_bytes(), 0, text.len()) {
         assert_eq!(Some(s), x, "{text}");
     }
     x
@@ -339,7 +339,7 @@ pub(super) fn int_of(text: &str) -> Option<i64> {
 #[cfg(test)]
 pub(super) fn float_of(text: &str) -> Option<f64> {
     let x = float(text.as_bytes());
-    if let Some(s) = short_float(text.as_bytes(), 0, text.len()) {
+    if let Some(s) = fast_float(text.as_bytes(), 0, text.len()) {
         assert_eq!(Some(s.to_bits()), x.map(f64::to_bits), "{text}");
     }
     x

@@ -11,25 +11,25 @@ pub(crate) const DEPTH_MAX: u32 = 128;
 
 /// Where a record is not JSON, and what is wrong there.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Fault {
+pub(crate) struct SyntaxError {
     pub at: usize,
     pub what: &'static str,
 }
-impl std::fmt::Display for Fault {
+impl std::fmt::Display for SyntaxError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{} at byte {}", self.what, self.at)
     }
 }
 
-pub(crate) struct Scan<'a> {
+pub(crate) struct Scanner<'a> {
     pub bytes: &'a [u8],
     pub at: usize,
     /// A byte outside ASCII was passed: the record is to be checked for UTF-8 at its end.
-    pub high: bool,
+    pub saw_non_ascii: bool,
 }
 
 const ONES: u64 = 0x0101_0101_0101_0101;
-const TOPS: u64 = 0x8080_8080_8080_8080;
+const HIGH_BITS: u64 = 0x8080_8080_8080_8080;
 
 /// Eight bytes from `at` on, the first in the lowest bits; zeros beyond the end.
 #[inline]
@@ -57,31 +57,31 @@ fn tail(bytes: &[u8], at: usize) -> u64 {
 #[inline]
 fn equal(w: u64, c: u8) -> u64 {
     let x = w ^ (ONES * c as u64);
-    x.wrapping_sub(ONES) & !x & TOPS
+    x.wrapping_sub(ONES) & !x & HIGH_BITS
 }
 /// The top bit of each byte at which a text stops being plain: a quote, a backslash or a control
 /// character. Exact up to the lowest.
 #[inline]
 fn special(w: u64) -> u64 {
-    (w.wrapping_sub(ONES * 0x20) & !w & TOPS) | equal(w, b'"') | equal(w, b'\\')
+    (w.wrapping_sub(ONES * 0x20) & !w & HIGH_BITS) | equal(w, b'"') | equal(w, b'\\')
 }
 /// The top bit of each byte that is no digit. Exact everywhere.
 #[inline]
-pub(crate) fn no_digit(w: u64) -> u64 {
+pub(crate) fn non_digit_mask(w: u64) -> u64 {
     // A digit's high half is 3 and stays 3 when 6 is added; the sums are of halves without the top
     // bit, so that none carries.
-    let low = w & !TOPS;
-    let over = (low + ONES * (0x80 - 0x3a)) & TOPS;
-    let under = !(low + ONES * (0x80 - 0x30)) & TOPS;
-    (over | under | w) & TOPS
+    let low = w & !HIGH_BITS;
+    let over = (low + ONES * (0x80 - 0x3a)) & HIGH_BITS;
+    let under = !(low + ONES * (0x80 - 0x30)) & HIGH_BITS;
+    (over | under | w) & HIGH_BITS
 }
 
-impl<'a> Scan<'a> {
-    pub fn new(bytes: &'a [u8]) -> Scan<'a> {
-        Scan { bytes, at: 0, high: false }
+impl<'a> Scanner<'a> {
+    pub fn new(bytes: &'a [u8]) -> Scanner<'a> {
+        Scanner { bytes, at: 0, saw_non_ascii: false }
     }
-    pub fn fault<T>(&self, what: &'static str) -> Result<T, Fault> {
-        Err(Fault {
+    pub fn error<T>(&self, what: &'static str) -> Result<T, SyntaxError> {
+        Err(SyntaxError {
             at: self.at.min(self.bytes.len()),
             what: if self.at >= self.bytes.len() { "ends too early" } else { what },
         })
@@ -92,25 +92,25 @@ impl<'a> Scan<'a> {
         self.bytes.get(self.at).copied().unwrap_or(0)
     }
     #[inline]
-    pub fn space(&mut self) {
+    pub fn skip_whitespace(&mut self) {
         while matches!(self.peek(), b' ' | b'\n' | b'\t' | b'\r') {
             self.at += 1;
         }
     }
     /// Past a text whose opening quote was passed. True if there are escapes in it.
     #[inline]
-    pub fn string(&mut self) -> Result<bool, Fault> {
+    pub fn string(&mut self) -> Result<bool, SyntaxError> {
         let mut escaped = false;
         loop {
             let w = load(self.bytes, self.at);
             let stop = special(w);
             if stop == 0 {
-                self.high |= w & TOPS != 0;
+                self.saw_non_ascii |= w & HIGH_BITS != 0;
                 self.at += 8;
                 continue;
             }
             let below = (stop & stop.wrapping_neg()).wrapping_sub(1);
-            self.high |= w & TOPS & below != 0;
+            self.saw_non_ascii |= w & HIGH_BITS & below != 0;
             self.at += (stop.trailing_zeros() / 8) as usize;
             match self.peek() {
                 b'"' => {
@@ -121,21 +121,21 @@ impl<'a> Scan<'a> {
                     escaped = true;
                     self.escape()?;
                 }
-                _ => return self.fault("a control character within a text"),
+                _ => return self.error("a control character within a text"),
             }
         }
     }
-    fn escape(&mut self) -> Result<(), Fault> {
+    fn escape(&mut self) -> Result<(), SyntaxError> {
         match self.bytes.get(self.at + 1) {
             Some(b'"' | b'\\' | b'/' | b'b' | b'f' | b'n' | b'r' | b't') => self.at += 2,
             Some(b'u') => {
                 let hex = self.bytes.get(self.at + 2..self.at + 6);
                 if !hex.is_some_and(|h| h.iter().all(u8::is_ascii_hexdigit)) {
-                    return self.fault("an escape \\u without four hexadecimal digits");
+                    return self.error("an escape \\u without four hexadecimal digits");
                 }
                 self.at += 6;
             }
-            _ => return self.fault("an escape that JSON has not"),
+            _ => return self.error("an escape that JSON has not"),
         }
         Ok(())
     }
@@ -143,7 +143,7 @@ impl<'a> Scan<'a> {
     fn digits(&mut self) -> usize {
         let from = self.at;
         loop {
-            let stop = no_digit(load(self.bytes, self.at));
+            let stop = non_digit_mask(load(self.bytes, self.at));
             if stop != 0 {
                 self.at += (stop.trailing_zeros() / 8) as usize;
                 return self.at - from;
@@ -153,7 +153,7 @@ impl<'a> Scan<'a> {
     }
     /// Past a number that begins here.
     #[inline]
-    pub fn number(&mut self) -> Result<(), Fault> {
+    pub fn number(&mut self) -> Result<(), SyntaxError> {
         if self.peek() == b'-' {
             self.at += 1;
         }
@@ -161,16 +161,16 @@ impl<'a> Scan<'a> {
         let from = self.at;
         let n = self.digits();
         if n == 0 {
-            return self.fault("a number without digits");
+            return self.error("a number without digits");
         }
         if zero && n > 1 {
             self.at = from;
-            return self.fault("a number that begins with a zero");
+            return self.error("a number that begins with a zero");
         }
         if self.peek() == b'.' {
             self.at += 1;
             if self.digits() == 0 {
-                return self.fault("a number without digits after its point");
+                return self.error("a number without digits after its point");
             }
         }
         if matches!(self.peek(), b'e' | b'E') {
@@ -179,21 +179,21 @@ impl<'a> Scan<'a> {
                 self.at += 1;
             }
             if self.digits() == 0 {
-                return self.fault("a number without digits in its exponent");
+                return self.error("a number without digits in its exponent");
             }
         }
         Ok(())
     }
-    fn word(&mut self, word: &'static [u8]) -> Result<(), Fault> {
+    fn word(&mut self, word: &'static [u8]) -> Result<(), SyntaxError> {
         if self.bytes[self.at..].starts_with(word) {
             self.at += word.len();
             return Ok(());
         }
-        self.fault("a value was expected")
+        self.error("a value was expected")
     }
     /// Past a value that is neither an object nor an array. True if it is a text with escapes.
     #[inline]
-    pub fn scalar(&mut self) -> Result<bool, Fault> {
+    pub fn scalar(&mut self) -> Result<bool, SyntaxError> {
         let first = self.peek();
         if first == b'"' {
             self.at += 1;
@@ -204,26 +204,26 @@ impl<'a> Scan<'a> {
             b't' => self.word(b"true")?,
             b'f' => self.word(b"false")?,
             b'n' => self.word(b"null")?,
-            _ => return self.fault("a value was expected"),
+            _ => return self.error("a value was expected"),
         }
         Ok(false)
     }
     /// Past a member's name, the colon and the space around them. The name's bytes between the
     /// quotes, and whether it has escapes.
-    pub fn name(&mut self) -> Result<(&'a [u8], bool), Fault> {
+    pub fn name(&mut self) -> Result<(&'a [u8], bool), SyntaxError> {
         if self.peek() != b'"' {
-            return self.fault("a member's name was expected");
+            return self.error("a member's name was expected");
         }
         self.at += 1;
         let from = self.at;
         let escaped = self.string()?;
         let name = &self.bytes[from..self.at - 1];
-        self.space();
+        self.skip_whitespace();
         if self.peek() != b':' {
-            return self.fault("a colon was expected");
+            return self.error("a colon was expected");
         }
         self.at += 1;
-        self.space();
+        self.skip_whitespace();
         Ok((name, escaped))
     }
     /// As `value`, without a call for what most values are: plain texts of up to 14 bytes, and
@@ -233,7 +233,7 @@ impl<'a> Scan<'a> {
         reason = "a call for each value costs a fifth of the reading, and the compiler makes one"
     )]
     #[inline(always)]
-    pub fn short(&mut self, depth: u32) -> Result<bool, Fault> {
+    pub fn value_fast(&mut self, depth: u32) -> Result<bool, SyntaxError> {
         let w = load(self.bytes, self.at);
         let byte = |w: u64, bit: u32| (w >> (bit & !7)) as u8;
         match w as u8 {
@@ -241,24 +241,24 @@ impl<'a> Scan<'a> {
                 // Zero comes in at the top, and stops the search there as a control character. What
                 // is not ASCII stops it too: the long way remembers it.
                 let text = w >> 8;
-                let stop = (special(text) | text & TOPS).trailing_zeros();
+                let stop = (special(text) | text & HIGH_BITS).trailing_zeros();
                 if byte(text, stop) == b'"' {
                     self.at += stop as usize / 8 + 2;
                     return Ok(false);
                 }
                 let text = load(self.bytes, self.at + 8);
-                let more = special(text) | text & TOPS;
+                let more = special(text) | text & HIGH_BITS;
                 if stop >= 56 && more != 0 && byte(text, more.trailing_zeros()) == b'"' {
                     self.at += 9 + more.trailing_zeros() as usize / 8;
                     return Ok(false);
                 }
             }
             b'1'..=b'9' => {
-                let (mut w, mut at, mut stop) = (w, self.at, no_digit(w));
+                let (mut w, mut at, mut stop) = (w, self.at, non_digit_mask(w));
                 if stop == 0 {
                     at += 8;
                     w = load(self.bytes, at);
-                    stop = no_digit(w);
+                    stop = non_digit_mask(w);
                 }
                 let mut end = stop.trailing_zeros();
                 let behind = stop & stop.wrapping_sub(1);
@@ -277,7 +277,7 @@ impl<'a> Scan<'a> {
     /// Past a value that begins here, at `depth` arrays and objects. True if it is a text with
     /// escapes.
     #[inline]
-    pub fn value(&mut self, depth: u32) -> Result<bool, Fault> {
+    pub fn value(&mut self, depth: u32) -> Result<bool, SyntaxError> {
         if !matches!(self.peek(), b'{' | b'[') {
             return self.scalar();
         }
@@ -285,7 +285,7 @@ impl<'a> Scan<'a> {
         Ok(false)
     }
     /// An array or an object. The open brackets are the bits of `objects`, the innermost lowest.
-    fn nested(&mut self, depth: u32) -> Result<(), Fault> {
+    fn nested(&mut self, depth: u32) -> Result<(), SyntaxError> {
         let mut objects: u128 = 0;
         let mut open = 0;
         loop {
@@ -293,10 +293,10 @@ impl<'a> Scan<'a> {
             let bracket = self.peek();
             if matches!(bracket, b'{' | b'[') {
                 if depth + open >= DEPTH_MAX {
-                    return self.fault("more than 128 arrays and objects within each other");
+                    return self.error("more than 128 arrays and objects within each other");
                 }
                 self.at += 1;
-                self.space();
+                self.skip_whitespace();
                 let object = bracket == b'{';
                 if self.peek() == if object { b'}' } else { b']' } {
                     self.at += 1;
@@ -316,12 +316,12 @@ impl<'a> Scan<'a> {
                 if open == 0 {
                     return Ok(());
                 }
-                self.space();
+                self.skip_whitespace();
                 let object = objects & 1 == 1;
                 match (self.peek(), object) {
                     (b',', _) => {
                         self.at += 1;
-                        self.space();
+                        self.skip_whitespace();
                         if object {
                             self.name()?;
                         }
@@ -332,26 +332,26 @@ impl<'a> Scan<'a> {
                         open -= 1;
                         objects >>= 1;
                     }
-                    (_, true) => return self.fault("a comma or } was expected"),
-                    (_, false) => return self.fault("a comma or ] was expected"),
+                    (_, true) => return self.error("a comma or } was expected"),
+                    (_, false) => return self.error("a comma or ] was expected"),
                 }
             }
         }
     }
     /// Nothing but space follows, and everything was UTF-8.
-    pub fn end(&mut self) -> Result<(), Fault> {
-        self.space();
+    pub fn end(&mut self) -> Result<(), SyntaxError> {
+        self.skip_whitespace();
         if self.at < self.bytes.len() {
-            return self.fault("something follows the value's end");
+            return self.error("something follows the value's end");
         }
         self.utf8()
     }
     #[inline]
-    pub fn utf8(&self) -> Result<(), Fault> {
-        if self.high
+    pub fn utf8(&self) -> Result<(), SyntaxError> {
+        if self.saw_non_ascii
             && let Err(e) = std::str::from_utf8(self.bytes)
         {
-            return Err(Fault { at: e.valid_up_to(), what: "not UTF-8" });
+            return Err(SyntaxError { at: e.valid_up_to(), what: "not UTF-8" });
         }
         Ok(())
     }

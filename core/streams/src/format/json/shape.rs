@@ -6,8 +6,8 @@
 //! compared. Any difference sends the record to the scan, so a shape changes the speed and never
 //! the outcome.
 
-use super::scan::{Scan, load};
-use super::{Span, Work};
+use super::scan::{Scanner, load};
+use super::{Span, ScanState};
 
 /// A value that the scan passed.
 #[derive(Clone, Copy, Debug)]
@@ -28,7 +28,7 @@ const SHAPES_MAX: usize = 4;
 const LEAVES_MAX: usize = 128;
 const LITERAL_MAX: usize = 4096;
 /// When shapes never come again, only one in this many records is learnt from.
-const PATIENCE_MAX: u32 = 64;
+const BACKOFF_MAX: u32 = 64;
 
 const SKIPPED: u32 = u32::MAX;
 
@@ -52,19 +52,19 @@ struct Step {
 }
 
 #[derive(Default)]
-pub(super) struct Shapes {
+pub(super) struct ShapeCache {
     /// The one that fitted last is first.
     shapes: Vec<Shape>,
-    off: bool,
+    disabled: bool,
     /// Records to let pass before the next is learnt from, and how many were last time.
     wait: u32,
-    patience: u32,
+    backoff: u32,
 }
 
-impl Shapes {
+impl ShapeCache {
     #[cfg(test)]
     pub fn disable(&mut self) {
-        self.off = true;
+        self.disabled = true;
     }
     /// Finds the values of a record that repeats a shape. False, with anything in `out`, if it
     /// repeats none.
@@ -83,8 +83,8 @@ impl Shapes {
         false
     }
     /// Remembers the shape of a record that the scan found good.
-    pub fn learn(&mut self, bytes: &[u8], work: &Work, out: &[Span]) {
-        if self.off
+    pub fn learn(&mut self, bytes: &[u8], work: &ScanState, out: &[Span]) {
+        if self.disabled
             || work.overlap
             || work.leaves.len() > LEAVES_MAX
             || bytes.len() >= super::ESCAPED as usize
@@ -98,15 +98,15 @@ impl Shapes {
         let Some(shape) = Shape::of(bytes, work, out) else { return };
         if self.shapes.len() == SHAPES_MAX {
             let last = self.shapes.pop().is_some_and(|s| s.used);
-            self.patience = if last { 0 } else { (self.patience * 2 + 1).min(PATIENCE_MAX) };
-            self.wait = self.patience;
+            self.backoff = if last { 0 } else { (self.backoff * 2 + 1).min(BACKOFF_MAX) };
+            self.wait = self.backoff;
         }
         self.shapes.insert(0, shape);
     }
 }
 
 impl Shape {
-    fn of(bytes: &[u8], work: &Work, out: &[Span]) -> Option<Shape> {
+    fn of(bytes: &[u8], work: &ScanState, out: &[Span]) -> Option<Shape> {
         let mut shape = Shape {
             words: Vec::new(),
             steps: Vec::with_capacity(work.leaves.len()),
@@ -141,7 +141,7 @@ impl Shape {
     }
     #[inline]
     fn fits(&self, bytes: &[u8], out: &mut [Span]) -> bool {
-        let mut scan = Scan::new(bytes);
+        let mut scan = Scanner::new(bytes);
         let mut words = &self.words[..];
         let mut literal = |at: usize, n: u32, len: u32| {
             let Some((these, rest)) = words.split_at_checked(n as usize) else { return false };
@@ -163,7 +163,7 @@ impl Shape {
             if step.scalar && first == b'{' {
                 return false;
             }
-            let Ok(escaped) = scan.short(step.depth) else { return false };
+            let Ok(escaped) = scan.value_fast(step.depth) else { return false };
             if let Some(slot) = out.get_mut(step.field as usize) {
                 *slot = Span::new(start, scan.at, escaped);
             }

@@ -17,7 +17,7 @@ fn fields(text: &[&str]) -> Vec<Field> {
 }
 
 fn one(field: &Field, text: &[u8]) -> Result<Value, String> {
-    let mut d = Reader::new(std::slice::from_ref(field)).decode(&[Some(text)]);
+    let mut d = JsonDecoder::new(std::slice::from_ref(field)).decode(&[Some(text)]);
     match d.bad.pop() {
         Some((_, why)) => {
             assert!(d.columns[0].is_null(0), "a bad row is null");
@@ -201,7 +201,7 @@ fn depth() {
     let nest = |n: usize| format!("{{\"x\":{}1{},\"y\":1}}", "[".repeat(n), "]".repeat(n));
     let objects = |n: usize| format!("{}1{}", "{\"a\":".repeat(n), "}".repeat(n));
     for f in ["x json", "y int", "a.a.a int"] {
-        let mut r = Reader::new(&[field(f)]);
+        let mut r = JsonDecoder::new(&[field(f)]);
         let texts = [
             nest(3),
             nest(127),
@@ -236,7 +236,7 @@ fn a_bad_row_is_null_everywhere() {
         Some(br#"{"a":3,"b":"z","c":[4],"d":"no"}"#),
         Some(br#"{"a":4,"b":"w","c":[5],"d":4}"#),
     ];
-    let d = Reader::new(&fs).decode(&rows);
+    let d = JsonDecoder::new(&fs).decode(&rows);
     assert_eq!(d.bad.iter().map(|b| b.0).collect::<Vec<_>>(), [1, 3]);
     for (f, c) in fs.iter().zip(&d.columns) {
         assert_eq!((0..5).filter(|r| c.is_valid(*r)).collect::<Vec<_>>(), [0, 4], "{}", f.name);
@@ -271,7 +271,7 @@ fn near_misses_of_a_shape() {
             Some(first.as_bytes()),
             Some(second.as_bytes()),
         ];
-        let (p, u) = (Reader::new(&fs).decode(&rows), Reader::unpredicted(&fs).decode(&rows));
+        let (p, u) = (JsonDecoder::new(&fs).decode(&rows), JsonDecoder::unpredicted(&fs).decode(&rows));
         assert_eq!(p.columns, u.columns, "{first} then {second}");
         assert_eq!(p.bad, u.bad, "{first} then {second}");
     }
@@ -476,8 +476,8 @@ proptest! {
         let records: Vec<Vec<u8>> =
             picks.iter().map(|(i, d)| damaged(&texts[i.index(texts.len())], d)).collect();
         let payloads: Vec<Option<&[u8]>> = records.iter().map(|r| Some(r.as_slice())).collect();
-        let got = Reader::new(&fs).decode(&payloads);
-        let plain = Reader::unpredicted(&fs).decode(&payloads);
+        let got = JsonDecoder::new(&fs).decode(&payloads);
+        let plain = JsonDecoder::unpredicted(&fs).decode(&payloads);
         prop_assert_eq!(&got.columns, &plain.columns);
         prop_assert_eq!(&got.bad, &plain.bad);
         for (row, bytes) in records.iter().enumerate() {
@@ -521,7 +521,7 @@ proptest! {
     ) {
         let fs = fields(&["a int", "b list<string>", "a.c json"]);
         let payloads: Vec<Option<&[u8]>> = records.iter().map(|r| Some(r.as_slice())).collect();
-        let d = Reader::new(&fs).decode(&payloads);
+        let d = JsonDecoder::new(&fs).decode(&payloads);
         for (row, _) in d.bad {
             prop_assert!(d.columns.iter().all(|c| c.is_null(row)));
         }
@@ -629,7 +629,7 @@ proptest! {
         let starts = std::iter::once(0).chain(ends.iter().copied());
         let payloads: Vec<Option<&[u8]>> =
             starts.zip(&ends).map(|(a, b)| Some(&out[a..*b])).collect();
-        let d = Reader::new(&fs).decode(&payloads);
+        let d = JsonDecoder::new(&fs).decode(&payloads);
         prop_assert_eq!(&d.bad, &vec![]);
         for (i, (f, c)) in fs.iter().zip(&d.columns).enumerate() {
             for row in 0..rows.len() {

@@ -8,27 +8,27 @@
 
 use super::{Field, Type};
 use crate::decimal;
-use crate::format::{Encoder, columns_of, integers, write_base64};
+use crate::format::{Encoder, check_columns, integers, write_base64};
 use crate::types::nested;
 use arrow_array::types::{Decimal128Type, Float64Type};
 use arrow_array::{Array, ArrayRef, cast::AsArray};
 use wellhead_base::Result;
 
-pub(crate) struct Writer {
+pub(crate) struct JsonEncoder {
     fields: Vec<Field>,
     /// What stands before each value: a brace or a comma, the name and the colon.
-    heads: Vec<Vec<u8>>,
+    prefixes: Vec<Vec<u8>>,
 }
 
-impl Writer {
-    pub fn new(fields: &[Field]) -> Writer {
+impl JsonEncoder {
+    pub fn new(fields: &[Field]) -> JsonEncoder {
         let head = |(i, f): (usize, &Field)| {
             let mut h = vec![if i == 0 { b'{' } else { b',' }];
             json(&f.name, &mut h);
             h.push(b':');
             h
         };
-        Writer { fields: fields.to_vec(), heads: fields.iter().enumerate().map(head).collect() }
+        JsonEncoder { fields: fields.to_vec(), prefixes: fields.iter().enumerate().map(head).collect() }
     }
 }
 
@@ -127,16 +127,16 @@ fn json<T: serde::Serialize + ?Sized>(x: &T, out: &mut Vec<u8>) {
         .expect("a vector takes what is written, and these values have a form in JSON");
 }
 
-impl Encoder for Writer {
+impl Encoder for JsonEncoder {
     fn encode(
         &mut self,
         columns: &[ArrayRef],
         out: &mut Vec<u8>,
         ends: &mut Vec<usize>,
     ) -> Result<()> {
-        let rows = columns_of(&self.fields, columns)?;
+        let rows = check_columns(&self.fields, columns)?;
         for row in 0..rows {
-            for ((f, head), column) in self.fields.iter().zip(&self.heads).zip(columns) {
+            for ((f, head), column) in self.fields.iter().zip(&self.prefixes).zip(columns) {
                 out.extend_from_slice(head);
                 write_value(&f.ty, column, row, out);
             }

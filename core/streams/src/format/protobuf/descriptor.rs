@@ -69,7 +69,7 @@ pub(super) struct Message {
     pub fields: Vec<FieldDef>,
     pub map_entry: bool,
     /// Its place among the messages of its file, then of the message around it, and so on.
-    pub place: Vec<u32>,
+    pub indexes: Vec<u32>,
 }
 impl Message {
     pub fn field(&self, number: u32) -> Option<&FieldDef> {
@@ -79,7 +79,7 @@ impl Message {
 
 /// Invariant: the indices in `Kind` point into the tables.
 #[derive(Clone)]
-pub(crate) struct Set {
+pub(crate) struct DescriptorSet {
     pub(super) messages: Vec<Message>,
     pub(super) enums: Vec<Vec<(i32, String)>>,
     /// The message that is read and written.
@@ -89,20 +89,20 @@ pub(crate) struct Set {
 const COLUMNS_MAX: usize = 4096;
 const NESTED_MAX: usize = 64;
 
-fn wrong(what: impl std::fmt::Display) -> Error {
+fn invalid_descriptors(what: impl std::fmt::Display) -> Error {
     Error::invalid_arg(format!("the Protobuf descriptors are wrong: {what}"))
 }
 
 /// A message of the descriptors, whose parts are read by number.
-struct Parts<'a>(Vec<(u32, Value<'a>)>);
-impl<'a> Parts<'a> {
-    fn of(bytes: &'a [u8]) -> Result<Parts<'a>> {
+struct RawMessage<'a>(Vec<(u32, Value<'a>)>);
+impl<'a> RawMessage<'a> {
+    fn of(bytes: &'a [u8]) -> Result<RawMessage<'a>> {
         let mut fields = Fields::new(bytes);
         let mut parts = Vec::new();
-        while let Some(f) = fields.next().map_err(wrong)? {
+        while let Some(f) = fields.next().map_err(invalid_descriptors)? {
             parts.push(f);
         }
-        Ok(Parts(parts))
+        Ok(RawMessage(parts))
     }
     fn all(&self, number: u32) -> impl Iterator<Item = &'a [u8]> {
         self.0.iter().filter_map(move |(n, v)| match v {
@@ -112,7 +112,7 @@ impl<'a> Parts<'a> {
     }
     fn text(&self, number: u32) -> Result<String> {
         let bytes = self.all(number).last().unwrap_or_default();
-        Ok(std::str::from_utf8(bytes).map_err(wrong)?.to_owned())
+        Ok(std::str::from_utf8(bytes).map_err(invalid_descriptors)?.to_owned())
     }
     fn number(&self, number: u32) -> Option<u64> {
         self.0.iter().rev().find_map(|(n, v)| match v {
@@ -123,7 +123,7 @@ impl<'a> Parts<'a> {
 }
 
 struct Builder<'a> {
-    messages: Vec<(Message, Parts<'a>, Features)>,
+    messages: Vec<(Message, RawMessage<'a>, Features)>,
     enums: Vec<Vec<(i32, String)>>,
     names: HashMap<String, (bool, usize)>,
 }
@@ -141,17 +141,17 @@ struct Features {
 impl Features {
     /// Of a file by its syntax. Editions begin with proto3's fields, but for the presence, which is
     /// tracked.
-    fn of_file(file: &Parts) -> Result<Features> {
+    fn of_file(file: &RawMessage) -> Result<Features> {
         let proto3 = file.text(12)? == "proto3";
         let packed = proto3 || file.text(12)? == "editions";
         Features { implicit: proto3, required: false, packed, delimited: false }.with(file, 8, 50)
     }
     /// `features` is the field's number in the options, which are field `options` of a declaration.
-    fn with(mut self, declared: &Parts, options: u32, features: u32) -> Result<Features> {
+    fn with(mut self, declared: &RawMessage, options: u32, features: u32) -> Result<Features> {
         // Each may come in several pieces, of which the last one counts.
         for o in declared.all(options) {
-            for f in Parts::of(o)?.all(features) {
-                let f = Parts::of(f)?;
+            for f in RawMessage::of(o)?.all(features) {
+                let f = RawMessage::of(f)?;
                 if let Some(presence @ 1..=3) = f.number(1) {
                     (self.implicit, self.required) = (presence == 2, presence == 3);
                 }
@@ -167,24 +167,24 @@ impl Features {
     }
 }
 
-impl Set {
+impl DescriptorSet {
     /// All messages, and where those of the last file begin.
-    pub(super) fn tables(descriptors: &[u8]) -> Result<(Set, usize)> {
+    pub(super) fn tables(descriptors: &[u8]) -> Result<(DescriptorSet, usize)> {
         let mut b = Builder { messages: Vec::new(), enums: Vec::new(), names: HashMap::new() };
         let mut last = 0;
-        for file in Parts::of(descriptors)?.all(1) {
-            let file = Parts::of(file)?;
+        for file in RawMessage::of(descriptors)?.all(1) {
+            let file = RawMessage::of(file)?;
             let package = file.text(2)?;
             last = b.messages.len();
             b.scope(&file, &package, (4, 5), Features::of_file(&file)?, &[])?;
         }
         let messages = (0..b.messages.len()).map(|i| b.message(i)).collect::<Result<Vec<_>>>()?;
-        Ok((Set { messages, enums: b.enums, root: 0 }, last))
+        Ok((DescriptorSet { messages, enums: b.enums, root: 0 }, last))
     }
     /// The message's name is the full one ("shop.v1.Order"), or its last part where only one
     /// message has it.
-    pub fn parse(descriptors: &[u8], message: &str) -> Result<Set> {
-        let Set { messages, enums, .. } = Set::tables(descriptors)?.0;
+    pub fn parse(descriptors: &[u8], message: &str) -> Result<DescriptorSet> {
+        let DescriptorSet { messages, enums, .. } = DescriptorSet::tables(descriptors)?.0;
         let wanted = message.trim_start_matches('.');
         let short: Vec<usize> = (0..messages.len())
             .filter(|i| messages[*i].name.rsplit('.').next() == Some(wanted))
@@ -204,7 +204,7 @@ impl Set {
                 )));
             }
         };
-        Ok(Set { messages, enums, root })
+        Ok(DescriptorSet { messages, enums, root })
     }
     pub(super) fn is_timestamp(&self, kind: Kind) -> bool {
         kind.message().is_some_and(|m| self.messages[m].name == "google.protobuf.Timestamp")
@@ -222,11 +222,11 @@ impl Set {
                 .contains(&of);
         m.field(1).filter(|f| known && !f.repeated && f.kind.message().is_none())
     }
-    pub(super) fn map(&self, f: &FieldDef) -> bool {
+    pub(super) fn is_map(&self, f: &FieldDef) -> bool {
         f.repeated && f.kind.message().is_some_and(|m| self.messages[m].map_entry)
     }
     /// The message whose fields dotted names reach: not a repeated one.
-    pub(super) fn within(&self, f: &FieldDef) -> Option<usize> {
+    pub(super) fn nested_message(&self, f: &FieldDef) -> Option<usize> {
         f.kind.message().filter(|_| !f.repeated && !self.is_timestamp(f.kind))
     }
     pub(super) fn column(&self, f: &FieldDef) -> Type {
@@ -239,11 +239,11 @@ impl Set {
             Kind::Message(_) | Kind::Group(_) if self.is_timestamp(f.kind) => Type::Timestamp,
             Kind::Message(_) | Kind::Group(_) => Type::Json,
         };
-        if f.repeated && !self.map(f) { Type::List(Box::new(one)) } else { one }
+        if f.repeated && !self.is_map(f) { Type::List(Box::new(one)) } else { one }
     }
     /// The key and value fields of a map.
     pub(super) fn entry(&self, f: &FieldDef) -> Option<(&FieldDef, &FieldDef)> {
-        let entry = &self.messages[f.kind.message().filter(|_| self.map(f))?];
+        let entry = &self.messages[f.kind.message().filter(|_| self.is_map(f))?];
         entry.field(1).zip(entry.field(2)).filter(|(k, v)| k.name == "key" && v.name == "value")
     }
     /// A field's type for an error about `declared`, with messages spelled out as deep as that is.
@@ -273,7 +273,7 @@ impl Set {
             return true;
         }
         let of = match ty {
-            Type::List(of) if f.repeated && !self.map(f) => of,
+            Type::List(of) if f.repeated && !self.is_map(f) => of,
             Type::Map(key, value) => {
                 return self
                     .entry(f)
@@ -316,7 +316,7 @@ impl Set {
     ) -> Result<()> {
         for f in &self.messages[message].fields {
             let name = format!("{prefix}{}", f.name);
-            match self.within(f) {
+            match self.nested_message(f) {
                 Some(m) if !around.contains(&m) && !self.messages[m].fields.is_empty() => {
                     around.push(m);
                     self.flatten(m, &format!("{name}."), around, out)?;
@@ -334,7 +334,7 @@ impl Set {
         Ok(())
     }
     /// The error for a column that the message has not.
-    pub(super) fn no_field(&self, name: &str) -> Result<Error> {
+    pub(super) fn unknown_field(&self, name: &str) -> Result<Error> {
         let known = self.fields()?;
         let names: Vec<&str> = known.iter().map(|f| f.name.as_str()).collect();
         let near =
@@ -352,39 +352,39 @@ impl<'a> Builder<'a> {
     /// there.
     fn scope(
         &mut self,
-        parts: &Parts<'a>,
+        parts: &RawMessage<'a>,
         within: &str,
         (messages, enums): (u32, u32),
         features: Features,
-        place: &[u32],
+        indexes: &[u32],
     ) -> Result<()> {
-        if place.len() > NESTED_MAX {
-            return Err(wrong("messages are declared too deep within each other"));
+        if indexes.len() > NESTED_MAX {
+            return Err(invalid_descriptors("messages are declared too deep within each other"));
         }
         let full = |name: String| if within.is_empty() { name } else { format!("{within}.{name}") };
         for e in parts.all(enums) {
-            let e = Parts::of(e)?;
+            let e = RawMessage::of(e)?;
             let mut values = Vec::new();
             for v in e.all(2) {
-                let v = Parts::of(v)?;
+                let v = RawMessage::of(v)?;
                 values.push((v.number(2).unwrap_or(0) as i32, v.text(1)?));
             }
             self.names.insert(full(e.text(1)?), (false, self.enums.len()));
             self.enums.push(values);
         }
         for (i, m) in parts.all(messages).enumerate() {
-            let m = Parts::of(m)?;
-            let place = [place, &[i as u32]].concat();
+            let m = RawMessage::of(m)?;
+            let indexes = [indexes, &[i as u32]].concat();
             let name = full(m.text(1)?);
-            let options = Parts::of(m.all(7).last().unwrap_or_default())?;
+            let options = RawMessage::of(m.all(7).last().unwrap_or_default())?;
             let features = features.with(&m, 7, 12)?;
-            self.scope(&m, &name, (3, 4), features, &place)?;
+            self.scope(&m, &name, (3, 4), features, &indexes)?;
             if self.names.insert(name.clone(), (true, self.messages.len())).is_some() {
-                return Err(wrong(format!("\"{name}\" is there twice")));
+                return Err(invalid_descriptors(format!("\"{name}\" is there twice")));
             }
             let map_entry = options.number(7) == Some(1);
             self.messages.push((
-                Message { name, fields: Vec::new(), map_entry, place },
+                Message { name, fields: Vec::new(), map_entry, indexes },
                 m,
                 features,
             ));
@@ -397,22 +397,22 @@ impl<'a> Builder<'a> {
         let mut fields = Vec::new();
         for f in parts.all(2) {
             let f = self
-                .field(&Parts::of(f)?, *features, m.map_entry)
-                .map_err(|e| wrong(format!("\"{}\": {}", m.name, e.message())))?;
+                .field(&RawMessage::of(f)?, *features, m.map_entry)
+                .map_err(|e| invalid_descriptors(format!("\"{}\": {}", m.name, e.message())))?;
             fields.push(f);
         }
         fields.sort_by_key(|f| f.number);
         if fields.windows(2).any(|w| w[0].number == w[1].number) {
-            return Err(wrong(format!("\"{}\" has two fields of one number", m.name)));
+            return Err(invalid_descriptors(format!("\"{}\" has two fields of one number", m.name)));
         }
         let names: std::collections::HashSet<&str> =
             fields.iter().map(|f| f.name.as_str()).collect();
         if names.len() < fields.len() {
-            return Err(wrong(format!("\"{}\" has two fields of one name", m.name)));
+            return Err(invalid_descriptors(format!("\"{}\" has two fields of one name", m.name)));
         }
-        Ok(Message { name: m.name.clone(), fields, map_entry: m.map_entry, place: m.place.clone() })
+        Ok(Message { name: m.name.clone(), fields, map_entry: m.map_entry, indexes: m.indexes.clone() })
     }
-    fn field(&self, f: &Parts, features: Features, of_map: bool) -> Result<FieldDef> {
+    fn field(&self, f: &RawMessage, features: Features, of_map: bool) -> Result<FieldDef> {
         let features = features.with(f, 8, 21)?;
         let name = f.text(1)?;
         let of = |message: bool| {
@@ -464,7 +464,7 @@ impl<'a> Builder<'a> {
         let repeated = f.number(4) == Some(3);
         let number = number
             .ok_or_else(|| Error::invalid_arg(format!("field \"{name}\" without a number")))?;
-        let packed = Parts::of(f.all(8).last().unwrap_or_default())?.number(2);
+        let packed = RawMessage::of(f.all(8).last().unwrap_or_default())?.number(2);
         // proto3's `optional` is a oneof of its own.
         let oneof = f.number(9).and_then(|n| u32::try_from(n).ok());
         let presence =

@@ -5,15 +5,15 @@
 //! or numbers, bytes base64, timestamps milliseconds or ISO 8601, a map is an object. What fits no
 //! field is an error.
 
-use super::descriptor::{FieldDef, Kind, Set};
+use super::descriptor::{FieldDef, Kind, DescriptorSet};
 use super::wire::{put_tag, put_varint};
-use super::write::{integer, prefix, timestamp};
+use super::write::{integer, insert_length, timestamp};
 use crate::calendar;
 use crate::format::BASE64;
 use base64::Engine;
 use serde_json::Value;
 
-impl Set {
+impl DescriptorSet {
     /// Appends a field with its tags.
     pub(super) fn field_from_json(
         &self,
@@ -24,7 +24,7 @@ impl Set {
         match v {
             Value::Null if f.required => Err("null, and the field is required".to_owned()),
             Value::Null => Ok(()),
-            Value::Object(entries) if self.map(f) => {
+            Value::Object(entries) if self.is_map(f) => {
                 let entry = &self.messages[f.kind.message().expect("a map's kind is its entry")];
                 let (Some(key), Some(value)) = (entry.field(1), entry.field(2)) else {
                     return Err("a map without key and value".to_owned());
@@ -47,11 +47,11 @@ impl Set {
                         put_tag(f.number, f.kind.wire_type(), out);
                         self.value_from_json(f, v, out).map_err(|e| format!("\"{name}\": {e}"))?;
                     }
-                    prefix(start, out);
+                    insert_length(start, out);
                 }
                 Ok(())
             }
-            Value::Array(items) if f.repeated && !self.map(f) => {
+            Value::Array(items) if f.repeated && !self.is_map(f) => {
                 if items.iter().any(Value::is_null) {
                     return Err("a null in a list, which Protobuf has not".to_owned());
                 }
@@ -64,12 +64,12 @@ impl Set {
                     put_tag(f.number, 2, out);
                     let start = out.len();
                     items.iter().try_for_each(|v| self.value_from_json(f, v, out))?;
-                    prefix(start, out);
+                    insert_length(start, out);
                 }
                 Ok(())
             }
             _ if f.repeated => {
-                Err(format!("{v}, where there is {}", if self.map(f) { "a map" } else { "a list" }))
+                Err(format!("{v}, where there is {}", if self.is_map(f) { "a map" } else { "a list" }))
             }
             v => {
                 let start = out.len();
@@ -164,7 +164,7 @@ impl Set {
         if let Kind::Group(_) = f.kind {
             put_tag(f.number, 4, out);
         } else {
-            prefix(start, out);
+            insert_length(start, out);
         }
         Ok(())
     }

@@ -42,7 +42,7 @@
 
 mod descriptor;
 mod from_json;
-pub(super) mod place;
+pub(super) mod message_indexes;
 mod read;
 mod versions;
 mod wire;
@@ -51,10 +51,10 @@ mod write;
 #[cfg(test)]
 mod tests;
 
-pub(super) use descriptor::Set;
-pub(super) use read::Reader;
+pub(super) use descriptor::DescriptorSet;
+pub(super) use read::ProtobufDecoder;
 pub(super) use versions::wrapped;
-pub(super) use write::Writer;
+pub(super) use write::ProtobufEncoder;
 
 /// Messages within each other, beyond which a row is bad.
 const DEPTH_MAX: u32 = 64;

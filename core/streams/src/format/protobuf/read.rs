@@ -4,16 +4,16 @@
 mod nested;
 
 use super::DEPTH_MAX;
-use super::descriptor::{FieldDef, Kind, Message, Set};
+use super::descriptor::{FieldDef, Kind, Message, DescriptorSet};
 use super::wire::{Fields, Value, unzigzag};
-use crate::format::column::{Column, Rows};
+use crate::format::column::{Column, RowBuilder};
 use crate::format::{Decoded, Decoder, json, not_utf8, write_base64};
 use crate::types::{Field, Type};
 use std::collections::BTreeMap;
 use wellhead_base::{Error, Result};
 
 /// What is done with the fields of a message.
-struct Plan {
+struct ReadPlan {
     /// By number.
     actions: Vec<Action>,
 }
@@ -22,9 +22,9 @@ struct Action {
     field: FieldDef,
     column: Option<usize>,
     /// A message whose fields are columns, and its place among the nodes.
-    within: Option<(usize, Plan)>,
+    within: Option<(usize, ReadPlan)>,
     /// What the other members of its oneof left is no longer so: columns and nodes.
-    ends: (Vec<usize>, Vec<usize>),
+    clears: (Vec<usize>, Vec<usize>),
 }
 
 /// A column: its field, and the node (message) that it lies in.
@@ -33,9 +33,9 @@ struct Target {
     node: usize,
 }
 
-pub(crate) struct Reader {
-    set: Set,
-    plan: Plan,
+pub(crate) struct ProtobufDecoder {
+    set: DescriptorSet,
+    plan: ReadPlan,
     fields: Vec<Field>,
     targets: Vec<Target>,
     nodes: usize,
@@ -43,7 +43,7 @@ pub(crate) struct Reader {
 
 /// A value noted for a column.
 #[derive(Clone)]
-enum Noted<'a> {
+enum PendingValue<'a> {
     Nothing,
     One(Value<'a>),
     /// The occurrences of a message or of a map's entries.
@@ -51,20 +51,20 @@ enum Noted<'a> {
 }
 
 struct Row<'a> {
-    noted: Vec<Noted<'a>>,
+    pending: Vec<PendingValue<'a>>,
     /// The messages that were there; the outermost is the first.
     present: Vec<bool>,
 }
 
-impl Reader {
-    pub fn new(set: Set, fields: &[Field]) -> Result<Reader> {
+impl ProtobufDecoder {
+    pub fn new(set: DescriptorSet, fields: &[Field]) -> Result<ProtobufDecoder> {
         let mut targets: Vec<Option<Target>> = fields.iter().map(|_| None).collect();
         let mut nodes = 1;
         let plan = plan(&set, set.root, "", 0, fields, &mut targets, &mut nodes)?;
         if let Some(i) = targets.iter().position(Option::is_none) {
-            return Err(set.no_field(&fields[i].name)?);
+            return Err(set.unknown_field(&fields[i].name)?);
         }
-        Ok(Reader {
+        Ok(ProtobufDecoder {
             plan,
             fields: fields.to_vec(),
             targets: targets.into_iter().flatten().collect(),
@@ -74,10 +74,10 @@ impl Reader {
     }
     fn message<'a>(
         &self,
-        plan: &Plan,
+        plan: &ReadPlan,
         bytes: &'a [u8],
         row: &mut Row<'a>,
-        rows: &mut Rows,
+        rows: &mut RowBuilder,
     ) -> Result<(), String> {
         let mut fields = Fields::new(bytes);
         while let Some((number, value)) = fields.next()? {
@@ -93,7 +93,7 @@ impl Reader {
         action: &Action,
         value: Value<'a>,
         row: &mut Row<'a>,
-        rows: &mut Rows,
+        rows: &mut RowBuilder,
     ) -> Result<(), String> {
         let f = &action.field;
         let packed = f.repeated
@@ -107,13 +107,13 @@ impl Reader {
                 f.kind.wire_type()
             ));
         }
-        for c in &action.ends.0 {
-            row.noted[*c] = Noted::Nothing;
+        for c in &action.clears.0 {
+            row.pending[*c] = PendingValue::Nothing;
             // Elements that a list has got this row go too.
             let column = &mut rows.columns[*c];
             column.truncate(column.len());
         }
-        for n in &action.ends.1 {
+        for n in &action.clears.1 {
             row.present[*n] = false;
         }
         let inner = match value {
@@ -121,15 +121,15 @@ impl Reader {
             _ => &[],
         };
         if let Some(c) = action.column {
-            if f.repeated && !self.set.map(f) {
+            if f.repeated && !self.set.is_map(f) {
                 self.elements(f.kind, value, rows.columns[c].elements())?;
             } else if f.kind.message().is_some() {
-                match &mut row.noted[c] {
-                    Noted::Parts(p) => p.push(inner),
-                    n => *n = Noted::Parts(vec![inner]),
+                match &mut row.pending[c] {
+                    PendingValue::Parts(p) => p.push(inner),
+                    n => *n = PendingValue::Parts(vec![inner]),
                 }
             } else {
-                row.noted[c] = Noted::One(value);
+                row.pending[c] = PendingValue::One(value);
             }
         }
         if let Some((node, plan)) = &action.within {
@@ -139,34 +139,34 @@ impl Reader {
         Ok(())
     }
     /// The columns get what was noted.
-    fn finish(&self, row: &mut Row, rows: &mut Rows) -> Result<(), String> {
-        for ((target, noted), column) in self.targets.iter().zip(&row.noted).zip(&mut rows.columns)
+    fn finish(&self, row: &mut Row, rows: &mut RowBuilder) -> Result<(), String> {
+        for ((target, pending), column) in self.targets.iter().zip(&row.pending).zip(&mut rows.columns)
         {
             let f = &target.field;
-            let done = match noted {
+            let done = match pending {
                 _ if !row.present[target.node] => {
                     column.null();
                     Ok(())
                 }
-                Noted::Nothing if matches!(column.ty(), Type::Map(..)) => {
+                PendingValue::Nothing if matches!(column.ty(), Type::Map(..)) => {
                     self.append_field(f, &[], column)
                 }
-                Noted::Parts(parts) if matches!(column.ty(), Type::Map(..)) => {
+                PendingValue::Parts(parts) if matches!(column.ty(), Type::Map(..)) => {
                     let entries: Vec<Value> = parts.iter().map(|p| Value::Bytes(p)).collect();
                     self.append_field(f, &entries, column)
                 }
-                Noted::Nothing if self.set.map(f) => column.bytes(b"{}").map_err(str::to_owned),
-                _ if f.repeated && !self.set.map(f) => column.list().map_err(str::to_owned),
-                Noted::Nothing if f.presence => {
+                PendingValue::Nothing if self.set.is_map(f) => column.bytes(b"{}").map_err(str::to_owned),
+                _ if f.repeated && !self.set.is_map(f) => column.list().map_err(str::to_owned),
+                PendingValue::Nothing if f.presence => {
                     column.null();
                     Ok(())
                 }
-                Noted::Nothing => self.append(f.kind, zero(f.kind), column),
-                Noted::One(v) => self.append(f.kind, *v, column),
-                Noted::Parts(parts) if self.set.map(f) => {
+                PendingValue::Nothing => self.append(f.kind, zero(f.kind), column),
+                PendingValue::One(v) => self.append(f.kind, *v, column),
+                PendingValue::Parts(parts) if self.set.is_map(f) => {
                     column.bytes_with(|to| self.map(f, parts, to, 0))
                 }
-                Noted::Parts(parts) => {
+                PendingValue::Parts(parts) => {
                     let whole: Vec<u8>;
                     let bytes = if let [one] = parts[..] {
                         one
@@ -292,7 +292,7 @@ impl Reader {
         {
             return Err(format!("wire type {} where it has {wire_type}", v.wire_type()));
         }
-        if self.set.map(f) {
+        if self.set.is_map(f) {
             let parts: Vec<Vec<u8>> = values.iter().map(bytes).collect();
             let parts: Vec<&[u8]> = parts.iter().map(Vec::as_slice).collect();
             return self.map(f, &parts, to, depth);
@@ -486,14 +486,14 @@ fn timestamp(bytes: &[u8]) -> Result<i64, String> {
 }
 
 fn plan(
-    set: &Set,
+    set: &DescriptorSet,
     message: usize,
     prefix: &str,
     node: usize,
     fields: &[Field],
     targets: &mut [Option<Target>],
     nodes: &mut usize,
-) -> Result<Plan> {
+) -> Result<ReadPlan> {
     let mut actions = Vec::new();
     for f in &set.messages[message].fields {
         let name = format!("{prefix}{}", f.name);
@@ -509,7 +509,7 @@ fn plan(
             targets[i] = Some(Target { field: f.clone(), node });
         }
         let inner = format!("{name}.");
-        let within = match set.within(f) {
+        let within = match set.nested_message(f) {
             Some(m) if fields.iter().any(|c| c.name.starts_with(&inner)) => {
                 let at = *nodes;
                 *nodes += 1;
@@ -523,7 +523,7 @@ fn plan(
                 field: f.clone(),
                 column,
                 within,
-                ends: Default::default(),
+                clears: Default::default(),
             });
         }
     }
@@ -532,27 +532,27 @@ fn plan(
         let mut ends = (Vec::new(), Vec::new());
         for (j, other) in actions.iter().enumerate() {
             if j != i && other.field.oneof == Some(oneof) {
-                all(other, &mut ends);
+                collect_targets(other, &mut ends);
             }
         }
-        actions[i].ends = ends;
+        actions[i].clears = ends;
     }
-    Ok(Plan { actions })
+    Ok(ReadPlan { actions })
 }
 /// The columns and nodes of an action.
-fn all(action: &Action, into: &mut (Vec<usize>, Vec<usize>)) {
+fn collect_targets(action: &Action, into: &mut (Vec<usize>, Vec<usize>)) {
     into.0.extend(action.column);
     if let Some((node, plan)) = &action.within {
         into.1.push(*node);
-        plan.actions.iter().for_each(|a| all(a, into));
+        plan.actions.iter().for_each(|a| collect_targets(a, into));
     }
 }
 
-impl Decoder for Reader {
+impl Decoder for ProtobufDecoder {
     fn decode(&mut self, payloads: &[Option<&[u8]>]) -> Decoded {
-        let mut rows = Rows::new(&self.fields, payloads.len());
+        let mut rows = RowBuilder::new(&self.fields, payloads.len());
         let mut row = Row {
-            noted: vec![Noted::Nothing; self.fields.len()],
+            pending: vec![PendingValue::Nothing; self.fields.len()],
             present: vec![false; self.nodes],
         };
         for p in payloads {
@@ -560,7 +560,7 @@ impl Decoder for Reader {
                 rows.end(Ok(()));
                 continue;
             };
-            row.noted.fill(Noted::Nothing);
+            row.pending.fill(PendingValue::Nothing);
             row.present.fill(false);
             row.present[0] = true;
             let outcome = self

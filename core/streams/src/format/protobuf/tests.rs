@@ -332,7 +332,7 @@ proptest! {
         let mut broken = descriptors.clone();
         let at = start * 97 + noise.len();
         broken[at] ^= noise.first().copied().unwrap_or(1);
-        if let Ok(set) = Set::parse(&broken, message) {
+        if let Ok(set) = DescriptorSet::parse(&broken, message) {
             let _ = set.fields();
         }
     }

@@ -4,30 +4,30 @@
 //! Protobuf's records name their fields by numbers, so that one table of all that ever were reads
 //! every version.
 
-use super::descriptor::{FieldDef, Kind, Message, Set};
+use super::descriptor::{FieldDef, Kind, Message, DescriptorSet};
 use super::wire::put_varint;
 use wellhead_base::{Error, Result};
 
-impl Set {
+impl DescriptorSet {
     /// The full name of the message that is read.
     pub fn name(&self) -> &str {
         &self.messages[self.root].name
     }
     /// A message of the last file: the one of that name, else the one that no other has in it, else
     /// the first.
-    pub fn of_file(descriptors: &[u8], message: Option<&str>) -> Result<Set> {
+    pub fn from_file(descriptors: &[u8], message: Option<&str>) -> Result<DescriptorSet> {
         if let Some(message) = message {
-            return Set::parse(descriptors, message);
+            return DescriptorSet::parse(descriptors, message);
         }
-        let (mut set, last) = Set::tables(descriptors)?;
-        let own = || (last..set.messages.len()).filter(|i| set.messages[*i].place.len() == 1);
+        let (mut set, last) = DescriptorSet::tables(descriptors)?;
+        let own = || (last..set.messages.len()).filter(|i| set.messages[*i].indexes.len() == 1);
         let within = |i: usize| {
             let others = set.messages.iter().enumerate().filter(|(at, _)| *at != i);
             others.flat_map(|(_, m)| &m.fields).any(|f| f.kind.message() == Some(i))
         };
         let mut outer = own().filter(|i| !within(*i));
         let only = outer.next().filter(|_| outer.next().is_none());
-        let first = own().min_by_key(|i| set.messages[*i].place.clone());
+        let first = own().min_by_key(|i| set.messages[*i].indexes.clone());
         let root = only
             .or(first)
             .ok_or_else(|| Error::invalid_arg("the Protobuf schema has no message"))?;
@@ -35,13 +35,13 @@ impl Set {
         Ok(set)
     }
     /// Every message of the last file.
-    pub fn each(descriptors: &[u8]) -> Result<Vec<Set>> {
-        let (set, last) = Set::tables(descriptors)?;
+    pub fn all_messages(descriptors: &[u8]) -> Result<Vec<DescriptorSet>> {
+        let (set, last) = DescriptorSet::tables(descriptors)?;
         let is = |i: &usize| !set.messages[*i].map_entry;
-        Ok((last..set.messages.len()).filter(is).map(|root| Set { root, ..set.clone() }).collect())
+        Ok((last..set.messages.len()).filter(is).map(|root| DescriptorSet { root, ..set.clone() }).collect())
     }
     /// With the fields that the messages had in an older version.
-    pub fn with(mut self, older: Set) -> Set {
+    pub fn merge_older(mut self, older: DescriptorSet) -> DescriptorSet {
         let mut at = Vec::with_capacity(older.messages.len());
         for m in &older.messages {
             let here = self.messages.iter().position(|n| n.name == m.name);
@@ -72,7 +72,7 @@ impl Set {
         self
     }
     /// A message that has this one as its only field, `value`.
-    pub fn around(mut self) -> Set {
+    pub fn into_wrapper(mut self) -> DescriptorSet {
         let field = FieldDef {
             name: "value".to_owned(),
             number: 1,

@@ -1,43 +1,43 @@
 //! Columns to messages, fields in the order of their numbers.
 
-use super::descriptor::{FieldDef, Kind, Set};
+use super::descriptor::{FieldDef, Kind, DescriptorSet};
 use super::wire::{put_tag, put_varint, zigzag};
-use crate::format::{Encoder, columns_of, integers};
+use crate::format::{Encoder, check_columns, integers};
 use crate::types::{Field, Type, nested};
 use arrow_array::{Array, ArrayRef, cast::AsArray, types::Float64Type};
 use wellhead_base::{Error, Result};
 
-enum Plan {
+enum WritePlan {
     Column(usize, FieldDef),
     /// A message, and the columns in it: it is left out where all are null.
-    Message(FieldDef, Vec<usize>, Vec<Plan>),
+    Message(FieldDef, Vec<usize>, Vec<WritePlan>),
 }
 
-pub(crate) struct Writer {
-    set: Set,
-    plan: Vec<Plan>,
+pub(crate) struct ProtobufEncoder {
+    set: DescriptorSet,
+    plan: Vec<WritePlan>,
     fields: Vec<Field>,
 }
 
-impl Writer {
-    pub fn new(set: Set, fields: &[Field]) -> Result<Writer> {
+impl ProtobufEncoder {
+    pub fn new(set: DescriptorSet, fields: &[Field]) -> Result<ProtobufEncoder> {
         let mut used = vec![false; fields.len()];
         let plan = plan(&set, set.root, "", fields, &mut used)?;
         if let Some(i) = used.iter().position(|u| !u) {
-            return Err(set.no_field(&fields[i].name)?);
+            return Err(set.unknown_field(&fields[i].name)?);
         }
-        Ok(Writer { set, plan, fields: fields.to_vec() })
+        Ok(ProtobufEncoder { set, plan, fields: fields.to_vec() })
     }
     fn message(
         &self,
-        plan: &[Plan],
+        plan: &[WritePlan],
         columns: &[ArrayRef],
         row: usize,
         out: &mut Vec<u8>,
     ) -> Result<()> {
         for p in plan {
             match p {
-                Plan::Column(i, f) => {
+                WritePlan::Column(i, f) => {
                     self.column(f, &self.fields[*i].ty, &columns[*i], row, out).map_err(|e| {
                         Error::invalid_arg(format!(
                             "column \"{}\", row {row}: {e}",
@@ -45,7 +45,7 @@ impl Writer {
                         ))
                     })?;
                 }
-                Plan::Message(f, within, inner) => {
+                WritePlan::Message(f, within, inner) => {
                     if within.iter().all(|i| columns[*i].is_null(row)) {
                         if f.required {
                             return Err(Error::invalid_arg(format!(
@@ -61,7 +61,7 @@ impl Writer {
                     if let Kind::Group(_) = f.kind {
                         put_tag(f.number, 4, out);
                     } else {
-                        prefix(start, out);
+                        insert_length(start, out);
                     }
                 }
             }
@@ -140,7 +140,7 @@ impl Writer {
         for i in from..to {
             self.value(f.kind, of, items, i, out)?;
         }
-        prefix(start, out);
+        insert_length(start, out);
         Ok(())
     }
     fn structure(
@@ -153,7 +153,7 @@ impl Writer {
     ) -> Result<(), String> {
         let message = &self.set.messages[f.kind.message().expect("only a message fits a struct")];
         put_tag(f.number, f.kind.wire_type(), out);
-        Set::delimited(f, out, |out| {
+        DescriptorSet::delimited(f, out, |out| {
             message.fields.iter().try_for_each(|f| {
                 match members.iter().position(|m| m.name == f.name) {
                     Some(i) => self
@@ -185,7 +185,7 @@ impl Writer {
             let start = out.len();
             self.column(key_field, key, map.keys(), i, out)?;
             self.column(value_field, value, map.values(), i, out)?;
-            prefix(start, out);
+            insert_length(start, out);
         }
         Ok(())
     }
@@ -249,12 +249,12 @@ impl Writer {
                 let inner = self.set.wrapped(kind).ok_or("one value where there is a message")?;
                 let start = out.len();
                 self.column(inner, ty, column, row, out)?;
-                prefix(start, out);
+                insert_length(start, out);
             }
             Kind::Message(_) | Kind::Group(_) => {
                 let start = out.len();
                 timestamp(integers(column)[row], out);
-                prefix(start, out);
+                insert_length(start, out);
             }
             _ => {
                 let x = if *ty == Type::Float {
@@ -312,19 +312,19 @@ pub(super) fn integer(kind: Kind, x: i64, out: &mut Vec<u8>) -> Option<()> {
 }
 
 /// Puts before what was written since `start` how long it is.
-pub(super) fn prefix(start: usize, out: &mut Vec<u8>) {
+pub(super) fn insert_length(start: usize, out: &mut Vec<u8>) {
     let mut length = Vec::with_capacity(5);
     put_varint((out.len() - start) as u64, &mut length);
     out.splice(start..start, length);
 }
 
 fn plan(
-    set: &Set,
+    set: &DescriptorSet,
     message: usize,
     prefix: &str,
     fields: &[Field],
     used: &mut [bool],
-) -> Result<Vec<Plan>> {
+) -> Result<Vec<WritePlan>> {
     let mut out = Vec::new();
     for f in &set.messages[message].fields {
         let name = format!("{prefix}{}", f.name);
@@ -342,10 +342,10 @@ fn plan(
                 )));
             }
             used[i] = true;
-            out.push(Plan::Column(i, f.clone()));
-        } else if let (Some(m), false) = (set.within(f), within.is_empty()) {
+            out.push(WritePlan::Column(i, f.clone()));
+        } else if let (Some(m), false) = (set.nested_message(f), within.is_empty()) {
             let inner = plan(set, m, &inner, fields, used)?;
-            out.push(Plan::Message(f.clone(), within, inner));
+            out.push(WritePlan::Message(f.clone(), within, inner));
         } else if f.required {
             return Err(Error::invalid_arg(format!("the required field \"{name}\" has no column")));
         }
@@ -353,14 +353,14 @@ fn plan(
     Ok(out)
 }
 
-impl Encoder for Writer {
+impl Encoder for ProtobufEncoder {
     fn encode(
         &mut self,
         columns: &[ArrayRef],
         out: &mut Vec<u8>,
         ends: &mut Vec<usize>,
     ) -> Result<()> {
-        for row in 0..columns_of(&self.fields, columns)? {
+        for row in 0..check_columns(&self.fields, columns)? {
             self.message(&self.plan, columns, row, out)?;
             ends.push(out.len());
         }

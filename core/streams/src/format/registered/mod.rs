@@ -14,20 +14,20 @@
 //! **What cannot be read**: schemas that a header names, other messages of a Protobuf file than the
 //! one that is read, and records that clients encrypted; each is told with its reason.
 
-mod columns;
-mod made;
+mod json_schema;
+mod generate;
 mod read;
 #[cfg(test)]
 mod tests;
-mod whole;
+mod to_json;
 mod write;
 
-pub(super) use read::Reader;
-pub use whole::Whole;
-pub(super) use write::Writer;
+pub(super) use read::RegistryDecoder;
+pub use to_json::Whole;
+pub(super) use write::RegistryEncoder;
 
 use super::{avro, from_base64, protobuf};
-use crate::avro_text;
+use crate::avro_schema;
 use crate::registry::{RegisteredSchema, Registry, SchemaKind};
 use crate::types::{Field, Type};
 use serde::{Deserialize, Serialize};
@@ -70,10 +70,10 @@ impl Registered {
     }
     /// With what the registry has now. It is an error where there is nothing of that subject.
     pub fn found(self) -> Result<Registered> {
-        self.looked_up(false)
+        self.load_schemas(false)
     }
     /// Where columns are declared, the first record may come before the first schema.
-    pub(super) fn looked_up(mut self, declared: bool) -> Result<Registered> {
+    pub(super) fn load_schemas(mut self, declared: bool) -> Result<Registered> {
         let registry = Registry::at(&self.registry)?;
         let Some(all) = registry.of_subject(&self.subject)? else {
             return if declared {
@@ -87,7 +87,7 @@ impl Registered {
                 )))
             };
         };
-        self.take(&all);
+        self.set_schemas(&all);
         if self.schemas.is_empty() {
             return Err(Error::invalid_arg(format!(
                 "{} has no schema of the kind {}",
@@ -103,7 +103,7 @@ impl Registered {
                 e.message()
             ),
         }
-        if !declared && self.has_finer_times() {
+        if !declared && self.has_sub_millisecond_times() {
             tracing::warn!(
                 "{} has times finer than a millisecond, and a timestamp column has no more than \
                  that: declare such a column as string for all digits",
@@ -126,14 +126,14 @@ impl Registered {
             self.schemas.remove(0);
         }
     }
-    fn has_finer_times(&self) -> bool {
+    fn has_sub_millisecond_times(&self) -> bool {
         let finer = |s: &RegisteredSchema| {
-            avro::Schema::parse(&s.schema).is_ok_and(|s| s.has_finer_times())
+            avro::Schema::parse(&s.schema).is_ok_and(|s| s.has_sub_millisecond_times())
         };
         self.kind() == SchemaKind::Avro && self.schemas.iter().any(finer)
     }
     /// The schemas of a subject, of the kind that is read: the newest one's, unless it was said.
-    fn take(&mut self, all: &[Arc<RegisteredSchema>]) {
+    fn set_schemas(&mut self, all: &[Arc<RegisteredSchema>]) {
         let kind = self.kind.or(all.last().map(|s| s.kind));
         self.kind = kind;
         self.schemas = all.iter().filter(|s| Some(s.kind) == kind).map(|s| (**s).clone()).collect();
@@ -142,23 +142,23 @@ impl Registered {
         self.kind.or(self.schemas.last().map(|s| s.kind)).unwrap_or(SchemaKind::Avro)
     }
     /// One column is one value and no record.
-    fn alone(&self, fields: &[Field]) -> bool {
+    fn is_single_value(&self, fields: &[Field]) -> bool {
         fields.len() == 1 && self.subject.ends_with("-key")
     }
     /// Avro's schema of all versions.
     pub(super) fn union(&self) -> Result<String> {
-        avro_text::union(&self.schemas.iter().map(|s| s.schema.as_str()).collect::<Vec<_>>())
+        avro_schema::union(&self.schemas.iter().map(|s| s.schema.as_str()).collect::<Vec<_>>())
     }
     /// Protobuf's message of all versions.
-    fn set(&self) -> Result<protobuf::Set> {
-        let mut all: Option<protobuf::Set> = None;
+    fn descriptor_set(&self) -> Result<protobuf::DescriptorSet> {
+        let mut all: Option<protobuf::DescriptorSet> = None;
         for s in self.schemas.iter().rev() {
             let descriptors = descriptors(s)?;
             all = Some(match all {
-                None => protobuf::Set::of_file(&descriptors, self.message.as_deref())?,
+                None => protobuf::DescriptorSet::from_file(&descriptors, self.message.as_deref())?,
                 // An older version may not have the message yet.
-                Some(newer) => match protobuf::Set::parse(&descriptors, newer.name()) {
-                    Ok(older) => newer.with(older),
+                Some(newer) => match protobuf::DescriptorSet::parse(&descriptors, newer.name()) {
+                    Ok(older) => newer.merge_older(older),
                     Err(_) => newer,
                 },
             });
@@ -172,8 +172,8 @@ impl Registered {
         }
         Ok(match self.kind() {
             SchemaKind::Avro => Some(avro::Schema::parse(&self.union()?)?.fields(name)?),
-            SchemaKind::Protobuf => Some(self.set()?.fields()?),
-            SchemaKind::Json => columns::of(&self.schemas)?,
+            SchemaKind::Protobuf => Some(self.descriptor_set()?.fields()?),
+            SchemaKind::Json => json_schema::columns(&self.schemas)?,
         })
     }
 }
@@ -183,11 +183,11 @@ fn descriptors(s: &RegisteredSchema) -> Result<Vec<u8>> {
 }
 
 /// What holds the values of both.
-fn common(a: &Type, b: &Type) -> Type {
+fn common_type(a: &Type, b: &Type) -> Type {
     match (a, b) {
         (a, b) if a == b => a.clone(),
         (Type::Int | Type::Float, Type::Int | Type::Float) => Type::Float,
-        (Type::List(a), Type::List(b)) => Type::List(Box::new(common(a, b))),
+        (Type::List(a), Type::List(b)) => Type::List(Box::new(common_type(a, b))),
         _ => Type::Json,
     }
 }
@@ -205,7 +205,7 @@ pub fn read_json(format: &str, declared: bool, name: &str, ids: &[u32]) -> Resul
         if registry.of_subject(&r.subject)?.is_none() {
             let all: Vec<_> =
                 ids.iter().map(|id| registry.by_id(&r.subject, *id)).collect::<Result<_>>()?;
-            r.take(&all.into_iter().flatten().collect::<Vec<_>>());
+            r.set_schemas(&all.into_iter().flatten().collect::<Vec<_>>());
         }
     }
     let format = format.read(declared)?;

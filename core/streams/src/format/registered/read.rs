@@ -2,7 +2,7 @@
 
 use super::{Registered, descriptors};
 use crate::format::avro::{AvroHead, AvroOptions, WriterSchema};
-use crate::format::column::Rows;
+use crate::format::column::RowBuilder;
 use crate::format::{Decoded, Decoder, avro, frame, json, protobuf};
 use crate::registry::{Registry, SchemaKind};
 use crate::types::Field;
@@ -10,35 +10,35 @@ use std::collections::HashMap;
 use wellhead_base::{Error, Result};
 
 /// Ids of which it is remembered that they cannot be read.
-const REFUSED_MAX: usize = 10_000;
+const REJECTED_IDS_MAX: usize = 10_000;
 
-pub(in crate::format) struct Reader {
-    of: Registered,
+pub(in crate::format) struct RegistryDecoder {
+    format: Registered,
     fields: Vec<Field>,
     /// None: no schema is known yet.
     inner: Option<Box<dyn Decoder>>,
     /// What is known of an id: it is read, or why not.
-    ids: HashMap<u32, Result<Known, String>>,
+    ids: HashMap<u32, Result<KnownSchema, String>>,
     last: Option<u32>,
 }
 
 /// A schema that records are read by.
-struct Known {
+struct KnownSchema {
     /// Of Protobuf: by which it is known which message a record is.
-    set: Option<protobuf::Set>,
+    set: Option<protobuf::DescriptorSet>,
 }
 
 /// Why a payload gives no row.
-enum Left {
-    Out(String),
+enum Rejection {
+    BadRecord(String),
     /// It may not be left out: nobody knows yet whether it can be read.
-    Stop(Error),
+    Fatal(Error),
 }
 
-impl Reader {
-    pub fn new(of: &Registered, fields: &[Field]) -> Result<Reader> {
-        let mut r = Reader {
-            of: of.clone(),
+impl RegistryDecoder {
+    pub fn new(of: &Registered, fields: &[Field]) -> Result<RegistryDecoder> {
+        let mut r = RegistryDecoder {
+            format: of.clone(),
             fields: fields.to_vec(),
             inner: None,
             ids: HashMap::new(),
@@ -46,41 +46,41 @@ impl Reader {
         };
         if !of.schemas.is_empty() {
             r.inner = Some(r.build()?);
-            r.know();
+            r.index_schemas();
         }
         Ok(r)
     }
     fn build(&self) -> Result<Box<dyn Decoder>> {
-        Ok(match self.of.kind() {
+        Ok(match self.format.kind() {
             SchemaKind::Avro => {
                 let writers = self
-                    .of
+                    .format
                     .schemas
                     .iter()
                     .map(|s| WriterSchema { id: Some(s.id), schema: s.schema.clone() })
                     .collect();
                 let options = AvroOptions {
-                    schema: self.of.union()?,
+                    schema: self.format.union()?,
                     head: AvroHead::Confluent,
                     schema_id: None,
                     writers,
                 };
-                Box::new(avro::Reader::new(&options, &self.fields)?)
+                Box::new(avro::AvroDecoder::new(&options, &self.fields)?)
             }
-            SchemaKind::Protobuf => Box::new(protobuf::Reader::new(self.of.set()?, &self.fields)?),
-            SchemaKind::Json => Box::new(json::Reader::new(&self.fields)),
+            SchemaKind::Protobuf => Box::new(protobuf::ProtobufDecoder::new(self.format.descriptor_set()?, &self.fields)?),
+            SchemaKind::Json => Box::new(json::JsonDecoder::new(&self.fields)),
         })
     }
     /// All schemas that there are can be read.
-    fn know(&mut self) {
+    fn index_schemas(&mut self) {
         let protobuf =
-            if self.of.kind() == SchemaKind::Protobuf { self.of.set().ok() } else { None };
-        for s in &self.of.schemas {
+            if self.format.kind() == SchemaKind::Protobuf { self.format.descriptor_set().ok() } else { None };
+        for s in &self.format.schemas {
             let known = match &protobuf {
-                None => Ok(Known { set: None }),
+                None => Ok(KnownSchema { set: None }),
                 Some(all) => {
-                    let own = descriptors(s).and_then(|d| protobuf::Set::parse(&d, all.name()));
-                    own.map(|set| Known { set: Some(set) })
+                    let own = descriptors(s).and_then(|d| protobuf::DescriptorSet::parse(&d, all.name()));
+                    own.map(|set| KnownSchema { set: Some(set) })
                         .map_err(|e| format!("written under schema {}: {}", s.id, e.message()))
                 }
             };
@@ -88,33 +88,33 @@ impl Reader {
         }
     }
     /// Asks for the schema of an id that was not seen before.
-    fn learn(&mut self, id: u32) -> Result<()> {
-        let registry = Registry::at(&self.of.registry)?;
-        if self.of.schemas.is_empty()
-            && let Some(all) = registry.of_subject(&self.of.subject)?
+    fn fetch_schema(&mut self, id: u32) -> Result<()> {
+        let registry = Registry::at(&self.format.registry)?;
+        if self.format.schemas.is_empty()
+            && let Some(all) = registry.of_subject(&self.format.subject)?
         {
-            self.of.take(&all);
+            self.format.set_schemas(&all);
         }
-        let before = self.of.clone();
-        let refused = if self.of.schemas.iter().any(|s| s.id == id) {
+        let before = self.format.clone();
+        let refused = if self.format.schemas.iter().any(|s| s.id == id) {
             None
         } else {
-            match registry.by_id(&self.of.subject, id)? {
+            match registry.by_id(&self.format.subject, id)? {
                 None => Some(format!(
                     "written under schema {id}, which the registry at {} has not",
                     registry.shown()
                 )),
-                Some(s) if self.of.kind.is_some_and(|kind| kind != s.kind) => Some(format!(
+                Some(s) if self.format.kind.is_some_and(|kind| kind != s.kind) => Some(format!(
                     "written under schema {id}, which is {} where {} is read",
                     s.kind,
-                    self.of.kind()
+                    self.format.kind()
                 )),
                 Some(s) => {
-                    self.of.kind = Some(s.kind);
+                    self.format.kind = Some(s.kind);
                     // An id below all others is an old one, which was deleted.
-                    let newest = self.of.schemas.last().is_none_or(|last| last.id < id);
-                    let at = if newest { self.of.schemas.len() } else { 0 };
-                    self.of.schemas.insert(at, (*s).clone());
+                    let newest = self.format.schemas.last().is_none_or(|last| last.id < id);
+                    let at = if newest { self.format.schemas.len() } else { 0 };
+                    self.format.schemas.insert(at, (*s).clone());
                     None
                 }
             }
@@ -125,14 +125,14 @@ impl Reader {
                 None
             }
             Err(e) => {
-                self.of = before;
+                self.format = before;
                 Some(format!("written under schema {id}: {}", e.message()))
             }
         });
         match refused {
-            None => self.know(),
+            None => self.index_schemas(),
             Some(why) => {
-                if self.ids.len() > REFUSED_MAX {
+                if self.ids.len() > REJECTED_IDS_MAX {
                     self.ids.retain(|_, known| known.is_ok());
                 }
                 self.ids.insert(id, Err(why));
@@ -141,27 +141,27 @@ impl Reader {
         Ok(())
     }
     /// What the inner decoder reads.
-    fn open<'a>(&mut self, payload: &'a [u8]) -> Result<&'a [u8], Left> {
-        let (id, rest) = frame::open(payload).map_err(Left::Out)?;
+    fn open<'a>(&mut self, payload: &'a [u8]) -> Result<&'a [u8], Rejection> {
+        let (id, rest) = frame::open(payload).map_err(Rejection::BadRecord)?;
         if self.last == Some(id) {
-            return Ok(if self.of.kind() == SchemaKind::Json { rest } else { payload });
+            return Ok(if self.format.kind() == SchemaKind::Json { rest } else { payload });
         }
         // JSON says itself what it has.
-        let known = self.of.kind() == SchemaKind::Json && self.inner.is_some();
+        let known = self.format.kind() == SchemaKind::Json && self.inner.is_some();
         if !known && !self.ids.contains_key(&id) {
-            self.learn(id).map_err(Left::Stop)?;
+            self.fetch_schema(id).map_err(Rejection::Fatal)?;
         }
         match self.ids.get(&id) {
-            Some(Err(why)) => return Err(Left::Out(why.clone())),
-            Some(Ok(Known { set: Some(set) })) => return set.pass(rest).map_err(Left::Out),
+            Some(Err(why)) => return Err(Rejection::BadRecord(why.clone())),
+            Some(Ok(KnownSchema { set: Some(set) })) => return set.skip_indexes(rest).map_err(Rejection::BadRecord),
             _ => {}
         }
         self.last = Some(id);
-        Ok(if self.of.kind() == SchemaKind::Json { rest } else { payload })
+        Ok(if self.format.kind() == SchemaKind::Json { rest } else { payload })
     }
 }
 
-impl Decoder for Reader {
+impl Decoder for RegistryDecoder {
     fn decode(&mut self, payloads: &[Option<&[u8]>]) -> Decoded {
         let mut bad = Vec::new();
         let mut records = Vec::with_capacity(payloads.len());
@@ -169,17 +169,17 @@ impl Decoder for Reader {
             records.push(match payload.map(|p| self.open(p)) {
                 None => None,
                 Some(Ok(record)) => Some(record),
-                Some(Err(Left::Out(why))) => {
+                Some(Err(Rejection::BadRecord(why))) => {
                     bad.push((row, why));
                     None
                 }
-                Some(Err(Left::Stop(e))) => return Decoded { stop: Some(e), ..Decoded::default() },
+                Some(Err(Rejection::Fatal(e))) => return Decoded { stop: Some(e), ..Decoded::default() },
             });
         }
         let mut all = match &mut self.inner {
             Some(inner) => inner.decode(&records),
             None => {
-                let mut rows = Rows::new(&self.fields, payloads.len());
+                let mut rows = RowBuilder::new(&self.fields, payloads.len());
                 payloads.iter().for_each(|_| rows.end(Ok(())));
                 rows.finish()
             }

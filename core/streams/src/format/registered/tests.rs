@@ -3,7 +3,7 @@
 use super::*;
 use crate::format::tests::cell;
 use crate::format::{Decoded, Format};
-use crate::registry::mock::Mock;
+use crate::registry::mock::MockRegistry;
 use serde_json::{Value, json};
 
 fn rows(fields: &[Field], d: &Decoded) -> Vec<Value> {
@@ -49,7 +49,7 @@ const SECOND: &str = r#"{"type":"record","name":"Order","fields":[{"name":"id","
 
 #[test]
 fn avro_of_several_versions_has_the_columns_of_all() {
-    let mock = Mock::new();
+    let mock = MockRegistry::new();
     let ids = [FIRST, SECOND].map(|s| mock.register("orders-value", &json!({ "schema": s })));
     let found = Registered::value(&mock.url(), "orders").found().expect("a subject");
     let format = Format::Registered(found);
@@ -67,14 +67,14 @@ fn avro_of_several_versions_has_the_columns_of_all() {
     ));
     records.push(b"{}".to_vec());
     let mut decoder = format.decoder(&columns).expect("a decoder");
-    let asked = mock.asked();
+    let asked = mock.requests();
     let d = decoder.decode(&some(&records));
     assert_eq!(rows(&columns, &d)[..2], [json!([1, 1.5, "a"]), json!([2, 9.5, null])]);
     assert_eq!(d.bad.len(), 1);
-    assert_eq!(mock.asked(), asked, "all of it was known");
+    assert_eq!(mock.requests(), asked, "all of it was known");
 
     // A version that is registered while the program runs, without a field that had no default.
-    mock.takes_everything();
+    mock.disable_compatibility_checks();
     let third = r#"{"type":"record","name":"Order","fields":[{"name":"note","type":"string"},
         {"name":"new","type":"int"}]}"#;
     let id = mock.register("orders-value", &json!({ "schema": third }));
@@ -97,7 +97,7 @@ fn avro_of_several_versions_has_the_columns_of_all() {
 
 #[test]
 fn declared_columns_are_enough() {
-    let mock = Mock::new();
+    let mock = MockRegistry::new();
     let format = Format::Registered(Registered::value(&mock.url(), "orders"));
     let columns = fields(&["price float", "id int"]);
     let mut decoder = format.decoder(&columns).expect("a decoder");
@@ -115,7 +115,7 @@ fn declared_columns_are_enough() {
 
 #[test]
 fn without_the_registry_nothing_is_left_out() {
-    let url = Mock::new().url(); // It is gone again.
+    let url = MockRegistry::new().url(); // It is gone again.
     let format = Format::Registered(Registered::value(&url, "orders"));
     let d = format
         .decoder(&fields(&["id int"]))
@@ -132,10 +132,10 @@ const PROTO: &str = r#"syntax = "proto3"; package shop; import "google/protobuf/
 
 #[test]
 fn protobuf_by_its_numbers() {
-    let mock = Mock::new();
+    let mock = MockRegistry::new();
     let first =
         mock.register("orders-value", &json!({ "schema": PROTO, "schemaType": "PROTOBUF" }));
-    mock.takes_everything();
+    mock.disable_compatibility_checks();
     let newer = PROTO
         .replace("string gone = 4;", "double price = 5;")
         .replace("int64 id", "int64 number")
@@ -184,15 +184,15 @@ fn protobuf_by_its_numbers() {
 
 #[test]
 fn the_outermost_message_is_meant() {
-    let mock = Mock::new();
+    let mock = MockRegistry::new();
     mock.register("orders-value", &json!({ "schema": PROTO, "schemaType": "PROTOBUF" }));
     let found = Registered::value(&mock.url(), "orders").found().expect("a subject");
-    assert_eq!(found.set().expect("a set").name(), "shop.Order");
+    assert_eq!(found.descriptor_set().expect("a set").name(), "shop.Order");
 }
 
 #[test]
 fn json_schemas_say_the_columns() {
-    let mock = Mock::new();
+    let mock = MockRegistry::new();
     let schema = json!({
         "type": "object",
         "properties": {
@@ -247,13 +247,13 @@ fn a_sink_registers_the_schema_of_its_columns() {
         "id": 1, "at": 5, "buyer.name": "ann", "sum": 1.25, "tags": ["a"], "more": {"x": 1},
     });
     for kind in [SchemaKind::Avro, SchemaKind::Json] {
-        let mock = Mock::new();
+        let mock = MockRegistry::new();
         let sink = Format::Registered(Registered {
             kind: Some(kind),
             ..Registered::value(&mock.url(), "hot-items")
         });
         drop(sink.encoder(&columns).expect("an encoder"));
-        assert_eq!(mock.asked(), 0, "a plan that is looked at registers nothing");
+        assert_eq!(mock.requests(), 0, "a plan that is looked at registers nothing");
         let records = written(&sink, &columns, std::slice::from_ref(&row));
         assert_eq!(mock.get("/subjects"), json!(["hot-items-value"]));
         written(&sink, &columns, std::slice::from_ref(&row));
@@ -291,7 +291,7 @@ fn a_sink_registers_the_schema_of_its_columns() {
 
 #[test]
 fn records_as_people_read_them() {
-    let mock = Mock::new();
+    let mock = MockRegistry::new();
     let id = mock.register("orders-value", &json!({ "schema": FIRST }));
     let records = written(
         &avro(FIRST, id),
@@ -308,8 +308,8 @@ fn records_as_people_read_them() {
 
 #[test]
 fn a_deleted_version_keeps_its_columns_and_changes_no_other() {
-    let mock = Mock::new();
-    mock.takes_everything();
+    let mock = MockRegistry::new();
+    mock.disable_compatibility_checks();
     let mistake = SECOND.replace("\"long\"", "\"string\"").replace("price", "prize");
     for schema in [FIRST, SECOND, &mistake] {
         mock.register("orders-value", &json!({ "schema": schema }));
@@ -324,19 +324,19 @@ fn a_deleted_version_keeps_its_columns_and_changes_no_other() {
 
 #[test]
 fn times_that_a_column_cuts_are_noticed() {
-    let mock = Mock::new();
+    let mock = MockRegistry::new();
     for (unit, finer) in [("millis", false), ("micros", true), ("nanos", true)] {
         let time = json!({ "type": "long", "logicalType": format!("timestamp-{unit}") });
         let schema = FIRST.replace("\"string\"", &time.to_string());
         mock.register(&format!("{unit}-value"), &json!({ "schema": schema }));
         let found = Registered::value(&mock.url(), unit).found().expect("a subject");
-        assert_eq!(found.has_finer_times(), finer, "{unit}");
+        assert_eq!(found.has_sub_millisecond_times(), finer, "{unit}");
     }
 }
 
 #[test]
 fn what_is_no_record_is_shown_as_json() {
-    let mock = Mock::new();
+    let mock = MockRegistry::new();
     let mut whole = Whole::new(&mock.url()).expect("an address");
     let letters = r#"{"type":"enum","name":"E","symbols":["A","B"]}"#;
     let cases: [(&str, &[u8], &str); 5] = [
@@ -355,7 +355,7 @@ fn what_is_no_record_is_shown_as_json() {
 
 #[test]
 fn a_default_may_be_what_json_has_no_number_for() {
-    let mock = Mock::new();
+    let mock = MockRegistry::new();
     let second = SECOND.replace("1.5", "\"NaN\"");
     let ids = [FIRST, &second].map(|s| mock.register("orders-value", &json!({ "schema": s })));
     let found = Registered::value(&mock.url(), "orders").found().expect("a subject");

@@ -1,24 +1,24 @@
 //! Columns to framed records, under a schema that is registered with the first of them.
 
-use super::{Registered, descriptors, made};
+use super::{Registered, descriptors, generate};
 use crate::format::{Encoder, Format};
 use crate::registry::{Registry, SchemaKind};
 use crate::types::Field;
 use arrow_array::ArrayRef;
 use wellhead_base::Result;
 
-pub(in crate::format) struct Writer {
-    of: Registered,
+pub(in crate::format) struct RegistryEncoder {
+    format: Registered,
     fields: Vec<Field>,
     /// The same without the head of a record.
-    plain: Box<dyn Encoder>,
+    unframed: Box<dyn Encoder>,
     /// What is to be registered; None once it is.
     schema: Option<String>,
     framed: Option<Box<dyn Encoder>>,
 }
 
-impl Writer {
-    pub fn new(of: &Registered, fields: &[Field]) -> Result<Writer> {
+impl RegistryEncoder {
+    pub fn new(of: &Registered, fields: &[Field]) -> Result<RegistryEncoder> {
         let kind = of.kind();
         let known = of.schemas.last();
         let schema = match known {
@@ -26,11 +26,11 @@ impl Writer {
             None => {
                 let name = of.subject.trim_end_matches("-value").trim_end_matches("-key");
                 let name = name.rsplit(':').next().unwrap_or(name);
-                Some(made::schema(kind, name, fields, of.alone(fields))?)
+                Some(generate::schema(kind, name, fields, of.is_single_value(fields))?)
             }
         };
         let message =
-            if kind == SchemaKind::Protobuf { of.set()?.name().to_owned() } else { String::new() };
+            if kind == SchemaKind::Protobuf { of.descriptor_set()?.name().to_owned() } else { String::new() };
         let format = |schema: &str, id: Option<u32>| -> Result<Format> {
             Ok(match (kind, id) {
                 (SchemaKind::Avro, id) => {
@@ -44,7 +44,7 @@ impl Writer {
                 }
             })
         };
-        let (plain, framed) = match (&schema, known) {
+        let (unframed, framed) = match (&schema, known) {
             (None, Some(s)) => (
                 format(&s.schema, Some(s.id))?.encoder(fields)?,
                 Some(format(&s.schema, Some(s.id))?.encoder(fields)?),
@@ -53,11 +53,11 @@ impl Writer {
                 (format(text.as_deref().unwrap_or_default(), None)?.encoder(fields)?, None)
             }
         };
-        Ok(Writer { of: of.clone(), fields: fields.to_vec(), plain, schema, framed })
+        Ok(RegistryEncoder { format: of.clone(), fields: fields.to_vec(), unframed, schema, framed })
     }
 }
 
-impl Encoder for Writer {
+impl Encoder for RegistryEncoder {
     fn encode(
         &mut self,
         columns: &[ArrayRef],
@@ -65,8 +65,8 @@ impl Encoder for Writer {
         ends: &mut Vec<usize>,
     ) -> Result<()> {
         if let Some(schema) = &self.schema {
-            let kind = self.of.kind();
-            let id = Registry::at(&self.of.registry)?.register(&self.of.subject, kind, schema)?;
+            let kind = self.format.kind();
+            let id = Registry::at(&self.format.registry)?.register(&self.format.subject, kind, schema)?;
             let format = match kind {
                 SchemaKind::Json => Format::FramedJson { schema_id: Some(id) },
                 _ => Format::Avro { schema: schema.clone(), framed: true, schema_id: Some(id) },
@@ -78,6 +78,6 @@ impl Encoder for Writer {
         framed.encode(columns, out, ends)
     }
     fn null_is_none(&self) -> bool {
-        self.plain.null_is_none()
+        self.unframed.null_is_none()
     }
 }

@@ -5,7 +5,7 @@
 //! Streams a row without a value gives nothing, and one without a key gives something in a left
 //! join only.
 
-use super::sides::{self, Picked};
+use super::sides::{self, NullableRows};
 use crate::chunk::Chunk;
 use crate::expr::Bound;
 use crate::ops::{Cx, NO_KEY, Operator, Passed, TableCodec, table::null_key, with_values};
@@ -15,7 +15,7 @@ use arrow_array::ArrayRef;
 use std::sync::Arc;
 use wellhead_base::Result;
 
-pub struct Lookup {
+pub struct LookupJoin {
     schema: Arc<Schema>,
     how: How,
     on: Option<Vec<Bound>>,
@@ -24,19 +24,19 @@ pub struct Lookup {
     global: bool,
 }
 
-impl Lookup {
+impl LookupJoin {
     pub fn new(
         node: &CheckedNode,
         left: &CheckedNode,
         right: &CheckedNode,
         j: &Join,
         global: bool,
-    ) -> Result<Lookup> {
+    ) -> Result<LookupJoin> {
         let on = j.on.as_ref().filter(|_| global);
         let on = on
             .map(|on| on.iter().map(|e| Bound::new(e, &left.schema)).collect::<Result<Vec<_>>>())
             .transpose()?;
-        Ok(Lookup {
+        Ok(LookupJoin {
             schema: node.schema.clone(),
             how: j.how,
             on,
@@ -47,7 +47,7 @@ impl Lookup {
     }
 }
 
-impl Operator for Lookup {
+impl Operator for LookupJoin {
     fn process(&mut self, port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
         if port == 1 {
             return Ok(());
@@ -60,21 +60,21 @@ impl Operator for Lookup {
         let keys = self.right.keys(&key, chunk.len());
         let table =
             if self.global { cx.globals.get(&self.table) } else { cx.tables.get(&self.table) };
-        let mut found = Picked::default();
+        let mut found = NullableRows::default();
         let mut kept: Vec<u32> = Vec::with_capacity(chunk.len());
-        let mut passed = Passed::default();
+        let mut skipped = Passed::default();
         for i in 0..chunk.len() {
             let null = null_key(&key, i);
             let row = table.filter(|_| !null).and_then(|t| t.get(keys.get(i))).map(|e| e.row);
-            if self.how.gives(true, row.is_some()) {
+            if self.how.emits(true, row.is_some()) {
                 found.push(row);
                 kept.push(i as u32);
             } else if null {
-                passed.over(i);
+                skipped.over(i);
             }
         }
         let right = self.right.decode_values(found.iter())?;
-        cx.skip(&chunk, passed, NO_KEY);
+        cx.skip(&chunk, skipped, NO_KEY);
         let rows = if kept.len() == chunk.len() { chunk } else { chunk.take(&kept)? };
         let mut columns = rows.columns.clone();
         columns.extend(right);

@@ -2,14 +2,14 @@
 //! table), `graced` (stream with table, waiting), `tables`, `streams` (within a window), `foreign`
 //! (by a foreign key). What they share is in `sides`.
 
-mod foreign;
-mod graced;
+mod foreign_key;
+mod temporal;
 mod lookup;
 mod sides;
 mod streams;
 mod tables;
 
-pub use foreign::{Answers, Resolve, Wants};
+pub use foreign_key::{SubscriptionReceiver, ResponseResolver, SubscriptionSender};
 
 use super::Operator;
 use crate::plan::{Checked, CheckedNode, Join, Kind};
@@ -19,12 +19,12 @@ use wellhead_base::Result;
 pub fn build(node: &CheckedNode, plan: &Checked, j: &Join) -> Result<Box<dyn Operator>> {
     let (left, right) = (&plan.nodes[node.inputs[0].node], &plan.nodes[node.inputs[1].node]);
     Ok(match (left.shape, right.shape) {
-        (_, Kind::Global) => Box::new(lookup::Lookup::new(node, left, right, j, true)?),
+        (_, Kind::Global) => Box::new(lookup::LookupJoin::new(node, left, right, j, true)?),
         (Kind::Stream, Kind::Table) if j.grace_ms.is_none() => {
-            Box::new(lookup::Lookup::new(node, left, right, j, false)?)
+            Box::new(lookup::LookupJoin::new(node, left, right, j, false)?)
         }
-        (Kind::Stream, Kind::Table) => Box::new(graced::Graced::new(node, left, right, j)),
-        (Kind::Table, _) => Box::new(tables::TableTable::new(node, left, right, j.how)),
-        _ => Box::new(streams::StreamStream::new(node, left, right, j)),
+        (Kind::Stream, Kind::Table) => Box::new(temporal::TemporalJoin::new(node, left, right, j)),
+        (Kind::Table, _) => Box::new(tables::TableTableJoin::new(node, left, right, j.how)),
+        _ => Box::new(streams::StreamStreamJoin::new(node, left, right, j)),
     })
 }

@@ -11,7 +11,7 @@ use wellhead_base::Result;
 
 impl How {
     /// Whether the join has a row where a key has a left and a right one, or lacks one.
-    pub(crate) fn gives(self, left: bool, right: bool) -> bool {
+    pub(crate) fn emits(self, left: bool, right: bool) -> bool {
         match self {
             How::Inner => left && right,
             How::Left => left,
@@ -19,8 +19,8 @@ impl How {
         }
     }
     /// Whether rows of this side (0: left) come out without a partner.
-    pub(crate) fn alone(self, side: usize) -> bool {
-        self.gives(side == 0, side == 1)
+    pub(crate) fn emits_unmatched(self, side: usize) -> bool {
+        self.emits(side == 0, side == 1)
     }
 }
 
@@ -48,39 +48,39 @@ pub(crate) fn mark_sides(
 
 /// Encoded rows, of which some are none.
 #[derive(Default)]
-pub(crate) struct Picked {
+pub(crate) struct NullableRows {
     bytes: Rows,
-    some: Vec<bool>,
+    valid: Vec<bool>,
 }
-impl Picked {
+impl NullableRows {
     /// The new row's place.
     pub fn push(&mut self, row: Option<&[u8]>) -> usize {
         self.bytes.push(row.unwrap_or_default());
-        self.some.push(row.is_some());
-        self.some.len() - 1
+        self.valid.push(row.is_some());
+        self.valid.len() - 1
     }
     pub fn has(&self, row: usize) -> bool {
-        self.some[row]
+        self.valid[row]
     }
     pub fn len(&self) -> usize {
-        self.some.len()
+        self.valid.len()
     }
     pub fn is_empty(&self) -> bool {
-        self.some.is_empty()
+        self.valid.is_empty()
     }
     pub fn iter(&self) -> impl Iterator<Item = Option<&[u8]>> {
-        self.some.iter().enumerate().map(|(i, s)| s.then(|| self.bytes.get(i)))
+        self.valid.iter().enumerate().map(|(i, s)| s.then(|| self.bytes.get(i)))
     }
 }
 
 /// One side of what a join gives, row by row: rows of the chunk in hand (0, row) and rows out of
 /// the state (1, place in `stored`).
 #[derive(Default)]
-pub(crate) struct Part {
-    pub stored: Picked,
+pub(crate) struct SideBuilder {
+    pub stored: NullableRows,
     pub picks: Vec<(usize, usize)>,
 }
-impl Part {
+impl SideBuilder {
     pub fn has(&self, row: usize) -> bool {
         let (source, at) = self.picks[row];
         source == 0 || self.stored.has(at)
@@ -97,7 +97,7 @@ impl Part {
     pub fn columns(
         &self,
         chunk: &[ArrayRef],
-        decode: impl FnOnce(&Picked) -> Result<Vec<ArrayRef>>,
+        decode: impl FnOnce(&NullableRows) -> Result<Vec<ArrayRef>>,
     ) -> Result<Vec<ArrayRef>> {
         if self.stored.is_empty() {
             let at: Vec<Option<u32>> = self.picks.iter().map(|(_, i)| Some(*i as u32)).collect();

@@ -11,13 +11,13 @@
 //! (older than the whole window and grace) is late and changes nothing. What comes out does not
 //! depend on how the rows were cut into chunks. Stream time is that of both sides together.
 
-use super::sides::{self, Part};
+use super::sides::{self, SideBuilder};
 use crate::chunk::{Chunk, Op};
-use crate::headers::Sparse;
+use crate::headers::SparseHeaders;
 use crate::ops::{Cx, NO_KEY, NO_VALUE, Operator, Passed, TableCodec, table::null_key};
 use crate::plan::{CheckedNode, How, Join};
 use crate::state::rows;
-use crate::state::{Keys, Store};
+use crate::state::{KeyIndex, Store};
 use crate::types::Schema;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,7 +25,7 @@ use wellhead_base::Result;
 
 /// A slice covers this part of the time that rows are kept: a quarter, so that a row looks into few
 /// slices and few expired rows stay.
-const SLICES: i64 = 4;
+const SEGMENTS: i64 = 4;
 const NONE: u32 = u32::MAX;
 const NEVER: i64 = i64::MIN;
 /// In the changelog, in place of "it met none": headers come before the row.
@@ -44,30 +44,30 @@ struct Entry {
     /// How long its headers are, which lie behind it: those of a row that may come out alone.
     headers: u32,
     /// It met one, or need not.
-    met: bool,
+    matched: bool,
     /// It came out alone, or was taken back.
-    gone: bool,
+    removed: bool,
     dirty: bool,
 }
 
 /// The rows of one side in a span of time.
 #[derive(Default)]
-struct Slice {
-    keys: Keys,
+struct Segment {
+    keys: KeyIndex,
     /// The last entry of each key, by slot.
     last: Vec<u32>,
     entries: Vec<Entry>,
     arena: Vec<u8>,
     dirty: Vec<u32>,
 }
-impl Slice {
+impl Segment {
     fn push(
         &mut self,
         key: &[u8],
         (row, headers): (&[u8], &[u8]),
         time: i64,
         seq: u64,
-        met: bool,
+        matched: bool,
     ) -> u32 {
         let (slot, _) = self.keys.insert(key);
         let n = self.entries.len() as u32;
@@ -83,8 +83,8 @@ impl Slice {
             at: self.arena.len(),
             len: row.len() as u32,
             headers: headers.len() as u32,
-            met,
-            gone: false,
+            matched,
+            removed: false,
             dirty: false,
         });
         self.arena.extend_from_slice(row);
@@ -105,7 +105,7 @@ impl Slice {
         }
     }
     /// The entries of a key, the latest first.
-    fn of<'a>(&'a self, key: &[u8]) -> impl Iterator<Item = u32> + use<'a> {
+    fn entries_of<'a>(&'a self, key: &[u8]) -> impl Iterator<Item = u32> + use<'a> {
         let mut at = self.keys.find(key).map_or(NONE, |s| self.last[s as usize]);
         std::iter::from_fn(move || {
             let found = (at != NONE).then_some(at)?;
@@ -117,69 +117,69 @@ impl Slice {
 
 struct Side {
     codec: TableCodec,
-    slices: BTreeMap<i64, Slice>,
+    segments: BTreeMap<i64, Segment>,
 }
 
 /// Where a row lies: side, slice and entry.
-type Place = (usize, i64, u32);
+type RowLocation = (usize, i64, u32);
 
-pub struct StreamStream {
+pub struct StreamStreamJoin {
     schema: Arc<Schema>,
     how: How,
     sides: [Side; 2],
     before: i64,
     after: i64,
     grace: i64,
-    width: i64,
+    segment_ms: i64,
     stream_time: i64,
     seq: u64,
     /// Rows that met none yet, by the end of their window and grace and then by arrival.
-    waiting: BTreeMap<(i64, u64), Place>,
+    unmatched: BTreeMap<(i64, u64), RowLocation>,
     /// What a row meets: scratch.
     found: Vec<(i64, u64, i64, u32)>,
 }
 
 /// What a chunk gives, row by row.
 #[derive(Default)]
-struct Out {
-    key: Part,
-    sides: [Part; 2],
+struct JoinOutput {
+    key: SideBuilder,
+    sides: [SideBuilder; 2],
     times: Vec<i64>,
-    headers: Sparse,
+    headers: SparseHeaders,
 }
 
-impl StreamStream {
+impl StreamStreamJoin {
     pub fn new(
         node: &CheckedNode,
         left: &CheckedNode,
         right: &CheckedNode,
         j: &Join,
-    ) -> StreamStream {
+    ) -> StreamStreamJoin {
         let [l, r] = sides::codecs(left, right);
-        let side = |codec| Side { codec, slices: BTreeMap::new() };
+        let side = |codec| Side { codec, segments: BTreeMap::new() };
         let grace = j.grace_ms.unwrap_or(0);
-        let mut s = StreamStream {
+        let mut s = StreamStreamJoin {
             schema: node.schema.clone(),
             how: j.how,
             sides: [side(l), side(r)],
             before: j.before_ms,
             after: j.after_ms,
             grace,
-            width: 1,
+            segment_ms: 1,
             stream_time: NEVER,
             seq: 0,
-            waiting: BTreeMap::new(),
+            unmatched: BTreeMap::new(),
             found: Vec::new(),
         };
-        s.width = (s.span() / SLICES).max(1);
+        s.segment_ms = (s.retention_ms() / SEGMENTS).max(1);
         s
     }
     /// How long a row may still meet one.
-    fn span(&self) -> i64 {
+    fn retention_ms(&self) -> i64 {
         self.before.saturating_add(self.after).saturating_add(self.grace)
     }
-    fn kept(&self, time: i64) -> bool {
-        time.saturating_add(self.span()) >= self.stream_time
+    fn is_retained(&self, time: i64) -> bool {
+        time.saturating_add(self.retention_ms()) >= self.stream_time
     }
     /// When a row of a side comes out alone.
     fn end(&self, side: usize, time: i64) -> i64 {
@@ -194,50 +194,50 @@ impl StreamStream {
     }
 
     /// A row meets what the other side has, then stays for those to come.
-    fn row(
+    fn join_row(
         &mut self,
         port: usize,
         i: usize,
         time: i64,
         key: &[u8],
         value: (&[u8], &[u8]),
-        out: &mut Out,
+        out: &mut JoinOutput,
     ) {
         let other = 1 - port;
         let (from, to) = self.window(port, time);
         let mut found = std::mem::take(&mut self.found);
         found.clear();
-        for (s, slice) in
-            self.sides[other].slices.range(from.div_euclid(self.width)..=to.div_euclid(self.width))
+        for (s, segment) in
+            self.sides[other].segments.range(from.div_euclid(self.segment_ms)..=to.div_euclid(self.segment_ms))
         {
-            for n in slice.of(key) {
-                let e = &slice.entries[n as usize];
-                if !e.gone && (from..=to).contains(&e.time) && self.kept(e.time) {
+            for n in segment.entries_of(key) {
+                let e = &segment.entries[n as usize];
+                if !e.removed && (from..=to).contains(&e.time) && self.is_retained(e.time) {
                     found.push((e.time, e.seq, *s, n));
                 }
             }
         }
         found.sort_unstable();
         for (t, seq, s, n) in &found {
-            let slice = self.sides[other].slices.get_mut(s).expect("the row was found in it");
-            let e = slice.entries[*n as usize];
+            let segment = self.sides[other].segments.get_mut(s).expect("the row was found in it");
+            let e = segment.entries[*n as usize];
             out.key.row(i);
             out.sides[port].row(i);
-            out.sides[other].stored(Some(slice.row(&e)));
-            out.headers.put(out.times.len(), Some(value.1));
+            out.sides[other].stored(Some(segment.row(&e)));
+            out.headers.encode_header(out.times.len(), Some(value.1));
             out.times.push(time.max(*t));
-            if !e.met {
-                slice.entries[*n as usize].met = true;
-                slice.mark(*n);
-                self.waiting.remove(&(self.end(other, *t), *seq));
+            if !e.matched {
+                segment.entries[*n as usize].matched = true;
+                segment.mark(*n);
+                self.unmatched.remove(&(self.end(other, *t), *seq));
             }
         }
-        let met = !found.is_empty() || !self.how.alone(port);
+        let matched = !found.is_empty() || !self.how.emits_unmatched(port);
         self.found = found;
         self.seq += 1;
-        let place = self.put(port, key, value, time, self.seq, met);
-        let slice = self.sides[port].slices.get_mut(&place.1).expect("the row was put into it");
-        slice.mark(place.2);
+        let location = self.put(port, key, value, time, self.seq, matched);
+        let segment = self.sides[port].segments.get_mut(&location.1).expect("the row was put into it");
+        segment.mark(location.2);
     }
     /// `value`: the row and its headers.
     fn put(
@@ -247,47 +247,47 @@ impl StreamStream {
         value: (&[u8], &[u8]),
         time: i64,
         seq: u64,
-        met: bool,
-    ) -> Place {
-        let s = time.div_euclid(self.width);
-        let value = (value.0, if met { &[] } else { value.1 });
-        let n = self.sides[side].slices.entry(s).or_default().push(key, value, time, seq, met);
-        let place = (side, s, n);
-        if !met {
-            self.waiting.insert((self.end(side, time), seq), place);
+        matched: bool,
+    ) -> RowLocation {
+        let s = time.div_euclid(self.segment_ms);
+        let value = (value.0, if matched { &[] } else { value.1 });
+        let n = self.sides[side].segments.entry(s).or_default().push(key, value, time, seq, matched);
+        let location = (side, s, n);
+        if !matched {
+            self.unmatched.insert((self.end(side, time), seq), location);
         }
-        place
+        location
     }
 
     /// Rows whose window is over come out alone.
-    fn close(&mut self, out: &mut Out) {
-        while let Some(first) = self.waiting.first_entry().filter(|e| e.key().0 < self.stream_time)
+    fn close(&mut self, out: &mut JoinOutput) {
+        while let Some(first) = self.unmatched.first_entry().filter(|e| e.key().0 < self.stream_time)
         {
             let (side, s, n) = first.remove();
-            let slice = self.sides[side]
-                .slices
+            let segment = self.sides[side]
+                .segments
                 .get_mut(&s)
                 .expect("a slice is there while a row of it waits");
-            let e = slice.entries[n as usize];
-            out.key.stored(Some(slice.keys.key(e.slot)));
-            out.sides[side].stored(Some(slice.row(&e)));
+            let e = segment.entries[n as usize];
+            out.key.stored(Some(segment.keys.key(e.slot)));
+            out.sides[side].stored(Some(segment.row(&e)));
             out.sides[1 - side].stored(None);
-            out.headers.put(out.times.len(), Some(slice.headers(&e)));
+            out.headers.encode_header(out.times.len(), Some(segment.headers(&e)));
             out.times.push(e.time);
-            slice.entries[n as usize].gone = true;
-            slice.mark(n);
+            segment.entries[n as usize].removed = true;
+            segment.mark(n);
         }
     }
     fn expire(&mut self) {
-        let first = self.stream_time.saturating_sub(self.span()).div_euclid(self.width);
+        let first = self.stream_time.saturating_sub(self.retention_ms()).div_euclid(self.segment_ms);
         for side in &mut self.sides {
-            while let Some(e) = side.slices.first_entry().filter(|e| *e.key() < first) {
+            while let Some(e) = side.segments.first_entry().filter(|e| *e.key() < first) {
                 e.remove();
             }
         }
     }
     /// `chunk` came on `port`; without one everything comes out of the state.
-    fn give(&self, chunk: Option<(usize, &Chunk)>, out: Out, cx: &mut Cx<'_>) -> Result<()> {
+    fn emit_results(&self, chunk: Option<(usize, &Chunk)>, out: JoinOutput, cx: &mut Cx<'_>) -> Result<()> {
         if out.times.is_empty() {
             return Ok(());
         }
@@ -309,7 +309,7 @@ impl StreamStream {
         Ok(())
     }
     /// Rows of one side as rows of the join without a partner.
-    fn alone(&self, port: usize, rows: &Chunk) -> Result<Chunk> {
+    fn pad_with_nulls(&self, port: usize, rows: &Chunk) -> Result<Chunk> {
         let nulls = self.sides[1 - port].codec.decode_values((0..rows.len()).map(|_| None))?;
         let (left, right) = if port == 0 {
             (rows.value_columns(), &nulls[..])
@@ -323,11 +323,11 @@ impl StreamStream {
     }
 }
 
-impl Operator for StreamStream {
+impl Operator for StreamStreamJoin {
     fn process(&mut self, port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
         let keys = self.sides[port].codec.keys(chunk.key_columns(), chunk.len());
         let values = self.sides[port].codec.values(chunk.value_columns(), chunk.len());
-        let mut out = Out::default();
+        let mut out = JoinOutput::default();
         let mut late: Vec<u32> = Vec::new();
         let (mut no_key, mut no_value) = (Passed::default(), Passed::default());
         for i in 0..chunk.len() {
@@ -340,20 +340,20 @@ impl Operator for StreamStream {
                 no_value.over(i);
             } else if null_key(chunk.key_columns(), i) {
                 // It can meet none, so nothing is worth waiting for.
-                if self.how.alone(port) {
+                if self.how.emits_unmatched(port) {
                     out.key.row(i);
                     out.sides[port].row(i);
                     out.sides[1 - port].stored(None);
-                    out.headers.put(out.times.len(), chunk.headers_of(i));
+                    out.headers.encode_header(out.times.len(), chunk.headers_of(i));
                     out.times.push(time);
                 } else {
                     no_key.over(i);
                 }
-            } else if !self.kept(time) {
+            } else if !self.is_retained(time) {
                 late.push(i as u32);
             } else {
                 let value = (values.get(i), chunk.headers_of(i).unwrap_or_default());
-                self.row(port, i, time, keys.get(i), value, &mut out);
+                self.join_row(port, i, time, keys.get(i), value, &mut out);
                 // Its own window may be over already.
                 self.close(&mut out);
             }
@@ -364,17 +364,17 @@ impl Operator for StreamStream {
         if !late.is_empty() {
             let late = chunk.take(&late)?;
             cx.late(&late, self.stream_time);
-            cx.aside(self.alone(port, &late)?);
+            cx.aside(self.pad_with_nulls(port, &late)?);
         }
-        self.give(Some((port, &chunk)), out, cx)
+        self.emit_results(Some((port, &chunk)), out, cx)
     }
 
     fn advance(&mut self, time: i64, cx: &mut Cx<'_>) -> Result<()> {
         self.stream_time = self.stream_time.max(time);
-        let mut out = Out::default();
+        let mut out = JoinOutput::default();
         self.close(&mut out);
         self.expire();
-        self.give(None, out, cx)
+        self.emit_results(None, out, cx)
     }
 
     fn store(&mut self) -> Option<&mut dyn Store> {
@@ -382,10 +382,10 @@ impl Operator for StreamStream {
     }
 }
 
-impl Slice {
+impl Segment {
     /// An entry's key in the changelog: the side, time and arrival (8 bytes each, big-endian), the
     /// row's key.
-    fn name(&self, side: usize, e: &Entry, key: &mut Vec<u8>) {
+    fn changelog_key(&self, side: usize, e: &Entry, key: &mut Vec<u8>) {
         key.clear();
         key.push(side as u8);
         key.extend_from_slice(&e.time.to_be_bytes());
@@ -394,32 +394,32 @@ impl Slice {
     }
     /// Its value: whether it met one, and the row; of a row that waits with headers 2, their
     /// length, the headers and the row.
-    fn content(&self, e: &Entry, value: &mut Vec<u8>) {
+    fn changelog_value(&self, e: &Entry, value: &mut Vec<u8>) {
         value.clear();
-        if !e.met && e.headers > 0 {
+        if !e.matched && e.headers > 0 {
             value.push(HEADERS);
             rows::put_len(value, e.headers as usize);
             value.extend_from_slice(self.headers(e));
         } else {
-            value.push(u8::from(e.met));
+            value.push(u8::from(e.matched));
         }
         value.extend_from_slice(self.row(e));
     }
 }
 
-impl Store for StreamStream {
+impl Store for StreamStreamJoin {
     fn drain(&mut self, each: &mut crate::state::OnKey<'_>) {
         let (mut key, mut value) = (Vec::new(), Vec::new());
         for (side, s) in self.sides.iter_mut().enumerate() {
-            for slice in s.slices.values_mut() {
-                for n in std::mem::take(&mut slice.dirty) {
-                    slice.entries[n as usize].dirty = false;
-                    let e = slice.entries[n as usize];
-                    slice.name(side, &e, &mut key);
-                    if e.gone {
+            for segment in s.segments.values_mut() {
+                for n in std::mem::take(&mut segment.dirty) {
+                    segment.entries[n as usize].dirty = false;
+                    let e = segment.entries[n as usize];
+                    segment.changelog_key(side, &e, &mut key);
+                    if e.removed {
                         each(&key, None);
                     } else {
-                        slice.content(&e, &mut value);
+                        segment.changelog_value(&e, &mut value);
                         each(&key, Some(&value));
                     }
                 }
@@ -432,22 +432,22 @@ impl Store for StreamStream {
         let time = rows::take_u64(&mut key)? as i64;
         let seq = rows::take_u64(&mut key)?;
         if side > 1 {
-            return Err(rows::damaged());
+            return Err(rows::corrupt_row());
         }
         self.seq = self.seq.max(seq);
-        if !self.kept(time) {
+        if !self.is_retained(time) {
             return Ok(());
         }
-        let s = time.div_euclid(self.width);
+        let s = time.div_euclid(self.segment_ms);
         let end = self.end(side, time);
         // A row comes several times where it was changed.
-        let slice = self.sides[side].slices.entry(s).or_default();
-        let old = slice.of(key).find(|n| {
-            slice.entries[*n as usize].seq == seq && slice.entries[*n as usize].time == time
+        let segment = self.sides[side].segments.entry(s).or_default();
+        let old = segment.entries_of(key).find(|n| {
+            segment.entries[*n as usize].seq == seq && segment.entries[*n as usize].time == time
         });
         if let Some(n) = old {
-            slice.entries[n as usize].gone = true;
-            self.waiting.remove(&(end, seq));
+            segment.entries[n as usize].removed = true;
+            self.unmatched.remove(&(end, seq));
         }
         if let Some(mut value) = value {
             // A join that was inner kept rows as met; one that no longer is goes on with those that
@@ -459,39 +459,39 @@ impl Store for StreamStream {
                     headers = rows::take(&mut value, n)?;
                     true
                 }
-                met => met == 0,
+                matched => matched == 0,
             };
-            self.put(side, key, (value, headers), time, seq, !waits || !self.how.alone(side));
+            self.put(side, key, (value, headers), time, seq, !waits || !self.how.emits_unmatched(side));
         }
         Ok(())
     }
     fn scan(&self, each: &mut dyn FnMut(&[u8], &[u8])) {
         let (mut key, mut value) = (Vec::new(), Vec::new());
         for (side, s) in self.sides.iter().enumerate() {
-            for slice in s.slices.values() {
-                for e in slice.entries.iter().filter(|e| !e.gone) {
-                    slice.name(side, e, &mut key);
-                    slice.content(e, &mut value);
+            for segment in s.segments.values() {
+                for e in segment.entries.iter().filter(|e| !e.removed) {
+                    segment.changelog_key(side, e, &mut key);
+                    segment.changelog_value(e, &mut value);
                     each(&key, &value);
                 }
             }
         }
     }
     fn clear(&mut self) {
-        self.sides.iter_mut().for_each(|s| s.slices.clear());
-        self.waiting.clear();
+        self.sides.iter_mut().for_each(|s| s.segments.clear());
+        self.unmatched.clear();
         self.stream_time = NEVER;
         self.seq = 0;
     }
     fn bytes(&self) -> usize {
-        let one = |s: &Slice| {
+        let one = |s: &Segment| {
             s.keys.bytes()
                 + s.last.capacity() * 4
                 + s.entries.capacity() * size_of::<Entry>()
                 + s.arena.capacity()
         };
-        let waiting = self.waiting.len() * (size_of::<(i64, u64)>() + size_of::<Place>()) * 3 / 2;
-        self.sides.iter().flat_map(|s| s.slices.values()).map(one).sum::<usize>() + waiting
+        let waiting = self.unmatched.len() * (size_of::<(i64, u64)>() + size_of::<RowLocation>()) * 3 / 2;
+        self.sides.iter().flat_map(|s| s.segments.values()).map(one).sum::<usize>() + waiting
     }
     fn time(&self) -> Option<i64> {
         (self.stream_time != NEVER).then_some(self.stream_time)

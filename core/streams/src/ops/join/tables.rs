@@ -4,7 +4,7 @@
 //! now, and the result changes with it; where there was no result and is none, nothing is given. A
 //! result's time is the later one of its two rows.
 
-use super::sides::{self, Picked};
+use super::sides::{self, NullableRows};
 use crate::chunk::{Chunk, Op};
 use crate::ops::{Cx, Operator, TableCodec};
 use crate::plan::{CheckedNode, How};
@@ -13,22 +13,22 @@ use arrow_array::ArrayRef;
 use std::sync::Arc;
 use wellhead_base::Result;
 
-pub struct TableTable {
+pub struct TableTableJoin {
     schema: Arc<Schema>,
     how: How,
     codecs: [TableCodec; 2],
     tables: [usize; 2],
 }
 
-impl TableTable {
+impl TableTableJoin {
     pub fn new(
         node: &CheckedNode,
         left: &CheckedNode,
         right: &CheckedNode,
         how: How,
-    ) -> TableTable {
+    ) -> TableTableJoin {
         let tables = [node.inputs[0].node, node.inputs[1].node];
-        TableTable { schema: node.schema.clone(), how, codecs: sides::codecs(left, right), tables }
+        TableTableJoin { schema: node.schema.clone(), how, codecs: sides::codecs(left, right), tables }
     }
 }
 
@@ -52,11 +52,11 @@ pub(crate) fn changes(chunk: &Chunk) -> impl Iterator<Item = (Option<u32>, Optio
     })
 }
 
-impl Operator for TableTable {
+impl Operator for TableTableJoin {
     fn process(&mut self, port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
         let keys = self.codecs[port].keys(chunk.key_columns(), chunk.len());
         let table = cx.tables.get(&self.tables[1 - port]);
-        let mut others = Picked::default();
+        let mut others = NullableRows::default();
         // Per result: a row of the chunk for the key, one for this side's value, the other side's
         // row, and what kind of change it is.
         let (mut key, mut this, mut other, mut ops, mut times) =
@@ -64,11 +64,11 @@ impl Operator for TableTable {
         for (old, new) in changes(&chunk) {
             let at = new.or(old).expect("a change has a row") as usize;
             let entry = table.and_then(|t| t.get(keys.get(at)));
-            let gives = |row: Option<u32>| {
+            let emits = |row: Option<u32>| {
                 let (this, that) = (row.is_some(), entry.is_some());
-                if port == 0 { self.how.gives(this, that) } else { self.how.gives(that, this) }
+                if port == 0 { self.how.emits(this, that) } else { self.how.emits(that, this) }
             };
-            let kinds: &[(Op, Option<u32>)] = match (gives(old), gives(new)) {
+            let kinds: &[(Op, Option<u32>)] = match (emits(old), emits(new)) {
                 (false, false) => continue,
                 (false, true) => &[(Op::Insert, new)],
                 (true, false) => &[(Op::Delete, old)],
@@ -98,7 +98,7 @@ impl Operator for TableTable {
         let headers = chunk
             .headers
             .as_ref()
-            .and_then(|h| h.pick(key.iter().map(|at| at.map(|at| at as usize))));
+            .and_then(|h| h.take(key.iter().map(|at| at.map(|at| at as usize))));
         cx.emit(
             Chunk::new(self.schema.clone(), columns, times)
                 .with_ops(Some(ops.into()))

@@ -26,7 +26,7 @@ impl Checker<'_> {
         let keyed = from.schema.key_len() == by.len()
             && from.schema.key_fields().iter().zip(&a.by).all(|(f, n)| f.name == *n);
         let keyed = if keyed { input } else { self.regroup(id, input, &by, a)? };
-        let at = self.located(id, keyed, by.len())?;
+        let at = self.ensure_partitioned(id, keyed, by.len())?;
         let schema = self.nodes[at].schema.clone();
         let mut fields = schema.key_fields().to_vec();
         if a.window.is_some() {

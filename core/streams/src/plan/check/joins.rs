@@ -44,13 +44,13 @@ impl Checker<'_> {
         };
         Ok(match (l.shape, r.shape) {
             (Kind::Stream, Kind::Stream) => {
-                same_keys(&l, &r)?;
+                check_key_types(&l, &r)?;
                 if j.on.is_some() {
                     return Err(Error::invalid_arg(
                         "two streams are joined by their keys: use select_key",
                     ));
                 }
-                let (left, right) = self.together(id, left, right)?;
+                let (left, right) = self.copartition(id, left, right)?;
                 let span =
                     j.before_ms.saturating_add(j.after_ms).saturating_add(j.grace_ms.unwrap_or(0));
                 let store = Some(self.store(id, "join", Some(span)));
@@ -58,18 +58,18 @@ impl Checker<'_> {
                 self.add(out([left, right], Kind::Stream, located, store))
             }
             (Kind::Stream, Kind::Table) => {
-                not_outer(j, "stream-table")?;
-                same_keys(&l, &r)?;
-                let (left, right) = self.together(id, left, right)?;
+                reject_outer(j, "stream-table")?;
+                check_key_types(&l, &r)?;
+                let (left, right) = self.copartition(id, left, right)?;
                 // What a move brings is kept behind it, where the stream's rows are.
-                let kept = self.materialize(id, right);
+                let materialized = self.materialize(id, right);
                 let store = j.grace_ms.map(|g| self.store(id, "join", Some(g)));
                 let located = self.nodes[left].located;
-                self.add(out([left, kept], Kind::Stream, located, store))
+                self.add(out([left, materialized], Kind::Stream, located, store))
             }
             (_, Kind::Global) => {
-                not_outer(j, "global table")?;
-                Self::only_streams(&l)?;
+                reject_outer(j, "global table")?;
+                Self::require_stream(&l)?;
                 let on = j.on.clone().unwrap_or_else(|| {
                     l.schema.key_fields().iter().map(|f| Expr::Col(f.name.clone())).collect()
                 });
@@ -77,10 +77,10 @@ impl Checker<'_> {
                 self.add(out([left, right], Kind::Stream, l.located, None))
             }
             (Kind::Table, Kind::Table) if j.on.is_some() => {
-                self.foreign(id, left, right, j, schema.clone())?
+                self.foreign_key_join(id, left, right, j, schema.clone())?
             }
             (Kind::Table, Kind::Table) => {
-                same_keys(&l, &r)?;
+                check_key_types(&l, &r)?;
                 // Each row would meet itself, and one change would be two.
                 if left == right {
                     return Err(Error::invalid_arg(
@@ -88,7 +88,7 @@ impl Checker<'_> {
                          already; use with or select",
                     ));
                 }
-                let (left, right) = self.together(id, left, right)?;
+                let (left, right) = self.copartition(id, left, right)?;
                 let (left, right) = (self.materialize(id, left), self.materialize(id, right));
                 let located = self.nodes[left].located;
                 self.add(out([left, right], Kind::Table, located, None))
@@ -152,7 +152,7 @@ impl Checker<'_> {
     }
 
     /// Both sides where their keys' hash says, by the same bytes.
-    fn together(&mut self, id: NodeId, left: usize, right: usize) -> Result<(usize, usize)> {
+    fn copartition(&mut self, id: NodeId, left: usize, right: usize) -> Result<(usize, usize)> {
         let (l, r) = (&self.nodes[left], &self.nodes[right]);
         if l.located.is_some()
             && l.located == r.located
@@ -177,7 +177,7 @@ impl Checker<'_> {
                      source topic under that key",
                 ));
             }
-            right = self.moved(id, right, by, None, Some(format))?;
+            right = self.repartition(id, right, by, None, Some(format))?;
         } else if placed[1] {
             let format = self.key_format(right);
             if self.nodes[left].shape != Kind::Stream {
@@ -185,11 +185,11 @@ impl Checker<'_> {
                     "the left table is not partitioned by the key that it is joined by",
                 ));
             }
-            left = self.moved(id, left, by, None, Some(format))?;
+            left = self.repartition(id, left, by, None, Some(format))?;
         } else {
             let format = default_key_format(&self.nodes[left].schema.key_fields()[..by]);
-            left = self.moved(id, left, by, None, Some(format.clone()))?;
-            right = self.moved(id, right, by, None, Some(format))?;
+            left = self.repartition(id, left, by, None, Some(format.clone()))?;
+            right = self.repartition(id, right, by, None, Some(format))?;
         }
         Ok((left, right))
     }
@@ -204,7 +204,7 @@ impl Checker<'_> {
         }
     }
 
-    fn foreign(
+    fn foreign_key_join(
         &mut self,
         id: NodeId,
         left: usize,
@@ -212,7 +212,7 @@ impl Checker<'_> {
         j: &Join,
         schema: Arc<Schema>,
     ) -> Result<usize> {
-        not_outer(j, "foreign-key")?;
+        reject_outer(j, "foreign-key")?;
         let on = j.on.clone().unwrap_or_default();
         let (l, r) = (self.nodes[left].clone(), self.nodes[right].clone());
         Self::lookup_types(&on, &l, &r)?;
@@ -227,7 +227,7 @@ impl Checker<'_> {
             Field::new("_version", Type::Int),
             Field::new("_wants", Type::Bool),
         ]);
-        let wants = self.add(CheckedNode {
+        let subscriptions = self.add(CheckedNode {
             kind: NodeKind::ForeignLeft { on },
             inputs: vec![Edge { node: left, port: 0 }],
             schema: Schema::new(fields, key)?,
@@ -239,14 +239,14 @@ impl Checker<'_> {
             origin: id,
         });
         let format = self.key_format(right);
-        let there = self.moved(id, wants, key, None, Some(format))?;
+        let there = self.repartition(id, subscriptions, key, None, Some(format))?;
         // An answer: key = the left key; value = the version it answers, and the right row where
         // there is one.
         let mut fields = l.schema.key_fields().to_vec();
         let key = fields.len();
         fields.extend([Field::new("_version", Type::Int), Field::new("_row", Type::Bytes)]);
         let store = Some(self.store(id, "foreign-right", None));
-        let answers = self.add(CheckedNode {
+        let responses = self.add(CheckedNode {
             kind: NodeKind::ForeignRight { how: j.how },
             inputs: vec![Edge { node: there, port: 0 }, Edge { node: right, port: 0 }],
             schema: Schema::new(fields, key)?,
@@ -259,9 +259,9 @@ impl Checker<'_> {
         });
         let by = l.located.unwrap_or(key);
         let format = self.key_format(left);
-        let back = self.moved(id, answers, by, None, Some(format))?;
+        let back = self.repartition(id, responses, by, None, Some(format))?;
         Ok(self.add(CheckedNode {
-            kind: NodeKind::ForeignResolve { left: wants, how: j.how },
+            kind: NodeKind::ForeignResolve { left: subscriptions, how: j.how },
             inputs: vec![Edge { node: back, port: 0 }],
             schema,
             shape: Kind::Table,
@@ -274,7 +274,7 @@ impl Checker<'_> {
     }
 }
 
-fn not_outer(j: &Join, kind: &str) -> Result<()> {
+fn reject_outer(j: &Join, kind: &str) -> Result<()> {
     if j.how == How::Outer {
         Err(Error::invalid_arg(format!("a {kind} join is inner or left, not outer")))
     } else {
@@ -282,7 +282,7 @@ fn not_outer(j: &Join, kind: &str) -> Result<()> {
     }
 }
 
-fn same_keys(l: &CheckedNode, r: &CheckedNode) -> Result<()> {
+fn check_key_types(l: &CheckedNode, r: &CheckedNode) -> Result<()> {
     let types =
         |n: &CheckedNode| n.schema.key_fields().iter().map(|f| f.ty.clone()).collect::<Vec<_>>();
     if l.schema.key_len() == 0 || r.schema.key_len() == 0 {

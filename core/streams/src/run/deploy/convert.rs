@@ -1,16 +1,16 @@
 //! Fills the topics of a new generation, by migration and by replaying the sources, and commits it.
 
-use super::target::{Facts, Target};
+use super::target::{ObservedState, TargetState};
 use super::{Deployer, consumed, emits_events, history_sources, store_node};
-use crate::engine::{Checkpoint, Engine, Moves, TaskId};
+use crate::engine::{Checkpoint, Engine, RepartitionMode, TaskId};
 use crate::plan::{Kind, NodeKind, NodeOp, SourceKind};
-use crate::run::changelog::Writer;
-use crate::run::fragments::Assembler;
-use crate::run::input::{input_of, pause_waiting};
-use crate::run::manifest::{Committed, FIRST_OFFSET, GENERATION, checkpoint};
-use crate::run::ranges::{Ranges, partition_of, partitions_of};
-use crate::run::restore::{store_checkpoint, unrestorable};
-use crate::run::{Rebuild, former, topics};
+use crate::run::writer::RecordWriter;
+use crate::run::fragments::FragmentAssembler;
+use crate::run::input::{with_input_batch, pause_waiting};
+use crate::run::manifest::{CommittedOffsets, FIRST_OFFSET, GENERATION, checkpoint};
+use crate::run::ranges::{OffsetRanges, partition_of, partitions_of};
+use crate::run::restore::{store_checkpoint, restore_error};
+use crate::run::{Rebuild, sink_ownership, topics};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
@@ -26,9 +26,9 @@ impl Deployer<'_> {
     /// again.
     pub(super) fn convert(
         &self,
-        writer: &mut Writer,
-        facts: &Facts,
-        target: &Target,
+        writer: &mut RecordWriter,
+        observed: &ObservedState,
+        target: &TargetState,
         generation: i64,
         repeats: bool,
     ) -> Result<bool> {
@@ -42,27 +42,27 @@ impl Deployer<'_> {
         }
         let plan = Arc::new(target.plan.clone());
         let mut engine =
-            Engine::new(plan, functions, options.clone(), &facts.counts, Moves::Local)?;
-        topics::internal(cluster, &engine, &options, self.config, true)?;
+            Engine::new(plan, functions, options.clone(), &observed.counts, RepartitionMode::Local)?;
+        topics::create_missing(cluster, &engine, &options, self.config, true)?;
         engine.open_all()?;
 
         // Topics that continue are committed too: release 0.1 may have used another group.
         let internal = target.manifest.topics(application);
         let kept =
-            facts.committed.iter().filter(|(tp, _)| internal.iter().any(|t| **t == *tp.topic));
+            observed.committed.iter().filter(|(tp, _)| internal.iter().any(|t| **t == *tp.topic));
         let mut offsets: Offsets =
             kept.map(|(tp, o)| (tp.clone(), (o.offset, checkpoint(o)))).collect();
         for (_, source) in target.plan.sources().filter(|(_, s)| s.kind != SourceKind::Global) {
-            let partitions = partitions_of(&source.topic, facts.counts[&source.topic]);
+            let partitions = partitions_of(&source.topic, observed.counts[&source.topic]);
             for (tp, extent) in self.connection.extents(partitions)? {
                 let first = if source.from_latest { extent.end } else { extent.start };
                 let new = (first, Checkpoint::default().with(FIRST_OFFSET, Some(first)));
-                let old = facts.committed.get(&tp).map(|o| (o.offset, checkpoint(o)));
+                let old = observed.committed.get(&tp).map(|o| (o.offset, checkpoint(o)));
                 offsets.insert(tp, old.unwrap_or(new));
             }
         }
-        let table_rows = self.replay(&mut engine, writer, facts, target, repeats, &mut offsets)?;
-        let mut changelogs = self.migrate(writer, facts, target)?;
+        let table_rows = self.replay(&mut engine, writer, observed, target, repeats, &mut offsets)?;
+        let mut changelogs = self.migrate(writer, observed, target)?;
         for store in target.rebuilds.keys() {
             let subtopology = target.plan.nodes[store_node(&target.plan, store)].subtopology;
             for tp in
@@ -71,20 +71,20 @@ impl Deployer<'_> {
                 let (id, mut written) = (TaskId { subtopology, partition: tp.partition }, Ok(()));
                 engine.scan(id, store, &mut |key, value| {
                     if written.is_ok() {
-                        written = writer.change(&tp.topic, tp.partition, key, Some(value));
+                        written = writer.write_change(&tp.topic, tp.partition, key, Some(value));
                     }
                 })?;
                 written?;
                 changelogs.insert(tp, store_checkpoint(&mut engine, id, store));
             }
         }
-        writer.settle()?;
+        writer.flush()?;
         for (tp, checkpoint) in changelogs {
-            offsets.insert(tp.clone(), (writer.end(&tp).unwrap_or(0), checkpoint));
+            offsets.insert(tp.clone(), (writer.end_offset(&tp).unwrap_or(0), checkpoint));
         }
-        writer.forget();
+        writer.untrack_changelogs();
 
-        if self.is_overtaken(&facts.committed)? {
+        if self.is_overtaken(&observed.committed)? {
             return Ok(false);
         }
         for ((topic, partition, key), (value, time)) in &table_rows {
@@ -99,10 +99,10 @@ impl Deployer<'_> {
                 token: 0,
             })?;
         }
-        writer.settle()?;
-        let mark = former::mark(&former::marked(facts.committed.values()));
+        writer.flush()?;
+        let mark = sink_ownership::encode_sink_ids(&sink_ownership::committed_sink_ids(observed.committed.values()));
         let offsets = offsets.into_iter().map(|(tp, (offset, checkpoint))| {
-            former::committed(
+            sink_ownership::offset_with_metadata(
                 &tp,
                 offset,
                 &checkpoint.with(GENERATION, Some(generation)),
@@ -125,7 +125,7 @@ impl Deployer<'_> {
         }
     }
 
-    fn is_overtaken(&self, before: &Committed) -> Result<bool> {
+    fn is_overtaken(&self, before: &CommittedOffsets) -> Result<bool> {
         let now = self.connection.cluster.group_offsets(&self.config.application)?;
         Ok(now.iter().any(|o| {
             before.get(&o.tp()).is_none_or(|b| (b.offset, &b.metadata) != (o.offset, &o.metadata))
@@ -135,28 +135,28 @@ impl Deployer<'_> {
     /// Copies the stores that migrate, one partition at a time.
     fn migrate(
         &self,
-        writer: &mut Writer,
-        facts: &Facts,
-        target: &Target,
+        writer: &mut RecordWriter,
+        observed: &ObservedState,
+        target: &TargetState,
     ) -> Result<BTreeMap<TopicPartition, Checkpoint>> {
-        let (old, new) = (self.options(&facts.recorded), self.options(&target.manifest));
+        let (old, new) = (self.options(&observed.recorded), self.options(&target.manifest));
         let mut written = BTreeMap::new();
         for (store, migration) in &target.migrations {
             let (from, to) = (old.changelog_topic(migration.from()), new.changelog_topic(store));
-            let partitions = partitions_of(&from, facts.topics.get(&from).copied().unwrap_or(0));
+            let partitions = partitions_of(&from, observed.topics.get(&from).copied().unwrap_or(0));
             for (tp, extent) in self.connection.extents(partitions)? {
-                let Some(committed) = facts.committed.get(&tp) else { continue };
-                let (mut entries, mut assembler) = (BTreeMap::new(), Assembler::default());
+                let Some(committed) = observed.committed.get(&tp) else { continue };
+                let (mut entries, mut assembler) = (BTreeMap::new(), FragmentAssembler::default());
                 let windowed = target.plan.nodes[store_node(&target.plan, store)]
                     .store
                     .as_ref()
                     .is_some_and(|s| s.retention_ms.is_some());
                 if committed.offset > extent.end || extent.start > 0 && !windowed {
                     let lost = Error::new(Code::OFFSET_OUT_OF_RANGE, "it has lost records");
-                    return Err(unrestorable(&old.application, migration.from(), &tp, &lost));
+                    return Err(restore_error(&old.application, migration.from(), &tp, &lost));
                 }
                 let range = extent.start..committed.offset;
-                self.connection.read(Ranges::from([(tp.clone(), range)]), |set| {
+                self.connection.read(OffsetRanges::from([(tp.clone(), range)]), |set| {
                     set.iter().filter_map(|r| Some((r.key?, r.value))).try_for_each(
                         |(key, value)| {
                             assembler.push(key, value, |value| {
@@ -171,9 +171,9 @@ impl Deployer<'_> {
                 })?;
                 let converted = assembler.finish().and_then(|()| migration.convert(entries));
                 for (key, value) in converted
-                    .map_err(|e| unrestorable(&old.application, migration.from(), &tp, &e))?
+                    .map_err(|e| restore_error(&old.application, migration.from(), &tp, &e))?
                 {
-                    writer.change(&to, tp.partition, &key, Some(&value))?;
+                    writer.write_change(&to, tp.partition, &key, Some(&value))?;
                 }
                 written
                     .insert(TopicPartition::new(to.as_str(), tp.partition), checkpoint(committed));
@@ -187,30 +187,30 @@ impl Deployer<'_> {
     fn replay(
         &self,
         engine: &mut Engine,
-        writer: &mut Writer,
-        facts: &Facts,
-        target: &Target,
+        writer: &mut RecordWriter,
+        observed: &ObservedState,
+        target: &TargetState,
         repeats: bool,
         offsets: &mut Offsets,
     ) -> Result<TableRows> {
         let (plan, now_ms) = (&target.plan, self.connection.clock.wall_ms());
         let nodes = if repeats { (0..plan.nodes.len()).collect() } else { target.replayed() };
-        let (mut ranges, mut rest) = (Ranges::new(), Ranges::new());
+        let (mut ranges, mut rest) = (OffsetRanges::new(), OffsetRanges::new());
         for (at, source) in plan.sources().filter(|(at, _)| nodes.contains(at)) {
             let extents = self
                 .connection
-                .extents(partitions_of(&source.topic, facts.counts[&source.topic]))?;
+                .extents(partitions_of(&source.topic, observed.counts[&source.topic]))?;
             if source.kind == SourceKind::Global {
                 self.connection.read(extents, |set| {
-                    input_of(set, set.len(), |input| {
+                    with_input_batch(set, set.len(), |input| {
                         engine.feed(&set.topic, set.partition, input, now_ms)
                     })
                 })?;
                 continue;
             }
             for (tp, extent) in extents {
-                let mut range = facts.committed.get(&tp).map_or(0..0, consumed);
-                if target.is_added_table(facts, at) {
+                let mut range = observed.committed.get(&tp).map_or(0..0, consumed);
+                if target.is_added_table(observed, at) {
                     range = extent.clone();
                     offsets.entry(tp.clone()).and_modify(|(offset, _)| *offset = extent.end);
                 }
@@ -222,7 +222,7 @@ impl Deployer<'_> {
         // the replay stops at the earliest of them, so that the slower partitions are not late.
         let aligns = target.manifest.stores.len() == target.rebuilds.len();
         let mut next_records = BTreeMap::new();
-        let mut reader = self.connection.open(if aligns { rest } else { Ranges::new() })?;
+        let mut reader = self.connection.open(if aligns { rest } else { OffsetRanges::new() })?;
         while let Some(sets) = reader.poll()? {
             for set in sets {
                 reader.finish(partition_of(&set))?;
@@ -236,27 +236,27 @@ impl Deployer<'_> {
         let (mut rows, mut paused, mut unread) =
             (TableRows::new(), BTreeSet::new(), ranges.clone());
         let mut open: BTreeSet<TopicPartition> = ranges.keys().cloned().collect();
-        open.iter().try_for_each(|tp| engine.expect_more(&tp.topic, tp.partition, true))?;
+        open.iter().try_for_each(|tp| engine.set_has_unread(&tp.topic, tp.partition, true))?;
         let mut reader = self.connection.open(ranges)?;
         while let Some(sets) = reader.poll()? {
             for set in sets {
                 unread
                     .entry(partition_of(&set))
                     .and_modify(|range| range.start += set.len() as i64);
-                input_of(&set, set.len(), |input| {
+                with_input_batch(&set, set.len(), |input| {
                     engine.feed(&set.topic, set.partition, input, now_ms)
                 })?;
             }
-            for tp in open.iter().filter(|tp| !reader.left.contains_key(tp)) {
+            for tp in open.iter().filter(|tp| !reader.remaining.contains_key(tp)) {
                 let stop = next_records.get(tp).map(|set| {
-                    input_of(set, set.len(), |input| {
+                    with_input_batch(set, set.len(), |input| {
                         engine.stop_before(&tp.topic, tp.partition, input)
                     })
                 });
-                engine.expect_more(&tp.topic, tp.partition, stop.transpose()? == Some(true))?;
+                engine.set_has_unread(&tp.topic, tp.partition, stop.transpose()? == Some(true))?;
             }
-            open.retain(|tp| reader.left.contains_key(tp));
-            engine.turn(false, None)?;
+            open.retain(|tp| reader.remaining.contains_key(tp));
+            engine.step(false, None)?;
             engine.drain(&mut |_, _, _, _| {});
             for batch in engine.take_outputs() {
                 if events.contains(&*batch.topic) {
@@ -286,7 +286,7 @@ impl Deployer<'_> {
     }
 
     /// Offsets without records are transaction markers, unless the topic is compacted.
-    fn check_gaps(&self, target: &Target, gaps: &Ranges) -> Result<()> {
+    fn check_gaps(&self, target: &TargetState, gaps: &OffsetRanges) -> Result<()> {
         let needed = target
             .rebuilds
             .iter()
@@ -296,7 +296,7 @@ impl Deployer<'_> {
                 && gaps.keys().any(|tp| *tp.topic == source.topic)
                 && self.connection.cluster.is_compacted(&source.topic)?
             {
-                return Err(self.refusal(rebuild, &format!("{} has been compacted", source.topic)));
+                return Err(self.rebuild_error(rebuild, &format!("{} has been compacted", source.topic)));
             }
         }
         Ok(())
@@ -305,7 +305,7 @@ impl Deployer<'_> {
 
 /// The topics of the tables that a replay of `nodes` computes anew, and those whose events repeat.
 fn sinks<'a>(
-    target: &'a Target,
+    target: &'a TargetState,
     nodes: &BTreeSet<usize>,
     repeats: bool,
 ) -> (BTreeSet<&'a str>, BTreeSet<&'a str>) {

@@ -5,29 +5,29 @@
 //! docs/guides/state.md describes it for users.
 
 mod convert;
-mod survey;
+mod discover;
 mod target;
 
-pub use survey::sample;
+pub use discover::sample;
 
-use super::changelog::Writer;
-use super::manifest::{self, Entry, FIRST_OFFSET, Manifest, NEW, Suspect, checkpoint};
+use super::writer::RecordWriter;
+use super::manifest::{self, ManifestEntry, FIRST_OFFSET, Manifest, NEW_GENERATION, MisplacedRecord, checkpoint};
 use super::ranges::{Connection, partitions_of};
 use super::{Config, Rebuild, topics};
-use crate::engine::{Engine, Moves, Options};
+use crate::engine::{Engine, RepartitionMode, EngineOptions};
 use crate::ops::Functions;
 use crate::plan::{Checked, Kind, NodeKind, NodeOp, Source, SourceKind};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
-use target::{Facts, Target};
+use target::{ObservedState, TargetState};
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::TopicPartitionOffset;
 
 /// How a program runs.
 pub struct Deployment {
     pub plan: Arc<Checked>,
-    pub options: Options,
+    pub options: EngineOptions,
     pub manifest: Manifest,
     /// None for a program that records no plan.
     pub generation: Option<i64>,
@@ -37,10 +37,10 @@ pub struct Deployment {
     pub counts: BTreeMap<String, i32>,
 }
 
-pub enum Start {
+pub enum StartOutcome {
     Ready(Deployment, Engine),
     /// The recorded plan has changed meanwhile.
-    Again,
+    Retry,
     /// The state must change, and this many members still use it.
     Wait(usize),
 }
@@ -50,7 +50,7 @@ pub struct Deployer<'a> {
     pub program: &'a Checked,
     pub functions: &'a Functions,
     pub config: &'a Config,
-    pub suspects: &'a [Suspect],
+    pub suspects: &'a [MisplacedRecord],
 }
 
 /// The offsets of a source partition that the application has processed.
@@ -87,104 +87,104 @@ fn history_sources<'a>(
 }
 
 impl Deployer<'_> {
-    fn target(&self, facts: &Facts) -> Result<Target> {
-        Target::new(self.program, &self.config.application, facts, &mut |group, at| {
-            let partitions = facts.counts[&super::placement::source(self.program, at).topic];
+    fn target(&self, observed: &ObservedState) -> Result<TargetState> {
+        TargetState::new(self.program, &self.config.application, observed, &mut |group, at| {
+            let partitions = observed.counts[&super::placement::source(self.program, at).topic];
             let source = (self.program, group, at);
-            sample(self.connection, source, partitions, &facts.committed, &facts.suspects)
+            sample(self.connection, source, partitions, &observed.committed, &observed.suspects)
         })
     }
 
-    fn options(&self, manifest: &Manifest) -> Options {
+    fn options(&self, manifest: &Manifest) -> EngineOptions {
         let timestamp_ahead_ms = Some(self.config.timestamp_ahead_ms);
-        Options { timestamp_ahead_ms, ..manifest.options(&self.config.application) }
+        EngineOptions { timestamp_ahead_ms, ..manifest.options(&self.config.application) }
     }
 
-    fn append(&self, writer: &mut Writer, entry: &Entry) -> Result<i64> {
+    fn append(&self, writer: &mut RecordWriter, entry: &ManifestEntry) -> Result<i64> {
         let value = serde_json::to_vec(entry).expect("a manifest is plain data");
         writer.append(&manifest::partition(&self.config.application), &value)
     }
 
     /// Checks a running deployment against the cluster. False: the program must start again.
-    pub fn refresh(&self, writer: &mut Writer, running: &mut Deployment) -> Result<bool> {
-        let facts = self.survey()?;
-        let Some(active) = &facts.active else { return Ok(facts.counts == running.counts) };
-        let target = self.target(&facts)?;
+    pub fn refresh(&self, writer: &mut RecordWriter, running: &mut Deployment) -> Result<bool> {
+        let observed = self.discover()?;
+        let Some(active) = &observed.active else { return Ok(observed.counts == running.counts) };
+        let target = self.target(&observed)?;
         if Some(active.generation) != running.generation
-            || facts.counts != running.counts
-            || target.needs_new_generation(&facts.recorded)
+            || observed.counts != running.counts
+            || target.needs_new_generation(&observed.recorded)
         {
             return Ok(false);
         }
         if !self.suspects.is_empty() && target.manifest.sources != active.manifest.sources {
             self.append(
                 writer,
-                &Entry::amendment(&target.manifest, active.generation, active.offset),
+                &ManifestEntry::amendment(&target.manifest, active.generation, active.offset),
             )?;
         }
-        (running.manifest, running.plan_end) = (target.manifest, facts.plan_end);
+        (running.manifest, running.plan_end) = (target.manifest, observed.plan_end);
         Ok(true)
     }
 
     /// One attempt to start. `waiting`: an earlier attempt has asked the members to leave.
-    pub fn start(&self, writer: &mut Writer, waiting: bool) -> Result<Start> {
+    pub fn start(&self, writer: &mut RecordWriter, waiting: bool) -> Result<StartOutcome> {
         let (cluster, application) = (self.connection.cluster, &self.config.application);
-        let facts = self.survey()?;
-        let mut target = self.target(&facts)?;
-        self.check_offsets(&facts, &mut target)?;
-        if !target.needs_new_generation(&facts.recorded) {
-            return self.continue_with(writer, facts, target);
+        let observed = self.discover()?;
+        let mut target = self.target(&observed)?;
+        self.check_offsets(&observed, &mut target)?;
+        if !target.needs_new_generation(&observed.recorded) {
+            return self.continue_with(writer, observed, target);
         }
-        self.check_rebuilds(&facts, &target)?;
+        self.check_rebuilds(&observed, &target)?;
         let members = cluster.members(application)?.len();
-        let repeats = members == 0 && self.widen_rebuild(&facts, &mut target)?;
-        if facts.active.is_none() {
+        let repeats = members == 0 && self.widen_rebuild(&observed, &mut target)?;
+        if observed.active.is_none() {
             topics::create(cluster, &[topics::plan_topic(self.config)])?;
-            self.append(writer, &Entry::proposal(&facts.recorded, &[]))?;
+            self.append(writer, &ManifestEntry::proposal(&observed.recorded, &[]))?;
         }
         if members > 0 && waiting {
-            return Ok(Start::Wait(members));
+            return Ok(StartOutcome::Wait(members));
         }
-        let generation = self.append(writer, &Entry::proposal(&target.manifest, self.suspects))?;
+        let generation = self.append(writer, &ManifestEntry::proposal(&target.manifest, self.suspects))?;
         if members > 0 {
-            return Ok(Start::Wait(members));
+            return Ok(StartOutcome::Wait(members));
         }
-        target.manifest.number(generation);
-        if self.convert(writer, &facts, &target, generation, repeats)? {
-            self.append(writer, &Entry::amendment(&target.manifest, generation, generation))?;
-            self.report(&facts, &target);
+        target.manifest.assign_generation(generation);
+        if self.convert(writer, &observed, &target, generation, repeats)? {
+            self.append(writer, &ManifestEntry::amendment(&target.manifest, generation, generation))?;
+            self.report(&observed, &target);
         }
-        Ok(Start::Again)
+        Ok(StartOutcome::Retry)
     }
 
     /// Creates missing topics and records the manifest, within the active generation.
-    fn continue_with(&self, writer: &mut Writer, facts: Facts, target: Target) -> Result<Start> {
-        let Target { plan, manifest, .. } = target;
+    fn continue_with(&self, writer: &mut RecordWriter, observed: ObservedState, target: TargetState) -> Result<StartOutcome> {
+        let TargetState { plan, manifest, .. } = target;
         let (plan, options) = (Arc::new(plan), self.options(&manifest));
         let engine = Engine::new(
             plan.clone(),
             self.functions.clone(),
             options.clone(),
-            &facts.counts,
-            Moves::Local,
+            &observed.counts,
+            RepartitionMode::Local,
         )?;
-        let records = facts.active.is_some()
+        let records = observed.active.is_some()
             || !options.generations.is_empty()
             || manifest.sources.values().any(|source| source.partitions > 1);
-        let mut generation = records.then(|| facts.active.as_ref().map_or(0, |a| a.generation));
-        let entry = match &facts.active {
+        let mut generation = records.then(|| observed.active.as_ref().map_or(0, |a| a.generation));
+        let entry = match &observed.active {
             Some(active) if active.manifest == manifest => None,
-            Some(active) => Some(Entry::amendment(&manifest, active.generation, active.offset)),
-            None => records.then(|| Entry::proposal(&manifest, &[])),
+            Some(active) => Some(ManifestEntry::amendment(&manifest, active.generation, active.offset)),
+            None => records.then(|| ManifestEntry::proposal(&manifest, &[])),
         };
         let create = |records| {
-            topics::internal(self.connection.cluster, &engine, &options, self.config, records)
+            topics::create_missing(self.connection.cluster, &engine, &options, self.config, records)
         };
-        let mut plan_end = facts.plan_end;
+        let mut plan_end = observed.plan_end;
         match create(records).and_then(|()| entry.map(|e| self.append(writer, &e)).transpose()) {
-            Ok(Some(offset)) if offset != plan_end => return Ok(Start::Again),
+            Ok(Some(offset)) if offset != plan_end => return Ok(StartOutcome::Retry),
             Ok(appended) => plan_end += i64::from(appended.is_some()),
-            Err(e) if e.code == Code::TOPIC_AUTHORIZATION_FAILED && facts.active.is_none() => {
+            Err(e) if e.code == Code::TOPIC_AUTHORIZATION_FAILED && observed.active.is_none() => {
                 create(false)?;
                 generation = None;
                 tracing::warn!(
@@ -195,41 +195,41 @@ impl Deployer<'_> {
             }
             Err(e) => return Err(e),
         }
-        let counts = facts.counts;
-        Ok(Start::Ready(
+        let counts = observed.counts;
+        Ok(StartOutcome::Ready(
             Deployment { plan, options, manifest, generation, plan_end, counts },
             engine,
         ))
     }
 
     /// Finds offsets that were moved or deleted from outside.
-    fn check_offsets(&self, facts: &Facts, target: &mut Target) -> Result<()> {
+    fn check_offsets(&self, observed: &ObservedState, target: &mut TargetState) -> Result<()> {
         let (cluster, application) = (self.connection.cluster, &self.config.application);
         let moved: BTreeSet<&str> =
-            facts.inputs().filter(|o| facts.is_foreign(o)).map(|o| &*o.topic).collect();
-        let deleted = facts.active.is_some() && facts.committed.is_empty();
+            observed.inputs().filter(|o| observed.is_foreign(o)).map(|o| &*o.topic).collect();
+        let deleted = observed.active.is_some() && observed.committed.is_empty();
         // A member of an earlier release commits without a generation.
         if moved.is_empty() && !deleted || !cluster.members(application)?.is_empty() {
             return Ok(());
         }
-        let topics = facts.recorded.topics(application);
+        let topics = observed.recorded.topics(application);
         let partitions =
-            topics.iter().flat_map(|t| partitions_of(t, *facts.topics.get(t).unwrap_or(&0)));
+            topics.iter().flat_map(|t| partitions_of(t, *observed.topics.get(t).unwrap_or(&0)));
         let mut internal = self.connection.extents(partitions)?;
         internal.retain(|_, extent| !extent.is_empty());
         if internal.is_empty() {
             return Ok(());
         }
-        let rewound = target.rewound(facts);
+        let rewound = target.rewound(observed);
         let at_start = internal.iter().all(|(tp, extent)| {
-            facts.committed.get(tp).is_none_or(|o| facts.is_foreign(o) && o.offset <= extent.start)
+            observed.committed.get(tp).is_none_or(|o| observed.is_foreign(o) && o.offset <= extent.start)
         });
         if deleted {
             target.rebuild_all("the group's offsets were deleted or have expired");
         } else if at_start {
             target.rebuild_all("the group's offsets were reset");
         } else {
-            for store in target.stores_behind(&rewound) {
+            for store in target.downstream_stores(&rewound) {
                 target.rebuild(&store, "the offsets of its input were reset");
             }
             for topic in moved.iter().filter(|topic| !rewound.iter().any(|t| t == **topic)) {
@@ -246,19 +246,19 @@ impl Deployer<'_> {
     /// Why the records that a store was computed from cannot be read again.
     fn missing_history(
         &self,
-        facts: &Facts,
+        observed: &ObservedState,
         plan: &Checked,
         store: &str,
     ) -> Result<Option<String>> {
         for source in history_sources(plan, store) {
-            let partitions = partitions_of(&source.topic, facts.counts[&source.topic]);
+            let partitions = partitions_of(&source.topic, observed.counts[&source.topic]);
             for (tp, extent) in self.connection.extents(partitions)? {
-                let Some(committed) = facts.committed.get(&tp) else { continue };
+                let Some(committed) = observed.committed.get(&tp) else { continue };
                 let (range, first) = (consumed(committed), checkpoint(committed).get(FIRST_OFFSET));
                 if range.is_empty()
-                    || facts.is_foreign(committed)
+                    || observed.is_foreign(committed)
                         && range.end == extent.start
-                        && self.was_reset(facts)
+                        && self.was_reset(observed)
                 {
                     continue;
                 }
@@ -279,14 +279,14 @@ impl Deployer<'_> {
     }
 
     /// Whether the offsets of the changelogs were reset too, so that there is no state to lose.
-    fn was_reset(&self, facts: &Facts) -> bool {
+    fn was_reset(&self, observed: &ObservedState) -> bool {
         let prefix = format!("{}-", self.config.application);
         let own = |topic: &str| topic.starts_with(&prefix) && topic.ends_with("-changelog");
-        let mut changelogs = facts.committed.values().filter(|o| own(&o.topic)).peekable();
+        let mut changelogs = observed.committed.values().filter(|o| own(&o.topic)).peekable();
         changelogs.peek().is_some() && changelogs.all(|o| o.offset == 0)
     }
 
-    fn refusal(&self, (store, reason): (&String, &String), obstacle: &str) -> Error {
+    fn rebuild_error(&self, (store, reason): (&String, &String), obstacle: &str) -> Error {
         let application = &self.config.application;
         let text = format!(
             "the store {store} of {application} must be rebuilt from its source topics: {reason}. \
@@ -297,55 +297,55 @@ impl Deployer<'_> {
         Error::new(Code::STATE, text)
     }
 
-    fn check_rebuilds(&self, facts: &Facts, target: &Target) -> Result<()> {
+    fn check_rebuilds(&self, observed: &ObservedState, target: &TargetState) -> Result<()> {
         for rebuild in
-            target.rebuilds.iter().filter(|_| facts.has_state() || facts.committed.is_empty())
+            target.rebuilds.iter().filter(|_| observed.has_state() || observed.committed.is_empty())
         {
             let obstacle = match self.config.rebuild {
-                Rebuild::Auto => self.missing_history(facts, &target.plan, rebuild.0)?,
+                Rebuild::Auto => self.missing_history(observed, &target.plan, rebuild.0)?,
                 Rebuild::Never => Some("state.rebuild is never".to_owned()),
                 Rebuild::Partial => None,
             };
-            obstacle.map_or(Ok(()), |obstacle| Err(self.refusal(rebuild, &obstacle)))?;
+            obstacle.map_or(Ok(()), |obstacle| Err(self.rebuild_error(rebuild, &obstacle)))?;
         }
         Ok(())
     }
 
     /// Adds the stores that misplaced keys or abandoned repartition topics make wrong. Returns
     /// whether events must be emitted again, as some of them would be lost otherwise.
-    fn widen_rebuild(&self, facts: &Facts, target: &mut Target) -> Result<bool> {
+    fn widen_rebuild(&self, observed: &ObservedState, target: &mut TargetState) -> Result<bool> {
         let application = &self.config.application;
-        let edited = facts.recorded.sources == target.manifest.sources;
+        let edited = observed.recorded.sources == target.manifest.sources;
         for topic in target.misplaced.clone() {
-            let stores = target.stores_behind(std::slice::from_ref(&topic));
+            let stores = target.downstream_stores(std::slice::from_ref(&topic));
             let mut possible = self.config.rebuild != Rebuild::Never;
             for store in &stores {
-                possible &= self.missing_history(facts, &target.plan, store)?.is_none();
+                possible &= self.missing_history(observed, &target.plan, store)?.is_none();
                 for source in history_sources(&target.plan, store) {
                     possible &= !self.connection.cluster.is_compacted(&source.topic)?;
                 }
             }
             // State that was right until the topic grew must not become wrong.
-            if possible || facts.counts[&topic] > target.manifest.sources[&topic].partitions {
+            if possible || observed.counts[&topic] > target.manifest.sources[&topic].partitions {
                 let reason = format!("{topic} is not partitioned by its key");
                 stores.iter().for_each(|store| target.rebuild(store, &reason));
             }
         }
-        let options = facts.recorded.options(application);
-        let kept = target.manifest.repartitions.iter().filter(|(_, m)| m.generation != NEW);
-        let kept: BTreeSet<String> = kept.map(|(name, _)| options.move_topic(name)).collect();
+        let options = observed.recorded.options(application);
+        let kept = target.manifest.repartitions.iter().filter(|(_, m)| m.generation != NEW_GENERATION);
+        let kept: BTreeSet<String> = kept.map(|(name, _)| options.repartition_topic(name)).collect();
         let mut old: BTreeSet<String> =
-            facts.recorded.repartitions.keys().map(|name| options.move_topic(name)).collect();
-        if facts.recorded.topology.is_empty() {
-            let committed = facts.committed.keys().map(|tp| tp.topic.to_string());
+            observed.recorded.repartitions.keys().map(|name| options.repartition_topic(name)).collect();
+        if observed.recorded.topology.is_empty() {
+            let committed = observed.committed.keys().map(|tp| tp.topic.to_string());
             old.extend(
                 committed.filter(|t| t.starts_with(application) && t.ends_with("-repartition")),
             );
         }
         let abandoned: Vec<String> =
-            old.difference(&kept).filter(|_| facts.has_state()).cloned().collect();
+            old.difference(&kept).filter(|_| observed.has_state()).cloned().collect();
         let mut repeats = false;
-        if let Some(topic) = self.rows_in_flight(facts, &abandoned)? {
+        if let Some(topic) = self.rows_in_flight(observed, &abandoned)? {
             let plan = &target.plan;
             let above = plan.ancestors((0..plan.nodes.len()).filter(|at| emits_events(plan, *at)));
             repeats = above.iter().any(|at| matches!(plan.nodes[*at].kind, NodeKind::Move { .. }));
@@ -361,11 +361,11 @@ impl Deployer<'_> {
                 "{topic} holds rows that the previous plan had not processed"
             ));
         }
-        self.check_rebuilds(facts, target)?;
+        self.check_rebuilds(observed, target)?;
         Ok(repeats)
     }
 
-    fn report(&self, facts: &Facts, target: &Target) {
+    fn report(&self, observed: &ObservedState, target: &TargetState) {
         let application = &self.config.application;
         for (topic, _) in target.manifest.sources.iter().filter(|(_, s)| s.repartitioned) {
             tracing::info!("{application}: {topic} is repartitioned, so that equal keys meet");
@@ -380,14 +380,14 @@ impl Deployer<'_> {
             tracing::info!("{application}: migrated the store {} to {store}", migration.from());
         }
         let lost_offsets =
-            facts.committed.is_empty() || facts.inputs().any(|o| facts.is_foreign(o));
-        if !facts.has_state() && !lost_offsets {
+            observed.committed.is_empty() || observed.inputs().any(|o| observed.is_foreign(o));
+        if !observed.has_state() && !lost_offsets {
             return;
         }
         for (store, reason) in
             target.rebuilds.iter().filter(|(store, _)| !target.is_source_table(store))
         {
-            if facts.has_state() {
+            if observed.has_state() {
                 tracing::warn!(
                     "{application}: the store {store} was rebuilt from its sources: {reason}. Keys \
                      that only the previous program wrote stay in the sink topics"
@@ -400,7 +400,7 @@ impl Deployer<'_> {
             }
         }
         let (used, mut unused) =
-            (target.manifest.topics(application), facts.recorded.topics(application));
+            (target.manifest.topics(application), observed.recorded.topics(application));
         unused.retain(|topic| !used.contains(topic));
         if !unused.is_empty() {
             tracing::warn!(

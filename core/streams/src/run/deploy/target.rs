@@ -4,30 +4,30 @@
 
 use super::{consumed, store_node};
 use crate::engine::{KeyGroup, key_groups};
-use crate::evolve::{self, Change, Migration, StoreLayout};
+use crate::evolve::{self, StoreChange, Migration, StoreLayout};
 use crate::plan::{Checked, Kind, NodeKind, NodeOp, SourceKind};
 use crate::run::manifest::{
-    Active, Committed, GENERATION, Internal, Manifest, NEW, Placement, Spread, Suspect, checkpoint,
+    ActiveManifest, CommittedOffsets, GENERATION, InternalTopic, Manifest, NEW_GENERATION, Placement, Partitioning, MisplacedRecord, checkpoint,
 };
-use crate::run::placement::{self, Constraints, Evidence, SampledKey};
+use crate::run::placement::{self, PlacementConstraints, SourceSample, SampledKey};
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::Result;
 use wellhead_client::TopicPartitionOffset;
 use wellhead_record::partitioner::Partitioner;
 
-pub struct Facts {
+pub struct ObservedState {
     /// The partitions of the sources, and of all topics.
     pub counts: BTreeMap<String, i32>,
     pub topics: BTreeMap<String, i32>,
-    pub committed: Committed,
+    pub committed: CommittedOffsets,
     pub plan_end: i64,
-    pub active: Option<Active>,
+    pub active: Option<ActiveManifest>,
     /// The active manifest, or what an earlier release left.
     pub recorded: Manifest,
-    pub suspects: Vec<Suspect>,
+    pub suspects: Vec<MisplacedRecord>,
 }
 
-impl Facts {
+impl ObservedState {
     pub fn inputs(&self) -> impl Iterator<Item = &TopicPartitionOffset> + Clone {
         self.committed.values().filter(|o| self.counts.contains_key(&*o.topic))
     }
@@ -46,16 +46,16 @@ impl Facts {
     }
 
     /// The recorded store whose state continues in `name`.
-    fn predecessor(&self, name: &str, change: &Change) -> Option<&Internal<StoreLayout>> {
+    fn predecessor(&self, name: &str, change: &StoreChange) -> Option<&InternalTopic<StoreLayout>> {
         match change {
-            Change::Unchanged => self.recorded.stores.get(name),
-            Change::Migrate(migration) => self.recorded.stores.get(migration.from()),
-            Change::Rebuild(_) => None,
+            StoreChange::Unchanged => self.recorded.stores.get(name),
+            StoreChange::Migrate(migration) => self.recorded.stores.get(migration.from()),
+            StoreChange::Rebuild(_) => None,
         }
     }
 }
 
-pub struct Target {
+pub struct TargetState {
     pub plan: Checked,
     pub manifest: Manifest,
     /// By store.
@@ -68,7 +68,7 @@ pub struct Target {
 
 pub type Sampler<'a> = dyn FnMut(&KeyGroup, usize) -> Result<Vec<SampledKey>> + 'a;
 
-fn move_name(plan: &Checked, at: usize) -> Option<&String> {
+fn repartition_name(plan: &Checked, at: usize) -> Option<&String> {
     if let NodeKind::Move { topic, .. } = &plan.nodes[at].kind { Some(topic) } else { None }
 }
 
@@ -81,9 +81,9 @@ pub fn describe(
     let groups = key_groups(plan);
     let spread = |at: usize| {
         let group = groups.iter().find(|group| group.nodes.contains(&at));
-        let name = group.and_then(|group| move_name(plan, *group.moves.first()?));
+        let name = group.and_then(|group| repartition_name(plan, *group.repartitions.first()?));
         let partitioner = |name| partitioners.get(name).unwrap_or(&Partitioner::ConsistentRandom);
-        Spread {
+        Partitioning {
             partitions: partitions[plan.nodes[at].subtopology],
             partitioner: name.map(|name| partitioner(name).name().to_owned()),
             key_encoding: group.map(|group| group.encoding.fingerprint()).unwrap_or_default(),
@@ -91,11 +91,11 @@ pub fn describe(
     };
     let stores = evolve::describe(plan).into_iter().map(|layout| {
         let spread = spread(store_node(plan, &layout.name));
-        (layout.name.clone(), Internal { generation: 0, spread, layout })
+        (layout.name.clone(), InternalTopic { generation: 0, spread, layout })
     });
     let repartitions = plan.nodes.iter().enumerate().filter_map(|(at, node)| {
-        let (name, layout) = (move_name(plan, at)?.clone(), node.schema.to_string());
-        Some((name, Internal { generation: 0, spread: spread(at), layout }))
+        let (name, layout) = (repartition_name(plan, at)?.clone(), node.schema.to_string());
+        Some((name, InternalTopic { generation: 0, spread: spread(at), layout }))
     });
     Manifest {
         topology: plan.describe(),
@@ -105,68 +105,68 @@ pub fn describe(
     }
 }
 
-impl Target {
+impl TargetState {
     pub fn new(
         program: &Checked,
         application: &str,
-        facts: &Facts,
+        observed: &ObservedState,
         sample: &mut Sampler<'_>,
-    ) -> Result<Target> {
-        let mut target = Target::placed(program, facts, sample)?;
-        target.compare(application, facts);
-        target.include_related(facts);
+    ) -> Result<TargetState> {
+        let mut target = TargetState::placed(program, observed, sample)?;
+        target.compare(application, observed);
+        target.include_related(observed);
         Ok(target)
     }
 
     /// Places the keys of each group. Existing state keeps its partitions and its partitioner, and
     /// sources that do not fit them are repartitioned.
-    fn placed(program: &Checked, facts: &Facts, sample: &mut Sampler<'_>) -> Result<Target> {
-        let (changes, has_state) = (evolve::compare(&facts.layouts(), program), facts.has_state());
+    fn placed(program: &Checked, observed: &ObservedState, sample: &mut Sampler<'_>) -> Result<TargetState> {
+        let (changes, has_state) = (evolve::compare(&observed.layouts(), program), observed.has_state());
         let (mut partitioners, mut pinned) = (BTreeMap::new(), BTreeMap::new());
         let (mut sources, mut misplaced) = (BTreeMap::new(), Vec::new());
         for group in key_groups(program) {
             let topics = || group.sources.iter().map(|at| &placement::source(program, *at).topic);
             let mut names: Vec<String> = topics().map(|t| placement::repartition_name(t)).collect();
-            names.extend(group.moves.iter().filter_map(|at| move_name(program, *at)).cloned());
+            names.extend(group.repartitions.iter().filter_map(|at| repartition_name(program, *at)).cloned());
             let stores =
                 changes.iter().filter(|(name, _)| group.nodes.contains(&store_node(program, name)));
             let stores =
-                stores.filter_map(|(name, change)| Some(&facts.predecessor(name, change)?.spread));
-            let moves = names
+                stores.filter_map(|(name, change)| Some(&observed.predecessor(name, change)?.spread));
+            let repartitions = names
                 .iter()
-                .filter_map(|name| Some(&facts.recorded.repartitions.get(name)?.spread));
-            let current = stores.chain(moves).next().filter(|_| has_state);
+                .filter_map(|name| Some(&observed.recorded.repartitions.get(name)?.spread));
+            let current = stores.chain(repartitions).next().filter(|_| has_state);
             let recorded =
-                topics().find_map(|t| facts.recorded.sources.get(t)).filter(|_| has_state);
+                topics().find_map(|t| observed.recorded.sources.get(t)).filter(|_| has_state);
             let subtopology = &program.subtopologies[program.nodes[group.nodes[0]].subtopology];
             let partitions = current
                 .map(|spread| spread.partitions)
                 .or(recorded.map(|placement| placement.partitions))
-                .or(subtopology.sources.iter().map(|topic| facts.counts[topic]).max());
-            let needs = Constraints {
+                .or(subtopology.sources.iter().map(|topic| observed.counts[topic]).max());
+            let needs = PlacementConstraints {
                 partitions: partitions.unwrap_or(1),
                 partitioner: current.and_then(|s| Partitioner::parse(s.partitioner.as_deref()?)),
                 has_state,
                 joined: !subtopology.copartitioned.is_empty(),
             };
             // Otherwise the running program checks the placement, which makes its start faster.
-            let new_moves = names[group.sources.len()..]
+            let new_repartitions = names[group.sources.len()..]
                 .iter()
-                .any(|name| !facts.recorded.repartitions.contains_key(name));
-            let in_doubt = new_moves
+                .any(|name| !observed.recorded.repartitions.contains_key(name));
+            let in_doubt = new_repartitions
                 || topics().any(|topic| {
-                    facts.suspects.iter().any(|suspect| suspect.0 == *topic)
-                        || facts.recorded.sources.get(topic).map_or(has_state, |p| {
-                            !p.repartitioned && facts.counts[topic] != needs.partitions
+                    observed.suspects.iter().any(|suspect| suspect.0 == *topic)
+                        || observed.recorded.sources.get(topic).map_or(has_state, |p| {
+                            !p.repartitioned && observed.counts[topic] != needs.partitions
                         })
                 });
             let mut evidence = Vec::new();
             for (&at, topic) in group.sources.iter().zip(topics()) {
                 let (partitions, recorded) =
-                    (facts.counts[topic], facts.recorded.sources.get(topic));
+                    (observed.counts[topic], observed.recorded.sources.get(topic));
                 let wanted = in_doubt && partitions.max(needs.partitions) > 1;
                 let keys = if wanted { sample(&group, at)? } else { Vec::new() };
-                evidence.push(Evidence {
+                evidence.push(SourceSample {
                     source: placement::source(program, at),
                     partitions,
                     recorded,
@@ -194,9 +194,9 @@ impl Target {
         }
         let manifest = Manifest {
             sources,
-            ..describe(&plan, &plan.partitions(&facts.counts)?, &partitioners)
+            ..describe(&plan, &plan.partitions(&observed.counts)?, &partitioners)
         };
-        Ok(Target {
+        Ok(TargetState {
             plan,
             manifest,
             migrations: BTreeMap::new(),
@@ -206,23 +206,23 @@ impl Target {
     }
 
     /// Finds the topics that continue.
-    fn compare(&mut self, application: &str, facts: &Facts) {
-        let (recorded, options) = (&facts.recorded, facts.recorded.options(application));
+    fn compare(&mut self, application: &str, observed: &ObservedState) {
+        let (recorded, options) = (&observed.recorded, observed.recorded.options(application));
         // The first start of an application has nothing to replace.
-        let first = facts.active.is_none() && facts.committed.is_empty();
+        let first = observed.active.is_none() && observed.committed.is_empty();
         for (name, new) in &mut self.manifest.repartitions {
             new.generation = match recorded.repartitions.get(name) {
                 Some(old) if (&old.spread, &old.layout) == (&new.spread, &new.layout) => {
                     old.generation
                 }
                 None if first => 0,
-                _ => NEW,
+                _ => NEW_GENERATION,
             };
         }
         let groups = key_groups(&self.plan);
-        for (name, change) in evolve::compare(&facts.layouts(), &self.plan) {
-            let Some(old) = facts.predecessor(&name, &change) else {
-                if let Change::Rebuild(reason) = change
+        for (name, change) in evolve::compare(&observed.layouts(), &self.plan) {
+            let Some(old) = observed.predecessor(&name, &change) else {
+                if let StoreChange::Rebuild(reason) = change
                     && !first
                 {
                     self.rebuild(&name, &reason);
@@ -231,7 +231,7 @@ impl Target {
             };
             let (at, new) = (store_node(&self.plan, &name), &self.manifest.stores[&name].spread);
             let follows_source = groups.iter().filter(|g| g.nodes.contains(&at)).all(|g| {
-                let mut inputs = g.moves.iter().map(|m| self.plan.nodes[*m].inputs[0].node);
+                let mut inputs = g.repartitions.iter().map(|m| self.plan.nodes[*m].inputs[0].node);
                 !g.sources.is_empty()
                     || inputs.any(|input| self.plan.nodes[input].inputs.is_empty())
             });
@@ -242,12 +242,12 @@ impl Target {
             let changelog = options.changelog_topic(&old.layout.name);
             if old.spread.partitions != new.partitions || new.partitions > 1 && !same_hash {
                 self.rebuild(&name, "its keys belong to other partitions now");
-            } else if !facts.topics.contains_key(&changelog) && facts.has_state() {
+            } else if !observed.topics.contains_key(&changelog) && observed.has_state() {
                 self.rebuild(&name, &format!("its changelog {changelog} was deleted"));
             } else {
-                let generation = if let Change::Migrate(migration) = change {
+                let generation = if let StoreChange::Migrate(migration) = change {
                     self.migrations.insert(name.clone(), migration);
-                    NEW
+                    NEW_GENERATION
                 } else {
                     old.generation
                 };
@@ -257,12 +257,12 @@ impl Target {
     }
 
     /// Extends the changes to what could not continue beside them.
-    fn include_related(&mut self, facts: &Facts) {
+    fn include_related(&mut self, observed: &ObservedState) {
         // Equal branches are told apart by a number, which shifts when one of them is removed.
         let shifted = self
             .migrations
             .iter()
-            .filter(|(name, m)| m.from() != *name && facts.recorded.stores.contains_key(*name));
+            .filter(|(name, m)| m.from() != *name && observed.recorded.stores.contains_key(*name));
         shifted
             .map(|(name, _)| name.clone())
             .collect::<Vec<_>>()
@@ -275,8 +275,8 @@ impl Target {
                 plan.sources().filter(|(at, s)| above.contains(at) && s.kind != SourceKind::Global);
             let (mut old, mut new) = (false, false);
             for (at, source) in sources {
-                let known = facts.inputs().any(|o| *o.topic == source.topic);
-                (old, new) = (old || known, new || !known && !self.is_added_table(facts, at));
+                let known = observed.inputs().any(|o| *o.topic == source.topic);
+                (old, new) = (old || known, new || !known && !self.is_added_table(observed, at));
             }
             // An operator that retracts rows must have seen the very rows that its input holds.
             let retracts = plan.nodes[plan.nodes[at].inputs[0].node].shape == Kind::Table;
@@ -299,7 +299,7 @@ impl Target {
 
     /// Whether a source is a table that an edit has added, and whose changes become no events. A
     /// rebuild reads it to its end, so that the replayed rows find it.
-    pub fn is_added_table(&self, facts: &Facts, at: usize) -> bool {
+    pub fn is_added_table(&self, observed: &ObservedState, at: usize) -> bool {
         let (plan, source) = (&self.plan, placement::source(&self.plan, at));
         let mut tables = BTreeSet::from([at]);
         for (reader, node) in plan.nodes.iter().enumerate() {
@@ -316,22 +316,22 @@ impl Target {
             tables.extend((!lookup).then_some(reader));
         }
         source.kind == SourceKind::Table
-            && facts.has_state()
-            && facts.inputs().all(|o| *o.topic != source.topic)
+            && observed.has_state()
+            && observed.inputs().all(|o| *o.topic != source.topic)
     }
 
     /// Sources whose offsets were all moved back to 0 from outside.
-    pub fn rewound(&self, facts: &Facts) -> Vec<String> {
+    pub fn rewound(&self, observed: &ObservedState) -> Vec<String> {
         let at_start = |topic: &str| {
-            let mut offsets = facts.inputs().filter(|o| *o.topic == *topic);
-            offsets.clone().any(|o| facts.is_foreign(o)) && offsets.all(|o| o.offset == 0)
+            let mut offsets = observed.inputs().filter(|o| *o.topic == *topic);
+            offsets.clone().any(|o| observed.is_foreign(o)) && offsets.all(|o| o.offset == 0)
         };
         let sources = self.plan.sources().filter(|(_, s)| s.kind != SourceKind::Global);
         sources.filter(|(_, s)| at_start(&s.topic)).map(|(_, s)| s.topic.clone()).collect()
     }
 
     /// The stores that rows of these topics reach.
-    pub fn stores_behind(&self, topics: &[String]) -> Vec<String> {
+    pub fn downstream_stores(&self, topics: &[String]) -> Vec<String> {
         let reached = |name: &&String| {
             let above = self.plan.ancestors([store_node(&self.plan, name)]);
             self.plan.sources().any(|(at, s)| above.contains(&at) && topics.contains(&s.topic))
@@ -343,19 +343,19 @@ impl Target {
     pub fn rebuild(&mut self, store: &str, reason: &str) {
         self.migrations.remove(store);
         self.rebuilds.entry(store.to_owned()).or_insert_with(|| reason.to_owned());
-        self.manifest.stores.entry(store.to_owned()).and_modify(|store| store.generation = NEW);
+        self.manifest.stores.entry(store.to_owned()).and_modify(|store| store.generation = NEW_GENERATION);
         self.renew_repartitions(store);
     }
 
     fn renew_repartitions(&mut self, store: &str) {
         let above = self.plan.ancestors([store_node(&self.plan, store)]);
-        for name in above.into_iter().filter_map(|at| move_name(&self.plan, at)) {
-            self.manifest.repartitions.entry(name.clone()).and_modify(|m| m.generation = NEW);
+        for name in above.into_iter().filter_map(|at| repartition_name(&self.plan, at)) {
+            self.manifest.repartitions.entry(name.clone()).and_modify(|m| m.generation = NEW_GENERATION);
         }
     }
 
     pub fn rebuild_all(&mut self, reason: &str) {
-        self.manifest.repartitions.values_mut().for_each(|m| m.generation = NEW);
+        self.manifest.repartitions.values_mut().for_each(|m| m.generation = NEW_GENERATION);
         for store in self.manifest.stores.keys().cloned().collect::<Vec<_>>() {
             self.rebuild(&store, reason);
         }
@@ -369,7 +369,7 @@ impl Target {
     /// Whether processes that run the recorded manifest could not work beside this one.
     pub fn needs_new_generation(&self, recorded: &Manifest) -> bool {
         let new = self.manifest.options("").generations;
-        new.values().any(|generation| *generation == NEW)
+        new.values().any(|generation| *generation == NEW_GENERATION)
             || recorded.options("").generations.keys().any(|name| !new.contains_key(name))
     }
 }

@@ -3,7 +3,7 @@
 
 use super::Id;
 use super::group::{Group, Next};
-use crate::run::port::{Cluster, Consumer, Producer, Topic};
+use crate::run::port::{Cluster, Consumer, Producer, TopicInfo};
 use bytes::Bytes;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -22,7 +22,7 @@ use wellhead_record::partitioner::Partitioner;
 use wellhead_record::{BatchBuilder, BuilderOptions, NO_HEADERS};
 
 #[derive(Clone, Debug)]
-pub struct Rec {
+pub struct SimRecord {
     pub key: Option<Vec<u8>>,
     pub value: Option<Vec<u8>>,
     pub time: i64,
@@ -32,7 +32,7 @@ pub struct Rec {
 pub struct Log {
     pub first: i64,
     /// Of every offset from 0 on, also of those that were deleted.
-    pub records: Vec<Rec>,
+    pub records: Vec<SimRecord>,
 }
 impl Log {
     pub fn end(&self) -> i64 {
@@ -43,9 +43,9 @@ impl Log {
 /// How often things happen, of 10,000 calls.
 #[derive(Clone, Copy, Default, Debug)]
 pub struct Faults {
-    pub dies: u64,
+    pub crashes: u64,
     /// The group gives up on a process that is alive.
-    pub forgotten: u64,
+    pub evictions: u64,
     /// Others go on before the call does.
     pub stalls: u64,
 }
@@ -58,7 +58,7 @@ pub struct World {
     pub group: RefCell<Group>,
     dead: RefCell<BTreeSet<Id>>,
     /// Records of the dead that are still on their way.
-    late: RefCell<VecDeque<(TopicPartition, Rec)>>,
+    late: RefCell<VecDeque<(TopicPartition, SimRecord)>>,
     /// Gives a turn to a process that is in none.
     pub other: RefCell<Option<Rc<dyn Fn()>>>,
     /// Of all that was written and committed: the same seed gives the same.
@@ -99,7 +99,7 @@ impl World {
     }
 
     /// Gives the record's offset.
-    pub fn append(&self, tp: &TopicPartition, rec: Rec) -> i64 {
+    pub fn append(&self, tp: &TopicPartition, rec: SimRecord) -> i64 {
         (tp, &rec.key, &rec.value).hash(&mut *self.trace.borrow_mut());
         let mut topics = self.topics.borrow_mut();
         let log = topics.get_mut(tp).expect("the topic is there");
@@ -125,12 +125,12 @@ impl World {
         next.map(|(tp, r)| self.append(&tp, r)).is_some()
     }
     /// Every call of a process passes here.
-    fn door(&self, id: Id) -> Result<()> {
+    fn inject_faults(&self, id: Id) -> Result<()> {
         self.alive(id)?;
         let (f, dice) = (self.faults.get(), self.below(10_000));
-        if dice < f.dies {
+        if dice < f.crashes {
             self.dead.borrow_mut().insert(id);
-        } else if dice < f.dies + f.forgotten {
+        } else if dice < f.crashes + f.evictions {
             self.group.borrow_mut().remove(id);
         }
         if self.below(10_000) < f.stalls {
@@ -149,23 +149,23 @@ impl World {
 }
 
 /// The cluster as one process sees it.
-pub struct Seen {
+pub struct SimCluster {
     pub world: Rc<World>,
     pub id: Id,
 }
 
-impl Cluster for Seen {
-    fn member(&self, _: &str) -> Result<Box<dyn Consumer>> {
-        self.world.door(self.id)?;
-        Ok(Box::new(Reader::new(&self.world, self.id)))
+impl Cluster for SimCluster {
+    fn group_consumer(&self, _: &str) -> Result<Box<dyn Consumer>> {
+        self.world.inject_faults(self.id)?;
+        Ok(Box::new(SimConsumer::new(&self.world, self.id)))
     }
-    fn reader(&self) -> Result<Box<dyn Consumer>> {
-        self.member("")
+    fn standalone_consumer(&self) -> Result<Box<dyn Consumer>> {
+        self.group_consumer("")
     }
     fn producer(&self, partitioner: &str) -> Result<Box<dyn Producer>> {
-        self.world.door(self.id)?;
+        self.world.inject_faults(self.id)?;
         let partitioner = Partitioner::parse(partitioner).expect("its name is known");
-        Ok(Box::new(Writer {
+        Ok(Box::new(SimProducer {
             world: self.world.clone(),
             id: self.id,
             partitioner,
@@ -173,15 +173,15 @@ impl Cluster for Seen {
             reports: RefCell::default(),
         }))
     }
-    fn topics(&self) -> Result<Vec<Topic>> {
-        self.world.door(self.id)?;
+    fn topics(&self) -> Result<Vec<TopicInfo>> {
+        self.world.inject_faults(self.id)?;
         Ok(counts(&self.world)
             .into_iter()
-            .map(|(name, partitions)| Topic { id: name.clone(), name, partitions })
+            .map(|(name, partitions)| TopicInfo { id: name.clone(), name, partitions })
             .collect())
     }
-    fn create(&self, topics: &[NewTopic]) -> Result<Vec<(String, Result<()>)>> {
-        self.world.door(self.id)?;
+    fn create_topics(&self, topics: &[NewTopic]) -> Result<Vec<(String, Result<()>)>> {
+        self.world.inject_faults(self.id)?;
         let have = counts(&self.world);
         let one = |t: &NewTopic| {
             if have.contains_key(&t.name) {
@@ -199,22 +199,22 @@ impl Cluster for Seen {
         unreachable!("programs here share their topics")
     }
     fn group_offsets(&self, _: &str) -> Result<Vec<TopicPartitionOffset>> {
-        self.world.door(self.id)?;
+        self.world.inject_faults(self.id)?;
         Ok(self.world.group.borrow().offsets.values().cloned().collect())
     }
     fn members(&self, _: &str) -> Result<Vec<String>> {
-        self.world.door(self.id)?;
+        self.world.inject_faults(self.id)?;
         let mut group = self.world.group.borrow_mut();
         self.world.dead.borrow().iter().for_each(|id| group.remove(*id));
-        Ok(vec![crate::run::clients::MARKERS.to_owned(); group.members()])
+        Ok(vec![crate::run::client_config::MARKER_PROTOCOL_TAG.to_owned(); group.members()])
     }
     fn commit_idle(&self, _: &str, offsets: &[TopicPartitionOffset]) -> Result<()> {
-        self.world.door(self.id)?;
+        self.world.inject_faults(self.id)?;
         if self.world.group.borrow().members() > 0 {
             return Err(Error::code(Code::UNKNOWN_MEMBER_ID));
         }
         self.world.group.borrow_mut().offsets.extend(offsets.iter().map(|o| (o.tp(), o.clone())));
-        self.world.door(self.id)
+        self.world.inject_faults(self.id)
     }
     fn is_compacted(&self, _: &str) -> Result<bool> {
         Ok(false)
@@ -223,25 +223,25 @@ impl Cluster for Seen {
         if self.world.below(10_000) < self.world.faults.get().stalls {
             return Err(Error::code(Code::TIMED_OUT));
         }
-        self.offsets(partitions, OffsetSpec::Latest, true)
+        self.list_offsets(partitions, OffsetSpec::Latest, true)
     }
     fn delete_group(&self, _: &str) -> Result<()> {
         unreachable!("programs here share their topics")
     }
-    fn offsets(
+    fn list_offsets(
         &self,
         partitions: &[TopicPartition],
         which: OffsetSpec,
         _: bool,
     ) -> Result<Vec<i64>> {
-        self.world.door(self.id)?;
+        self.world.inject_faults(self.id)?;
         let topics = self.world.topics.borrow();
         let place =
             |tp| if which == OffsetSpec::Earliest { topics[tp].first } else { topics[tp].end() };
         Ok(partitions.iter().map(place).collect())
     }
     fn delete_records(&self, before: &[TopicPartitionOffset]) -> Result<Vec<TopicPartitionOffset>> {
-        self.world.door(self.id)?;
+        self.world.inject_faults(self.id)?;
         let mut topics = self.world.topics.borrow_mut();
         for o in before {
             let log = topics.get_mut(&o.tp()).expect("the topic is there");
@@ -257,35 +257,35 @@ fn counts(world: &World) -> BTreeMap<String, i32> {
     out
 }
 
-struct Place {
+struct FetchPosition {
     next: i64,
     /// The end as it was when records last came, and the one that the application was told of.
     high: i64,
-    told: i64,
+    reported_eof: i64,
     paused: bool,
 }
 
 #[derive(Default)]
-struct Reading {
+struct ConsumerState {
     topics: BTreeSet<String>,
-    places: BTreeMap<TopicPartition, Place>,
+    positions: BTreeMap<TopicPartition, FetchPosition>,
     owns: bool,
     /// The application was asked to give up or take partitions, and did not answer yet.
     asked: bool,
 }
 
-struct Reader {
+struct SimConsumer {
     world: Rc<World>,
     id: Id,
-    at: RefCell<Reading>,
+    at: RefCell<ConsumerState>,
 }
 
-impl Reader {
-    fn new(world: &Rc<World>, id: Id) -> Reader {
-        Reader { world: world.clone(), id, at: RefCell::default() }
+impl SimConsumer {
+    fn new(world: &Rc<World>, id: Id) -> SimConsumer {
+        SimConsumer { world: world.clone(), id, at: RefCell::default() }
     }
     /// What the group has to say.
-    fn news(&self, at: &mut Reading) -> Option<Event> {
+    fn rebalance_event(&self, at: &mut ConsumerState) -> Option<Event> {
         if self.world.below(20) == 0 {
             // The sessions of the dead end.
             self.world
@@ -296,8 +296,8 @@ impl Reader {
         }
         let counts =
             counts(&self.world).into_iter().filter(|(t, _)| at.topics.contains(t)).collect();
-        let silent = |id| self.world.is_dead(id) || self.world.faults.get().forgotten > 0;
-        let next = self.world.group.borrow_mut().hear(
+        let silent = |id| self.world.is_dead(id) || self.world.faults.get().evictions > 0;
+        let next = self.world.group.borrow_mut().heartbeat(
             self.id,
             at.owns,
             &counts,
@@ -308,7 +308,7 @@ impl Reader {
         match next {
             Next::GoOn | Next::Wait => None,
             Next::Leave(lost) => Some(Event::Revoke {
-                partitions: at.places.iter().map(|(tp, p)| tp.at(p.next)).collect(),
+                partitions: at.positions.iter().map(|(tp, p)| tp.at(p.next)).collect(),
                 lost,
             }),
             Next::Take(has) => {
@@ -317,15 +317,15 @@ impl Reader {
             }
         }
     }
-    fn records(&self, at: &mut Reading, max: usize) -> Vec<Event> {
+    fn records(&self, at: &mut ConsumerState, max: usize) -> Vec<Event> {
         let topics = self.world.topics.borrow();
         let mut out = Vec::new();
-        for (tp, place) in at.places.iter_mut().filter(|(_, p)| !p.paused) {
+        for (tp, place) in at.positions.iter_mut().filter(|(_, p)| !p.paused) {
             let log = &topics[tp];
             place.next = place.next.max(log.first);
             if place.next >= log.end() {
-                if place.told != log.end() {
-                    place.told = log.end();
+                if place.reported_eof != log.end() {
+                    place.reported_eof = log.end();
                     out.push(Event::PartitionEof {
                         topic: tp.topic.clone(),
                         partition: tp.partition,
@@ -360,10 +360,10 @@ impl Reader {
         out
     }
     fn pause(&self, partitions: &[TopicPartition], paused: bool) -> Result<()> {
-        self.world.door(self.id)?;
+        self.world.inject_faults(self.id)?;
         let mut at = self.at.borrow_mut();
         for tp in partitions {
-            at.places
+            at.positions
                 .get_mut(tp)
                 .ok_or_else(|| Error::new(Code::STATE, format!("{tp} is not assigned")))?
                 .paused = paused;
@@ -372,14 +372,14 @@ impl Reader {
     }
 }
 
-impl Consumer for Reader {
+impl Consumer for SimConsumer {
     fn subscribe(&self, topics: &[&str]) -> Result<()> {
-        self.world.door(self.id)?;
+        self.world.inject_faults(self.id)?;
         self.at.borrow_mut().topics = topics.iter().map(|t| (*t).to_owned()).collect();
         Ok(())
     }
     fn assign(&self, places: &[TopicPartitionOffset]) -> Result<()> {
-        self.world.door(self.id)?;
+        self.world.inject_faults(self.id)?;
         let topics = self.world.topics.borrow();
         let place = |o: &TopicPartitionOffset| {
             let next = match o.offset {
@@ -387,31 +387,31 @@ impl Consumer for Reader {
                 OFFSET_END => topics[&o.tp()].end(),
                 n => n,
             };
-            (o.tp(), Place { next, high: OFFSET_INVALID, told: OFFSET_INVALID, paused: false })
+            (o.tp(), FetchPosition { next, high: OFFSET_INVALID, reported_eof: OFFSET_INVALID, paused: false })
         };
         let mut at = self.at.borrow_mut();
-        (at.places, at.asked) = (places.iter().map(place).collect(), false);
+        (at.positions, at.asked) = (places.iter().map(place).collect(), false);
         Ok(())
     }
     fn unassign(&self) -> Result<()> {
-        self.world.door(self.id)?;
+        self.world.inject_faults(self.id)?;
         let mut at = self.at.borrow_mut();
-        at.places.clear();
+        at.positions.clear();
         (at.owns, at.asked) = (false, false);
         Ok(())
     }
     fn incremental_unassign(&self, partitions: &[TopicPartition]) -> Result<()> {
-        self.world.door(self.id)?;
-        self.at.borrow_mut().places.retain(|tp, _| !partitions.contains(tp));
+        self.world.inject_faults(self.id)?;
+        self.at.borrow_mut().positions.retain(|tp, _| !partitions.contains(tp));
         Ok(())
     }
     fn poll(&self, records_max: usize, wait: Duration) -> Result<Vec<Event>> {
-        self.world.door(self.id)?;
+        self.world.inject_faults(self.id)?;
         let mut at = self.at.borrow_mut();
         let group = !at.topics.is_empty();
         assert!(!at.asked, "process {} did not answer a rebalance", self.id);
         let mut out: Vec<Event> =
-            if group { self.news(&mut at).into_iter().collect() } else { Vec::new() };
+            if group { self.rebalance_event(&mut at).into_iter().collect() } else { Vec::new() };
         if !at.asked {
             out.extend(self.records(&mut at, records_max));
         }
@@ -427,12 +427,12 @@ impl Consumer for Reader {
         self.pause(partitions, false)
     }
     fn cached_watermarks(&self, partition: &TopicPartition) -> (i64, i64) {
-        self.at.borrow().places.get(partition).map_or((OFFSET_INVALID, OFFSET_INVALID), |p| {
+        self.at.borrow().positions.get(partition).map_or((OFFSET_INVALID, OFFSET_INVALID), |p| {
             (self.world.topics.borrow()[partition].first, p.high)
         })
     }
     fn committed(&self, partitions: &[TopicPartition]) -> Result<Vec<TopicPartitionOffset>> {
-        self.world.door(self.id)?;
+        self.world.inject_faults(self.id)?;
         let group = self.world.group.borrow();
         Ok(partitions
             .iter()
@@ -440,17 +440,17 @@ impl Consumer for Reader {
             .collect())
     }
     fn commit(&self, offsets: &[TopicPartitionOffset]) -> Result<Vec<TopicPartitionOffset>> {
-        self.world.door(self.id)?;
+        self.world.inject_faults(self.id)?;
         self.world.group.borrow_mut().commit(self.id, offsets)?;
         for o in offsets {
             (o.tp(), o.offset).hash(&mut *self.world.trace.borrow_mut());
         }
         // It may die without having heard of it.
-        self.world.door(self.id)?;
+        self.world.inject_faults(self.id)?;
         Ok(offsets.to_vec())
     }
     fn close(&self) -> Result<()> {
-        self.world.door(self.id)?;
+        self.world.inject_faults(self.id)?;
         if !self.at.borrow().topics.is_empty() {
             self.world.group.borrow_mut().remove(self.id);
         }
@@ -458,17 +458,17 @@ impl Consumer for Reader {
     }
 }
 
-struct Writer {
+struct SimProducer {
     world: Rc<World>,
     id: Id,
     partitioner: Partitioner,
-    pending: RefCell<VecDeque<(TopicPartition, Rec, u64)>>,
+    pending: RefCell<VecDeque<(TopicPartition, SimRecord, u64)>>,
     reports: RefCell<VecDeque<DeliveryReport>>,
 }
 
-impl Writer {
+impl SimProducer {
     /// The oldest record arrives and is acknowledged.
-    fn one(&self) {
+    fn deliver_one(&self) {
         let Some((tp, r, token)) = self.pending.borrow_mut().pop_front() else { return };
         let time = r.time;
         let base_offset = self.world.append(&tp, r);
@@ -487,17 +487,17 @@ impl Writer {
     }
 }
 
-impl Producer for Writer {
+impl Producer for SimProducer {
     fn send(&self, r: &ProducerRecord<'_>) -> Result<()> {
         self.world.alive(self.id)?;
         if self.world.below(16) == 0 {
-            self.world.door(self.id)?;
+            self.world.inject_faults(self.id)?;
         }
         let count =
             self.world.topics.borrow().keys().filter(|tp| *tp.topic == *r.topic).count() as u32;
         let chosen = || self.partitioner.choose(r.key, count, &mut self.world.rng.borrow_mut());
         let partition = if r.partition >= 0 { r.partition } else { chosen().unwrap_or(0) };
-        let rec = Rec {
+        let rec = SimRecord {
             key: r.key.map(<[u8]>::to_vec),
             value: r.value.map(<[u8]>::to_vec),
             time: if r.timestamp_ms == 0 { self.world.clock.wall_ms() } else { r.timestamp_ms },
@@ -508,7 +508,7 @@ impl Producer for Writer {
             r.token,
         ));
         if self.world.below(4) == 0 {
-            self.one();
+            self.deliver_one();
         }
         Ok(())
     }
@@ -520,15 +520,15 @@ impl Producer for Writer {
     fn reports_waiting(&self) -> usize {
         // A producer also sends in the background.
         while !self.world.is_dead(self.id) && self.world.below(3) > 0 {
-            self.one();
+            self.deliver_one();
         }
 
         self.reports.borrow().len()
     }
     fn flush(&self, _: Duration) -> usize {
-        while !self.pending.borrow().is_empty() && self.world.door(self.id).is_ok() {
+        while !self.pending.borrow().is_empty() && self.world.inject_faults(self.id).is_ok() {
             for _ in 0..=self.world.below(8) {
-                self.one();
+                self.deliver_one();
             }
         }
         self.pending.borrow().len()
@@ -539,7 +539,7 @@ impl Producer for Writer {
     fn close(&self) {}
 }
 
-impl Drop for Writer {
+impl Drop for SimProducer {
     /// Some of what a dead process sent is on its way, and may come long after.
     fn drop(&mut self) {
         let sent = self.pending.take();

@@ -51,7 +51,7 @@ impl Group {
     /// A member's heartbeat. `owns`: it believes to have partitions. `topics`: what is to be
     /// shared, with the numbers of partitions. `silent`: nothing may be heard of that member for
     /// too long.
-    pub fn hear(
+    pub fn heartbeat(
         &mut self,
         id: Id,
         owns: bool,
@@ -81,11 +81,11 @@ impl Group {
             }
             return Next::Wait;
         }
-        self.share(topics, rng);
+        self.assign(topics, rng);
         Next::Wait
     }
     /// A new generation: the same partition of every topic goes to the same member.
-    fn share(&mut self, topics: &BTreeMap<String, i32>, rng: &mut Rng) {
+    fn assign(&mut self, topics: &BTreeMap<String, i32>, rng: &mut Rng) {
         self.generation += 1;
         self.rebalancing = false;
         let ids: Vec<Id> = self.members.keys().copied().collect();

@@ -9,9 +9,9 @@ mod group;
 mod panics;
 mod statements;
 
-use super::ending::{Bell, bell};
-use super::worker::{Running, Worker};
-use super::{Ask, Config, Status};
+use super::shutdown::{ShutdownTrigger, shutdown_channel};
+use super::worker::{WorkerState, Worker};
+use super::{WorkerRequest, Config, SharedStatus};
 use crate::build::{Builder, Source, count};
 use crate::chunk::Chunk;
 use crate::keys::Keys;
@@ -20,7 +20,7 @@ use crate::plan::{Checked, NodeKind, Plan};
 use crate::types::Type;
 use arrow_array::cast::AsArray;
 use arrow_array::types::Int64Type;
-use cluster::{Faults, Rec, Seen, World};
+use cluster::{Faults, SimRecord, SimCluster, World};
 use crossbeam_channel::{Sender, bounded};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -37,20 +37,20 @@ const INPUTS: [&str; 2] = ["in", "other"];
 const PARTITIONS: i32 = 3;
 
 struct Process {
-    asks: Sender<Ask>,
+    requests: Sender<WorkerRequest>,
     worker: Worker,
     /// None while it waits to start.
-    running: Option<Running>,
-    bell: Bell,
+    running: Option<WorkerState>,
+    shutdown: ShutdownTrigger,
 }
 
 /// A program: its processes, and what its table has to hold.
-struct Program {
+struct SimApplication {
     world: Rc<World>,
     plan: RefCell<Arc<Checked>>,
     table: usize,
     config: RefCell<Config>,
-    kind: Kind,
+    kind: Scenario,
     /// None while it has its turn, and once it is gone.
     processes: RefCell<BTreeMap<Id, Option<Process>>>,
     started: Cell<Id>,
@@ -61,25 +61,25 @@ impl Process {
     /// Returns whether it goes on.
     fn turn(&mut self) -> wellhead_base::Result<bool> {
         let Some(running) = &mut self.running else {
-            self.running = self.worker.begin()?;
+            self.running = self.worker.initialize()?;
             return Ok(true);
         };
-        if !self.worker.turn(running)? {
+        if !self.worker.run_once(running)? {
             return Ok(true);
         }
         running.close()?;
-        Ok(self.running.take().is_some_and(|running| running.restarts))
+        Ok(self.running.take().is_some_and(|running| running.needs_restart))
     }
 }
 
-impl Program {
+impl SimApplication {
     fn new(
         world: Rc<World>,
         plan: Arc<Checked>,
         table: usize,
-        kind: Kind,
+        kind: Scenario,
         state_dir: Option<std::path::PathBuf>,
-    ) -> Rc<Program> {
+    ) -> Rc<SimApplication> {
         INPUTS.iter().for_each(|topic| world.add_topic(topic, PARTITIONS));
         let config = Config {
             commit_interval_ms: world.below(200) as i64,
@@ -92,7 +92,7 @@ impl Program {
         let (processes, started, want) = Default::default();
         let (plan, config) = (plan.into(), config.into());
         let program =
-            Rc::new(Program { world, plan, table, config, kind, processes, started, want });
+            Rc::new(SimApplication { world, plan, table, config, kind, processes, started, want });
         let other = Rc::downgrade(&program);
         *program.world.other.borrow_mut() = Some(Rc::new(move || {
             if let Some(p) = other.upgrade() {
@@ -104,17 +104,17 @@ impl Program {
 
     fn process(&self) -> Process {
         let id = self.started.replace(self.started.get() + 1);
-        let ((asks, inbox), (bell, ending)) = (bounded(1), bell());
+        let ((requests, inbox), (shutdown, ending)) = (bounded(1), shutdown_channel());
         let worker = Worker::new(
-            Box::new(Seen { world: self.world.clone(), id }),
+            Box::new(SimCluster { world: self.world.clone(), id }),
             self.world.clock.clone(),
             self.plan.borrow().clone(),
             Functions::default(),
             self.config.borrow().clone(),
             inbox,
-            Status::new(ending),
+            SharedStatus::new(ending),
         );
-        Process { asks, worker, running: None, bell }
+        Process { requests, worker, running: None, shutdown }
     }
 
     fn start(&self) {
@@ -172,7 +172,7 @@ impl Program {
         if stays {
             self.processes.borrow_mut().insert(id, Some(p));
         } else {
-            let _ = p.running.as_ref().map(Running::close);
+            let _ = p.running.as_ref().map(WorkerState::close);
             drop(p);
             self.processes.borrow_mut().remove(&id);
         }
@@ -184,7 +184,7 @@ impl Program {
     /// Asks a process to commit and end.
     fn stop(&self, nth: usize) {
         if let Some(Some(p)) = self.processes.borrow().values().nth(nth) {
-            p.bell.ring();
+            p.shutdown.trigger();
         }
     }
     fn produce(&self, n: u64) {
@@ -192,7 +192,7 @@ impl Program {
             let k = self.world.below(12);
             let key = format!("k{k}");
             *self.want.borrow_mut().entry(key.clone()).or_insert(0) += 1;
-            let rec = Rec {
+            let rec = SimRecord {
                 key: Some(key.clone().into()),
                 value: Some(key.into()),
                 time: self.world.clock.wall_ms(),
@@ -243,14 +243,14 @@ impl Program {
     }
     /// Who has no partition answers all the same, with what the others committed. Gives how many
     /// there were.
-    fn onlookers(&self, want: &BTreeMap<String, i64>) -> usize {
+    fn idle_members(&self, want: &BTreeMap<String, i64>) -> usize {
         let mut n = 0;
         for p in self.processes.borrow_mut().values_mut().flatten() {
-            let Some(running) = p.running.as_mut().filter(|r| r.onlooks()) else { continue };
+            let Some(running) = p.running.as_mut().filter(|r| r.is_idle_member()) else { continue };
             let (to, answer) = bounded(1);
-            p.asks.send(Ask::CatchUp(to)).expect("there is room");
+            p.requests.send(WorkerRequest::CatchUp(to)).expect("there is room");
             let caught_up = (0..1000).any(|_| {
-                assert!(!p.worker.turn(running).expect("a turn"), "nobody asked it to end");
+                assert!(!p.worker.run_once(running).expect("a turn"), "nobody asked it to end");
                 self.world.clock.advance(5);
                 answer.try_recv().is_ok_and(|done| done.is_ok())
             });
@@ -295,7 +295,7 @@ enum Rows {
 
 /// What may happen to a program of one kind.
 #[derive(Clone, Copy, Debug)]
-struct Kind {
+struct Scenario {
     rows: Rows,
     processes: usize,
     faults: Faults,
@@ -312,14 +312,14 @@ fn plan(rows: Rows) -> (Plan, usize) {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-struct Ran {
+struct RunOutcome {
     /// Of everything that was written.
     trace: u64,
     /// How many members without a partition were asked.
-    onlookers: usize,
+    idle_members: usize,
 }
 
-fn run(seed: u64, kind: Kind) -> Ran {
+fn run(seed: u64, kind: Scenario) -> RunOutcome {
     let world = Rc::new(World::new(seed, kind.faults));
 
     let (plan, table) = plan(kind.rows);
@@ -330,7 +330,7 @@ fn run(seed: u64, kind: Kind) -> Ran {
     );
     let dir = tempfile::tempdir().expect("a directory");
     let state_dir = (world.below(4) == 0).then(|| dir.path().to_owned());
-    let program = Program::new(world.clone(), plan, table, kind, state_dir);
+    let program = SimApplication::new(world.clone(), plan, table, kind, state_dir);
     for _ in 0..100 + world.below(400) {
         if world.below(10) == 0 {
             program.produce(world.below(30));
@@ -339,12 +339,12 @@ fn run(seed: u64, kind: Kind) -> Ran {
         }
     }
     program.produce(5);
-    let mut onlookers = 0;
+    let mut idle_members = 0;
     let mut check = |what: &str| {
         program.settle();
         let want = program.want.borrow().clone();
         assert_eq!(program.counts_in(table), want, "{what}");
-        onlookers += program.onlookers(&want);
+        idle_members += program.idle_members(&want);
     };
     check("in the end");
     // Whoever begins anew has nothing but the changelogs.
@@ -354,13 +354,13 @@ fn run(seed: u64, kind: Kind) -> Ran {
     check("after a new start");
     let trace = world.trace();
     *world.other.borrow_mut() = None;
-    Ran { trace, onlookers }
+    RunOutcome { trace, idle_members }
 }
 
 /// Gives how many members without a partition were asked.
-fn seeds(kind: Kind) -> usize {
+fn seeds(kind: Scenario) -> usize {
     let mut onlookers = 0;
-    each_seed(60, |seed| onlookers += run(seed, kind).onlookers);
+    each_seed(60, |seed| onlookers += run(seed, kind).idle_members);
     onlookers
 }
 
@@ -378,17 +378,17 @@ fn each_seed(default: u64, mut run: impl FnMut(u64)) {
     }
 }
 
-const ALL: Faults = Faults { dies: 20, forgotten: 40, stalls: 300 };
-const NONE: Faults = Faults { dies: 0, forgotten: 0, stalls: 0 };
+const ALL: Faults = Faults { crashes: 20, evictions: 40, stalls: 300 };
+const NONE: Faults = Faults { crashes: 0, evictions: 0, stalls: 0 };
 
 #[test]
 fn a_count_is_exact_whatever_becomes_of_its_processes() {
-    seeds(Kind { rows: Rows::Stay, processes: 3, faults: ALL });
+    seeds(Scenario { rows: Rows::Stay, processes: 3, faults: ALL });
 }
 
 #[test]
 fn who_has_no_partition_answers_with_what_the_others_committed() {
-    let asked = seeds(Kind { rows: Rows::Stay, processes: 6, faults: ALL });
+    let asked = seeds(Scenario { rows: Rows::Stay, processes: 6, faults: ALL });
     assert!(
         asked > 0 || std::env::var("WELLHEAD_SEED").is_ok(),
         "more processes than partitions leave some without"
@@ -397,27 +397,27 @@ fn who_has_no_partition_answers_with_what_the_others_committed() {
 
 #[test]
 fn rows_that_wait_for_others_are_not_committed() {
-    seeds(Kind { rows: Rows::Merge, processes: 3, faults: ALL });
+    seeds(Scenario { rows: Rows::Merge, processes: 3, faults: ALL });
 }
 
 #[test]
 fn rows_that_move_within_one_process_count_once_whenever_it_dies() {
-    seeds(Kind { rows: Rows::Move, processes: 1, faults: Faults { dies: 40, ..NONE } });
+    seeds(Scenario { rows: Rows::Move, processes: 1, faults: Faults { crashes: 40, ..NONE } });
 }
 
 #[test]
 fn rows_that_move_between_processes_count_once_while_none_dies() {
-    seeds(Kind { rows: Rows::Move, processes: 3, faults: Faults { stalls: 300, ..NONE } });
+    seeds(Scenario { rows: Rows::Move, processes: 3, faults: Faults { stalls: 300, ..NONE } });
 }
 
 #[test]
 fn rows_that_move_between_processes_count_once_whenever_they_die() {
-    seeds(Kind { rows: Rows::Move, processes: 3, faults: ALL });
+    seeds(Scenario { rows: Rows::Move, processes: 3, faults: ALL });
 }
 
 #[test]
 fn the_same_seed_gives_the_same_run() {
-    let kind = Kind { rows: Rows::Move, processes: 3, faults: ALL };
+    let kind = Scenario { rows: Rows::Move, processes: 3, faults: ALL };
     for seed in 0..3 {
         assert_eq!(run(seed, kind), run(seed, kind), "seed {seed}");
     }

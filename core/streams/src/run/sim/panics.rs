@@ -1,13 +1,13 @@
 //! A function that panics ends its program as an error does: its group hears of it at once, and
 //! others go on. A member that only falls silent is waited for until its session is over.
 
-use super::cluster::{Rec, Seen, World};
+use super::cluster::{SimRecord, SimCluster, World};
 use super::{NONE, PARTITIONS};
 use crate::build::{Builder, Source};
 use crate::ops::Functions;
-use crate::run::ending::bell;
+use crate::run::shutdown::shutdown_channel;
 use crate::run::worker::Worker;
-use crate::run::{Config, Status};
+use crate::run::{Config, SharedStatus};
 use crossbeam_channel::bounded;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -19,15 +19,15 @@ fn a_program_whose_function_panics_leaves_its_group() {
     world.add_topic("in", PARTITIONS);
     world.append(
         &TopicPartition::new("in", 0),
-        Rec { key: None, value: Some(b"x".to_vec()), time: 1 },
+        SimRecord { key: None, value: Some(b"x".to_vec()), time: 1 },
     );
     let b = Builder::new();
     b.stream(Source::text("in")).foreach("look").to("out");
     let plan = Arc::new(b.plan().and_then(|p| p.check()).expect("a plan"));
     let functions =
         Functions::default().with_foreach("look", |rows| panic!("{} row is odd", rows.num_rows()));
-    let ((_asks, inbox), (_bell, ending)) = (bounded(0), bell());
-    let cluster = Box::new(Seen { world: world.clone(), id: 0 });
+    let ((_asks, inbox), (_bell, ending)) = (bounded(0), shutdown_channel());
+    let cluster = Box::new(SimCluster { world: world.clone(), id: 0 });
     let worker = Worker::new(
         cluster,
         world.clock.clone(),
@@ -35,7 +35,7 @@ fn a_program_whose_function_panics_leaves_its_group() {
         functions,
         Config::new("program", ""),
         inbox,
-        Status::new(ending),
+        SharedStatus::new(ending),
     );
     let e = worker.run().expect_err("its function panics");
     assert_eq!(e.message(), "the function \"look\" panicked: 1 row is odd");

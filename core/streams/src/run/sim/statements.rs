@@ -1,8 +1,8 @@
 //! SQL programs give the same results in one undisturbed process as in three that fail, whichever
 //! partitioner wrote their input, and after an edit.
 
-use super::cluster::{Faults, Rec, World};
-use super::{ALL, Kind, NONE, PARTITIONS, Program, Rows, each_seed};
+use super::cluster::{Faults, SimRecord, World};
+use super::{ALL, Scenario, NONE, PARTITIONS, SimApplication, Rows, each_seed};
 use crate::build::Builder;
 use crate::engine::partition_of;
 use crate::plan::{Checked, NodeOp};
@@ -20,7 +20,7 @@ const TOTALS: &str = "CREATE TABLE out AS SELECT g, sum(v) AS n FROM a GROUP BY 
 const PHASES: usize = 3;
 const ROWS: usize = 60;
 
-type Input = Vec<(TopicPartition, Rec)>;
+type Input = Vec<(TopicPartition, SimRecord)>;
 
 fn checked(sql: &str) -> Arc<Checked> {
     let builder = Builder::new();
@@ -28,14 +28,14 @@ fn checked(sql: &str) -> Arc<Checked> {
     Arc::new(builder.plan().and_then(|plan| plan.check()).expect("a valid plan"))
 }
 
-fn program(seed: u64, sql: &str, processes: usize, faults: Faults) -> Rc<Program> {
-    let kind = Kind { rows: Rows::Stay, processes, faults };
-    Program::new(Rc::new(World::new(seed, faults)), checked(sql), 0, kind, None)
+fn program(seed: u64, sql: &str, processes: usize, faults: Faults) -> Rc<SimApplication> {
+    let kind = Scenario { rows: Rows::Stay, processes, faults };
+    SimApplication::new(Rc::new(World::new(seed, faults)), checked(sql), 0, kind, None)
 }
 
-fn record(key: &str, group: u64, value: i64, time: i64) -> Rec {
+fn record(key: &str, group: u64, value: i64, time: i64) -> SimRecord {
     let value = format!(r#"{{"g":"k{group}","v":{value}}}"#);
-    Rec { key: Some(key.into()), value: Some(value.into()), time }
+    SimRecord { key: Some(key.into()), value: Some(value.into()), time }
 }
 
 /// One phase of both topics. Without a partitioner a topic's keys lie anywhere.
@@ -56,7 +56,7 @@ fn backlog(rng: &mut Rng, phase: usize, placed: [Option<Partitioner>; 2], disord
     input
 }
 
-impl Program {
+impl SimApplication {
     fn append(&self, input: &Input) {
         for (tp, rec) in input {
             self.world.append(tp, rec.clone());
@@ -129,11 +129,11 @@ fn compare(sql: &str, placed: [Option<Partitioner>; 2], expected: impl Fn(&Input
     });
 }
 
-fn rows_of<'a>(input: &'a Input, topic: &'a str) -> impl Iterator<Item = &'a Rec> {
+fn rows_of<'a>(input: &'a Input, topic: &'a str) -> impl Iterator<Item = &'a SimRecord> {
     input.iter().filter(move |(tp, _)| *tp.topic == *topic).map(|(_, rec)| rec)
 }
 
-fn group_of(rec: &Rec) -> Vec<u8> {
+fn group_of(rec: &SimRecord) -> Vec<u8> {
     rec.value.as_ref().unwrap()[6..8].to_vec()
 }
 
@@ -163,7 +163,7 @@ fn a_window_waits_for_the_unmatched_rows_of_a_left_join() {
              FROM a LEFT JOIN b WITHIN '300ms' ON a.{column} = b.k
              GROUP BY a.v, TUMBLE('500ms') EMIT FINAL"
         );
-        let key = |r: &Rec| if column == "k" { r.key.clone() } else { Some(group_of(r)) };
+        let key = |r: &SimRecord| if column == "k" { r.key.clone() } else { Some(group_of(r)) };
         compare(&sql, placed, |input| {
             rows_of(input, "in").map(|r| partners(input, "other", key(r), r.time).max(1)).sum()
         });
@@ -188,7 +188,7 @@ fn a_lookup_sees_the_table_of_its_time_whoever_wrote_it() {
            GROUP BY b.g, TUMBLE('1s') EMIT FINAL";
     for table in [Some(Murmur2), None] {
         compare(&sql, [None, table], |input| {
-            let found = |r: &&Rec| {
+            let found = |r: &&SimRecord| {
                 rows_of(input, "other").any(|t| t.key == Some(group_of(r)) && t.time <= r.time)
             };
             rows_of(input, "in").filter(found).count() as i64
@@ -196,7 +196,7 @@ fn a_lookup_sees_the_table_of_its_time_whoever_wrote_it() {
     }
 }
 
-fn counts_by(input: &Input, key: impl Fn(&Rec) -> Vec<u8>) -> BTreeMap<String, i64> {
+fn counts_by(input: &Input, key: impl Fn(&SimRecord) -> Vec<u8>) -> BTreeMap<String, i64> {
     let mut out = BTreeMap::new();
     rows_of(input, "in")
         .for_each(|r| *out.entry(String::from_utf8(key(r)).unwrap()).or_insert(0) += 1);
@@ -252,7 +252,7 @@ fn a_source_may_grow_and_change_its_partitioner_while_the_program_runs() {
 }
 
 /// A program that has processed one backlog and stopped.
-fn stopped() -> (Rc<Program>, BTreeMap<String, i64>) {
+fn stopped() -> (Rc<SimApplication>, BTreeMap<String, i64>) {
     let program = program(1, &format!("{STREAMS}{TOTALS}"), 1, NONE);
     program.append(&backlog(&mut Rng::seeded(1), 0, BY_KEY, false));
     let totals = program.finish();
@@ -268,7 +268,7 @@ fn without_history_an_edit_migrates_or_is_refused() {
         program.plan.replace(checked(&format!("{STREAMS}{}", TOTALS.replace("AS n", to))))
     };
     edit("AS n, max(v) AS top");
-    let error = program.process().worker.begin().err().expect("a refusal").to_string();
+    let error = program.process().worker.initialize().err().expect("a refusal").to_string();
     for part in
         ["the store aggregate-", "no longer has", "state.rebuild=partial", "streams reset program"]
     {

@@ -1,35 +1,35 @@
 //! The commit: outputs, changelogs and offsets say the same, for this process and for whoever goes
 //! on after it.
 
-use super::{Running, Worker};
+use super::{WorkerState, Worker};
 use crate::engine::TaskId;
-use crate::run::ending::COMMIT;
+use crate::run::shutdown::COMMIT_GRACE;
 use crate::run::fragments::entry_key;
 use crate::run::manifest::{FIRST_OFFSET, GENERATION};
-use crate::run::port::{TIMEOUT, ends};
+use crate::run::port::{TIMEOUT, is_fatal};
 use crate::run::restore::store_checkpoint;
-use crate::run::{former, snapshot};
+use crate::run::{sink_ownership, snapshot};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::{Event, TopicPartition, TopicPartitionOffset};
 
 /// How often keys are written again in one commit before the group is heard.
-const FOREIGN_ROUNDS: usize = 3;
+const REPAIR_ROUNDS_MAX: usize = 3;
 
 impl Worker {
     /// The barrier. After it the committed offsets, the changelogs and the outputs say the same.
     /// Gives the error by which the group refused it, if it did: then others go on from the commit
     /// before.
-    pub(super) fn commit(&mut self, r: &mut Running) -> Result<Option<Error>> {
+    pub(super) fn commit(&mut self, r: &mut WorkerState) -> Result<Option<Error>> {
         r.committed_ms = self.clock.mono_ms();
-        let due = std::mem::take(&mut r.dirty) || !r.repair.is_empty() || r.engine.has_news();
+        let due = std::mem::take(&mut r.dirty) || !r.repair.is_empty() || r.engine.has_pending_markers();
         if !due || r.assigned.is_empty() {
             return Ok(None);
         }
         self.write_all(r)?;
         self.repair(r)?;
-        r.writer.settle()?;
+        r.writer.flush()?;
         // Somebody who was thought dead wrote into a changelog of ours: its keys are written again,
         // behind what it wrote.
         for round in 1.. {
@@ -38,7 +38,7 @@ impl Worker {
                 break;
             }
             self.foreign_keys(r, &foreign)?;
-            if round > FOREIGN_ROUNDS {
+            if round > REPAIR_ROUNDS_MAX {
                 // Either of us is about to hear from the group that it is not its member. What was
                 // found is put right by the next commit.
                 r.dirty = true;
@@ -48,10 +48,10 @@ impl Worker {
                 )));
             }
             self.repair(r)?;
-            r.writer.settle()?;
+            r.writer.flush()?;
         }
         r.engine.prepare_commit();
-        let offsets = self.offsets(r);
+        let offsets = self.offsets_to_commit(r);
         if offsets.is_empty() {
             return Ok(None);
         }
@@ -96,7 +96,7 @@ impl Worker {
     }
 
     /// Hands the outputs and the changes of state to the writer.
-    fn write_all(&self, r: &mut Running) -> Result<()> {
+    fn write_all(&self, r: &mut WorkerState) -> Result<()> {
         for b in r.engine.take_outputs() {
             r.writer.write(&b)?;
         }
@@ -105,7 +105,7 @@ impl Worker {
         r.engine.drain(&mut |id, spec, key, value| {
             if failed.is_none() {
                 failed = writer
-                    .change(&options.changelog_topic(&spec.name), id.partition, key, value)
+                    .write_change(&options.changelog_topic(&spec.name), id.partition, key, value)
                     .err();
             }
         });
@@ -114,7 +114,7 @@ impl Worker {
 
     /// What is committed: where each input goes on, and where each changelog ends, with the time of
     /// its store.
-    fn offsets(&self, r: &mut Running) -> Vec<TopicPartitionOffset> {
+    fn offsets_to_commit(&self, r: &mut WorkerState) -> Vec<TopicPartitionOffset> {
         let (generation, mut offsets) = (r.deployment.generation, Vec::new());
         for input in r.input_offsets() {
             let (tp, offset) = (input.tp(), input.offset);
@@ -123,7 +123,7 @@ impl Worker {
                 .checkpoint(&tp.topic, tp.partition, offset)
                 .with(GENERATION, generation)
                 .with(FIRST_OFFSET, r.first_offsets.get(&tp).copied());
-            offsets.push(former::committed(&tp, offset, &checkpoint, r.mark.as_deref()));
+            offsets.push(sink_ownership::offset_with_metadata(&tp, offset, &checkpoint, r.sink_ids.as_deref()));
         }
         for id in r.engine.tasks().collect::<Vec<_>>() {
             for store in r.engine.stores(id) {
@@ -132,7 +132,7 @@ impl Worker {
                 let checkpoint =
                     store_checkpoint(&mut r.engine, id, &store.name).with(GENERATION, generation);
                 offsets.extend(
-                    r.writer.end(&tp).map(|end| former::committed(&tp, end, &checkpoint, None)),
+                    r.writer.end_offset(&tp).map(|end| sink_ownership::offset_with_metadata(&tp, end, &checkpoint, None)),
                 );
             }
         }
@@ -141,14 +141,14 @@ impl Worker {
 
     /// Deletes moved rows that are committed: their topics keep everything else for ever. What
     /// fails is tried again with the next commit.
-    fn purge(&self, r: &mut Running, committed: &[TopicPartitionOffset]) {
+    fn purge(&self, r: &mut WorkerState, committed: &[TopicPartitionOffset]) {
         let now = self.clock.mono_ms();
-        if r.move_topics.is_empty() || now - r.purged_ms < self.config.purge_interval_ms {
+        if r.repartition_topics.is_empty() || now - r.purged_ms < self.config.purge_interval_ms {
             return;
         }
         r.purged_ms = now;
-        let of_moves = committed.iter().filter(|o| r.move_topics.contains(&*o.topic));
-        let before: Vec<TopicPartitionOffset> = of_moves
+        let repartitions = committed.iter().filter(|o| r.repartition_topics.contains(&*o.topic));
+        let before: Vec<TopicPartitionOffset> = repartitions
             .filter(|o| r.purged.get(&o.tp()).copied().unwrap_or(0) < o.offset)
             .map(|o| o.tp().at(o.offset))
             .collect();
@@ -157,13 +157,13 @@ impl Worker {
         }
         match self.cluster.delete_records(&before) {
             Ok(done) => {
-                for (asked, done) in before.iter().zip(done) {
+                for (requested, done) in before.iter().zip(done) {
                     match done.error {
-                        None => drop(r.purged.insert(asked.tp(), asked.offset)),
+                        None => drop(r.purged.insert(requested.tp(), requested.offset)),
                         Some(e) => tracing::warn!(
                             "moved rows of {} [{}] stay: {}",
-                            asked.topic,
-                            asked.partition,
+                            requested.topic,
+                            requested.partition,
                             e.message()
                         ),
                     }
@@ -174,7 +174,7 @@ impl Worker {
     }
 
     /// Writes keys again with what they have now.
-    fn repair(&self, r: &mut Running) -> Result<()> {
+    fn repair(&self, r: &mut WorkerState) -> Result<()> {
         let mut by_store: BTreeMap<(TaskId, String), BTreeSet<Vec<u8>>> = BTreeMap::new();
         for (task, store, key) in r.repair.drain(..) {
             by_store.entry((task, store)).or_default().insert(key);
@@ -188,35 +188,35 @@ impl Worker {
                 }
             })?;
             for (k, v) in found {
-                r.writer.change(&topic, task.partition, &k, Some(&v))?;
+                r.writer.write_change(&topic, task.partition, &k, Some(&v))?;
             }
             for k in keys {
-                r.writer.change(&topic, task.partition, &k, None)?;
+                r.writer.write_change(&topic, task.partition, &k, None)?;
             }
         }
         Ok(())
     }
 
-    fn foreign_keys(&self, r: &mut Running, foreign: &[(Arc<str>, i32, i64, i64)]) -> Result<()> {
+    fn foreign_keys(&self, r: &mut WorkerState, foreign: &[(Arc<str>, i32, i64, i64)]) -> Result<()> {
         for (topic, partition, from, to) in foreign {
             tracing::warn!(
                 "{topic} [{partition}]: offsets {from} to {to} are not ours; their keys are \
                  written again"
             );
             let Some((task, store)) = self.store_of(r, topic, *partition) else { continue };
-            let c = self.cluster.reader()?;
+            let c = self.cluster.standalone_consumer()?;
             c.assign(&[TopicPartitionOffset::new(topic.clone(), *partition, *from)])?;
             let mut next = *from;
-            let begun = self.clock.mono_ms();
+            let started_ms = self.clock.mono_ms();
             while next < *to {
-                let patience = if self.status.ending.asked() { COMMIT } else { TIMEOUT };
-                if self.clock.mono_ms() - begun > patience.as_millis() as i64 {
+                let timeout = if self.status.shutdown.is_requested() { COMMIT_GRACE } else { TIMEOUT };
+                if self.clock.mono_ms() - started_ms > timeout.as_millis() as i64 {
                     return Err(Error::new(
                         Code::TIMED_OUT,
                         format!("{topic} [{partition}] could not be read at {next}"),
                     ));
                 }
-                for e in c.poll(10_000, super::POLL)? {
+                for e in c.poll(10_000, super::POLL_TIMEOUT)? {
                     match e {
                         Event::Records(set) => {
                             for x in set.iter().filter(|x| x.offset < *to) {
@@ -227,7 +227,7 @@ impl Worker {
                             next = set.last_offset() + 1;
                         }
                         Event::PartitionEof { .. } => next = *to,
-                        Event::Error(e) if ends(&e) => return Err(e),
+                        Event::Error(e) if is_fatal(&e) => return Err(e),
                         _ => {}
                     }
                 }
@@ -235,7 +235,7 @@ impl Worker {
         }
         Ok(())
     }
-    fn store_of(&self, r: &Running, topic: &str, partition: i32) -> Option<(TaskId, String)> {
+    fn store_of(&self, r: &WorkerState, topic: &str, partition: i32) -> Option<(TaskId, String)> {
         r.engine.tasks().filter(|t| t.partition == partition).find_map(|t| {
             let s = r
                 .engine
@@ -247,7 +247,7 @@ impl Worker {
     }
 
     /// One file per store, of what is committed. Right behind a commit.
-    pub(super) fn snapshots(&mut self, r: &mut Running) -> Result<()> {
+    pub(super) fn write_snapshots(&mut self, r: &mut WorkerState) -> Result<()> {
         r.snapshot_ms = self.clock.mono_ms();
         let Some(dir) = &self.config.state_dir else { return Ok(()) };
         if r.dirty {

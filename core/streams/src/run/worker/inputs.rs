@@ -1,10 +1,10 @@
 //! Records on their way into the engine, and what the engine has to know of their partitions: gaps,
 //! key placement, end offsets and idleness.
 
-use super::{Running, Worker};
-use crate::run::input::input_of;
-use crate::run::manifest::{self, Suspect, checkpoint};
-use crate::run::placement::Monitor;
+use super::{WorkerState, Worker};
+use crate::run::input::with_input_batch;
+use crate::run::manifest::{self, MisplacedRecord, checkpoint};
+use crate::run::placement::PlacementMonitor;
 use crate::run::ranges::partition_of;
 use crate::told::{Example, Fate};
 use std::ops::Range;
@@ -22,7 +22,7 @@ const PLAN_READER_DELAY_MS: i64 = 1_000;
 const STALL_MS: i64 = 30_000;
 
 impl Worker {
-    pub(super) fn feed(&mut self, r: &mut Running, set: &RecordSet) -> Result<()> {
+    pub(super) fn feed(&mut self, r: &mut WorkerState, set: &RecordSet) -> Result<()> {
         let tp = partition_of(set);
         let Some(&expected) = r.positions.get(&tp) else { return Ok(()) };
         if let Some(monitor) = r.monitors.get_mut(&*tp.topic)
@@ -35,11 +35,11 @@ impl Worker {
             self.report_rewind(&tp, expected, set.first_offset())?;
         }
         self.check_gap(r, &tp, set.first_offset())?;
-        if r.restarts {
+        if r.needs_restart {
             return Ok(());
         }
         let (now, next) = (self.clock.wall_ms(), set.last_offset() + 1);
-        input_of(set, set.len(), |input| r.engine.feed(&set.topic, set.partition, input, now))?;
+        with_input_batch(set, set.len(), |input| r.engine.feed(&set.topic, set.partition, input, now))?;
         r.engine.set_position(&tp.topic, tp.partition, next);
         r.positions.insert(tp, next);
         (r.fed_ms, r.dirty) = (self.clock.mono_ms(), true);
@@ -49,7 +49,7 @@ impl Worker {
     /// Reports records before `offset` that were deleted before they were read.
     pub(super) fn check_gap(
         &self,
-        r: &mut Running,
+        r: &mut WorkerState,
         tp: &TopicPartition,
         offset: i64,
     ) -> Result<()> {
@@ -57,8 +57,8 @@ impl Worker {
             Some(expected) => {
                 let start = r.consumer.cached_watermarks(tp).0.min(offset);
                 // Only the partition's next owner purges rows that this process has not read.
-                r.restarts |= expected < start && r.move_topics.contains(&*tp.topic);
-                if r.restarts { Ok(()) } else { self.skip_deleted(r, tp, expected..start) }
+                r.needs_restart |= expected < start && r.repartition_topics.contains(&*tp.topic);
+                if r.needs_restart { Ok(()) } else { self.skip_deleted(r, tp, expected..start) }
             }
             None => Ok(()),
         }
@@ -66,23 +66,23 @@ impl Worker {
 
     pub(super) fn skip_deleted(
         &self,
-        r: &mut Running,
+        r: &mut WorkerState,
         tp: &TopicPartition,
-        gone: Range<i64>,
+        deleted: Range<i64>,
     ) -> Result<()> {
-        if gone.is_empty() {
+        if deleted.is_empty() {
             return Ok(());
         }
         let reason = format!(
             "the offsets {} to {} were deleted, by retention or by hand, before they were read",
-            gone.start,
-            gone.end - 1
+            deleted.start,
+            deleted.end - 1
         );
         self.out_of_range(&format!("{tp}: {reason}"))?;
-        let (partition, offset) = (Some(tp.partition), Some(gone.start));
+        let (partition, offset) = (Some(tp.partition), Some(deleted.start));
         let first = || Example { partition, offset, reason, line: None };
-        r.engine.report().add(Fate::Skipped, &tp.topic, (gone.end - gone.start) as u64, first);
-        r.positions.insert(tp.clone(), gone.end);
+        r.engine.dropped_records_mut().add(Fate::Skipped, &tp.topic, (deleted.end - deleted.start) as u64, first);
+        r.positions.insert(tp.clone(), deleted.end);
         r.dirty = true;
         Ok(())
     }
@@ -104,33 +104,33 @@ impl Worker {
     }
 
     /// Checks whether the deployment still fits the cluster. If not, the program starts again.
-    pub(super) fn refresh(&mut self, r: &mut Running, suspect: Option<Suspect>) -> Result<bool> {
+    pub(super) fn refresh(&mut self, r: &mut WorkerState, suspect: Option<MisplacedRecord>) -> Result<bool> {
         self.suspects.extend(suspect);
-        r.restarts = !self.deployer().refresh(&mut r.writer, &mut r.deployment)?;
-        if !r.restarts {
+        r.needs_restart = !self.deployer().refresh(&mut r.writer, &mut r.deployment)?;
+        if !r.needs_restart {
             self.suspects.clear();
-            for (topic, new) in Monitor::all(&self.plan, &r.deployment.manifest.sources)? {
+            for (topic, new) in PlacementMonitor::all(&self.plan, &r.deployment.manifest.sources)? {
                 if r.monitors.get(&topic).is_none_or(|old| old.placement != new.placement) {
                     r.monitors.insert(topic, new);
                 }
             }
         }
-        Ok(!r.restarts)
+        Ok(!r.needs_restart)
     }
 
     /// Another process may have proposed a new generation.
-    pub(super) fn watch_plan(&mut self, r: &mut Running) -> Result<()> {
+    pub(super) fn watch_plan(&mut self, r: &mut WorkerState) -> Result<()> {
         if r.plan_reader.is_none()
             && r.deployment.generation.is_some()
             && self.clock.mono_ms() >= r.started_ms + PLAN_READER_DELAY_MS
         {
-            let reader = self.cluster.reader()?;
+            let reader = self.cluster.standalone_consumer()?;
             reader.assign(&[
                 manifest::partition(&self.config.application).at(r.deployment.plan_end)
             ])?;
             r.plan_reader = Some(reader);
         }
-        let Some(reader) = r.plan_reader.as_ref().filter(|_| !r.restarts) else { return Ok(()) };
+        let Some(reader) = r.plan_reader.as_ref().filter(|_| !r.needs_restart) else { return Ok(()) };
         let known = r.deployment.plan_end;
         let new = |e: &Event| matches!(e, Event::Records(set) if set.last_offset() >= known);
         if reader.poll(100, Duration::ZERO)?.iter().any(new) {
@@ -140,7 +140,7 @@ impl Worker {
     }
 
     /// Lists the end offsets if the engine needs them. Returns whether idle partitions advance.
-    pub(super) fn probe(&self, r: &mut Running) -> bool {
+    pub(super) fn probe(&self, r: &mut WorkerState) -> bool {
         let (now, wall) = (self.clock.mono_ms(), self.clock.wall_ms());
         let mut idle = false;
         if r.draining.is_none() && now - r.idle_ms >= IDLE_INTERVAL_MS {
@@ -172,7 +172,7 @@ impl Worker {
                     sources.iter().zip(ends).map(|(tp, end)| (&*tp.topic, tp.partition, *end));
                 r.engine.probed(wall, ends);
             }
-            Err(_) if r.probe_failed || self.status.ending.asked() => {}
+            Err(_) if r.probe_failed || self.status.shutdown.is_requested() => {}
             Err(e) => tracing::warn!(
                 "{}: waits for the end offsets of its sources: {}",
                 self.config.application,
@@ -185,14 +185,14 @@ impl Worker {
     }
 
     /// Fetches the event time that other processes have committed.
-    fn observe_peers(&self, r: &mut Running) {
+    fn observe_peers(&self, r: &mut WorkerState) {
         let now = self.clock.mono_ms();
-        let due = r.engine.peer_interval_ms().is_some_and(|interval| now - r.asked_ms >= interval);
-        if !due || r.assigned.is_empty() || r.assigned == r.all {
+        let due = r.engine.peer_interval_ms().is_some_and(|interval| now - r.offsets_fetched_ms >= interval);
+        if !due || r.assigned.is_empty() || r.assigned == r.all_partitions {
             return;
         }
-        r.asked_ms = now;
-        let others: Vec<TopicPartition> = r.all.difference(&r.assigned).cloned().collect();
+        r.offsets_fetched_ms = now;
+        let others: Vec<TopicPartition> = r.all_partitions.difference(&r.assigned).cloned().collect();
         match r.consumer.committed(&others) {
             Ok(offsets) => {
                 offsets.iter().for_each(|o| r.engine.observe(&checkpoint(o), self.clock.wall_ms()));

@@ -1,11 +1,11 @@
 //! What a rebalance asks for: partitions go after a commit, and come with the state that belongs to
 //! what was committed.
 
-use super::{Running, Worker};
-use crate::engine::{Engine, Moves, TaskId};
-use crate::run::clients::MARKERS;
-use crate::run::manifest::{Committed, FIRST_OFFSET, GENERATION, checkpoint, committed_generation};
-use crate::run::restore::{Restore, Wanted};
+use super::{WorkerState, Worker};
+use crate::engine::{Engine, RepartitionMode, TaskId};
+use crate::run::client_config::MARKER_PROTOCOL_TAG;
+use crate::run::manifest::{CommittedOffsets, FIRST_OFFSET, GENERATION, checkpoint, committed_generation};
+use crate::run::restore::{StateRestorer, StoreToRestore};
 use crate::run::{State, topics};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,99 +15,99 @@ use wellhead_client::admin::OffsetSpec;
 use wellhead_client::{TopicPartition, TopicPartitionOffset};
 
 impl Worker {
-    pub(super) fn revoke(&mut self, r: &mut Running, lost: bool) -> Result<()> {
+    pub(super) fn revoke(&mut self, r: &mut WorkerState, lost: bool) -> Result<()> {
         self.status.set(State::Restoring);
         if !lost {
             self.process(r)?;
             self.commit(r)?;
-            self.snapshots(r)?;
+            self.write_snapshots(r)?;
         }
         // What is committed is what is in memory, unless the commit did not go through.
-        r.kept = Some(std::mem::take(&mut r.last_commit)).filter(|_| !lost && !r.dirty);
-        r.engine.park();
-        if r.kept.is_none() {
+        r.commit_at_revoke = Some(std::mem::take(&mut r.last_commit)).filter(|_| !lost && !r.dirty);
+        r.engine.reset_inputs();
+        if r.commit_at_revoke.is_none() {
             r.close_tasks(|_| false);
         }
         r.assigned.clear();
-        (r.onlooks, r.onlooker) = (false, None);
+        (r.is_idle_member, r.standby) = (false, None);
         r.positions.clear();
         r.first_offsets.clear();
         r.taking_over = false;
-        r.behind.iter_mut().for_each(|waiter| waiter.stamp = None);
+        r.catch_up_waiters.iter_mut().for_each(|waiter| waiter.stamp = None);
         r.draining = None;
-        r.held.clear();
+        r.paused.clear();
         r.repair.clear();
         r.dirty = false;
-        r.writer.forget();
+        r.writer.untrack_changelogs();
         r.consumer.unassign()
     }
 
-    pub(super) fn assign(&mut self, r: &mut Running, list: &[TopicPartitionOffset]) -> Result<()> {
+    pub(super) fn assign(&mut self, r: &mut WorkerState, list: &[TopicPartitionOffset]) -> Result<()> {
         self.status.set(State::Restoring);
-        let begun = self.clock.mono_ms();
+        let started_ms = self.clock.mono_ms();
         r.assigned = list.iter().map(TopicPartitionOffset::tp).collect();
-        (r.onlooks, r.onlooker) = (r.assigned.is_empty(), None);
+        (r.is_idle_member, r.standby) = (r.assigned.is_empty(), None);
         let tasks = Self::assigned_tasks(r);
         r.close_tasks(|id| tasks.contains(&id));
-        let mut wanted = self.wanted(&r.engine, &tasks);
-        let committed = Self::committed(r, &mut wanted, r.assigned.iter().cloned())?;
+        let mut stores = self.stores_to_restore(&r.engine, &tasks);
+        let committed = Self::fetch_committed(r, &mut stores, r.assigned.iter().cloned())?;
         if self.sources_grew(r)? || committed_generation(&committed) > r.deployment.generation {
             r.assigned.clear();
-            r.restarts = true;
+            r.needs_restart = true;
             return Ok(());
         }
-        let kept = r.kept.take();
+        let kept = r.commit_at_revoke.take();
         // A task goes on where all that it reads and keeps was committed by this process last.
-        let position = |of: &Committed, tp: &TopicPartition| {
+        let position = |of: &CommittedOffsets, tp: &TopicPartition| {
             of.get(tp).filter(|o| o.offset >= 0).map(|o| (o.offset, checkpoint(o)))
         };
         let same = |tp: &TopicPartition| {
             kept.as_ref().is_some_and(|kept| position(kept, tp) == position(&committed, tp))
         };
-        let mut anew: BTreeSet<TaskId> =
-            tasks.iter().filter(|id| kept.is_none() || !r.engine.has(**id)).copied().collect();
-        anew.extend(wanted.iter().filter(|w| !same(&w.changelog())).map(|w| w.task));
-        anew.extend(
+        let mut to_restore: BTreeSet<TaskId> =
+            tasks.iter().filter(|id| kept.is_none() || !r.engine.has_task(**id)).copied().collect();
+        to_restore.extend(stores.iter().filter(|w| !same(&w.changelog())).map(|w| w.task));
+        to_restore.extend(
             r.assigned
                 .iter()
                 .filter(|tp| !same(tp))
                 .filter_map(|t| r.engine.task_of(&t.topic, t.partition)),
         );
-        for id in &anew {
+        for id in &to_restore {
             r.engine.close(*id);
             r.engine.open(*id)?;
         }
-        let tasks_kept = tasks.len() - anew.len();
-        wanted.iter_mut().for_each(|w| w.kept = !anew.contains(&w.task));
-        let restored = self.restore(&r.topic_ids).run(&mut r.engine, &wanted)?;
+        let tasks_kept = tasks.len() - to_restore.len();
+        stores.iter_mut().for_each(|w| w.in_memory = !to_restore.contains(&w.task));
+        let restored = self.restorer(&r.topic_ids).run(&mut r.engine, &stores)?;
         for (topic, partition, next) in &restored.ends {
-            r.writer.begin(topic, *partition, *next);
+            r.writer.track_changelog(topic, *partition, *next);
         }
         r.dirty |= !restored.repair.is_empty();
         r.repair = restored.repair;
-        r.metrics.restore_ms = self.clock.mono_ms() - begun;
+        r.metrics.restore_ms = self.clock.mono_ms() - started_ms;
         r.metrics.kept_tasks = tasks_kept;
         r.metrics.restored_snapshot = restored.from_snapshot;
         r.metrics.restored_changelog = restored.from_changelog;
         self.resume(r, &committed)?;
         r.last_commit = committed;
-        self.choose_moves(r)?;
+        self.choose_repartition_mode(r)?;
         self.status.set(State::Running);
         Ok(())
     }
 
-    pub(super) fn sources_grew(&self, r: &Running) -> Result<bool> {
+    pub(super) fn sources_grew(&self, r: &WorkerState) -> Result<bool> {
         let topics = topics::existing(&*self.cluster)?;
         Ok(r.deployment.counts.iter().any(|(topic, n)| topics.get(topic) > Some(n)))
     }
 
     /// The tasks of the partitions that are assigned.
-    fn assigned_tasks(r: &Running) -> BTreeSet<TaskId> {
+    fn assigned_tasks(r: &WorkerState) -> BTreeSet<TaskId> {
         let mut tasks: BTreeSet<TaskId> =
             r.assigned.iter().filter_map(|t| r.engine.task_of(&t.topic, t.partition)).collect();
         // Tasks of a subtopology that no topic of its own feeds yet belong to whoever has
         // everything.
-        if r.assigned == r.all {
+        if r.assigned == r.all_partitions {
             for (subtopology, n) in r.engine.partitions().iter().enumerate() {
                 tasks.extend((0..*n).map(|partition| TaskId { subtopology, partition }));
             }
@@ -116,7 +116,7 @@ impl Worker {
     }
 
     /// Reads each assigned partition from what was committed, or from where its source begins.
-    fn resume(&self, r: &mut Running, committed: &Committed) -> Result<()> {
+    fn resume(&self, r: &mut WorkerState, committed: &CommittedOffsets) -> Result<()> {
         let (now, extents) =
             (self.clock.wall_ms(), self.connection().extents(r.assigned.iter().cloned())?);
         for (tp, extent) in &extents {
@@ -157,24 +157,24 @@ impl Worker {
 
     /// The end of a partition, open transactions included.
     fn log_end(&self, tp: &TopicPartition) -> Result<i64> {
-        Ok(self.cluster.offsets(std::slice::from_ref(tp), OffsetSpec::Latest, false)?[0])
+        Ok(self.cluster.list_offsets(std::slice::from_ref(tp), OffsetSpec::Latest, false)?[0])
     }
 
     /// The assigned partitions of repartition topics that have unread records, with their ends.
-    fn unread(&self, r: &Running) -> Result<BTreeMap<TopicPartition, i64>> {
-        let mut ends = self.ends(&r.inputs(true))?;
+    fn unread(&self, r: &WorkerState) -> Result<BTreeMap<TopicPartition, i64>> {
+        let mut ends = self.end_offsets(&r.inputs(true))?;
         ends.retain(|tp, end| r.positions[tp] < *end);
         Ok(ends)
     }
 
     /// A member with all partitions repartitions in memory, once it has read what the topics hold.
-    fn choose_moves(&self, r: &mut Running) -> Result<()> {
-        let alone = r.assigned == r.all;
+    fn choose_repartition_mode(&self, r: &mut WorkerState) -> Result<()> {
+        let alone = r.assigned == r.all_partitions;
 
         r.draining = None;
-        if r.move_topics.is_empty() || r.assigned.is_empty() || alone && self.unread(r)?.is_empty()
+        if r.repartition_topics.is_empty() || r.assigned.is_empty() || alone && self.unread(r)?.is_empty()
         {
-            r.engine.set_moves(Moves::Local);
+            r.engine.set_repartition_mode(RepartitionMode::Local);
             return Ok(());
         }
         if !alone
@@ -182,23 +182,23 @@ impl Worker {
                 .cluster
                 .members(&self.config.application)?
                 .iter()
-                .any(|id| !id.contains(MARKERS))
+                .any(|id| !id.contains(MARKER_PROTOCOL_TAG))
         {
             tracing::warn!(
                 "{}: a member runs an earlier release, so watermarks do not cross processes yet",
                 self.config.application
             );
-            r.engine.set_moves(Moves::Legacy);
+            r.engine.set_repartition_mode(RepartitionMode::Legacy);
             return Ok(());
         }
-        r.engine.set_moves(Moves::Topics);
+        r.engine.set_repartition_mode(RepartitionMode::Topics);
         r.engine.take_over(self.clock.wall_ms());
         (r.taking_over, r.draining) = (true, alone.then(BTreeMap::new));
         r.consumer.pause(&r.assigned.iter().cloned().collect::<Vec<_>>())
     }
 
     /// Commits the new epochs of the tasks, and then lets them read.
-    pub(super) fn take_over(&mut self, r: &mut Running) -> Result<()> {
+    pub(super) fn take_over(&mut self, r: &mut WorkerState) -> Result<()> {
         r.dirty |= r.taking_over;
         if r.taking_over && self.commit(r)?.is_none() {
             r.taking_over = false;
@@ -211,45 +211,45 @@ impl Worker {
     }
 
     /// The stores of tasks.
-    pub(super) fn wanted<'a>(
+    pub(super) fn stores_to_restore<'a>(
         &self,
         engine: &Engine,
         tasks: impl IntoIterator<Item = &'a TaskId>,
-    ) -> Vec<Wanted> {
-        let mut wanted = Vec::new();
+    ) -> Vec<StoreToRestore> {
+        let mut stores = Vec::new();
         for id in tasks {
             for spec in engine.stores(*id) {
                 let topic: Arc<str> = match &spec.source {
                     Some(s) => s.as_str().into(),
                     None => self.options.changelog_topic(&spec.name).into(),
                 };
-                wanted.push(Wanted {
+                stores.push(StoreToRestore {
                     task: *id,
                     spec,
                     topic,
                     committed: None,
                     time: None,
                     since: None,
-                    kept: false,
+                    in_memory: false,
                 });
             }
         }
-        wanted
+        stores
     }
     /// What the group has committed of the stores' changelogs and of other partitions, in one
     /// request.
-    pub(super) fn committed(
-        r: &Running,
-        wanted: &mut [Wanted],
+    pub(super) fn fetch_committed(
+        r: &WorkerState,
+        stores: &mut [StoreToRestore],
         others: impl Iterator<Item = TopicPartition>,
     ) -> Result<BTreeMap<TopicPartition, TopicPartitionOffset>> {
-        let ask: BTreeSet<TopicPartition> =
-            others.chain(wanted.iter().map(Wanted::changelog)).collect();
-        let ask: Vec<TopicPartition> = ask.into_iter().collect();
-        let committed: BTreeMap<TopicPartition, TopicPartitionOffset> = if ask.is_empty() {
+        let partitions: BTreeSet<TopicPartition> =
+            others.chain(stores.iter().map(StoreToRestore::changelog)).collect();
+        let partitions: Vec<TopicPartition> = partitions.into_iter().collect();
+        let committed: BTreeMap<TopicPartition, TopicPartitionOffset> = if partitions.is_empty() {
             BTreeMap::new()
         } else {
-            r.consumer.committed(&ask)?.into_iter().map(|o| (o.tp(), o)).collect()
+            r.consumer.committed(&partitions)?.into_iter().map(|o| (o.tp(), o)).collect()
         };
         if let Some(e) = committed.values().find_map(|o| o.error.clone()) {
             return Err(Error::new(
@@ -257,7 +257,7 @@ impl Worker {
                 format!("what was committed cannot be read: {}", e.message()),
             ));
         }
-        for w in wanted {
+        for w in stores {
             if let Some(o) = committed.get(&w.changelog()).filter(|o| o.offset >= 0) {
                 w.committed = Some(o.offset);
                 let checkpoint = checkpoint(o);
@@ -272,20 +272,20 @@ impl Worker {
         }
         Ok(committed)
     }
-    pub(super) fn restore<'a>(&'a self, topic_ids: &'a BTreeMap<String, String>) -> Restore<'a> {
-        Restore {
+    pub(super) fn restorer<'a>(&'a self, topic_ids: &'a BTreeMap<String, String>) -> StateRestorer<'a> {
+        StateRestorer {
             cluster: &*self.cluster,
             clock: &*self.clock,
             application: &self.config.application,
             state_dir: self.config.state_dir.as_deref(),
             topic_ids,
-            mends: true,
-            ending: &self.status.ending,
+            repair_uncommitted: true,
+            shutdown: &self.status.shutdown,
         }
     }
 
     /// Switches to repartitioning in memory once the topics are read to their ends.
-    pub(super) fn drained(&mut self, r: &mut Running) -> Result<()> {
+    pub(super) fn finish_draining(&mut self, r: &mut WorkerState) -> Result<()> {
         let Some(ends) = &r.draining else { return Ok(()) };
         if r.taking_over
             || ends.iter().any(|(tp, end)| r.positions[tp] < *end)
@@ -294,10 +294,10 @@ impl Worker {
             return Ok(());
         }
         // Draining one topic may have fed the next.
-        r.writer.settle()?;
+        r.writer.flush()?;
         r.draining = Some(self.unread(r)?).filter(|ends| !ends.is_empty());
         if r.draining.is_none() {
-            r.engine.set_moves(Moves::Local);
+            r.engine.set_repartition_mode(RepartitionMode::Local);
             r.consumer.resume(&r.inputs(false))?;
         }
         Ok(())

@@ -3,7 +3,7 @@
 //! A declared stream is read from its topic. A stream of CREATE ... AS is read from the node that
 //! computes it, so its readers merge that node with the queries that insert into its topic.
 
-use super::{Answer, Catalog, Object, article, no_limit};
+use super::{Answer, Catalog, CatalogObject, article, reject_limit};
 use crate::expr::col;
 use crate::plan::{NodeId, NodeOp, Plan, Sink};
 use crate::sql::{Kind, Query, Statement, lower};
@@ -13,7 +13,7 @@ use wellhead_base::{Error, Result};
 
 impl Catalog {
     pub(super) fn insert(&mut self, plan: &mut Plan, into: &str, query: &Query) -> Result<Answer> {
-        no_limit(query)?;
+        reject_limit(query)?;
         let o = self.objects[self.object(into)?].clone();
         let Some(sink) = o.entry.sink.clone() else {
             return Err(Error::invalid_arg(format!(
@@ -69,17 +69,17 @@ impl Catalog {
     }
 
     pub(in crate::sql) fn mark_queried(&mut self, name: &str) {
-        if let Some(at) = self.place(name).filter(|at| self.objects[*at].is_computed()) {
+        if let Some(at) = self.index_of(name).filter(|at| self.objects[*at].is_computed()) {
             Arc::make_mut(&mut self.objects[at]).queried = true;
         }
     }
 
     pub(in crate::sql) fn is_queried(&self, name: &str) -> bool {
-        self.place(name).is_some_and(|at| self.objects[at].queried)
+        self.index_of(name).is_some_and(|at| self.objects[at].queried)
     }
 }
 
-impl Object {
+impl CatalogObject {
     /// Whether queries read it from a node that fills its topic, and not from that topic.
     fn is_computed(&self) -> bool {
         let read_from = self.entry.source.as_ref().map(|s| s.topic.as_str());

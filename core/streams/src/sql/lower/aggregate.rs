@@ -15,7 +15,7 @@ pub(super) fn aggregate(
     scope: &Scope<'_>,
     items: Vec<(String, Expr)>,
 ) -> Result<NodeId> {
-    by_event_time(q, from)?;
+    check_window_time(q, from)?;
     let groups = groups(q, scope, &items)?;
     let having = q.having.as_ref().map(|e| with_aliases(e, scope, &items)).transpose()?;
     let columns = aggregates(&items, having.as_ref())?;
@@ -42,7 +42,7 @@ pub(super) fn aggregate(
         })
     };
     let having = having.as_ref().map(after).transpose().map_err(|e| q.places.having.of(&e))?;
-    let item_at = |name: &str| place_of(q, &items, name);
+    let item_at = |name: &str| item_position(q, &items, name);
     let items: Vec<(String, Expr)> = items
         .iter()
         .map(|(n, e)| Ok((n.clone(), after(e).map_err(|e| item_at(n).of(&e))?)))
@@ -91,7 +91,7 @@ pub(super) fn aggregate(
 }
 
 /// The column of `TUMBLE(column, ...)` must be the event time, by which windows are assigned.
-fn by_event_time(q: &Query, from: &Relation) -> Result<()> {
+fn check_window_time(q: &Query, from: &Relation) -> Result<()> {
     let Some(written) = q.window.as_ref().and_then(|w| w.time.as_deref()) else { return Ok(()) };
     let name = written.strip_prefix(&format!("{}.", q.from.shown())).unwrap_or(written);
     let why = if written == "_timestamp" {
@@ -232,7 +232,7 @@ fn aggregates(items: &[(String, Expr)], having: Option<&Expr>) -> Result<Vec<(St
 }
 
 /// Where the column of SELECT stands that is called so.
-fn place_of(q: &Query, items: &[(String, Expr)], name: &str) -> Place {
+fn item_position(q: &Query, items: &[(String, Expr)], name: &str) -> Place {
     let called = |i: &Item| matches!(i, Item::Expr { name: Some(n), .. } if n == name);
     let column = |i: &Item| match i {
         Item::Expr { expr: Expr::Col(c), name: None } => c.rsplit('.').next() == Some(name),

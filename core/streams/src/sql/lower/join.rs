@@ -33,7 +33,7 @@ pub(super) fn join(
     let mut right = Side { rows, columns: left.columns.end..scope.columns.len() };
     let pairs = j.on.iter().map(|pair| orient(pair, &left, &right, name, scope));
     let (mut lookup, mut rights): (Vec<Expr>, Vec<Expr>) = pairs.collect::<Result<_>>()?;
-    sides_fit(j, &left.rows, &right.rows)?;
+    check_sides(j, &left.rows, &right.rows)?;
     if right.rows.table {
         lookup = by_table_key(name, &right.rows.schema, &lookup, &rights)?;
         rights = key_of(&right.rows.schema);
@@ -107,7 +107,7 @@ fn orient(
 }
 
 /// A stream comes first, and WITHIN is said exactly where both are streams.
-fn sides_fit(j: &sql::Join, left: &Relation, right: &Relation) -> Result<()> {
+fn check_sides(j: &sql::Join, left: &Relation, right: &Relation) -> Result<()> {
     let name = j.with.shown();
     if (left.table || right.table) && j.within.is_some() {
         return Err(Error::invalid_arg(format!(

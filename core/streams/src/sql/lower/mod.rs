@@ -27,12 +27,12 @@ fn upstream(plan: &Plan, node: NodeId) -> (Plan, NodeId) {
             open.extend(&plan.nodes[n].inputs);
         }
     }
-    let place = |n: &NodeId| wanted.range(..n).count();
+    let position = |n: &NodeId| wanted.range(..n).count();
     let nodes = wanted.iter().map(|n| {
         let n = &plan.nodes[*n];
-        Node { inputs: n.inputs.iter().map(place).collect(), ..n.clone() }
+        Node { inputs: n.inputs.iter().map(position).collect(), ..n.clone() }
     });
-    (Plan { nodes: nodes.collect() }, place(&node))
+    (Plan { nodes: nodes.collect() }, position(&node))
 }
 /// The output of a plan's node: its columns, and whether it is a table.
 pub(super) fn output(plan: &Plan, node: NodeId) -> Result<(Arc<Schema>, bool)> {
@@ -116,8 +116,8 @@ fn attempt(
 /// The columns of SELECT by name, over the rows' own columns.
 fn expand(q: &Query, scope: &Scope<'_>, schema: &Schema) -> Result<Vec<(String, Expr)>> {
     let mut out: Vec<(String, Expr)> = Vec::new();
-    for (place, item) in q.items.iter().enumerate() {
-        let at = q.places.items.get(place).copied().unwrap_or_default();
+    for (position, item) in q.items.iter().enumerate() {
+        let at = q.places.items.get(position).copied().unwrap_or_default();
         match item {
             Item::All(of) => star(of.as_deref(), scope, &mut out)?,
             Item::Expr { expr, name } => {
@@ -211,7 +211,7 @@ fn free_key_names(plan: &mut Plan, at: &mut Relation, items: &mut [(String, Expr
 }
 
 /// A column is called as it is; an aggregate after what it does; anything else by its place.
-fn default_name(e: &Expr, resolved: &Expr, place: usize) -> String {
+fn default_name(e: &Expr, resolved: &Expr, position: usize) -> String {
     match (e, resolved) {
         (Expr::Col(_), Expr::Col(to)) => to.clone(),
         (Expr::Call { name, args }, _) if aggregate_in(e) == Some(e) => {
@@ -221,7 +221,7 @@ fn default_name(e: &Expr, resolved: &Expr, place: usize) -> String {
                 _ => name.to_owned(),
             }
         }
-        _ => format!("col{place}"),
+        _ => format!("col{position}"),
     }
 }
 

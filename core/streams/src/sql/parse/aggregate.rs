@@ -1,13 +1,13 @@
 //! A call of an aggregate function in a continuous query. Each clause is honoured or refused.
 
 use crate::agg::{self, Modifiers, SortKey, aggregate_in};
-use crate::expr::text::Reader;
+use crate::expr::text::ExprConverter;
 use crate::expr::{Expr, Scalar, call, case};
 use sqlparser::ast::{self, FunctionArg, FunctionArgExpr, FunctionArgumentClause, NullTreatment};
 use wellhead_base::{Error, Result};
 
 /// `name` is the function's canonical name.
-pub(super) fn aggregate(reader: &Reader<'_>, name: &str, f: &ast::Function) -> Result<Expr> {
+pub(super) fn aggregate(reader: &ExprConverter<'_>, name: &str, f: &ast::Function) -> Result<Expr> {
     let refuse = |why: &str| Err(Error::invalid_arg(format!("{f}: {why}")));
     if f.over.is_some() || f.filter.is_some() {
         return refuse("OVER and FILTER are not supported here; a window stands in GROUP BY");
@@ -21,7 +21,7 @@ pub(super) fn aggregate(reader: &Reader<'_>, name: &str, f: &ast::Function) -> R
     let mut args = Vec::new();
     for a in &list.args {
         match a {
-            FunctionArg::Unnamed(FunctionArgExpr::Expr(e)) => args.push(reader.part(e)?),
+            FunctionArg::Unnamed(FunctionArgExpr::Expr(e)) => args.push(reader.subexpr(e)?),
             FunctionArg::Unnamed(FunctionArgExpr::Wildcard)
                 if name == "count" && list.args.len() == 1 => {}
             _ => return Err(Error::invalid_arg(format!("{a} is no argument of {name}"))),
@@ -40,7 +40,7 @@ pub(super) fn aggregate(reader: &Reader<'_>, name: &str, f: &ast::Function) -> R
         modifiers.order_by.clear();
     }
     modifiers.check(name)?;
-    let counts = agg::arguments(name);
+    let counts = agg::arity(name);
     if !counts.contains(&args.len()) {
         return Err(Error::invalid_arg(format!(
             "{name} takes {} argument(s), not {}",
@@ -63,7 +63,7 @@ pub(super) fn aggregate(reader: &Reader<'_>, name: &str, f: &ast::Function) -> R
 
 /// `arg_max(value, key)` and `arg_min`. As in DuckDB, rows with a null in either are skipped.
 pub(super) fn arg_extreme(
-    reader: &Reader<'_>,
+    reader: &ExprConverter<'_>,
     descending: bool,
     f: &ast::Function,
 ) -> Result<Expr> {
@@ -80,14 +80,14 @@ pub(super) fn arg_extreme(
     if f.to_string() != format!("{}({value}, {key})", f.name) {
         return Err(wrong());
     }
-    let key = reader.part(key)?;
-    let value = case().when(key.clone().is_not_null(), reader.part(value)?).end();
+    let key = reader.subexpr(key)?;
+    let value = case().when(key.clone().is_not_null(), reader.subexpr(value)?).end();
     let order_by = vec![SortKey { expr: key, descending, nulls_first: false }];
     Ok(call("any_value", [Modifiers { order_by, ..Modifiers::default() }.wrap(value)]))
 }
 
 fn modifiers(
-    reader: &Reader<'_>,
+    reader: &ExprConverter<'_>,
     name: &str,
     f: &ast::Function,
     clauses: &[FunctionArgumentClause],
@@ -117,7 +117,7 @@ fn modifiers(
             _ => return Err(unsupported(&format!("ORDER BY {key}"))),
         };
         let nulls_first = key.options.nulls_first.unwrap_or(descending);
-        Ok(SortKey { expr: reader.part(&key.expr)?, descending, nulls_first })
+        Ok(SortKey { expr: reader.subexpr(&key.expr)?, descending, nulls_first })
     };
     Ok(Modifiers {
         order_by: order_by.iter().map(key).collect::<Result<_>>()?,

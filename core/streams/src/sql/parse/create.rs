@@ -1,15 +1,15 @@
 //! CREATE: what a topic holds, its columns and its options.
 
 use super::super::{Column, Kind, Options, Statement};
-use super::cursor::Text;
+use super::cursor::TokenCursor;
 use crate::expr::Expr;
-use crate::expr::text::{Plain, Reader, nested_type, type_of};
+use crate::expr::text::{DefaultResolver, ExprConverter, nested_type, type_of};
 use crate::types::Type;
 use sqlparser::tokenizer::Token;
 use wellhead_base::Result;
 
 /// What others have, and what it is here.
-const OTHERS: [(&str, &str); 8] = [
+const UNSUPPORTED_OBJECTS: [(&str, &str); 8] = [
     ("VIEW", "CREATE STREAM or TABLE name AS SELECT ... is kept up to date, as a view is"),
     (
         "MATERIALIZED",
@@ -42,44 +42,44 @@ const CONSTRAINTS: [&str; 9] = [
     "CONSTRAINT",
 ];
 
-impl Text<'_> {
+impl TokenCursor<'_> {
     pub fn kind(&mut self, after: &str) -> Result<Kind> {
-        if self.takes("STREAM") {
+        if self.accept("STREAM") {
             return Ok(Kind::Stream);
         }
-        if self.takes("GLOBAL") {
-            self.wants("TABLE")?;
+        if self.accept("GLOBAL") {
+            self.expect("TABLE")?;
             return Ok(Kind::GlobalTable);
         }
-        if self.takes("TABLE") {
+        if self.accept("TABLE") {
             return Ok(Kind::Table);
         }
-        let other = OTHERS
+        let other = UNSUPPORTED_OBJECTS
             .iter()
-            .find(|(w, _)| self.sees(w))
-            .map(|(_, here)| format!("; {here}"))
+            .find(|(w, _)| self.at_word(w))
+            .map(|(_, hint)| format!("; {hint}"))
             .unwrap_or_default();
         Err(self.unexpected(format!("after {after} stands STREAM or TABLE{other}")))
     }
 
     /// Behind CREATE.
     pub fn create(&mut self) -> Result<Statement> {
-        if self.takes_all(&["OR", "REPLACE"]) {
-            return Ok(Statement::Replace(Box::new(self.created()?)));
+        if self.accept_all(&["OR", "REPLACE"]) {
+            return Ok(Statement::Replace(Box::new(self.create_body()?)));
         }
-        self.created()
+        self.create_body()
     }
-    fn created(&mut self) -> Result<Statement> {
+    fn create_body(&mut self) -> Result<Statement> {
         let kind = self.kind("CREATE")?;
-        let if_not_exists = self.takes("IF");
+        let if_not_exists = self.accept("IF");
         if if_not_exists {
-            self.wants("NOT")?;
-            self.wants("EXISTS")?;
+            self.expect("NOT")?;
+            self.expect("EXISTS")?;
         }
         let name = self.name(if kind == Kind::Stream { "a stream" } else { "a table" })?;
-        let columns = if self.takes_token(&Token::LParen) { Some(self.columns()?) } else { None };
+        let columns = if self.accept_token(&Token::LParen) { Some(self.columns()?) } else { None };
         let with = self.options()?;
-        if self.takes("AS") {
+        if self.accept("AS") {
             if columns.is_some() {
                 return Err(self.unexpected(
                     "the columns of CREATE ... AS SELECT are those of the query: leave the list \
@@ -120,9 +120,9 @@ impl Text<'_> {
     fn columns(&mut self) -> Result<Vec<Column>> {
         let mut columns: Vec<Column> = Vec::new();
         loop {
-            let at = self.here();
-            if self.takes_all(&["PRIMARY", "KEY"]) {
-                self.key_of(&mut columns)?;
+            let at = self.location();
+            if self.accept_all(&["PRIMARY", "KEY"]) {
+                self.primary_key(&mut columns)?;
             } else {
                 let name = self.word("a column")?;
                 if columns.iter().any(|c| c.name == name) {
@@ -131,30 +131,30 @@ impl Text<'_> {
                         .error(at, format!("there are two columns named \"{name}\"")));
                 }
                 let ty = self.data_type()?;
-                let primary = self.takes("PRIMARY");
-                let key = self.takes("KEY");
+                let primary = self.accept("PRIMARY");
+                let key = self.accept("KEY");
                 if primary && !key {
                     return Err(self.unexpected("KEY is wanted here"));
                 }
                 columns.push(Column { name, ty, key });
             }
-            if let Some(word) = CONSTRAINTS.iter().find(|w| self.sees(w)) {
+            if let Some(word) = CONSTRAINTS.iter().find(|w| self.at_word(w)) {
                 return Err(self.unexpected(format!(
                     "{word} is nothing that a topic keeps to: a column has a name, a type and \
                      perhaps KEY"
                 )));
             }
-            if !self.takes_token(&Token::Comma) {
-                self.wants_token(&Token::RParen)?;
+            if !self.accept_token(&Token::Comma) {
+                self.expect_token(&Token::RParen)?;
                 return Ok(columns);
             }
         }
     }
     /// `PRIMARY KEY (a, b)` behind the columns.
-    fn key_of(&mut self, columns: &mut [Column]) -> Result<()> {
-        self.wants_token(&Token::LParen)?;
+    fn primary_key(&mut self, columns: &mut [Column]) -> Result<()> {
+        self.expect_token(&Token::LParen)?;
         loop {
-            let at = self.here();
+            let at = self.location();
             let name = self.word("a column")?;
             match columns.iter_mut().find(|c| c.name == name) {
                 Some(c) => c.key = true,
@@ -164,18 +164,18 @@ impl Text<'_> {
                         .error(at, format!("there is no column {name} before this")));
                 }
             }
-            if !self.takes_token(&Token::Comma) {
-                return self.wants_token(&Token::RParen);
+            if !self.accept_token(&Token::Comma) {
+                return self.expect_token(&Token::RParen);
             }
         }
     }
     fn data_type(&mut self) -> Result<Type> {
-        let at = self.here();
-        if nested_type::starts(self.next(), self.second()) {
+        let at = self.location();
+        if nested_type::starts(self.peek(), self.peek_second()) {
             let parsed = nested_type::parse(std::iter::repeat_with(|| self.p.next_token().token));
             let mut ty = parsed.map_err(|e| self.source.error(at, e.message()))?;
-            while self.takes_token(&Token::LBracket) {
-                self.wants_token(&Token::RBracket)?;
+            while self.accept_token(&Token::LBracket) {
+                self.expect_token(&Token::RBracket)?;
                 ty = Type::parse(&format!("{ty}[]"))?;
             }
             return Ok(ty);
@@ -186,19 +186,19 @@ impl Text<'_> {
 
     fn options(&mut self) -> Result<Options> {
         let mut found = Options::new();
-        if !self.takes("WITH") {
+        if !self.accept("WITH") {
             return Ok(found);
         }
-        self.wants_token(&Token::LParen)?;
-        while !self.takes_token(&Token::RParen) {
+        self.expect_token(&Token::LParen)?;
+        while !self.accept_token(&Token::RParen) {
             if !found.is_empty() {
-                self.wants_token(&Token::Comma)?;
+                self.expect_token(&Token::Comma)?;
             }
-            let at = self.here();
+            let at = self.location();
             let name = self.word("an option")?.to_ascii_lowercase();
-            self.wants_token(&Token::Eq)?;
-            let e = self.tree()?;
-            let e = Reader::new(self.source, &Plain).expr(&e)?;
+            self.expect_token(&Token::Eq)?;
+            let e = self.parse_expr()?;
+            let e = ExprConverter::new(self.source, &DefaultResolver).expr(&e)?;
             let Expr::Lit(value) = e else {
                 return Err(self
                     .source

@@ -2,7 +2,7 @@
 
 use super::super::Place;
 use crate::expr::parse_duration;
-use crate::expr::text::{Source, Sql, Tree, parser};
+use crate::expr::text::{SourceText, Sql, ParsedExpr, parser};
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Location, Token};
 use wellhead_base::{Error, Result};
@@ -15,85 +15,85 @@ const CLAUSES: [&str; 21] = [
 
 const BEFORE_DURATION: [&str; 4] = ["SIZE", "ADVANCE", "BY", "INTERVAL"];
 
-pub fn clause(word: &str) -> bool {
+pub fn is_clause_keyword(word: &str) -> bool {
     CLAUSES.iter().any(|c| c.eq_ignore_ascii_case(word))
 }
-pub fn placed(at: Location) -> Place {
+pub fn to_position(at: Location) -> Place {
     Place { line: at.line, column: at.column }
 }
 
-pub struct Text<'a> {
-    pub source: Source<'a>,
+pub struct TokenCursor<'a> {
+    pub source: SourceText<'a>,
     pub p: Parser<'a>,
 }
 
-impl<'a> Text<'a> {
-    pub fn new(text: &'a str) -> Result<Text<'a>> {
-        Ok(Text { source: Source(text), p: parser(text, &Sql)? })
+impl<'a> TokenCursor<'a> {
+    pub fn new(text: &'a str) -> Result<TokenCursor<'a>> {
+        Ok(TokenCursor { source: SourceText(text), p: parser(text, &Sql)? })
     }
-    pub fn here(&self) -> Location {
+    pub fn location(&self) -> Location {
         self.p.peek_token_ref().span.start
     }
-    pub fn place(&self) -> Place {
-        placed(self.here())
+    pub fn position(&self) -> Place {
+        to_position(self.location())
     }
-    pub fn next(&self) -> &Token {
+    pub fn peek(&self) -> &Token {
         &self.p.peek_token_ref().token
     }
     /// The token after the next one.
-    pub fn second(&self) -> &Token {
+    pub fn peek_second(&self) -> &Token {
         &self.p.peek_nth_token_ref(1).token
     }
     pub fn unexpected(&self, what: impl std::fmt::Display) -> Error {
-        if *self.next() == Token::EOF {
+        if *self.peek() == Token::EOF {
             return Error::invalid_arg(format!("{what} (at the end)"));
         }
-        self.source.error(self.here(), what)
+        self.source.error(self.location(), what)
     }
     pub fn parsed<T>(&self, r: Result<T, ParserError>) -> Result<T> {
-        r.map_err(|e| self.source.parser(e, self.here()))
+        r.map_err(|e| self.source.parser(e, self.location()))
     }
 
     /// The next token is this word, not in quotes.
-    pub fn sees(&self, word: &str) -> bool {
-        is_word(self.next(), word)
+    pub fn at_word(&self, word: &str) -> bool {
+        is_word(self.peek(), word)
     }
-    pub fn sees_then(&self, word: &str, next: &Token) -> bool {
-        self.sees(word) && self.second() == next
+    pub fn at_word_then(&self, word: &str, next: &Token) -> bool {
+        self.at_word(word) && self.peek_second() == next
     }
-    pub fn takes(&mut self, word: &str) -> bool {
-        let found = self.sees(word);
+    pub fn accept(&mut self, word: &str) -> bool {
+        let found = self.at_word(word);
         if found {
             self.p.advance_token();
         }
         found
     }
-    pub fn sees_all(&self, words: &[&str]) -> bool {
+    pub fn at_words(&self, words: &[&str]) -> bool {
         words.iter().enumerate().all(|(i, w)| is_word(&self.p.peek_nth_token_ref(i).token, w))
     }
     pub fn at_end(&self) -> bool {
-        matches!(self.next(), Token::SemiColon | Token::EOF)
+        matches!(self.peek(), Token::SemiColon | Token::EOF)
     }
     /// Consumes all of these words in sequence, or none.
-    pub fn takes_all(&mut self, words: &[&str]) -> bool {
-        let found = self.sees_all(words);
+    pub fn accept_all(&mut self, words: &[&str]) -> bool {
+        let found = self.at_words(words);
         if found {
             words.iter().for_each(|_| self.p.advance_token());
         }
         found
     }
-    pub fn wants(&mut self, word: &str) -> Result<()> {
-        if self.takes(word) {
+    pub fn expect(&mut self, word: &str) -> Result<()> {
+        if self.accept(word) {
             Ok(())
         } else {
             Err(self.unexpected(format!("{word} is wanted here")))
         }
     }
-    pub fn takes_token(&mut self, t: &Token) -> bool {
+    pub fn accept_token(&mut self, t: &Token) -> bool {
         self.p.consume_token(t)
     }
-    pub fn wants_token(&mut self, t: &Token) -> Result<()> {
-        if self.takes_token(t) {
+    pub fn expect_token(&mut self, t: &Token) -> Result<()> {
+        if self.accept_token(t) {
             Ok(())
         } else {
             Err(self.unexpected(format!("{t} is wanted here")))
@@ -102,8 +102,8 @@ impl<'a> Text<'a> {
 
     /// A name where a clause could begin as well: its words have to be in quotes there.
     pub fn name(&mut self, of: &str) -> Result<String> {
-        match self.next() {
-            Token::Word(w) if w.quote_style.is_none() && clause(&w.value) => {
+        match self.peek() {
+            Token::Word(w) if w.quote_style.is_none() && is_clause_keyword(&w.value) => {
                 Err(self.unexpected(format!("the name of {of} is wanted here")))
             }
             _ => self.word(of),
@@ -111,8 +111,8 @@ impl<'a> Text<'a> {
     }
     /// A name where nothing else can stand.
     pub fn word(&mut self, of: &str) -> Result<String> {
-        let Token::Word(w) = self.next() else {
-            let why = match self.next() {
+        let Token::Word(w) = self.peek() else {
+            let why = match self.peek() {
                 Token::SingleQuotedString(file) if file.contains(['.', '/']) => {
                     not_a_file(file, of)
                 }
@@ -124,29 +124,29 @@ impl<'a> Text<'a> {
         self.p.advance_token();
         Ok(name)
     }
-    pub fn tree(&mut self) -> Result<Tree> {
-        let at = self.here();
+    pub fn parse_expr(&mut self) -> Result<ParsedExpr> {
+        let at = self.location();
         let e = self.p.parse_expr();
-        Ok(Tree { e: self.parsed(e)?, at })
+        Ok(ParsedExpr { e: self.parsed(e)?, at })
     }
-    pub fn sees_duration(&self) -> bool {
-        matches!(self.next(), Token::SingleQuotedString(_) | Token::Number(..))
-            || (BEFORE_DURATION.iter().any(|w| self.sees(w)) && *self.second() != Token::Comma)
+    pub fn at_duration(&self) -> bool {
+        matches!(self.peek(), Token::SingleQuotedString(_) | Token::Number(..))
+            || (BEFORE_DURATION.iter().any(|w| self.at_word(w)) && *self.peek_second() != Token::Comma)
     }
     /// `'10 seconds'`, `INTERVAL '10' SECOND`, `10 SECONDS`, `SIZE 10 SECONDS`.
     pub fn duration(&mut self, of: &str) -> Result<i64> {
-        let at = self.here();
-        let _ = BEFORE_DURATION.map(|w| self.takes(w));
+        let at = self.location();
+        let _ = BEFORE_DURATION.map(|w| self.accept(w));
         let wrong =
             |t: &Self| t.source.error(at, format!("{of} takes a length of time, as '10 seconds'"));
-        let mut text = match self.next() {
+        let mut text = match self.peek() {
             Token::SingleQuotedString(s) => s.clone(),
             Token::Number(n, _) => n.clone(),
             _ => return Err(wrong(self)),
         };
         self.p.advance_token();
         if text.trim().parse::<f64>().is_ok() {
-            let Token::Word(unit) = self.next() else { return Err(wrong(self)) };
+            let Token::Word(unit) = self.peek() else { return Err(wrong(self)) };
             text = format!("{text} {}", unit.value);
             self.p.advance_token();
         }

@@ -11,10 +11,10 @@ mod streaming;
 #[cfg(test)]
 mod tests;
 
-pub(super) use cursor::{Text, clause, is_word};
+pub(super) use cursor::{TokenCursor, is_clause_keyword, is_word};
 
-use super::{Place, Show, Statement, ask};
-use crate::expr::text::{Plain, Reader, Sql};
+use super::{Place, Show, Statement, one_off};
+use crate::expr::text::{DefaultResolver, ExprConverter, Sql};
 use crate::types::nearest;
 use sqlparser::tokenizer::{Token, Tokenizer};
 use wellhead_base::{Error, Result};
@@ -31,22 +31,22 @@ pub fn parse_placed(text: &str) -> Result<Vec<(Statement, Place)>> {
 pub fn parse_script(text: &str) -> Result<Vec<(Statement, Place)>> {
     statements(text, true)
 }
-fn statements(text: &str, questions: bool) -> Result<Vec<(Statement, Place)>> {
-    let mut t = Text::new(text)?;
+fn statements(text: &str, allow_one_off: bool) -> Result<Vec<(Statement, Place)>> {
+    let mut t = TokenCursor::new(text)?;
     let mut found = Vec::new();
     loop {
-        while t.takes_token(&Token::SemiColon) {}
-        if *t.next() == Token::EOF {
+        while t.accept_token(&Token::SemiColon) {}
+        if *t.peek() == Token::EOF {
             return Ok(found);
         }
-        let at = t.place();
-        if questions && let Some(q) = t.question()? {
+        let at = t.position();
+        if allow_one_off && let Some(q) = t.one_off_query()? {
             found.push((Statement::Ask(q), at));
             continue;
         }
         // What is wrong with a statement as a whole is told at its beginning.
         found.push((t.statement().map_err(|e| at.of(&e))?, at));
-        if !matches!(t.next(), Token::SemiColon | Token::EOF) {
+        if !matches!(t.peek(), Token::SemiColon | Token::EOF) {
             return Err(t.unexpected("the statement ends before this"));
         }
     }
@@ -77,7 +77,7 @@ const STATEMENTS: [&str; 8] =
     ["CREATE", "SELECT", "INSERT", "SHOW", "DESCRIBE", "DROP", "EXPLAIN", "TERMINATE"];
 
 /// Statements that others have, and what does their work here.
-const OTHERS: [(&str, &str); 17] = [
+const UNSUPPORTED_STATEMENTS: [(&str, &str); 17] = [
     ("UPDATE", "records do not change: INSERT a row with the same key into the table"),
     (
         "DELETE",
@@ -117,77 +117,77 @@ const OTHERS: [(&str, &str); 17] = [
     ("LOAD", "`wellhead load FILE` brings files into topics"),
 ];
 
-impl Text<'_> {
+impl TokenCursor<'_> {
     /// All up to the next semicolon, where that is a question.
-    fn question(&mut self) -> Result<Option<ask::Question>> {
-        if !ask::may_be_question(self.p.peek_token_ref()) {
+    fn one_off_query(&mut self) -> Result<Option<one_off::Question>> {
+        if !one_off::may_start_query(self.p.peek_token_ref()) {
             return Ok(None);
         }
         let mut tokens = Vec::new();
-        while !matches!(self.next(), Token::SemiColon | Token::EOF) {
+        while !matches!(self.peek(), Token::SemiColon | Token::EOF) {
             tokens.push(self.p.next_token());
         }
         tokens.iter().for_each(|_| self.p.prev_token());
-        ask::is_question(&tokens).then(|| ask::question(self, &tokens)).transpose()
+        one_off::is_one_off(&tokens).then(|| one_off::parse_query(self, &tokens)).transpose()
     }
 
     fn statement(&mut self) -> Result<Statement> {
-        if self.sees_query() {
+        if self.at_query() {
             return Ok(Statement::Select(self.query()?));
         }
-        if self.takes("CREATE") {
+        if self.accept("CREATE") {
             return self.create();
         }
-        if self.takes("INSERT") {
-            self.wants("INTO")?;
+        if self.accept("INSERT") {
+            self.expect("INTO")?;
             let into = self.name("a stream")?;
-            if *self.next() == Token::LParen || self.sees("VALUES") {
+            if *self.peek() == Token::LParen || self.at_word("VALUES") {
                 return self.values(into);
             }
             return Ok(Statement::Insert { into, query: self.query()? });
         }
-        if self.takes("SHOW") || self.takes("LIST") {
+        if self.accept("SHOW") || self.accept("LIST") {
             let all = [
                 ("STREAMS", Show::Streams),
                 ("TABLES", Show::Tables),
                 ("TOPICS", Show::Topics),
                 ("QUERIES", Show::Queries),
             ];
-            return match all.into_iter().find(|(w, _)| self.takes(w)) {
+            return match all.into_iter().find(|(w, _)| self.accept(w)) {
                 Some((_, what)) => Ok(Statement::Show(what)),
                 None => {
                     Err(self.unexpected("after SHOW stands STREAMS, TABLES, TOPICS or QUERIES"))
                 }
             };
         }
-        if self.takes("DESCRIBE") || self.takes("DESC") {
-            self.takes_before_name(&["STREAM", "TABLE"]);
+        if self.accept("DESCRIBE") || self.accept("DESC") {
+            self.accept_before_name(&["STREAM", "TABLE"]);
             return Ok(Statement::Describe(self.name("a stream or table")?));
         }
-        if self.takes("EXPLAIN") {
+        if self.accept("EXPLAIN") {
             return Ok(Statement::Explain(self.query()?));
         }
-        if self.takes("TERMINATE") {
-            self.takes_before_name(&["QUERY"]);
+        if self.accept("TERMINATE") {
+            self.accept_before_name(&["QUERY"]);
             return Ok(Statement::Terminate(self.name("a query")?));
         }
-        if self.takes("DROP") {
+        if self.accept("DROP") {
             let kind = self.kind("DROP")?;
-            let if_exists = self.takes("IF");
+            let if_exists = self.accept("IF");
             if if_exists {
-                self.wants("EXISTS")?;
+                self.expect("EXISTS")?;
             }
             let name = self.name("a stream or table")?;
-            let delete_topic = self.takes("DELETE");
+            let delete_topic = self.accept("DELETE");
             if delete_topic {
-                self.wants("TOPIC")?;
+                self.expect("TOPIC")?;
             }
             return Ok(Statement::Drop { kind, name, if_exists, delete_topic });
         }
-        if let Some((word, here)) = OTHERS.iter().find(|(w, _)| self.sees(w)) {
-            return Err(self.unexpected(format!("there is no {word} here: {here}")));
+        if let Some((word, hint)) = UNSUPPORTED_STATEMENTS.iter().find(|(w, _)| self.at_word(w)) {
+            return Err(self.unexpected(format!("there is no {word} here: {hint}")));
         }
-        let word = self.next().to_string();
+        let word = self.peek().to_string();
         let near =
             nearest(&word, &STATEMENTS).map(|n| format!("; did you mean {n}?")).unwrap_or_default();
         Err(self.unexpected(format!(
@@ -196,40 +196,40 @@ impl Text<'_> {
         )))
     }
     /// One of these words, unless it is the name itself.
-    fn takes_before_name(&mut self, words: &[&str]) {
-        if matches!(self.second(), Token::Word(_)) {
-            let _ = words.iter().any(|w| self.takes(w));
+    fn accept_before_name(&mut self, words: &[&str]) {
+        if matches!(self.peek_second(), Token::Word(_)) {
+            let _ = words.iter().any(|w| self.accept(w));
         }
     }
 
     fn values(&mut self, into: String) -> Result<Statement> {
         let mut columns = None;
-        if self.takes_token(&Token::LParen) {
+        if self.accept_token(&Token::LParen) {
             let mut names = Vec::new();
             loop {
                 names.push(self.word("a column")?);
-                if !self.takes_token(&Token::Comma) {
+                if !self.accept_token(&Token::Comma) {
                     break;
                 }
             }
-            self.wants_token(&Token::RParen)?;
+            self.expect_token(&Token::RParen)?;
             columns = Some(names);
-            if self.sees("SELECT") {
+            if self.at_word("SELECT") {
                 return Err(self.unexpected(
                     "the columns of INSERT INTO ... SELECT are those of the query: name them there \
                      by AS",
                 ));
             }
         }
-        self.wants("VALUES")?;
+        self.expect("VALUES")?;
         let mut rows = Vec::new();
         loop {
-            let at = self.here();
-            self.wants_token(&Token::LParen)?;
+            let at = self.location();
+            self.expect_token(&Token::LParen)?;
             let mut row = Vec::new();
             loop {
-                let tree = self.tree()?;
-                let e = Reader::new(self.source, &Plain).expr(&tree)?;
+                let tree = self.parse_expr()?;
+                let e = ExprConverter::new(self.source, &DefaultResolver).expr(&tree)?;
                 if let Some(c) = e.columns().first() {
                     return Err(self.source.error(
                         tree.at,
@@ -239,11 +239,11 @@ impl Text<'_> {
                     ));
                 }
                 row.push(e);
-                if !self.takes_token(&Token::Comma) {
+                if !self.accept_token(&Token::Comma) {
                     break;
                 }
             }
-            self.wants_token(&Token::RParen)?;
+            self.expect_token(&Token::RParen)?;
             if let Some(n) = columns.as_ref().map(Vec::len).filter(|n| *n != row.len()) {
                 return Err(self.source.error(
                     at,
@@ -251,7 +251,7 @@ impl Text<'_> {
                 ));
             }
             rows.push(row);
-            if !self.takes_token(&Token::Comma) {
+            if !self.accept_token(&Token::Comma) {
                 return Ok(Statement::Values { into, columns, rows });
             }
         }

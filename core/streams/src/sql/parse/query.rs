@@ -2,11 +2,11 @@
 
 use super::super::clauses::{Checked, Engine::Continuous, scalar_function};
 use super::super::{From, Item, Join, Place, Places, Query, Windowed};
-use super::cursor::{Text, not_a_file, placed};
+use super::cursor::{TokenCursor, not_a_file, to_position};
 use super::scope::Scope;
-use super::streaming::{Clause, JoinBounds, Streaming};
+use super::streaming::{Clause, JoinBounds, StreamingClauses};
 use crate::agg::aggregate_in;
-use crate::expr::text::{Reader, Tree};
+use crate::expr::text::{ExprConverter, ParsedExpr};
 use crate::expr::{DEPTH_MAX, Expr, Scalar, col};
 use crate::plan::How;
 use sqlparser::ast::{self, JoinConstraint, JoinOperator, SelectItem};
@@ -17,16 +17,16 @@ use wellhead_base::{Error, Result};
 /// The nesting levels that the parser counts for the statement around an expression.
 const STATEMENT_DEPTH: usize = 2;
 
-impl Text<'_> {
-    pub fn sees_query(&self) -> bool {
-        ["SELECT", "WITH", "FROM"].iter().any(|w| self.sees(w)) || *self.next() == Token::LParen
+impl TokenCursor<'_> {
+    pub fn at_query(&self) -> bool {
+        ["SELECT", "WITH", "FROM"].iter().any(|w| self.at_word(w)) || *self.peek() == Token::LParen
     }
 
     pub fn query(&mut self) -> Result<Query> {
-        if !self.sees_query() {
+        if !self.at_query() {
             return Err(self.unexpected("SELECT is wanted here"));
         }
-        let start = self.here();
+        let start = self.location();
         let (tree, streaming) = self.query_tree(Vec::new(), DEPTH_MAX + STATEMENT_DEPTH)?;
         let ast::Statement::Query(query) = tree else { return Err(unsupported(&tree)) };
         check(&query).map_err(|refusal| streaming.keywords.locate(&refusal))?;
@@ -35,11 +35,11 @@ impl Text<'_> {
         let sources = sources(&select, &streaming, &mut places)?;
         let scope =
             Scope { sources: &sources.iter().collect::<Vec<_>>(), seen: RefCell::default() };
-        let reader = Reader::new(self.source, &scope);
+        let reader = ExprConverter::new(self.source, &scope);
         let mut converter = Converter { reader, streaming: &streaming, start, places };
         let mut converted = converter.select(*select, &sources)?;
         if let Some(ast::LimitClause::LimitOffset { limit: Some(n), .. }) = query.limit_clause {
-            let at = self.source.start(&n).map(placed).unwrap_or_default();
+            let at = self.source.start(&n).map(to_position).unwrap_or_default();
             converted.limit = Some(match converter.expr(Clause::Limit, 0, n)?.0 {
                 Expr::Lit(Scalar::Int(n)) if n >= 0 => n.unsigned_abs(),
                 _ => return Err(error(at, "LIMIT takes a whole number")),
@@ -64,18 +64,18 @@ fn tables(select: &ast::Select) -> impl Iterator<Item = &ast::TableFactor> {
 }
 
 /// The streams and tables of FROM and of each JOIN: at least one.
-fn sources(select: &ast::Select, streaming: &Streaming, places: &mut Places) -> Result<Vec<From>> {
+fn sources(select: &ast::Select, streaming: &StreamingClauses, places: &mut Places) -> Result<Vec<From>> {
     let mut sources: Vec<From> = Vec::new();
     for table in tables(select) {
         let ast::TableFactor::Table { name, alias, .. } = table else {
             return Err(unsupported(table));
         };
         let name = identifier(name)?;
-        let at = placed(name.span.start);
+        let at = to_position(name.span.start);
         if name.quote_style == Some('\'') {
             // sqlparser keeps no position for a name in apostrophes.
             let clause = sources.len().checked_sub(1).map_or(Clause::From, Clause::Join);
-            let at = streaming.start_of(clause, 0).map_or(at, placed);
+            let at = streaming.start_of(clause, 0).map_or(at, to_position);
             return Err(error(at, not_a_file(&name.value, "a stream or table")));
         }
         let alias = alias.as_ref().map(|a| a.name.value.clone());
@@ -97,8 +97,8 @@ fn sources(select: &ast::Select, streaming: &Streaming, places: &mut Places) -> 
 }
 
 struct Converter<'a> {
-    reader: Reader<'a>,
-    streaming: &'a Streaming,
+    reader: ExprConverter<'a>,
+    streaming: &'a StreamingClauses,
     /// The start of the query.
     start: Location,
     places: Places,
@@ -144,7 +144,7 @@ impl Converter<'_> {
 
     fn item(&mut self, item: SelectItem) -> Result<Item> {
         let nth = self.places.items.len();
-        self.places.items.push(placed(self.start_of(Clause::Select, nth)));
+        self.places.items.push(to_position(self.start_of(Clause::Select, nth)));
         let (e, name) = match item {
             SelectItem::UnnamedExpr(e) => (e, None),
             SelectItem::ExprWithAlias { expr, alias } => (expr, Some(alias.value)),
@@ -162,8 +162,8 @@ impl Converter<'_> {
 
     fn join(&mut self, join: ast::Join, with: &From) -> Result<Join> {
         let nth = self.places.joins.len();
-        let place = self.places.names[nth + 1].1;
-        self.places.joins.push(place);
+        let position = self.places.names[nth + 1].1;
+        self.places.joins.push(position);
         let (how, constraint) = match join.join_operator {
             JoinOperator::Join(on) | JoinOperator::Inner(on) => (How::Inner, on),
             JoinOperator::Left(on) | JoinOperator::LeftOuter(on) => (How::Left, on),
@@ -186,7 +186,7 @@ impl Converter<'_> {
                 return Err(unsupported(&"JOIN without ON"));
             }
         }
-        let bounds = self.streaming.joins.iter().find(|bounds| bounds.place == place);
+        let bounds = self.streaming.joins.iter().find(|bounds| bounds.position == position);
         let &JoinBounds { within, grace_ms, .. } =
             bounds.ok_or_else(|| unsupported(&"JOIN with a name in parentheses"))?;
         Ok(Join { how, with: with.clone(), within, grace_ms, on })
@@ -199,7 +199,7 @@ impl Converter<'_> {
         let (mut groups, mut window) = (Vec::new(), None);
         for e in written {
             if let (ast::Expr::Function(call), Some((at, windowed))) = (&e, &self.streaming.window)
-                && identifier(&call.name).is_ok_and(|name| placed(name.span.start) == *at)
+                && identifier(&call.name).is_ok_and(|name| to_position(name.span.start) == *at)
             {
                 self.places.window = *at;
                 let time = self.window_time(call).map_err(|e| at.of(&e))?;
@@ -226,7 +226,7 @@ impl Converter<'_> {
         };
         match first {
             ast::Expr::Value(v) if matches!(v.value, ast::Value::Number(..)) => Ok(None),
-            time => match self.reader.part(time)? {
+            time => match self.reader.subexpr(time)? {
                 Expr::Col(name) => Ok(Some(name)),
                 other => Err(Error::invalid_arg(format!(
                     "a continuous window uses the event time, not the expression {other}: name \
@@ -239,7 +239,7 @@ impl Converter<'_> {
     /// Converts the `nth` expression of a clause.
     fn expr(&self, clause: Clause, nth: usize, e: ast::Expr) -> Result<(Expr, Place)> {
         let at = self.start_of(clause, nth);
-        Ok((self.reader.expr(&Tree { e, at })?, placed(at)))
+        Ok((self.reader.expr(&ParsedExpr { e, at })?, to_position(at)))
     }
 
     fn start_of(&self, clause: Clause, nth: usize) -> Location {

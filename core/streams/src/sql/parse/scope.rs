@@ -2,9 +2,9 @@
 
 use super::super::clauses::Engine;
 use super::super::{From, Place};
-use super::cursor::placed;
+use super::cursor::to_position;
 use crate::agg;
-use crate::expr::text::{Names, Reader};
+use crate::expr::text::{NameResolver, ExprConverter};
 use crate::expr::{Expr, functions};
 use sqlparser::ast;
 use sqlparser::tokenizer::Location;
@@ -18,7 +18,7 @@ pub struct Scope<'a> {
     /// The columns that were read, and where.
     pub seen: RefCell<Vec<(String, Place)>>,
 }
-impl Names for Scope<'_> {
+impl NameResolver for Scope<'_> {
     fn column(&self, parts: &[&str], at: Location) -> Result<(usize, Expr)> {
         let (used, name) = match parts {
             [of, name, ..] if self.sources.iter().any(|s| s.shown() == *of) => {
@@ -26,17 +26,17 @@ impl Names for Scope<'_> {
             }
             _ => (1, parts[0].to_owned()),
         };
-        self.seen.borrow_mut().push((name.clone(), placed(at)));
+        self.seen.borrow_mut().push((name.clone(), to_position(at)));
         Ok((used, Expr::Col(name)))
     }
-    fn function(&self, reader: &Reader<'_>, name: &str, f: &ast::Function) -> Option<Result<Expr>> {
+    fn function(&self, reader: &ExprConverter<'_>, name: &str, f: &ast::Function) -> Option<Result<Expr>> {
         if let Err(refusal) = Engine::Continuous.function(f) {
             return Some(Err(Error::invalid_arg(refusal.to_string())));
         }
         if let Some(descending) = agg::arg_extreme(name) {
             return Some(super::aggregate::arg_extreme(reader, descending, f));
         }
-        let name = agg::named(name)?;
+        let name = agg::resolve_name(name)?;
         // Of some names the table has a function too, of more arguments.
         if functions::lookup(name).is_some() {
             return None;

@@ -6,7 +6,7 @@
 
 use super::super::clauses::{Keywords, Refusal};
 use super::super::{Place, Windowed};
-use super::cursor::{Text, is_word, placed};
+use super::cursor::{TokenCursor, is_word, to_position};
 use crate::expr::text::Sql;
 use crate::plan::{Emit, Window};
 use sqlparser::ast;
@@ -25,7 +25,7 @@ const NO_EMIT_MODE: &str = "EMIT must be followed by FINAL, CHANGES or EVERY";
 
 /// What a query says beyond its standard SQL tree.
 #[derive(Default)]
-pub struct Streaming {
+pub struct StreamingClauses {
     pub emit: Option<Emit>,
     /// The option `ESCAPE_FORMULAS` of COPY.
     pub escape_formulas: bool,
@@ -38,7 +38,7 @@ pub struct Streaming {
     pub(in crate::sql) keywords: Keywords,
 }
 
-impl Streaming {
+impl StreamingClauses {
     pub fn start_of(&self, clause: Clause, nth: usize) -> Option<Location> {
         self.starts.iter().filter(|(c, _)| *c == clause).nth(nth).map(|(_, at)| *at)
     }
@@ -47,7 +47,7 @@ impl Streaming {
 #[derive(Default)]
 pub struct JoinBounds {
     /// The position of the right side's name.
-    pub place: Place,
+    pub position: Place,
     pub within: Option<(i64, i64)>,
     pub grace_ms: Option<i64>,
 }
@@ -77,20 +77,20 @@ struct Level {
 }
 
 struct Pass<'t, 'a> {
-    text: &'t mut Text<'a>,
+    text: &'t mut TokenCursor<'a>,
     standard: Vec<TokenWithSpan>,
-    found: Streaming,
+    found: StreamingClauses,
     level: Level,
     outer: Vec<Level>,
 }
 
-impl Text<'_> {
+impl TokenCursor<'_> {
     /// Parses `prefix` and the rest of the statement, nested at most `depth_max` deep.
     pub fn query_tree(
         &mut self,
         prefix: Vec<TokenWithSpan>,
         depth_max: usize,
-    ) -> Result<(ast::Statement, Streaming)> {
+    ) -> Result<(ast::Statement, StreamingClauses)> {
         let (found, level) = Default::default();
         let mut pass = Pass { text: self, standard: prefix, found, level, outer: Vec::new() };
         while !pass.text.at_end() {
@@ -105,13 +105,13 @@ impl Text<'_> {
             let p = Parser::new(&Sql)
                 .with_recursion_limit(depth_max)
                 .with_tokens_with_locations(standard);
-            let mut rest = Text { source, p };
+            let mut rest = TokenCursor { source, p };
             let tree = rest.p.parse_statement();
             let tree = rest.parsed(tree)?;
             if rest.at_end() {
                 return Ok((tree, found));
             }
-            Err(rest.unexpected(if rest.sees("EMIT") {
+            Err(rest.unexpected(if rest.at_word("EMIT") {
                 NO_EMIT_MODE
             } else if level.clause == Clause::Select {
                 "FROM is wanted here"
@@ -156,22 +156,22 @@ fn take_copy_flag(tokens: &mut Vec<TokenWithSpan>, name: &str) -> bool {
 
 impl Pass<'_, '_> {
     fn step(&mut self) -> Result<()> {
-        if self.sees_reserved_column() {
+        if self.at_reserved_column() {
             let TokenWithSpan { token, span } = self.text.p.next_token();
             let token = Token::make_word(&token.to_string(), Some('"'));
             self.standard.push(TokenWithSpan { token, span });
             return Ok(());
         }
         let is_name = self.standard.last().is_some_and(|t| t.token == Token::Period)
-            || *self.text.second() == Token::Period
-            || (self.follows("AS") && !self.text.sees("SELECT"));
+            || *self.text.peek_second() == Token::Period
+            || (self.follows("AS") && !self.text.at_word("SELECT"));
         if !is_name {
             self.refuse_foreign_syntax()?;
             if self.streaming_clause()? || self.standard_clause()? {
                 return Ok(());
             }
         }
-        match self.text.next() {
+        match self.text.peek() {
             Token::LParen | Token::LBracket | Token::LBrace => {
                 self.outer.push(std::mem::take(&mut self.level));
             }
@@ -181,7 +181,7 @@ impl Pass<'_, '_> {
             }
             _ => {}
         }
-        let comma = *self.text.next() == Token::Comma;
+        let comma = *self.text.peek() == Token::Comma;
         self.copy();
         if comma {
             self.mark_start();
@@ -190,7 +190,7 @@ impl Pass<'_, '_> {
     }
 
     /// Whether a clause's keyword is next where no clause can start: `SELECT from, to FROM ...`.
-    fn sees_reserved_column(&self) -> bool {
+    fn at_reserved_column(&self) -> bool {
         const RESERVED: [&str; 9] = [
             "SELECT",
             "FROM",
@@ -203,19 +203,19 @@ impl Pass<'_, '_> {
             "INTERSECT",
         ];
         let t = &*self.text;
-        if !RESERVED.iter().any(|word| t.sees(word)) {
+        if !RESERVED.iter().any(|word| t.at_word(word)) {
             return false;
         }
-        let ends_operand = match t.second() {
+        let ends_operand = match t.peek_second() {
             Token::Comma | Token::RParen | Token::Period | Token::Eq | Token::StringConcat => true,
             Token::Plus | Token::Minus | Token::Mul | Token::Div => {
-                t.sees("FROM")
+                t.at_word("FROM")
                     && (self.follows("SELECT")
                         || self.standard.last().is_some_and(|t| t.token == Token::Comma))
             }
             next => {
                 is_word(next, "AS")
-                    || (t.sees("FROM") && is_word(next, "FROM") && !self.follows("DISTINCT"))
+                    || (t.at_word("FROM") && is_word(next, "FROM") && !self.follows("DISTINCT"))
             }
         };
         ends_operand || ["WHERE", "AND", "OR"].iter().any(|word| self.follows(word))
@@ -224,13 +224,13 @@ impl Pass<'_, '_> {
     /// Streaming syntax of other engines that sqlparser would only report as a syntax error.
     fn refuse_foreign_syntax(&self) -> Result<()> {
         let t = &*self.text;
-        let refusal = if t.sees_then("MATCH_RECOGNIZE", &Token::LParen) {
+        let refusal = if t.at_word_then("MATCH_RECOGNIZE", &Token::LParen) {
             Refusal::new(
                 "MATCH_RECOGNIZE",
                 "match two events with a self-join (JOIN ... WITHIN), and longer patterns with \
                  process() of the streams API",
             )
-        } else if t.sees_all(&["PARTITION", "BY"])
+        } else if t.at_words(&["PARTITION", "BY"])
             && (self.outer.is_empty() || self.level.clause != Clause::Other)
         {
             Refusal::new(
@@ -239,13 +239,13 @@ impl Pass<'_, '_> {
                  stream with that KEY column and INSERT INTO it, or use select_key() of the \
                  streams API",
             )
-        } else if t.sees_all(&["FOR", "SYSTEM_TIME"]) {
+        } else if t.at_words(&["FOR", "SYSTEM_TIME"]) {
             Refusal::new(
                 "FOR SYSTEM_TIME AS OF",
                 "in a continuous query, JOIN table GRACE '10s' ON ... reads the table as of each \
                  row's event time",
             )
-        } else if t.sees_then("CUMULATE", &Token::LParen) {
+        } else if t.at_word_then("CUMULATE", &Token::LParen) {
             Refusal::new("CUMULATE", "GROUP BY TUMBLE(...) EMIT CHANGES emits running results")
         } else {
             return Ok(());
@@ -273,26 +273,26 @@ impl Pass<'_, '_> {
                      SELECT window_start, window_end, count(*) FROM name GROUP BY {name}({lengths})"
                 )));
             }
-        } else if let Some(name) = window_name(t, 1).filter(|_| t.takes("WINDOW")) {
+        } else if let Some(name) = window_name(t, 1).filter(|_| t.accept("WINDOW")) {
             self.level.pending_window = self.window(name)?;
             return Ok(true);
         }
         if names_table {
             return Ok(false);
         }
-        if let Some((_, emit)) = EMIT_MODES.iter().find(|(mode, _)| t.takes_all(&["EMIT", mode])) {
-            if self.found.emit.replace(*emit).is_some() || !(t.at_end() || t.sees("LIMIT")) {
+        if let Some((_, emit)) = EMIT_MODES.iter().find(|(mode, _)| t.accept_all(&["EMIT", mode])) {
+            if self.found.emit.replace(*emit).is_some() || !(t.at_end() || t.at_word("LIMIT")) {
                 return Err(t.unexpected("EMIT ends a query: only LIMIT may follow it"));
             }
             return Ok(true);
         }
         match self.level.clause {
             // sqlparser would take the word for an alias.
-            Clause::From if t.sees("EMIT") => Err(t.unexpected(NO_EMIT_MODE)),
-            Clause::Join(join) if t.sees("WITHIN") || t.sees("GRACE") => {
+            Clause::From if t.at_word("EMIT") => Err(t.unexpected(NO_EMIT_MODE)),
+            Clause::Join(join) if t.at_word("WITHIN") || t.at_word("GRACE") => {
                 let bounds = &mut self.found.joins[join];
                 (bounds.within, bounds.grace_ms) = (within(t)?, grace(t)?);
-                if t.sees("ON") || t.sees("USING") {
+                if t.at_word("ON") || t.at_word("USING") {
                     Ok(true)
                 } else {
                     Err(t.unexpected("ON is wanted here"))
@@ -305,8 +305,8 @@ impl Pass<'_, '_> {
     /// Copies the keywords that open a standard clause, if they are next.
     fn standard_clause(&mut self) -> Result<bool> {
         let t = &*self.text;
-        let Token::Word(word) = t.next() else { return Ok(false) };
-        let before = |words: &[&str]| words.iter().any(|w| is_word(t.second(), w));
+        let Token::Word(word) = t.peek() else { return Ok(false) };
+        let before = |words: &[&str]| words.iter().any(|w| is_word(t.peek_second(), w));
         let clause = match word.keyword {
             Keyword::SELECT => Clause::Select,
             // Not that of IS DISTINCT FROM or of EXTRACT(day FROM at).
@@ -320,7 +320,7 @@ impl Pass<'_, '_> {
             Keyword::WHERE => Clause::Where,
             Keyword::GROUP if before(&["BY"]) => Clause::GroupBy,
             Keyword::HAVING => Clause::Having,
-            Keyword::LIMIT | Keyword::OFFSET if matches!(t.second(), Token::Number(..)) => {
+            Keyword::LIMIT | Keyword::OFFSET if matches!(t.peek_second(), Token::Number(..)) => {
                 Clause::Limit
             }
             Keyword::ORDER | Keyword::FETCH if before(&["BY", "FIRST", "NEXT"]) => Clause::Other,
@@ -341,8 +341,8 @@ impl Pass<'_, '_> {
                 return Err(self.text.unexpected("the name of a stream or table is wanted"));
             }
             Clause::Join(_) => {
-                let place = self.text.place();
-                self.found.joins.push(JoinBounds { place, ..JoinBounds::default() });
+                let position = self.text.position();
+                self.found.joins.push(JoinBounds { position, ..JoinBounds::default() });
             }
             Clause::GroupBy => {
                 self.copy();
@@ -367,11 +367,11 @@ impl Pass<'_, '_> {
         let span = t.p.next_token().span;
         let mut call =
             vec![TokenWithSpan { token: Token::make_word(name, None), span }, t.p.next_token()];
-        if !t.sees_duration() {
+        if !t.at_duration() {
             let mut depth = 0;
-            while depth > 0 || *t.next() != Token::Comma {
+            while depth > 0 || *t.peek() != Token::Comma {
                 depth +=
-                    i32::from(*t.next() == Token::LParen) - i32::from(*t.next() == Token::RParen);
+                    i32::from(*t.peek() == Token::LParen) - i32::from(*t.peek() == Token::RParen);
                 if depth < 0 || t.at_end() {
                     let why = format!("{name} takes a length of time, as {name}('10 seconds')");
                     return Err(t.source.error(span.start, why));
@@ -385,23 +385,23 @@ impl Pass<'_, '_> {
             "TUMBLE" => Window::Tumbling { size_ms },
             "SESSION" => Window::Session { gap_ms: size_ms },
             "SLIDE" => Window::Sliding { size_ms },
-            _ if *t.next() == Token::Comma => {
+            _ if *t.peek() == Token::Comma => {
                 call.push(t.p.next_token());
                 Window::Hopping { size_ms, advance_ms: length(t, name, &mut call)? }
             }
             _ => return Err(t.unexpected("HOP('10s', '2s') has two lengths: size and advance")),
         };
-        if *t.next() == Token::Comma {
+        if *t.peek() == Token::Comma {
             return Err(t.unexpected(format!(
                 "{name} has no offset, RETENTION or other further argument; GRACE follows the \
                  closing parenthesis"
             )));
         }
-        t.wants_token(&Token::RParen)?;
+        t.expect_token(&Token::RParen)?;
         call.push(TokenWithSpan::wrap(Token::RParen));
         let windowed = Windowed { window, time: None, grace_ms: grace(t)? };
         if self.outer.is_empty() {
-            self.found.window = Some((placed(span.start), windowed));
+            self.found.window = Some((to_position(span.start), windowed));
         }
         Ok(call)
     }
@@ -418,7 +418,7 @@ impl Pass<'_, '_> {
     fn copy(&mut self) {
         let mut token = self.text.p.next_token();
         if let Token::Word(word) = &mut token.token {
-            let next = self.text.next();
+            let next = self.text.peek();
             let is_name = match word.keyword {
                 Keyword::TOP => !matches!(next, Token::Number(..) | Token::LParen),
                 Keyword::CUBE | Keyword::ROLLUP => *next != Token::LParen && !self.follows("WITH"),
@@ -431,7 +431,7 @@ impl Pass<'_, '_> {
             if is_name {
                 word.keyword = Keyword::NoKeyword;
             } else if word.keyword != Keyword::NoKeyword {
-                self.found.keywords.record(&word.value, placed(token.span.start));
+                self.found.keywords.record(&word.value, to_position(token.span.start));
             }
         }
         self.standard.push(token);
@@ -439,7 +439,7 @@ impl Pass<'_, '_> {
 
     fn mark_start(&mut self) {
         if self.outer.is_empty() && window_name(self.text, 0).is_none() {
-            self.found.starts.push((self.level.clause, self.text.here()));
+            self.found.starts.push((self.level.clause, self.text.location()));
         }
     }
 
@@ -449,7 +449,7 @@ impl Pass<'_, '_> {
 }
 
 /// The short name of the window whose call starts `ahead` tokens from here.
-fn window_name(t: &Text<'_>, ahead: usize) -> Option<&'static str> {
+fn window_name(t: &TokenCursor<'_>, ahead: usize) -> Option<&'static str> {
     const SPELLINGS: [[&str; 2]; 4] =
         [["TUMBLE", "TUMBLING"], ["HOP", "HOPPING"], ["SESSION", "SESSION"], ["SLIDE", "SLIDING"]];
     if t.p.peek_nth_token_ref(ahead + 1).token != Token::LParen {
@@ -460,8 +460,8 @@ fn window_name(t: &Text<'_>, ahead: usize) -> Option<&'static str> {
 }
 
 /// Consumes a window's length and appends it to `call` in milliseconds.
-fn length(t: &mut Text<'_>, name: &str, call: &mut Vec<TokenWithSpan>) -> Result<i64> {
-    let at = t.place();
+fn length(t: &mut TokenCursor<'_>, name: &str, call: &mut Vec<TokenWithSpan>) -> Result<i64> {
+    let at = t.position();
     let ms = t.duration(name)?;
     if ms == 0 {
         let why = format!("{name} takes a length of time that is not zero");
@@ -472,24 +472,24 @@ fn length(t: &mut Text<'_>, name: &str, call: &mut Vec<TokenWithSpan>) -> Result
 }
 
 /// `WITHIN '10s'` or `WITHIN (before, after)`.
-fn within(t: &mut Text<'_>) -> Result<Option<(i64, i64)>> {
-    if !t.takes("WITHIN") {
+fn within(t: &mut TokenCursor<'_>) -> Result<Option<(i64, i64)>> {
+    if !t.accept("WITHIN") {
         return Ok(None);
     }
-    if !t.takes_token(&Token::LParen) {
+    if !t.accept_token(&Token::LParen) {
         return t.duration("WITHIN").map(|ms| Some((ms, ms)));
     }
     let before = t.duration("WITHIN")?;
-    t.wants_token(&Token::Comma)?;
+    t.expect_token(&Token::Comma)?;
     let after = t.duration("WITHIN")?;
-    t.wants_token(&Token::RParen)?;
+    t.expect_token(&Token::RParen)?;
     Ok(Some((before, after)))
 }
 
-fn grace(t: &mut Text<'_>) -> Result<Option<i64>> {
-    if !t.takes("GRACE") {
+fn grace(t: &mut TokenCursor<'_>) -> Result<Option<i64>> {
+    if !t.accept("GRACE") {
         return Ok(None);
     }
-    t.takes("PERIOD");
+    t.accept("PERIOD");
     t.duration("GRACE").map(Some)
 }

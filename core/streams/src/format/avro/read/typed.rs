@@ -1,7 +1,7 @@
 //! Reads records, maps and logical types into typed columns.
 
 use super::{Column, Cursor, Id, Node};
-use crate::format::logical::{Logical, Raw};
+use crate::format::logical::{LogicalType, RawValue};
 use crate::format::text;
 
 impl<'a> Cursor<'a> {
@@ -12,7 +12,7 @@ impl<'a> Cursor<'a> {
         depth: u32,
     ) -> Result<(), String> {
         for (name, id) in fields {
-            match column.member(name.as_bytes()) {
+            match column.struct_field(name.as_bytes()) {
                 Some(member) => {
                     self.read(*id, member, depth).map_err(|e| format!("field \"{name}\": {e}"))?;
                 }
@@ -41,34 +41,34 @@ impl<'a> Cursor<'a> {
     }
 
     /// The logical type of a node that holds a value itself.
-    pub(super) fn logical(&self, id: Id) -> Option<Logical> {
+    pub(super) fn logical(&self, id: Id) -> Option<LogicalType> {
         let logical = *self.schema.logical.get(&id)?;
         (!matches!(self.schema.node(id), Node::Union(_) | Node::Never(_))).then_some(logical)
     }
 
     pub(super) fn raw(
         &mut self,
-        logical: Logical,
+        logical: LogicalType,
         node: &Node,
-    ) -> Result<(Logical, Raw<'a>), String> {
+    ) -> Result<(LogicalType, RawValue<'a>), String> {
         let schema = self.schema;
         Ok(match (logical, node) {
             // Debezium's VariableScaleDecimal.
-            (Logical::VariableDecimal, Node::Record(fields))
+            (LogicalType::VariableDecimal, Node::Record(fields))
                 if fields.iter().map(|(_, id)| schema.node(*id)).eq(&[Node::Int, Node::Bytes]) =>
             {
-                (Logical::Decimal { scale: self.int()? }, Raw::Bytes(self.prefixed()?))
+                (LogicalType::Decimal { scale: self.int()? }, RawValue::Bytes(self.prefixed()?))
             }
             // Avro's big-decimal.
-            (Logical::VariableDecimal, Node::Bytes) => {
+            (LogicalType::VariableDecimal, Node::Bytes) => {
                 let mut inner = Cursor::new(schema, self.prefixed()?);
                 let unscaled = inner.prefixed()?;
-                (Logical::Decimal { scale: inner.int()? }, Raw::Bytes(unscaled))
+                (LogicalType::Decimal { scale: inner.int()? }, RawValue::Bytes(unscaled))
             }
-            (_, Node::Int | Node::Long) => (logical, Raw::Int(self.long()?)),
-            (_, Node::String) => (logical, Raw::Text(self.text()?)),
+            (_, Node::Int | Node::Long) => (logical, RawValue::Int(self.long()?)),
+            (_, Node::String) => (logical, RawValue::Text(self.text()?)),
             (_, Node::Bytes | Node::Fixed(_) | Node::Rest) => {
-                (logical, Raw::Bytes(self.content(node)?))
+                (logical, RawValue::Bytes(self.content(node)?))
             }
             _ => return Err(format!("the schema does not match its logical type {logical:?}")),
         })

@@ -1,8 +1,8 @@
 //! Reads messages, maps and repeated fields into struct, map and list columns.
 
-use super::{Column, FieldDef, Fields, Kind, Reader, Type, Value, occurrences, zero};
+use super::{Column, FieldDef, Fields, Kind, ProtobufDecoder, Type, Value, occurrences, zero};
 
-impl Reader {
+impl ProtobufDecoder {
     pub(super) fn append_struct(
         &self,
         message: usize,
@@ -12,7 +12,7 @@ impl Reader {
         let message = &self.set.messages[message];
         let seen = occurrences(message, bytes)?;
         for f in &message.fields {
-            let Some(member) = column.member(f.name.as_bytes()) else { continue };
+            let Some(member) = column.struct_field(f.name.as_bytes()) else { continue };
             match seen.get(&f.number) {
                 None if f.presence && !f.repeated && !message.map_entry => member.null(),
                 values => self
@@ -37,7 +37,7 @@ impl Reader {
         if let Some(found) = wire_types.find(|t| *t != expected && !(packable && *t == 2)) {
             return Err(format!("wire type {found} where it has {expected}"));
         }
-        if self.set.map(f) && *column.ty() == Type::Json {
+        if self.set.is_map(f) && *column.ty() == Type::Json {
             return column.bytes_with(|to| self.member(f, values, to, 0));
         }
         if f.repeated {

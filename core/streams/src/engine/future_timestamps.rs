@@ -1,0 +1,61 @@
+//! Event times far ahead of the wall clock. One of them would make all later rows late.
+
+use super::inbox::NEVER;
+use crate::told::format_duration;
+
+#[derive(Clone, Copy)]
+pub(crate) struct FutureBound {
+    pub now_ms: i64,
+    /// `max.timestamp.ahead.ms`.
+    pub ahead_ms: i64,
+    /// The greatest event time so far.
+    pub latest: i64,
+}
+
+impl FutureBound {
+    pub fn exceeded_by(&self, time: i64) -> bool {
+        time > self.now_ms.saturating_add(self.ahead_ms)
+    }
+
+    /// The rows that jump beyond both the wall clock and the rows before them, with the reason.
+    /// Data that lies in the future as a whole has none.
+    pub fn outliers(&self, times: &[i64]) -> Vec<(usize, String)> {
+        let future = times.iter().filter(|time| self.exceeded_by(**time)).count();
+        let begins_there = self.latest == NEVER && future == times.len();
+        if future == 0 || begins_there || self.exceeded_by(self.latest) {
+            return Vec::new();
+        }
+        let (mut latest, mut out) = (self.latest.max(self.now_ms), Vec::new());
+        for (row, &time) in times.iter().enumerate() {
+            if time > latest.saturating_add(self.ahead_ms) {
+                let reason = format!(
+                    "its timestamp {time} is {} in the future and would make later rows late; \
+                     check the producer's clock and the time unit, or raise max.timestamp.ahead.ms",
+                    format_duration(time.saturating_sub(self.now_ms))
+                );
+                out.push((row, reason));
+            } else {
+                latest = latest.max(time);
+            }
+        }
+        out
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_jump_is_an_outlier() {
+        let rows = |latest, times: &[i64]| -> Vec<usize> {
+            let bound = FutureBound { now_ms: 1000, ahead_ms: 100, latest };
+            bound.outliers(times).into_iter().map(|(row, _)| row).collect()
+        };
+        assert_eq!(rows(5, &[6, 1101, 7, 1100]), [1]);
+        assert_eq!(rows(NEVER, &[9000, 7]), [0]);
+        assert!(rows(5, &[1090, 1180, 1270]).is_empty());
+        assert!(rows(NEVER, &[9000, 9001]).is_empty());
+        assert!(rows(9001, &[20_000]).is_empty());
+    }
+}

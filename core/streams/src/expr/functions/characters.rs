@@ -1,0 +1,160 @@
+//! Single letters, and what joins many texts: the small functions that PostgreSQL, DuckDB and
+//! DataFusion share.
+
+use super::strings::{coerce_strings, write_text};
+use super::{Function, VARIADIC, BoundCall, row};
+use crate::expr::eval::{BytesArg, NumberArg, StringArg, int_column, strict};
+use crate::types::Type;
+use arrow_array::Array;
+
+pub(super) const TABLE: &[Function] = &[
+    row(
+        "concat_ws",
+        &[],
+        (2, VARIADIC),
+        "concat_ws(between, a, b, ...): joined with a text between them; nulls are passed over",
+        |a| {
+            a.coerce(0, &Type::String)?;
+            for i in 1..a.len() {
+                a.cast(i, &Type::String)?;
+            }
+            let kernel = move |args: &[crate::expr::Value], rows: usize| {
+                let parts: Vec<StringArg<'_>> = args.iter().map(StringArg::of).collect();
+                let one = |i: usize| {
+                    let between = parts[0].get(i)?;
+                    Some(
+                        parts[1..]
+                            .iter()
+                            .filter_map(|p| p.get(i))
+                            .collect::<Vec<_>>()
+                            .join(between),
+                    )
+                };
+                Ok(std::sync::Arc::new((0..rows).map(one).collect::<arrow_array::StringArray>())
+                    as arrow_array::ArrayRef)
+            };
+            Ok(BoundCall::Kernel(Type::String, std::sync::Arc::new(kernel)))
+        },
+    ),
+    row(
+        "ascii",
+        &[],
+        (1, 1),
+        "ascii(text): the number of its first character; 0 of an empty text",
+        |a| {
+            coerce_strings(a, 1)?;
+            Ok(count(|b| {
+                std::str::from_utf8(b)
+                    .ok()
+                    .and_then(|s| s.chars().next())
+                    .map_or(0, |c| i64::from(u32::from(c)))
+            }))
+        },
+    ),
+    row("chr", &[], (1, 1), "chr(n): the character of a number; null where there is none", |a| {
+        a.coerce(0, &Type::Int)?;
+        Ok(BoundCall::Kernel(
+            Type::String,
+            write_text(|args, row, out| {
+                let n = u32::try_from(NumberArg::ints(&args[0]).get(row)).ok().filter(|n| *n > 0);
+                n.and_then(char::from_u32).map(|c| out.push(c)).is_some()
+            }),
+        ))
+    }),
+    row(
+        "translate",
+        &[],
+        (3, 3),
+        "translate(text, letters, others): each letter by the one in its place; without one it \
+         goes",
+        |a| {
+            coerce_strings(a, 3)?;
+            Ok(BoundCall::Kernel(
+                Type::String,
+                write_text(|args, row, out| {
+                    let (from, to) = (StringArg::of(&args[1]).at(row), StringArg::of(&args[2]).at(row));
+                    for c in StringArg::of(&args[0]).at(row).chars() {
+                        match from.chars().position(|f| f == c) {
+                            None => out.push(c),
+                            Some(i) => out.extend(to.chars().nth(i)),
+                        }
+                    }
+                    true
+                }),
+            ))
+        },
+    ),
+    row(
+        "splice",
+        &[],
+        (3, 4),
+        "splice(text, other, start, count), OVERLAY(text PLACING other FROM start FOR count): \
+         another part",
+        |a| {
+            coerce_strings(a, 2)?;
+            (2..a.len()).try_for_each(|i| a.coerce(i, &Type::Int))?;
+            Ok(BoundCall::Kernel(
+                Type::String,
+                write_text(|args, row, out| {
+                    let (s, other) = (StringArg::of(&args[0]).at(row), StringArg::of(&args[1]).at(row));
+                    let start = NumberArg::ints(&args[2]).get(row);
+                    // As long as what takes its place, where nothing is said.
+                    let count = args.get(3).map_or_else(
+                        || other.chars().count() as i64,
+                        |n| NumberArg::ints(n).get(row),
+                    );
+                    let before = start.saturating_sub(1).max(0) as usize;
+                    let behind = start.saturating_sub(1).saturating_add(count).max(0) as usize;
+                    out.extend(s.chars().take(before));
+                    out.push_str(other);
+                    out.extend(s.chars().skip(behind));
+                    true
+                }),
+            ))
+        },
+    ),
+    row("initcap", &[], (1, 1), "initcap(text): each word with a capital letter", |a| {
+        coerce_strings(a, 1)?;
+        Ok(BoundCall::Kernel(
+            Type::String,
+            write_text(|args, row, out| {
+                let mut within = false;
+                for c in StringArg::of(&args[0]).at(row).chars() {
+                    if within {
+                        out.extend(c.to_lowercase());
+                    } else {
+                        out.extend(c.to_uppercase());
+                    }
+                    within = c.is_alphanumeric();
+                }
+                true
+            }),
+        ))
+    }),
+    row("octet_length", &[], (1, 1), "octet_length(text or bytes): its bytes in UTF-8", |a| {
+        if a.ty(0) != Some(&Type::Bytes) {
+            coerce_strings(a, 1)?;
+        }
+        Ok(count(|b| b.len() as i64))
+    }),
+    row("bit_length", &[], (1, 1), "bit_length(text or bytes): eight for each byte", |a| {
+        if a.ty(0) != Some(&Type::Bytes) {
+            coerce_strings(a, 1)?;
+        }
+        Ok(count(|b| b.len() as i64 * 8))
+    }),
+];
+
+fn count(f: fn(&[u8]) -> i64) -> BoundCall {
+    BoundCall::Kernel(
+        Type::Int,
+        strict(Type::Int, move |args, rows, _| {
+            let b = BytesArg::of(&args[0]);
+            Ok(int_column(
+                (0..rows).map(|i| b.get(i).map_or(0, f)).collect(),
+                args[0].array().nulls().cloned(),
+                &Type::Int,
+            ))
+        }),
+    )
+}

@@ -1,0 +1,366 @@
+//! A stream's rows wait for a table: each looks up the row that its key had at the row's own time,
+//! once stream time is a grace beyond it.
+//!
+//! Owns: the rows that wait, and what the table's keys had within the grace. Does not own: the
+//! table itself. As Kafka Streams has it for a versioned table, stream time is the stream's alone,
+//! and a row that comes later than the grace is joined at once; what it sees is the oldest state
+//! that is kept, that of a grace ago. Results come in the order of their times.
+//!
+//! Invariant: a key without versions here has its row in the table since a grace ago or longer (or
+//! has none since then).
+
+use super::sides::{self, NullableRows};
+use super::tables;
+use crate::chunk::Chunk;
+use crate::headers::SparseHeaders;
+use crate::ops::{Cx, NO_KEY, Operator, Passed, TableCodec, table::null_key, with_values};
+use crate::plan::{CheckedNode, How, Join};
+use crate::state::rows::{self, Layout, Rows};
+use crate::state::{Store, TableStore};
+use crate::types::{Schema, Type};
+use arrow_array::ArrayRef;
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::sync::Arc;
+use wellhead_base::Result;
+
+const NEVER: i64 = i64::MIN;
+
+/// A stream's row that waits.
+struct BufferedRow {
+    /// Encoded; empty where the row has none.
+    key: Vec<u8>,
+    row: Vec<u8>,
+    headers: Vec<u8>,
+}
+impl BufferedRow {
+    /// Under which kind of key it stands in the changelog.
+    fn kind(&self) -> u8 {
+        if self.headers.is_empty() { 0 } else { 2 }
+    }
+}
+
+/// A row that a key had from a time on; None: it had none.
+type Version = (i64, Option<Vec<u8>>);
+
+pub struct TemporalJoin {
+    schema: Arc<Schema>,
+    how: How,
+    grace: i64,
+    table: usize,
+    right: TableCodec,
+    left: Vec<Type>,
+    stream_time: i64,
+    seq: u64,
+    /// By time and arrival.
+    buffer: BTreeMap<(i64, u64), BufferedRow>,
+    /// In the order of their times.
+    versions: HashMap<Vec<u8>, Vec<Version>>,
+    /// When keys got versions, to look again when that is a grace ago.
+    recent: BTreeSet<(i64, Vec<u8>)>,
+    /// With the kind of each one's key.
+    dirty_rows: BTreeSet<(u8, (i64, u64))>,
+    dirty_keys: HashSet<Vec<u8>>,
+}
+
+#[derive(Default)]
+struct JoinOutput {
+    left: Rows,
+    right: NullableRows,
+    times: Vec<i64>,
+    headers: SparseHeaders,
+}
+
+impl TemporalJoin {
+    pub fn new(node: &CheckedNode, left: &CheckedNode, right: &CheckedNode, j: &Join) -> TemporalJoin {
+        TemporalJoin {
+            schema: node.schema.clone(),
+            how: j.how,
+            grace: j.grace_ms.unwrap_or(0),
+            table: node.inputs[1].node,
+            right: TableCodec::new(&right.schema),
+            left: left.schema.fields().iter().map(|f| f.ty.clone()).collect(),
+            stream_time: NEVER,
+            seq: 0,
+            buffer: BTreeMap::new(),
+            versions: HashMap::new(),
+            recent: BTreeSet::new(),
+            dirty_rows: BTreeSet::new(),
+            dirty_keys: HashSet::new(),
+        }
+    }
+    fn horizon(&self) -> i64 {
+        self.stream_time.saturating_sub(self.grace)
+    }
+    /// What a key had at a time.
+    fn as_of<'a>(
+        &'a self,
+        table: Option<&'a TableStore>,
+        key: &[u8],
+        time: i64,
+    ) -> Option<&'a [u8]> {
+        match self.versions.get(key) {
+            Some(v) => {
+                v.iter().rev().find(|(from, _)| *from <= time).and_then(|(_, row)| row.as_deref())
+            }
+            None => table.and_then(|t| t.get(key)).map(|e| e.row),
+        }
+    }
+    /// `at`: the time at which the table is looked at.
+    fn join(
+        &self,
+        key: &[u8],
+        (row, headers): (&[u8], &[u8]),
+        time: i64,
+        at: i64,
+        table: Option<&TableStore>,
+        out: &mut JoinOutput,
+    ) {
+        let found = if key.is_empty() { None } else { self.as_of(table, key, at) };
+        if self.how.emits(true, found.is_some()) {
+            out.left.push(row);
+            out.right.push(found);
+            out.headers.encode_header(out.times.len(), Some(headers));
+            out.times.push(time);
+        }
+    }
+    fn join_due_rows(&mut self, table: Option<&TableStore>, out: &mut JoinOutput) {
+        while let Some(e) = self
+            .buffer
+            .first_entry()
+            .filter(|e| e.key().0.saturating_add(self.grace) <= self.stream_time)
+        {
+            let at = *e.key();
+            let w = e.remove();
+            self.dirty_rows.insert((w.kind(), at));
+            self.join(&w.key, (&w.row, &w.headers), at.0, at.0, table, out);
+        }
+    }
+    fn emit_results(&mut self, out: JoinOutput, cx: &mut Cx<'_>) -> Result<()> {
+        let mut columns: Vec<ArrayRef> =
+            rows::decode(&self.left, out.left.iter().map(Some), Layout::Plain)?;
+        columns.extend(self.right.decode_values(out.right.iter())?);
+        sides::mark_sides(&self.schema, &mut columns, |i| [true, out.right.has(i)]);
+        let headers = out.headers.finish(out.times.len());
+        cx.emit(Chunk::new(self.schema.clone(), columns, out.times).with_headers(headers));
+        Ok(())
+    }
+    fn table_changes(&mut self, chunk: &Chunk) {
+        let keys = self.right.keys(chunk.key_columns(), chunk.len());
+        let values = self.right.values(chunk.value_columns(), chunk.len());
+        for (old, new) in tables::changes(chunk) {
+            let at = new.or(old).expect("a change has a row") as usize;
+            let (key, time) = (keys.get(at), chunk.times[at]);
+            let versions = self.versions.entry(key.to_vec()).or_default();
+            if let Some(o) = old.filter(|_| versions.is_empty()) {
+                versions.push((NEVER, Some(values.get(o as usize).to_vec())));
+            }
+            let index = versions.partition_point(|(from, _)| *from <= time);
+            let row = new.map(|n| values.get(n as usize));
+            versions.insert(index, (time, row.map(<[u8]>::to_vec)));
+            self.dirty_keys.insert(key.to_vec());
+            if time <= self.horizon() {
+                // Before the chunk's next change, or results would depend on where chunks end.
+                self.prune(key, row);
+            } else {
+                self.recent.insert((time, key.to_vec()));
+            }
+        }
+    }
+    /// Forgets versions that nothing can ask for any more.
+    fn expire_versions(&mut self, table: Option<&TableStore>) {
+        let horizon = self.horizon();
+        while self.recent.first().is_some_and(|(t, _)| *t <= horizon) {
+            let (_, key) = self.recent.pop_first().expect("there is a first");
+            self.prune(&key, table.and_then(|t| t.get(&key)).map(|e| e.row));
+        }
+    }
+    /// Drops a key's versions that were replaced before the horizon. `current` is the table's row.
+    fn prune(&mut self, key: &[u8], current: Option<&[u8]>) {
+        let horizon = self.horizon();
+        let Some(versions) = self.versions.get_mut(key) else { return };
+        let oldest_needed = versions.iter().rposition(|(from, _)| *from <= horizon).unwrap_or(0);
+        versions.drain(..oldest_needed);
+        self.dirty_keys.insert(key.to_vec());
+        // The last one stays only where the table has another, as after rows out of order.
+        if let [(from, row)] = &versions[..]
+            && *from <= horizon
+            && row.as_deref() == current
+        {
+            self.versions.remove(key);
+        }
+    }
+}
+
+impl Operator for TemporalJoin {
+    fn process(&mut self, port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
+        if port == 1 {
+            self.table_changes(&chunk);
+            self.expire_versions(cx.tables.get(&self.table));
+            return Ok(());
+        }
+        let chunk = with_values(chunk, cx)?;
+        let keys = self.right.keys(chunk.key_columns(), chunk.len());
+        let mut whole = Rows::default();
+        rows::encode(&self.left, &chunk.columns, chunk.len(), Layout::Plain, &mut whole);
+        let (mut out, mut skipped) = (JoinOutput::default(), Passed::default());
+        let table = cx.tables.get(&self.table);
+        for i in 0..chunk.len() {
+            let time = chunk.times[i];
+            // A row without a key finds nothing, and waits nevertheless, as results come in the
+            // order of time.
+            let null = null_key(chunk.key_columns(), i);
+            if null && !self.how.emits(true, false) {
+                skipped.over(i);
+                continue;
+            }
+            let key = if null { &[][..] } else { keys.get(i) };
+            let headers = chunk.headers_of(i).unwrap_or_default();
+            self.stream_time = self.stream_time.max(time);
+            if time < self.horizon() {
+                self.join(key, (whole.get(i), headers), time, self.horizon(), table, &mut out);
+            } else {
+                self.seq += 1;
+                let waiting = BufferedRow {
+                    key: key.to_vec(),
+                    row: whole.get(i).to_vec(),
+                    headers: headers.to_vec(),
+                };
+                self.dirty_rows.insert((waiting.kind(), (time, self.seq)));
+                self.buffer.insert((time, self.seq), waiting);
+            }
+            self.join_due_rows(table, &mut out);
+        }
+        self.expire_versions(table);
+        cx.skip(&chunk, skipped, NO_KEY);
+        self.emit_results(out, cx)
+    }
+
+    fn advance(&mut self, time: i64, cx: &mut Cx<'_>) -> Result<()> {
+        self.stream_time = self.stream_time.max(time);
+        let mut out = JoinOutput::default();
+        self.join_due_rows(cx.tables.get(&self.table), &mut out);
+        self.expire_versions(cx.tables.get(&self.table));
+        self.emit_results(out, cx)
+    }
+
+    fn store(&mut self) -> Option<&mut dyn Store> {
+        Some(self)
+    }
+}
+
+/// Key 0, time, arrival (8 bytes each, big-endian): a row that waits, as the length of its key, the
+/// key, the row. Key 1, table key: its versions, each the time, 0 or 1, and then length and bytes
+/// of the row. Key 2, time, arrival: a row that waits with headers: their length, the headers, and
+/// what key 0 has.
+fn buffered_key(kind: u8, at: (i64, u64)) -> Vec<u8> {
+    [&[kind][..], &at.0.to_be_bytes(), &at.1.to_be_bytes()].concat()
+}
+fn buffered_value(w: &BufferedRow) -> Vec<u8> {
+    let mut v = Vec::with_capacity(w.headers.len() + w.key.len() + w.row.len() + 10);
+    if w.kind() == 2 {
+        rows::put_len(&mut v, w.headers.len());
+        v.extend_from_slice(&w.headers);
+    }
+    rows::put_len(&mut v, w.key.len());
+    v.extend_from_slice(&w.key);
+    v.extend_from_slice(&w.row);
+    v
+}
+fn versions_value(versions: &[Version]) -> Vec<u8> {
+    let mut v = Vec::new();
+    for (from, row) in versions {
+        v.extend_from_slice(&from.to_be_bytes());
+        v.push(u8::from(row.is_some()));
+        if let Some(row) = row {
+            rows::put_len(&mut v, row.len());
+            v.extend_from_slice(row);
+        }
+    }
+    v
+}
+
+impl Store for TemporalJoin {
+    fn drain(&mut self, each: &mut crate::state::OnKey<'_>) {
+        for (kind, at) in std::mem::take(&mut self.dirty_rows) {
+            let value = self.buffer.get(&at).map(buffered_value);
+            each(&buffered_key(kind, at), value.as_deref());
+        }
+        for key in std::mem::take(&mut self.dirty_keys) {
+            let value = self.versions.get(&key).map(|v| versions_value(v));
+            each(&[&[1][..], &key].concat(), value.as_deref());
+        }
+    }
+    fn apply(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<()> {
+        let mut key = key;
+        match rows::take(&mut key, 1)?[0] {
+            kind @ (0 | 2) => {
+                let at = (rows::take_u64(&mut key)? as i64, rows::take_u64(&mut key)?);
+                self.seq = self.seq.max(at.1);
+                self.buffer.remove(&at);
+                if let Some(mut v) = value {
+                    let mut part = || {
+                        let n = rows::take_len(&mut v)?;
+                        rows::take(&mut v, n).map(<[u8]>::to_vec)
+                    };
+                    let headers = if kind == 2 { part()? } else { Vec::new() };
+                    let key = part()?;
+                    self.buffer.insert(at, BufferedRow { key, row: v.to_vec(), headers });
+                }
+            }
+            1 => {
+                for (from, _) in self.versions.remove(key).unwrap_or_default() {
+                    self.recent.remove(&(from, key.to_vec()));
+                }
+                let Some(mut v) = value else { return Ok(()) };
+                let mut versions = Vec::new();
+                while !v.is_empty() {
+                    let from = rows::take_u64(&mut v)? as i64;
+                    let mut row = None;
+                    if rows::take(&mut v, 1)?[0] != 0 {
+                        let n = rows::take_len(&mut v)?;
+                        row = Some(rows::take(&mut v, n)?.to_vec());
+                    }
+                    self.recent.insert((from, key.to_vec()));
+                    versions.push((from, row));
+                }
+                self.versions.insert(key.to_vec(), versions);
+            }
+            _ => return Err(rows::corrupt_row()),
+        }
+        Ok(())
+    }
+    fn scan(&self, each: &mut dyn FnMut(&[u8], &[u8])) {
+        for (at, w) in &self.buffer {
+            each(&buffered_key(w.kind(), *at), &buffered_value(w));
+        }
+        for (key, v) in &self.versions {
+            each(&[&[1][..], key].concat(), &versions_value(v));
+        }
+    }
+    fn clear(&mut self) {
+        self.buffer.clear();
+        self.versions.clear();
+        self.recent.clear();
+        self.dirty_rows.clear();
+        self.dirty_keys.clear();
+        self.stream_time = NEVER;
+        self.seq = 0;
+    }
+    fn bytes(&self) -> usize {
+        let waiting: usize =
+            self.buffer.values().map(|w| w.key.len() + w.row.len() + w.headers.len() + 104).sum();
+        let one = |v: &Version| v.1.as_ref().map_or(0, Vec::len) + 48;
+        waiting
+            + self
+                .versions
+                .iter()
+                .map(|(k, v)| k.len() * 2 + 96 + v.iter().map(one).sum::<usize>())
+                .sum::<usize>()
+    }
+    fn time(&self) -> Option<i64> {
+        (self.stream_time != NEVER).then_some(self.stream_time)
+    }
+    fn set_time(&mut self, time: i64) {
+        self.stream_time = self.stream_time.max(time);
+    }
+}

@@ -1,0 +1,213 @@
+//! What aggregates over sessions and sliding windows share: accumulators by slot, and results as
+//! chunks.
+//!
+//! Owns: the slots, what is in them, and what readers last saw of them. Does not own: which group
+//! and window a slot stands for.
+
+use super::grouping::{AggregateColumns, LatestHeaders};
+use crate::agg::Accumulator;
+use crate::chunk::{Chunk, Op, kernel};
+use crate::headers::Headers;
+use crate::keys::KeyRange;
+use crate::state::KeyIndex;
+use crate::state::rows::{self, Layout, Rows};
+use crate::types::{Schema, Type};
+use arrow_array::{ArrayRef, TimestampMillisecondArray, UInt32Array};
+use std::collections::HashMap;
+use std::sync::Arc;
+use wellhead_base::Result;
+
+pub(crate) struct WindowSlots {
+    pub args: AggregateColumns,
+    columns: Vec<Box<dyn Accumulator>>,
+    free: Vec<u32>,
+    len: usize,
+    capacity: usize,
+    /// Those of the chunk in hand, and of the latest row of each slot.
+    input_headers: Option<Headers>,
+    headers: LatestHeaders,
+    /// What readers know of slots that changed since, encoded.
+    old_values: HashMap<u32, Vec<u8>>,
+}
+impl WindowSlots {
+    pub fn new(args: AggregateColumns) -> Result<WindowSlots> {
+        let columns = args.new_accumulators()?;
+        Ok(WindowSlots {
+            args,
+            columns,
+            free: Vec::new(),
+            len: 0,
+            capacity: 0,
+            input_headers: None,
+            headers: LatestHeaders::default(),
+            old_values: HashMap::new(),
+        })
+    }
+    /// The arguments of a chunk, whose rows come next.
+    pub fn begin(&mut self, chunk: &Chunk) -> Result<Vec<Option<ArrayRef>>> {
+        self.input_headers.clone_from(&chunk.headers);
+        self.args.eval(chunk)
+    }
+    /// An empty slot.
+    pub fn allocate(&mut self) -> u32 {
+        let slot = self.free.pop().unwrap_or_else(|| {
+            self.len += 1;
+            if self.len > self.capacity {
+                self.capacity = self.len.next_power_of_two().max(16);
+                self.columns.iter_mut().for_each(|c| c.resize(self.capacity));
+            }
+            self.len as u32 - 1
+        });
+        self.columns.iter_mut().for_each(|c| c.reset(slot));
+        self.headers.set(slot, None);
+        slot
+    }
+    pub fn release(&mut self, slot: u32) {
+        self.columns.iter_mut().for_each(|c| c.reset(slot));
+        self.free.push(slot);
+    }
+    /// Row `rows[i]` of the arguments goes into `slots[i]`.
+    pub fn update(
+        &mut self,
+        slots: &[u32],
+        args: &[Option<ArrayRef>],
+        rows: &[u32],
+        times: &[i64],
+    ) -> Result<()> {
+        if slots.is_empty() {
+            return Ok(());
+        }
+        let index = UInt32Array::from_iter_values(rows.iter().copied());
+        for (c, a) in self.columns.iter_mut().zip(args) {
+            let part = a
+                .as_ref()
+                .map(|a| arrow_select::take::take(a, &index, None).map_err(kernel))
+                .transpose()?;
+            c.update(slots, part.as_ref(), times)?;
+        }
+        Ok(())
+    }
+    /// Row `rows[i]` of the chunk in hand is the latest of `slots[i]`: its headers are those of the
+    /// result.
+    pub fn record_headers(&mut self, slots: &[u32], rows: impl Iterator<Item = u32>) {
+        self.headers.record(self.input_headers.as_ref(), slots, rows.map(|r| r as usize));
+    }
+    pub fn merge(&mut self, into: u32, from: u32) -> Result<()> {
+        self.columns.iter_mut().try_for_each(|c| c.merge(into, from))
+    }
+    pub fn output(&self, slots: &[u32]) -> Result<Vec<ArrayRef>> {
+        self.columns.iter().map(|c| c.output(slots)).collect()
+    }
+    pub fn write(&self, slot: u32, out: &mut Vec<u8>) {
+        self.columns.iter().for_each(|c| c.write(slot, out));
+        out.extend_from_slice(self.headers.get(slot).unwrap_or_default());
+    }
+    /// Like `write`, for the changelog.
+    pub fn commit(&mut self, slot: u32, out: &mut Vec<u8>) {
+        self.columns.iter_mut().for_each(|c| c.commit(slot, out));
+        out.extend_from_slice(self.headers.get(slot).unwrap_or_default());
+    }
+    pub fn read(&mut self, slot: u32, mut from: &[u8]) -> Result<()> {
+        self.columns.iter_mut().try_for_each(|c| c.read(slot, &mut from))?;
+        self.headers.restore(slot, from)
+    }
+    pub fn clear(&mut self) -> Result<()> {
+        self.columns = self.args.new_accumulators()?;
+        (self.free, self.len, self.capacity, self.headers) = (Vec::new(), 0, 0, LatestHeaders::default());
+        self.old_values.clear();
+        self.args.journals.lock().clear();
+        Ok(())
+    }
+    pub fn bytes(&self) -> usize {
+        self.columns.iter().map(|c| c.bytes()).sum::<usize>()
+            + self.free.capacity() * 4
+            + self.headers.bytes()
+            + self.args.journals.lock().bytes()
+    }
+    /// Notes what readers now see of these slots, which are about to change.
+    pub fn save_old_values(&mut self, schema: &Schema, slots: &[u32]) -> Result<()> {
+        let types: Vec<Type> = schema.value_fields().iter().map(|f| f.ty.clone()).collect();
+        let mut out = Rows::default();
+        rows::encode(&types, &self.output(slots)?, slots.len(), Layout::Plain, &mut out);
+        for (i, slot) in slots.iter().enumerate() {
+            self.old_values.insert(*slot, out.get(i).to_vec());
+        }
+        Ok(())
+    }
+    pub fn has_old_value(&self, slot: u32) -> bool {
+        self.old_values.contains_key(&slot)
+    }
+    /// What was noted of a slot, for `Value::Old`; it is forgotten here.
+    pub fn take_old(&mut self, slot: u32) -> Option<Vec<u8>> {
+        self.old_values.remove(&slot)
+    }
+}
+
+pub(crate) enum ResultValue {
+    Slot(u32),
+    /// What was there; None where no reader asks.
+    Old(Option<Vec<u8>>),
+}
+
+/// A result: the group's encoded key, its window, and what is to be said of it.
+pub(crate) struct WindowResult<'a> {
+    pub key: &'a [u8],
+    pub start: i64,
+    pub end: i64,
+    pub op: Op,
+    pub time: i64,
+    pub value: ResultValue,
+}
+
+/// The results as a chunk of the aggregate's schema: key, window, values.
+pub(crate) fn results(schema: &Arc<Schema>, accumulators: &WindowSlots, results: &[WindowResult<'_>]) -> Result<Chunk> {
+    let types: Vec<Type> = schema.fields().iter().map(|f| f.ty.clone()).collect();
+    let key = schema.key_len();
+    let mut columns =
+        rows::decode(&types[..key - 2], results.iter().map(|g| Some(g.key)), Layout::Ordered)?;
+    columns
+        .push(Arc::new(TimestampMillisecondArray::from_iter_values(results.iter().map(|g| g.start))));
+    columns
+        .push(Arc::new(TimestampMillisecondArray::from_iter_values(results.iter().map(|g| g.end))));
+    let (mut slots, mut olds, mut picks) =
+        (Vec::new(), Vec::new(), Vec::with_capacity(results.len()));
+    for g in results {
+        match &g.value {
+            ResultValue::Slot(s) => {
+                picks.push((0, slots.len()));
+                slots.push(*s);
+            }
+            ResultValue::Old(o) => {
+                picks.push((1, olds.len()));
+                olds.push(o.as_deref());
+            }
+        }
+    }
+    let now = accumulators.output(&slots)?;
+    if olds.is_empty() {
+        columns.extend(now);
+    } else {
+        let old = rows::decode(&types[key..], olds.iter().copied(), Layout::Plain)?;
+        for (n, o) in now.iter().zip(&old) {
+            columns.push(rows::interleave(&[n, o], &picks)?);
+        }
+    }
+    let times: Vec<i64> = results.iter().map(|g| g.time).collect();
+    let headers = accumulators
+        .headers
+        .pick(results.iter().map(|g| if let ResultValue::Slot(s) = g.value { Some(s) } else { None }));
+    Ok(Chunk::new(schema.clone(), columns, times)
+        .with_ops(Some(results.iter().map(|g| g.op).collect()))
+        .with_headers(headers))
+}
+
+/// The groups in which wanted keys may lie, in the order of their keys.
+pub(crate) fn candidate_groups(groups: &KeyIndex, wanted: &KeyRange, schema: &Schema) -> Vec<u32> {
+    // The key's last two columns are the window's.
+    let mut found: Vec<u32> = match wanted.prefix(schema.key_len() - 2) {
+        Some(g) => groups.find(g).into_iter().collect(),
+        None => groups.iter().collect(),
+    };
+    found.sort_unstable_by(|a, b| groups.key(*a).cmp(groups.key(*b)));
+    found
+}

@@ -1,0 +1,179 @@
+//! Reads what the cluster holds of an application: topics, offsets, the recorded plan, and samples.
+
+use super::Deployer;
+use super::target::{ObservedState, describe};
+use crate::engine::{Engine, KeyEncoding, KeyGroup, MARKER, RepartitionMode, TaskId};
+use crate::evolve::{self, StoreChange};
+use crate::plan::Checked;
+use crate::run::manifest::{self, CommittedOffsets, ManifestHistory, InternalTopic, Manifest, MisplacedRecord};
+use crate::run::placement::{self, KeyReader, SampledKey};
+use crate::run::ranges::{Connection, OffsetRanges, partition_of, partitions_of};
+use crate::run::topics;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use wellhead_base::Result;
+use wellhead_client::TopicPartition;
+
+/// How many records of a partition are sampled at each place.
+const SAMPLE: i64 = 500;
+
+/// Samples the keys of a source at its start, its end, the committed offset and each suspect.
+pub fn sample(
+    connection: Connection<'_>,
+    (plan, group, at): (&Checked, &KeyGroup, usize),
+    partitions: i32,
+    committed: &CommittedOffsets,
+    suspects: &[MisplacedRecord],
+) -> Result<Vec<SampledKey>> {
+    let source = placement::source(plan, at);
+    let mut passes: Vec<OffsetRanges> = Vec::new();
+    for (tp, extent) in connection.extents(partitions_of(&source.topic, partitions))? {
+        let suspects = suspects.iter().filter(|s| (&*s.0, s.1) == (&*tp.topic, tp.partition));
+        let mut starts: Vec<i64> = suspects.map(|s| s.2).collect();
+        starts.extend([extent.start, extent.end - SAMPLE]);
+        starts.extend(committed.get(&tp).map(|o| o.offset - SAMPLE / 2));
+        starts.sort_unstable();
+        let mut pass = 0;
+        for start in starts.into_iter().map(|start| start.max(extent.start)) {
+            let last = passes.get(pass).and_then(|ranges| ranges.get(&tp));
+            pass += usize::from(last.is_some_and(|range| start > range.end));
+            passes.resize(passes.len().max(pass + 1), OffsetRanges::new());
+            passes[pass].entry(tp.clone()).or_insert(start..start).end =
+                extent.end.min(start + SAMPLE);
+        }
+    }
+    let (mut reader, mut keys) = (KeyReader::new(source, group)?, Vec::new());
+    for ranges in passes {
+        connection.read(ranges, |set| {
+            let consumed = committed.get(&partition_of(set)).map_or(0..0, super::consumed);
+            reader.read(set, 1, |offset, key| {
+                let consumed = consumed.contains(&offset);
+                keys.push(SampledKey { key: key.to_vec(), partition: set.partition, consumed });
+            })
+        })?;
+    }
+    Ok(keys)
+}
+
+impl Deployer<'_> {
+    pub(super) fn discover(&self) -> Result<ObservedState> {
+        let (cluster, application) = (self.connection.cluster, &self.config.application);
+        let counts = topics::sources(cluster, self.program, self.config)?;
+        // Offsets first: the plan and the topics that they name are created before them.
+        let committed: CommittedOffsets =
+            cluster.group_offsets(application)?.into_iter().map(|o| (o.tp(), o)).collect();
+        let has_plan = manifest::committed_generation(&committed).is_some();
+        let plan_topic = has_plan.then(|| manifest::partition(application).topic.to_string());
+        let mut topics = topics::existing(cluster)?;
+        self.await_topics(&mut topics, plan_topic.as_slice())?;
+        let history = match topics.get(&*manifest::partition(application).topic) {
+            Some(_) => ManifestHistory::read(self.connection, application)?,
+            None => ManifestHistory::default(),
+        };
+        let active = history.active(application, &committed)?;
+        let mut suspects = self.suspects.to_vec();
+        suspects.extend(active.iter().flat_map(|a| history.suspects_after(a.offset)).cloned());
+        let recorded = active.as_ref().map(|a| a.manifest.clone()).unwrap_or_default();
+        self.await_topics(&mut topics, &recorded.topics(application))?;
+        let mut observed = ObservedState {
+            counts,
+            topics,
+            committed,
+            plan_end: history.end(),
+            active,
+            recorded,
+            suspects,
+        };
+        if observed.active.is_none() {
+            observed.recorded = self.legacy_manifest(&observed)?;
+        }
+        Ok(observed)
+    }
+
+    /// A broker may not know a new topic yet, so one counts as deleted only after a while.
+    fn await_topics(&self, topics: &mut BTreeMap<String, i32>, expected: &[String]) -> Result<()> {
+        for _ in 0..10 {
+            if expected.iter().all(|topic| topics.contains_key(topic)) {
+                break;
+            }
+            std::thread::sleep(std::time::Duration::from_millis(200));
+            *topics = topics::existing(self.connection.cluster)?;
+        }
+        Ok(())
+    }
+
+    /// Describes the topics that a release without manifests left for this program.
+    fn legacy_manifest(&self, observed: &ObservedState) -> Result<Manifest> {
+        let plan = self.program;
+        let mut found = describe(plan, &vec![0; plan.subtopologies.len()], &BTreeMap::new());
+        let options = found.options(&self.config.application);
+        let mut stores = BTreeMap::new();
+        for layout in evolve::legacy_layouts(plan) {
+            let topic = options.changelog_topic(&layout.name);
+            let Some(&partitions) = observed.topics.get(&topic) else { continue };
+            let changes = evolve::compare(std::slice::from_ref(&layout), plan);
+            let fits = changes.iter().filter(|(_, change)| !matches!(change, StoreChange::Rebuild(_)));
+            let mut names = std::iter::once(&layout.name).chain(fits.map(|(name, _)| name));
+            let Some(name) = names.find(|name| found.stores.contains_key(*name)) else { continue };
+            let at = super::store_node(plan, name);
+            let store = &found.stores[name];
+            let mut spread = manifest::Partitioning { partitions, ..store.spread.clone() };
+            spread.key_encoding = KeyEncoding::declared(plan, at).fingerprint();
+            if store.layout != layout || self.can_restore(observed, at, name, &topic)? {
+                stores.insert(layout.name.clone(), InternalTopic { generation: 0, spread, layout });
+            }
+        }
+        found.repartitions.retain(|name, repartition| {
+            let partitions = observed.topics.get(&options.repartition_topic(name));
+            partitions.inspect(|n| repartition.spread.partitions = **n).is_some()
+        });
+        Ok(Manifest { stores, topology: String::new(), ..found })
+    }
+
+    /// Whether the last entries of a changelog have the layout of the store.
+    fn can_restore(&self, observed: &ObservedState, at: usize, store: &str, topic: &str) -> Result<bool> {
+        let mut ranges = self.connection.extents(partitions_of(topic, observed.topics[topic]))?;
+        for (tp, range) in &mut ranges {
+            range.end = observed.committed.get(tp).map_or(0, |o| o.offset).min(range.end);
+            range.start = range.start.max(range.end - SAMPLE);
+        }
+        let counts = observed.counts.keys().map(|topic| (topic.clone(), 1)).collect();
+        let (plan, options) = (Arc::new(self.program.clone()), observed.recorded.options(""));
+        let id = TaskId { subtopology: plan.nodes[at].subtopology, partition: 0 };
+        let mut engine = Engine::new(plan, self.functions.clone(), options, &counts, RepartitionMode::Local)?;
+        engine.open(id)?;
+        let mut fits = true;
+        self.connection.read(ranges, |set| {
+            for record in set.iter() {
+                engine.clear_store(id, store);
+                fits &= record
+                    .key
+                    .is_none_or(|key| engine.restore(id, store, key, record.value).is_ok());
+            }
+            Ok(())
+        })?;
+        Ok(fits)
+    }
+
+    /// One of these repartition topics that has rows which were not processed.
+    pub(super) fn rows_in_flight(
+        &self,
+        observed: &ObservedState,
+        topics: &[String],
+    ) -> Result<Option<String>> {
+        let count = |topic: &String| observed.topics.get(topic).copied().unwrap_or(0);
+        let partitions: Vec<TopicPartition> =
+            topics.iter().flat_map(|topic| partitions_of(topic, count(topic))).collect();
+        let (mut ranges, mut found) = (self.connection.extents(partitions)?, None);
+        for (tp, range) in &mut ranges {
+            range.start = observed.committed.get(tp).map_or(0, |o| o.offset).max(range.start);
+        }
+        self.connection.read(ranges, |set| {
+            if set.values().flatten().any(|value| value.first() != Some(&MARKER)) {
+                found = Some(set.topic.to_string());
+            }
+            Ok(())
+        })?;
+        Ok(found)
+    }
+}

@@ -1,0 +1,153 @@
+//! A topic that a query makes holds that query's rows: what an edited statement finds there is not
+//! its own.
+//!
+//! Owns: how a program and its topics know each other. Each commit says by its metadata into which
+//! topics (by their ids) the rows went, so a program that begins can tell whose rows are there, and
+//! whether a topic is still the one that it filled before. Does not own: when this matters
+//! (`Config::former`); a program of an application shares its topics with others as it likes.
+
+use super::admin::reset;
+use super::port::TopicInfo;
+use super::ranges::Connection;
+use super::{Config, Former};
+use crate::engine::Checkpoint;
+use crate::plan::{Checked, NodeOp};
+use std::collections::BTreeSet;
+use wellhead_base::{Code, Error, Result};
+use wellhead_client::{TopicPartition, TopicPartitionOffset};
+
+const SINK_IDS_PREFIX: &str = "into=";
+
+/// The metadata of a commit of inputs.
+pub fn encode_sink_ids(ids: &BTreeSet<String>) -> Option<String> {
+    (!ids.is_empty())
+        .then(|| format!("{SINK_IDS_PREFIX}{}", ids.iter().map(String::as_str).collect::<Vec<_>>().join(",")))
+}
+/// An offset to commit. The mark comes last, as release 0.2 takes all that follows it for ids.
+pub fn offset_with_metadata(
+    tp: &TopicPartition,
+    offset: i64,
+    checkpoint: &Checkpoint,
+    mark: Option<&str>,
+) -> TopicPartitionOffset {
+    let text = format!("{checkpoint} {}", mark.unwrap_or_default());
+    TopicPartitionOffset {
+        metadata: Some(text.trim().to_owned()).filter(|text| !text.is_empty()),
+        ..tp.at(offset)
+    }
+}
+
+pub fn committed_sink_ids<'a>(
+    committed: impl IntoIterator<Item = &'a TopicPartitionOffset>,
+) -> BTreeSet<String> {
+    let of = |o: &'a TopicPartitionOffset| Some(o.metadata.as_deref()?.split_once(SINK_IDS_PREFIX)?.1);
+    committed
+        .into_iter()
+        .filter_map(of)
+        .flat_map(|ids| ids.split(',').map(str::to_owned).collect::<Vec<_>>())
+        .collect()
+}
+
+/// The topics that a plan writes.
+pub fn sinks(plan: &Checked) -> BTreeSet<&str> {
+    plan.plan
+        .nodes
+        .iter()
+        .filter_map(|n| if let NodeOp::Sink(s) = &n.op { Some(s.topic.as_str()) } else { None })
+        .collect()
+}
+
+/// How a program goes on that committed before.
+#[derive(Debug, PartialEq, Eq)]
+enum Ownership {
+    /// It is new.
+    None,
+    Same,
+    /// A topic of its is gone, or another one has the name: what it did for the former one counts
+    /// no more.
+    Outdated,
+}
+fn ownership(committed: &[TopicPartitionOffset], existing: &[TopicInfo], sinks: usize) -> Ownership {
+    let into = committed_sink_ids(committed);
+    match committed {
+        [] => Ownership::None,
+        // An earlier release left no mark.
+        _ if existing.len() == sinks
+            && (into.is_empty() || existing.iter().all(|t| into.contains(&t.id))) =>
+        {
+            Ownership::Same
+        }
+        _ => Ownership::Outdated,
+    }
+}
+
+/// Sees to it that a program that begins anew begins with topics of its own. Before they are made.
+pub fn claim_sinks(connection: Connection<'_>, plan: &Checked, config: &Config) -> Result<()> {
+    let cluster = connection.cluster;
+
+    let sinks = sinks(plan);
+    let mut existing = cluster.topics()?;
+    existing.retain(|t| sinks.contains(t.name.as_str()));
+    match ownership(&cluster.group_offsets(&config.application)?, &existing, sinks.len()) {
+        Ownership::Same => return Ok(()),
+        Ownership::Outdated => drop(reset(connection, &config.application)?),
+        Ownership::None => {}
+    }
+    if existing.is_empty() {
+        return Ok(());
+    }
+    // Programs of one kind have names that differ behind the last dash.
+    let kind = config.application.rsplit_once('-').map_or("", |(kind, _)| kind);
+    for group in
+        cluster.groups()?.into_iter().filter(|g| g.starts_with(kind) && *g != config.application)
+    {
+        let into = committed_sink_ids(&cluster.group_offsets(&group)?);
+        let Some(topic) = existing.iter().find(|t| into.contains(&t.id)) else { continue };
+        if config.former == Former::Refused {
+            let text = format!(
+                "the topic {} holds the rows of an earlier statement, which this one would add to",
+                topic.name
+            );
+            return Err(Error::new(Code::TOPIC_ALREADY_EXISTS, text));
+        }
+        reset(connection, &group)?;
+        cluster.delete_topic(&topic.name)?;
+        tracing::info!("{}: made anew, without the rows of an earlier statement", topic.name);
+        let deleted = topic.name.clone();
+        existing.retain(|t| t.name != deleted);
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn topic(id: &str) -> TopicInfo {
+        TopicInfo { name: "best".to_owned(), id: id.to_owned(), partitions: 1 }
+    }
+    fn offset_with_metadata(metadata: Option<&str>) -> Vec<TopicPartitionOffset> {
+        let mut o = TopicPartitionOffset::new("orders", 0, 7);
+        o.metadata = metadata.map(str::to_owned);
+        vec![o]
+    }
+
+    #[test]
+    fn a_program_goes_on_while_its_topic_is_the_one_that_it_filled() {
+        let mark = encode_sink_ids(&BTreeSet::from(["a".to_owned(), "b".to_owned()]));
+        assert_eq!(ownership(&[], &[topic("a")], 1), Ownership::None);
+        assert_eq!(ownership(&offset_with_metadata(mark.as_deref()), &[topic("a")], 1), Ownership::Same);
+        assert_eq!(
+            ownership(&offset_with_metadata(mark.as_deref()), &[topic("c")], 1),
+            Ownership::Outdated,
+            "somebody made it anew"
+        );
+        assert_eq!(ownership(&offset_with_metadata(mark.as_deref()), &[], 1), Ownership::Outdated, "somebody deleted it");
+        assert_eq!(
+            ownership(&offset_with_metadata(None), &[topic("a")], 1),
+            Ownership::Same,
+            "an earlier release committed"
+        );
+        assert_eq!(ownership(&offset_with_metadata(None), &[], 1), Ownership::Outdated);
+    }
+}

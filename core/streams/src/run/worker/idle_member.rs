@@ -1,0 +1,177 @@
+//! A member without a partition: others do the work, and it answers all the same.
+//!
+//! Owns: a second engine into which the changelogs are read, up to what the group has committed. It
+//! never takes a turn, so nothing comes of it. Reading begins with the first question and goes on
+//! with the next one that needs it: who asks nothing has no copy. Does not own: what a member with
+//! partitions answers, which is what they hold.
+
+use super::{POLL_TIMEOUT, WorkerState, Worker};
+use crate::chunk::Chunk;
+use crate::engine::{Engine, RepartitionMode, TaskId};
+use crate::keys::Keys;
+use crate::plan::Kind;
+use crate::run::port::is_fatal;
+use crate::run::restore::{StateRestorer, StoreToRestore};
+use std::collections::BTreeMap;
+use wellhead_base::Result;
+use wellhead_client::admin::OffsetSpec;
+use wellhead_client::{Event, TopicPartition};
+
+/// How often the group is asked how far it has come, at most (milliseconds).
+const REFRESH_INTERVAL_MS: i64 = 100;
+
+pub struct StandbyState {
+    engine: Engine,
+    /// What was committed of each changelog, and of each source that is one, when it was read.
+    read: BTreeMap<TopicPartition, i64>,
+    refreshed_ms: i64,
+}
+
+impl Worker {
+    /// What a table holds: the tasks' of this process, or without a partition everybody's.
+    pub fn find(&self, r: &mut WorkerState, node: usize, keys: &Keys) -> Result<Chunk> {
+        let of_tasks =
+            self.plan.of_plan.get(node).is_some_and(|at| self.plan.nodes[*at].shape == Kind::Table);
+        if !r.is_idle_member || !of_tasks {
+            let rows = r.engine.find(node, keys)?;
+            let partial = of_tasks && !r.assigned.is_empty() && r.assigned != r.all_partitions;
+            if partial
+                && rows.is_empty()
+                && !std::mem::replace(&mut r.warned_of_partial_table, true)
+            {
+                tracing::warn!(
+                    "{}: a query found no row, but this process holds only some of the table's \
+                     partitions. Ask each process, or read the table's sink topic",
+                    self.config.application
+                );
+            }
+            return Ok(rows);
+        }
+        let mut o = match r.standby.take() {
+            Some(o) => o,
+            None => {
+                let (plan, functions, options) =
+                    (self.plan.clone(), self.functions.clone(), self.options.clone());
+                let engine =
+                    Engine::new(plan, functions, options, &r.deployment.counts, RepartitionMode::Topics)?;
+                StandbyState { engine, read: BTreeMap::new(), refreshed_ms: i64::MIN }
+            }
+        };
+        if self.clock.mono_ms().saturating_sub(o.refreshed_ms) >= REFRESH_INTERVAL_MS {
+            self.refresh_standby(r, &mut o)?;
+        }
+        let found = o.engine.find(node, keys);
+        r.standby = Some(o);
+        found
+    }
+
+    /// Reads again what changed since the last look: a task's state is what its changelogs say at
+    /// one commit.
+    fn refresh_standby(&self, r: &WorkerState, o: &mut StandbyState) -> Result<()> {
+        let all = o.engine.partitions().iter().enumerate();
+        let tasks: Vec<TaskId> = all
+            .flat_map(|(subtopology, n)| {
+                (0..*n).map(move |partition| TaskId { subtopology, partition })
+            })
+            .collect();
+        let mut stores = self.stores_to_restore(&o.engine, &tasks);
+        let committed = Self::fetch_committed(r, &mut stores, std::iter::empty())?;
+        let is = |w: &StoreToRestore| committed.get(&w.changelog()).map_or(-1, |c| c.offset);
+        let same = |id: &TaskId| {
+            stores
+                .iter()
+                .filter(|w| w.task == *id)
+                .all(|w| o.read.get(&w.changelog()) == Some(&is(w)))
+        };
+        let mut changed: Vec<TaskId> = tasks.iter().filter(|id| !same(id)).copied().collect();
+        changed.sort_unstable();
+        o.read = stores.iter().map(|w| (w.changelog(), is(w))).collect();
+        for id in &changed {
+            o.engine.close(*id);
+        }
+        tasks.iter().try_for_each(|id| o.engine.open(*id))?;
+        stores.retain(|w| changed.binary_search(&w.task).is_ok());
+        let restore = StateRestorer { state_dir: None, repair_uncommitted: false, ..self.restorer(&r.topic_ids) };
+        let read = restore.run(&mut o.engine, &stores);
+        if read.is_err() {
+            o.read.clear();
+        }
+        o.refreshed_ms = self.clock.mono_ms();
+        read.map(drop)
+    }
+
+    /// Answers those who wait for what there was when they asked: the group has committed it.
+    pub(super) fn complete_idle_catch_ups(&mut self, r: &mut WorkerState) -> Result<()> {
+        let now = self.clock.mono_ms();
+        if now - r.offsets_fetched_ms < REFRESH_INTERVAL_MS {
+            return Ok(());
+        }
+        r.offsets_fetched_ms = now;
+        let all: Vec<TopicPartition> = r.all_partitions.iter().cloned().collect();
+        if r.catch_up_waiters.iter().any(|b| b.ends.is_none()) {
+            let found = self.end_offsets(&all)?;
+            r.catch_up_waiters
+                .iter_mut()
+                .filter(|b| b.ends.is_none())
+                .for_each(|b| b.ends = Some(found.clone()));
+        }
+        let starts = self.cluster.list_offsets(&all, OffsetSpec::Earliest, true)?;
+        let mut reached: BTreeMap<TopicPartition, i64> = all.iter().cloned().zip(starts).collect();
+        for o in r.consumer.committed(&all)? {
+            reached.entry(o.tp()).and_modify(|at| *at = o.offset.max(*at));
+        }
+        let mut waits = Vec::new();
+        for b in std::mem::take(&mut r.catch_up_waiters) {
+            let left = b
+                .ends
+                .iter()
+                .flatten()
+                .filter(|(tp, end)| reached.get(tp).is_some_and(|at| at < end));
+            let left: Vec<(TopicPartition, i64, i64)> =
+                left.map(|(tp, end)| (tp.clone(), reached[tp], *end)).collect();
+            if self.holds_records(&left)? {
+                waits.push(b);
+            } else {
+                r.standby.iter_mut().for_each(|o| o.refreshed_ms = i64::MIN);
+                let _ = b.reply.send(Ok(()));
+            }
+        }
+        r.catch_up_waiters = waits;
+        Ok(())
+    }
+    /// Whether there is a record in one of these: partition, from, to. Behind the last one may be
+    /// the marks of a transaction, which nobody commits.
+    fn holds_records(&self, ranges: &[(TopicPartition, i64, i64)]) -> Result<bool> {
+        if ranges.is_empty() {
+            return Ok(false);
+        }
+        let mut left: BTreeMap<TopicPartition, i64> =
+            ranges.iter().map(|(tp, _, to)| (tp.clone(), *to)).collect();
+        let reader = self.cluster.standalone_consumer()?;
+        reader.assign(&ranges.iter().map(|(tp, from, _)| tp.at(*from)).collect::<Vec<_>>())?;
+        let started_ms = self.clock.mono_ms();
+        while !left.is_empty() {
+            // Who has not heard of an end yet asks again.
+            if self.clock.mono_ms() - started_ms > 1000 || self.status.shutdown.is_requested() {
+                return Ok(true);
+            }
+            for e in reader.poll(1, POLL_TIMEOUT)? {
+                match e {
+                    Event::Records(set) => {
+                        let tp = TopicPartition::new(set.topic.clone(), set.partition);
+                        if left.get(&tp).is_some_and(|to| set.first_offset() < *to) {
+                            return Ok(true);
+                        }
+                        left.remove(&tp);
+                    }
+                    Event::PartitionEof { topic, partition, .. } => {
+                        left.remove(&TopicPartition::new(topic, partition));
+                    }
+                    Event::Error(e) if is_fatal(&e) => return Err(e),
+                    _ => {}
+                }
+            }
+        }
+        Ok(false)
+    }
+}

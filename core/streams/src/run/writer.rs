@@ -1,0 +1,241 @@
+//! What the program writes: outputs, moved rows and changelogs, and what is known of them when they
+//! are acknowledged.
+//!
+//! Owns: the producer. Invariant: `settle` returns only when everything that was sent is
+//! acknowledged; one failed record fails the program, since a commit behind it would claim what is
+//! not true.
+
+use super::shutdown::{COMMIT_GRACE, ShutdownSignal};
+use super::fragments::{self, VALUE_BYTES_MAX};
+use super::port::{Producer, TIMEOUT};
+use crate::engine::OutputBatch;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use wellhead_base::env::Clock;
+use wellhead_base::{Code, Error, Result};
+use wellhead_client::{DeliveryReport, ProducerRecord, TopicPartition};
+
+pub struct RecordWriter {
+    producer: Box<dyn Producer>,
+    clock: Arc<dyn Clock>,
+    shutdown: ShutdownSignal,
+    /// Of changelogs: the next offset after what was written, and ranges that somebody else wrote
+    /// in between.
+    ends: BTreeMap<(Arc<str>, i32), ChangelogEnd>,
+    /// By key, then changelog partition: how many fragments its value has.
+    fragmented: BTreeMap<Vec<u8>, BTreeMap<TopicPartition, usize>>,
+}
+
+#[derive(Default)]
+struct ChangelogEnd {
+    next: i64,
+    foreign: Vec<(i64, i64)>,
+}
+
+/// Records that are tokens of the changelog; others are not tracked.
+const TRACKED: u64 = 1;
+
+impl RecordWriter {
+    pub fn new(producer: Box<dyn Producer>, clock: Arc<dyn Clock>, shutdown: ShutdownSignal) -> RecordWriter {
+        RecordWriter { producer, clock, shutdown, ends: BTreeMap::new(), fragmented: BTreeMap::new() }
+    }
+    /// Whether the cluster has taken nothing for longer than anybody waits, since `heard_ms`. Once
+    /// the program is to end that is soon.
+    fn timed_out(&self, last_progress_ms: i64, timeout: Duration) -> bool {
+        let timeout = if self.shutdown.is_requested() { COMMIT_GRACE.min(timeout) } else { timeout };
+        self.clock.mono_ms() - last_progress_ms > i64::try_from(timeout.as_millis()).unwrap_or(i64::MAX)
+    }
+
+    /// Sends; waits while the producer's queue is full.
+    pub fn send(&mut self, record: &ProducerRecord<'_>) -> Result<()> {
+        let mut last_progress_ms = None;
+        loop {
+            match self.producer.send(record) {
+                Ok(()) => return Ok(()),
+                Err(e) if e.code == Code::QUEUE_FULL => {
+                    let now = self.clock.mono_ms();
+                    if self.take_reports(Duration::from_millis(100))? > 0 {
+                        last_progress_ms = None;
+                    }
+                    // The producer itself gives up on a record in its time (message.timeout.ms),
+                    // and reports it.
+                    if self.timed_out(*last_progress_ms.get_or_insert(now), Duration::MAX) {
+                        return Err(Error::new(
+                            Code::TIMED_OUT,
+                            format!(
+                                "writing to {}: the cluster takes no more records",
+                                record.topic
+                            ),
+                        ));
+                    }
+                }
+                Err(e) => {
+                    return Err(Error::new(
+                        e.code,
+                        format!("writing to {}: {}", record.topic, e.message()),
+                    ));
+                }
+            }
+        }
+    }
+    pub fn write(&mut self, batch: &OutputBatch) -> Result<()> {
+        let mut headers = Vec::new();
+        for i in 0..batch.len() {
+            if let Some(h) = &batch.headers {
+                headers.clear();
+                headers.extend(h.get(i));
+            }
+            let r = ProducerRecord {
+                topic: &batch.topic,
+                partition: batch.partition,
+                key: batch.key(i),
+                value: batch.value(i),
+                headers: &headers,
+                // 0 means now to the producer; a row of the very first millisecond is written a
+                // millisecond later.
+                timestamp_ms: batch.times[i].max(1),
+                token: 0,
+            };
+            self.send(&r)?;
+        }
+        Ok(())
+    }
+    /// One change of a store.
+    pub fn write_change(
+        &mut self,
+        topic: &str,
+        partition: i32,
+        key: &[u8],
+        value: Option<&[u8]>,
+    ) -> Result<()> {
+        let large = value.filter(|value| value.len() > VALUE_BYTES_MAX);
+        if large.is_none() && !self.fragmented.contains_key(key) {
+            return self.send_tracked(topic, partition, key, value);
+        }
+        let mut parts = large.unwrap_or_default().chunks(VALUE_BYTES_MAX);
+        let counts = self.fragmented.entry(key.to_vec()).or_default();
+        let before = counts.insert(TopicPartition::new(topic, partition), parts.len()).unwrap_or(0);
+        // Fragments that are no longer needed get tombstones.
+        for index in 0..parts.len().max(before) {
+            self.send_tracked(topic, partition, &fragments::key(key, index), parts.next())?;
+        }
+        self.send_tracked(topic, partition, key, large.map(fragments::trailer).as_deref().or(value))
+    }
+
+    /// Writes one record and waits for its offset.
+    pub fn append(&mut self, to: &TopicPartition, value: &[u8]) -> Result<i64> {
+        self.send_tracked(&to.topic, to.partition, &[], Some(value))?;
+        self.flush()?;
+        let end = self.ends.remove(&(to.topic.clone(), to.partition));
+        end.map(|end| end.next - 1).ok_or_else(|| {
+            Error::new(Code::FAIL, format!("{to} acknowledged a record without its offset"))
+        })
+    }
+
+    /// The offset to commit for a changelog.
+    pub fn end_offset(&self, of: &TopicPartition) -> Option<i64> {
+        self.ends.get(&(of.topic.clone(), of.partition)).map(|end| end.next)
+    }
+
+    fn send_tracked(
+        &mut self,
+        topic: &str,
+        partition: i32,
+        key: &[u8],
+        value: Option<&[u8]>,
+    ) -> Result<()> {
+        self.send(&ProducerRecord {
+            topic,
+            partition,
+            key: Some(key),
+            value,
+            headers: &[],
+            timestamp_ms: 0,
+            token: TRACKED,
+        })
+    }
+    /// Where a changelog's content ends for this process, when it takes it over.
+    pub fn track_changelog(&mut self, topic: &Arc<str>, partition: i32, next: i64) {
+        self.ends.insert((topic.clone(), partition), ChangelogEnd { next, foreign: Vec::new() });
+    }
+    /// Changelogs are somebody else's from now on.
+    pub fn untrack_changelogs(&mut self) {
+        self.ends.clear();
+    }
+    /// The offset to commit for each changelog.
+    pub fn ends(&self) -> impl Iterator<Item = (&Arc<str>, i32, i64)> {
+        self.ends.iter().map(|((t, p), e)| (t, *p, e.next))
+    }
+    /// Offsets that others wrote among ours since the last call: (topic, partition, from, to).
+    pub fn take_foreign(&mut self) -> Vec<(Arc<str>, i32, i64, i64)> {
+        let mut out = Vec::new();
+        for ((t, p), e) in &mut self.ends {
+            out.extend(e.foreign.drain(..).map(|(from, to)| (t.clone(), *p, from, to)));
+        }
+        out
+    }
+
+    /// Gives how many there were.
+    fn take_reports(&mut self, wait: Duration) -> Result<usize> {
+        let reports = self.producer.poll_reports(10_000, wait);
+        reports.iter().try_for_each(|r| self.report(r))?;
+        Ok(reports.len())
+    }
+    fn report(&mut self, r: &DeliveryReport) -> Result<()> {
+        if let Some(e) = &r.error {
+            return Err(Error::new(
+                e.code,
+                format!("writing to {} [{}] failed: {}", r.topic, r.partition, e.message()),
+            ));
+        }
+        if r.tokens.first() == Some(&TRACKED) && r.base_offset >= 0 {
+            let end = self.ends.entry((r.topic.clone(), r.partition)).or_default();
+            if r.base_offset > end.next {
+                end.foreign.push((end.next, r.base_offset));
+            }
+            end.next = end.next.max(r.base_offset + r.tokens.len() as i64);
+        }
+        Ok(())
+    }
+    /// Reports that are there, without waiting.
+    pub fn poll(&mut self) -> Result<()> {
+        if self.producer.reports_waiting() > 0 {
+            self.take_reports(Duration::ZERO).map(drop)
+        } else {
+            Ok(())
+        }
+    }
+    /// Waits until everything is acknowledged, for as long as it goes on.
+    pub fn flush(&mut self) -> Result<()> {
+        let (mut fewest, mut last_progress_ms) = (usize::MAX, self.clock.mono_ms());
+        loop {
+            let left = self.producer.flush(Duration::from_millis(200));
+            while self.producer.reports_waiting() > 0 {
+                self.take_reports(Duration::ZERO)?;
+            }
+            if left == 0 {
+                return Ok(());
+            }
+            if let Some(e) = self.producer.fatal_error() {
+                return Err(e);
+            }
+            if left < fewest {
+                (fewest, last_progress_ms) = (left, self.clock.mono_ms());
+            }
+            if self.timed_out(last_progress_ms, TIMEOUT) {
+                let s = (self.clock.mono_ms() - last_progress_ms) / 1000;
+                return Err(Error::new(
+                    Code::TIMED_OUT,
+                    format!(
+                        "not committed: {left} records are not acknowledged, and none was for {s} \
+                         s. What came after the last commit is done again"
+                    ),
+                ));
+            }
+        }
+    }
+    pub fn close(&self) {
+        self.producer.close();
+    }
+}

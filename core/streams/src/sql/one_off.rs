@@ -1,0 +1,247 @@
+//! One-off queries: a SELECT without EMIT, as a standard SQL tree for a batch engine.
+//!
+//! GRACE has no effect here, because a one-off query sees every row and none is late.
+
+use super::clauses::{Keywords, Refusal};
+use super::parse::{TokenCursor, is_word};
+use super::{Catalog, Entry, Place};
+use crate::agg::aggregate_in;
+use crate::expr::{Expr, text};
+use crate::types::Type;
+use sqlparser::ast;
+use sqlparser::tokenizer::{Location, Token, TokenWithSpan};
+use std::collections::BTreeSet;
+use wellhead_base::{Error, Result};
+
+/// The windows that rows are grouped by, as they are called in a question's tree: the time (left
+/// out: the record's own), then their lengths in milliseconds.
+pub const WINDOWS: [&str; 4] = ["TUMBLE", "HOP", "SESSION", "SLIDE"];
+
+/// How deep a question may be nested; those who plan it walk it recursively, with a stack that is
+/// made for this.
+const DEPTH_MAX: usize = 200;
+
+/// A question as it was written and as a tree.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Question {
+    pub text: String,
+    pub tree: Box<ast::Statement>,
+    /// Of joins that have it: where the right side's name stands, and how much earlier and later
+    /// than the left row the right one may be, in milliseconds.
+    pub within: Vec<(Place, (i64, i64))>,
+    pub place: Place,
+    /// It asks for the columns alone: `DESCRIBE 'orders.csv'`, `DESCRIBE SELECT ...`.
+    pub describes: bool,
+    /// COPY writes text so that a spreadsheet does not evaluate it.
+    pub escape_formulas: bool,
+    /// Every word of it.
+    words: Vec<String>,
+    keywords: Keywords,
+}
+impl Question {
+    /// The error for a refused clause, with its position.
+    #[doc(hidden)]
+    pub fn refuse(&self, refusal: &Refusal) -> Error {
+        self.place.of(&self.keywords.locate(refusal))
+    }
+    /// The topics that it may read: those whose streams and tables have a name that is in it.
+    pub fn topics(&self, catalog: &Catalog) -> BTreeSet<String> {
+        let named = |e: &&Entry| self.words.iter().any(|w| w.eq_ignore_ascii_case(&e.name));
+        catalog
+            .entries()
+            .filter(named)
+            .filter_map(|e| e.source.as_ref().map(|s| s.topic.clone()))
+            .collect()
+    }
+    /// It asks what would run.
+    pub fn explains(&self) -> bool {
+        matches!(*self.tree, ast::Statement::Explain { .. })
+    }
+}
+
+/// Whether an aggregate is in an expression.
+pub fn aggregates(e: &Expr) -> bool {
+    aggregate_in(e).is_some()
+}
+
+/// The type of streams that a type of SQL is; an error where they have none.
+pub fn type_of(t: &ast::DataType) -> Result<Type> {
+    text::type_of(t)
+}
+
+/// The pattern of `LIKE pattern ESCAPE by` with the escape that engines have without one.
+pub fn like_pattern(pattern: &ast::Expr, by: &ast::Expr) -> Result<String> {
+    text::like_pattern(pattern, by)
+}
+
+/// Whether a question may begin with this.
+pub(super) fn may_start_query(first: &TokenWithSpan) -> bool {
+    const WORDS: [&str; 8] =
+        ["SELECT", "WITH", "VALUES", "FROM", "COPY", "EXPLAIN", "DESCRIBE", "DESC"];
+    first.token == Token::LParen || WORDS.iter().any(|w| is_word(&first.token, w))
+}
+
+/// Whether a statement that begins with these tokens (no white space among them) is a question: it
+/// reads and ends.
+pub(super) fn is_one_off(tokens: &[TokenWithSpan]) -> bool {
+    let word = |i: usize| {
+        tokens.get(i).and_then(|t| {
+            if let Token::Word(w) = &t.token { Some(w.value.to_ascii_uppercase()) } else { None }
+        })
+    };
+    let first = (0..tokens.len())
+        .find(|i| tokens[*i].token != Token::LParen)
+        .and_then(word)
+        .unwrap_or_default();
+    let begins = match first.as_str() {
+        "SELECT" | "WITH" | "VALUES" | "FROM" | "COPY" => true,
+        "EXPLAIN" => matches!(word(1).as_deref(), Some("SELECT" | "WITH" | "VALUES" | "FROM")),
+        "DESCRIBE" | "DESC" => {
+            matches!(word(1).as_deref(), Some("SELECT" | "WITH" | "VALUES" | "FROM"))
+                || matches!(tokens.get(1).map(|t| &t.token), Some(Token::SingleQuotedString(_)))
+        }
+        _ => false,
+    };
+    let emit = |i: usize| {
+        matches!(&tokens[i].token, Token::Word(w)
+            if w.quote_style.is_none() && w.value.eq_ignore_ascii_case("EMIT"))
+            && matches!(word(i + 1).as_deref(), Some("CHANGES" | "FINAL" | "EVERY"))
+    };
+    begins && !(0..tokens.len()).any(emit)
+}
+
+/// Parses the next statement, which consists of `tokens`, as a one-off query.
+pub(super) fn parse_query(t: &mut TokenCursor<'_>, tokens: &[TokenWithSpan]) -> Result<Question> {
+    let (script, place, span) = (t.source.0, t.position(), t.p.peek_token_ref().span);
+    let end = tokens.last().map_or(span.end, |t| t.span.end);
+    let text = script.get(offset(script, span.start)..offset(script, end)).unwrap_or(script);
+    let word = |t: &TokenWithSpan| match &t.token {
+        Token::Word(w) => Some(w.value.clone()),
+        _ => None,
+    };
+    let describes = t.accept("DESCRIBE") || t.accept("DESC");
+    let mut prefix = Vec::new();
+    if describes && matches!(t.peek(), Token::SingleQuotedString(_)) {
+        prefix.push(TokenWithSpan { token: Token::make_keyword("FROM"), span });
+    }
+    let (tree, streaming) = t.query_tree(prefix, DEPTH_MAX)?;
+    Ok(Question {
+        text: text.trim().to_owned(),
+        tree: Box::new(tree),
+        within: streaming.joins.iter().filter_map(|j| Some((j.position, j.within?))).collect(),
+        place,
+        describes,
+        escape_formulas: streaming.escape_formulas,
+        words: tokens.iter().filter_map(word).collect(),
+        keywords: streaming.keywords,
+    })
+}
+
+/// The byte at which a place of the text stands.
+fn offset(text: &str, at: Location) -> usize {
+    let line = text
+        .split_inclusive('\n')
+        .take(at.line.saturating_sub(1) as usize)
+        .map(str::len)
+        .sum::<usize>();
+    let rest = &text[line.min(text.len())..];
+    line + rest
+        .char_indices()
+        .nth(at.column.saturating_sub(1) as usize)
+        .map_or(rest.len(), |(i, _)| i)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::{Statement, parse_script};
+
+    fn tree(text: &str) -> (String, Vec<(i64, i64)>) {
+        match parse_script(text).unwrap_or_else(|e| panic!("{text}: {}", e.message())).remove(0).0 {
+            Statement::Ask(q) => (q.tree.to_string(), q.within.iter().map(|w| w.1).collect()),
+            other => panic!("{text}: {other:?}"),
+        }
+    }
+
+    #[test]
+    fn the_words_of_streams_leave_sql() {
+        for (text, want) in [
+            (
+                "SELECT count(*) FROM s GROUP BY k, TUMBLE(at, '1 day') GRACE '5s'",
+                "SELECT count(*) FROM s GROUP BY k, TUMBLE(at, 86400000)",
+            ),
+            (
+                "SELECT 1 FROM s GROUP BY TUMBLING(INTERVAL '10' SECOND)",
+                "SELECT 1 FROM s GROUP BY TUMBLE(10000)",
+            ),
+            (
+                "SELECT 1 FROM s WINDOW HOPPING (SIZE 10 SECONDS, ADVANCE BY 2 SECONDS)",
+                "SELECT 1 FROM s GROUP BY HOP(10000, 2000)",
+            ),
+            (
+                "SELECT 1 FROM s GROUP BY HOP(s.at, 10 SECONDS, 2 SECONDS)",
+                "SELECT 1 FROM s GROUP BY HOP(s.at, 10000, 2000)",
+            ),
+            (
+                "SELECT 1 FROM s WINDOW SESSION('5s') GROUP BY k",
+                "SELECT 1 FROM s GROUP BY SESSION(5000), k",
+            ),
+            (
+                "SELECT 1 FROM s WINDOW SLIDE('5s') HAVING true",
+                "SELECT 1 FROM s GROUP BY SLIDE(5000) HAVING true",
+            ),
+            ("SELECT 1 FROM s WINDOW SLIDE('5s')", "SELECT 1 FROM s GROUP BY SLIDE(5000)"),
+            (
+                "SELECT sum(x) OVER w FROM s WINDOW w AS (ORDER BY x)",
+                "SELECT sum(x) OVER w FROM s WINDOW w AS (ORDER BY x)",
+            ),
+        ] {
+            assert_eq!(tree(text).0, want, "{text}");
+        }
+        let (text, within) = tree(
+            "SELECT 1 FROM a JOIN b WITHIN '10s' GRACE '1s' ON a.x = b.x LEFT JOIN c AS d WITHIN \
+             ('1s', '2s') ON a.x = d.x",
+        );
+        assert_eq!(text, "SELECT 1 FROM a JOIN b ON a.x = b.x LEFT JOIN c AS d ON a.x = d.x");
+        assert_eq!(within, [(10_000, 10_000), (1_000, 2_000)]);
+    }
+
+    #[test]
+    fn what_ends_is_a_question() {
+        let is = |text: &str| matches!(parse_script(text).unwrap()[0].0, Statement::Ask(_));
+        for text in [
+            "SELECT a FROM s ORDER BY a",
+            "(SELECT 1) UNION (SELECT 2)",
+            "WITH x AS (SELECT 1 AS emit) SELECT emit FROM x",
+            "VALUES (1)",
+            "COPY (SELECT 1) TO 'a.csv'",
+            "EXPLAIN SELECT 1",
+            "SELECT a FROM 'orders.csv'",
+            "DESCRIBE 'orders.csv'",
+            "DESC SELECT 1",
+        ] {
+            assert!(is(text), "{text}");
+        }
+        for text in [
+            "SELECT a FROM s EMIT CHANGES",
+            "EXPLAIN SELECT a FROM s EMIT CHANGES",
+            "SHOW TOPICS",
+            "DESCRIBE s",
+        ] {
+            assert!(!is(text), "{text}");
+        }
+    }
+
+    #[test]
+    fn mistakes_have_their_place_in_the_whole_script() {
+        for (text, part) in [
+            ("SHOW TOPICS;\nSELECT n FORM later", "line 2, column 15"),
+            ("SELECT 1 FROM s GROUP BY HOP('5s')", "two lengths"),
+            ("SELECT 1 FROM s GROUP BY TUMBLE(at)", "length of time"),
+            ("SELECT 1 FROM s GROUP BY TUMBLE('5 parsecs')", "not a unit"),
+            ("SELECT 1 FROM s GROUP BY TUMBLE('0s')", "not zero"),
+        ] {
+            let e = parse_script(text).expect_err(text);
+            assert!(e.message().contains(part), "{text}: {}", e.message());
+        }
+    }
+}
