@@ -2,10 +2,10 @@
 #![allow(unsafe_code)]
 
 use crate::batch::{Batch, wh_view};
-use crate::border::{Out, border, text, timeout, wh_error};
+use crate::boundary::{OutParam, ffi_call, text, timeout, wh_error};
 use crate::handle::{self, Object};
 use crate::json;
-use crate::lists::{Answer, properties, wh_property};
+use crate::lists::{BatchOut, properties, wh_property};
 use crate::log;
 use wellhead::Admin;
 use wellhead_base::{Code, Error};
@@ -22,11 +22,11 @@ pub unsafe extern "C" fn wh_admin_new(
     admin: *mut u64,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c).
         let (props, out) =
-            unsafe { (properties(properties_ptr, property_count)?, Out::new(admin, "the admin")?) };
-        log::listen();
+            unsafe { (properties(properties_ptr, property_count)?, OutParam::new(admin, "the admin")?) };
+        log::init();
         out.put(handle::insert(Object::Admin(Admin::new(props)?))?);
         Ok(())
     })
@@ -38,9 +38,9 @@ pub unsafe extern "C" fn wh_admin_new(
 /// `admin` points to a uint64_t; `err` is null or points to a wh_error.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn wh_admin_of(client: u64, admin: *mut u64, err: *mut wh_error) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c).
-        let out = unsafe { Out::new(admin, "the admin")? };
+        let out = unsafe { OutParam::new(admin, "the admin")? };
         let made = match handle::get(client)? {
             Object::Producer(p) => p.admin()?,
             Object::Consumer(c) => c.admin()?,
@@ -75,13 +75,13 @@ pub unsafe extern "C" fn wh_admin_call(
     view: *mut wh_view,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c).
         let (op, request, answer) = unsafe {
             (
                 text(op, op_len, "the operation")?,
                 text(json, json_len, "the request")?,
-                Answer::new(batch, view)?,
+                BatchOut::new(batch, view)?,
             )
         };
         let admin = handle::admin(admin)?;
@@ -104,10 +104,10 @@ pub unsafe extern "C" fn wh_metadata(
     view: *mut wh_view,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c).
         let (name, answer) =
-            unsafe { (text(topic, topic_len, "the topic")?, Answer::new(batch, view)?) };
+            unsafe { (text(topic, topic_len, "the topic")?, BatchOut::new(batch, view)?) };
         let name = (!topic.is_null()).then_some(name);
         let wait = timeout(timeout_ms);
         let m = match handle::get(client)? {
@@ -126,7 +126,7 @@ pub unsafe extern "C" fn wh_metadata(
 /// `err` is null or points to a wh_error.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn wh_admin_close(admin: u64, err: *mut wh_error) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         handle::take_admin(admin)?.close();
         Ok(())
     })

@@ -8,7 +8,7 @@
 //! Every integer is in the host's byte order. Every `*_offset` counts from the first byte of the
 //! arena.
 
-use crate::border::flags;
+use crate::boundary::flags;
 use std::ptr;
 use wellhead::{
     DeliveryReport, Event, Loan, Persisted, RecordSet, TopicPartition, TopicPartitionOffset,
@@ -233,7 +233,7 @@ pub struct Batch {
     pub timestamps: Vec<i64>,
     pub arena: Vec<u8>,
     /// What the addresses in the events point into.
-    pub loans: Vec<Loan>,
+    pub borrowed: Vec<Loan>,
 }
 
 impl Batch {
@@ -326,7 +326,7 @@ impl Batch {
             }
             Event::Revoke { partitions, lost } => {
                 row.kind = WH_EVENT_REVOKE;
-                row.flags = if *lost { crate::border::WH_FLAG_LOST } else { 0 };
+                row.flags = if *lost { crate::boundary::WH_FLAG_LOST } else { 0 };
                 (row.first, row.count) = self.push_list(partitions);
             }
             Event::Committed { error, offsets } => {
@@ -337,9 +337,9 @@ impl Batch {
             }
             Event::Error(e) => {
                 row.kind = WH_EVENT_ERROR;
-                if let Some(place) = e.place() {
-                    (row.topic_offset, row.topic_len) = self.push_text(&place.topic);
-                    (row.partition, row.offset) = (place.partition, place.offset);
+                if let Some(location) = e.place() {
+                    (row.topic_offset, row.topic_len) = self.push_text(&location.topic);
+                    (row.partition, row.offset) = (location.partition, location.offset);
                 }
                 (row.code, row.flags, row.message_offset, row.message_len) =
                     self.push_message(Some(e));
@@ -358,12 +358,12 @@ impl Batch {
 
     /// Appends a loan's records, until the arena has `max_bytes`, and the place where it is counted
     /// what was taken.
-    pub fn push_loan(&mut self, loan: Loan, max_bytes: usize) {
-        self.push_records(loan.records(), max_bytes);
+    pub fn push_borrowed(&mut self, borrowed: Loan, max_bytes: usize) {
+        self.push_records(borrowed.records(), max_bytes);
         if let Some(event) = self.events.last_mut() {
-            event.message_offset = ptr::from_ref(loan.counter()).expose_provenance() as u64;
+            event.message_offset = ptr::from_ref(borrowed.counter()).expose_provenance() as u64;
         }
-        self.loans.push(loan);
+        self.borrowed.push(borrowed);
     }
 
     fn push_records(&mut self, set: &RecordSet, max_bytes: usize) {

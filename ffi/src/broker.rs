@@ -2,9 +2,9 @@
 #![allow(unsafe_code)]
 
 use crate::batch::{Batch, wh_view};
-use crate::border::{Out, border, text, wh_error};
+use crate::boundary::{OutParam, ffi_call, text, wh_error};
 use crate::handle::{self, Object};
-use crate::lists::{Answer, properties, wh_property};
+use crate::lists::{BatchOut, properties, wh_property};
 use crate::log;
 use std::ffi::c_char;
 use std::path::Path;
@@ -40,16 +40,16 @@ pub unsafe extern "C" fn wh_broker_open(
     broker: *mut u64,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c).
         let (dir, props, out) = unsafe {
             (
                 text(dir, dir_len, "the directory")?,
                 properties(properties_ptr, property_count)?,
-                Out::new(broker, "the broker")?,
+                OutParam::new(broker, "the broker")?,
             )
         };
-        log::listen();
+        log::init();
         wellhead_base::build_info::set_commit(wellhead::COMMIT);
         let opened = Broker::open(Path::new(dir), &props)?;
         out.put(handle::insert(Object::Broker(Arc::new(opened)))?);
@@ -69,9 +69,9 @@ pub unsafe extern "C" fn wh_broker_bootstrap_servers(
     view: *mut wh_view,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c).
-        let answer = unsafe { Answer::new(batch, view)? };
+        let answer = unsafe { BatchOut::new(batch, view)? };
         answer.put(Batch::text(handle::broker(broker)?.bootstrap_servers()))
     })
 }
@@ -89,9 +89,9 @@ pub unsafe extern "C" fn wh_broker_registry_url(
     view: *mut wh_view,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c).
-        let answer = unsafe { Answer::new(batch, view)? };
+        let answer = unsafe { BatchOut::new(batch, view)? };
         answer.put(Batch::text(handle::broker(broker)?.registry_url().unwrap_or_default()))
     })
 }
@@ -102,5 +102,5 @@ pub unsafe extern "C" fn wh_broker_registry_url(
 /// `err` is null or points to a wh_error.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn wh_broker_close(broker: u64, err: *mut wh_error) -> i32 {
-    border(err, || handle::take_broker(broker)?.close())
+    ffi_call(err, || handle::take_broker(broker)?.close())
 }

@@ -2,9 +2,9 @@
 #![allow(unsafe_code)]
 
 use crate::batch::{Batch, wh_partition, wh_view};
-use crate::border::{Out, border, timeout, wh_error};
+use crate::boundary::{OutParam, ffi_call, timeout, wh_error};
 use crate::handle::{self, Object};
-use crate::lists::{Answer, batch_of, partitions, properties, tps, wh_property};
+use crate::lists::{BatchOut, batch_of, partitions, properties, tps, wh_property};
 use crate::log;
 use std::time::Duration;
 use wellhead::{Consumer, Event, OFFSET_INVALID, TopicPartition};
@@ -36,12 +36,12 @@ pub unsafe extern "C" fn wh_consumer_new(
     consumer: *mut u64,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c).
         let (props, out) = unsafe {
-            (properties(properties_ptr, property_count)?, Out::new(consumer, "the consumer")?)
+            (properties(properties_ptr, property_count)?, OutParam::new(consumer, "the consumer")?)
         };
-        log::listen();
+        log::init();
         out.put(handle::insert(Object::Consumer(Consumer::new(props)?))?);
         Ok(())
     })
@@ -61,7 +61,7 @@ pub unsafe extern "C" fn wh_consumer_subscribe(
     arena_len: usize,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c).
         let list = unsafe { partitions(list, count, arena, arena_len)? };
         let c = handle::consumer(consumer)?;
@@ -84,9 +84,9 @@ pub unsafe extern "C" fn wh_consumer_subscription(
     view: *mut wh_view,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c).
-        let answer = unsafe { Answer::new(batch, view)? };
+        let answer = unsafe { BatchOut::new(batch, view)? };
         let mut b = Batch::default();
         for topic in handle::consumer(consumer)?.subscription() {
             b.push_tp(&TopicPartition::new(topic, -1));
@@ -110,7 +110,7 @@ pub unsafe extern "C" fn wh_consumer_assign(
     arena_len: usize,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c).
         let list = unsafe { partitions(list, count, arena, arena_len)? };
         let c = handle::consumer(consumer)?;
@@ -136,9 +136,9 @@ pub unsafe extern "C" fn wh_consumer_assignment(
     view: *mut wh_view,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c).
-        let answer = unsafe { Answer::new(batch, view)? };
+        let answer = unsafe { BatchOut::new(batch, view)? };
         let mut b = Batch::default();
         for p in handle::consumer(consumer)?.assigned() {
             b.push_partition(&p);
@@ -159,10 +159,10 @@ pub unsafe extern "C" fn wh_consumer_membership(
     protocol: *mut i32,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c).
         let (lost, protocol) =
-            unsafe { (Out::new(lost, "lost")?, Out::new(protocol, "protocol")?) };
+            unsafe { (OutParam::new(lost, "lost")?, OutParam::new(protocol, "protocol")?) };
         let c = handle::consumer(consumer)?;
         lost.put(i32::from(c.assignment_lost()));
         protocol.put(match c.rebalance_protocol() {
@@ -185,7 +185,7 @@ pub unsafe extern "C" fn wh_consumer_set_rebalance_events(
     wanted: i32,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         handle::consumer(consumer)?.set_rebalance_events(wanted != 0);
         Ok(())
     })
@@ -209,9 +209,9 @@ pub unsafe extern "C" fn wh_consumer_poll(
     view: *mut wh_view,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c).
-        let answer = unsafe { Answer::new(batch, view)? };
+        let answer = unsafe { BatchOut::new(batch, view)? };
         let c = handle::consumer(consumer)?;
         let mut b = Batch::default();
         let mut wait = timeout(timeout_ms);
@@ -271,10 +271,10 @@ pub unsafe extern "C" fn wh_consumer_commit(
     view: *mut wh_view,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c).
         let (offsets, answer) =
-            unsafe { (partitions(list, count, arena, arena_len)?, Answer::new(batch, view)?) };
+            unsafe { (partitions(list, count, arena, arena_len)?, BatchOut::new(batch, view)?) };
         let offsets = (!list.is_null()).then_some(offsets.as_slice());
         let c = handle::consumer(consumer)?;
         if wait == 0 {
@@ -303,7 +303,7 @@ pub unsafe extern "C" fn wh_consumer_store_offsets(
     arena_len: usize,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c).
         let list = unsafe { partitions(list, count, arena, arena_len)? };
         handle::consumer(consumer)?.store_offsets(&list)
@@ -337,10 +337,10 @@ pub unsafe extern "C" fn wh_consumer_offsets(
     view: *mut wh_view,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c).
         let (list, answer) =
-            unsafe { (partitions(list, count, arena, arena_len)?, Answer::new(batch, view)?) };
+            unsafe { (partitions(list, count, arena, arena_len)?, BatchOut::new(batch, view)?) };
         let c = handle::consumer(consumer)?;
         let found = match which {
             WH_OFFSETS_COMMITTED => c.committed(&tps(&list), timeout(timeout_ms))?,
@@ -370,10 +370,10 @@ pub unsafe extern "C" fn wh_consumer_seek(
     view: *mut wh_view,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c).
         let (mut list, answer) =
-            unsafe { (partitions(list, count, arena, arena_len)?, Answer::new(batch, view)?) };
+            unsafe { (partitions(list, count, arena, arena_len)?, BatchOut::new(batch, view)?) };
         let c = handle::consumer(consumer)?;
         for p in &mut list {
             p.error = c.seek(&p.tp(), p.offset, timeout(timeout_ms)).err();
@@ -396,7 +396,7 @@ pub unsafe extern "C" fn wh_consumer_pause(
     arena_len: usize,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c).
         let list = tps(&unsafe { partitions(list, count, arena, arena_len)? });
         let c = handle::consumer(consumer)?;
@@ -422,13 +422,13 @@ pub unsafe extern "C" fn wh_consumer_watermarks(
     high: *mut i64,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c).
         let (list, low, high) = unsafe {
             (
                 partitions(partition, 1, arena, arena_len)?,
-                Out::new(low, "low")?,
-                Out::new(high, "high")?,
+                OutParam::new(low, "low")?,
+                OutParam::new(high, "high")?,
             )
         };
         let tp = list
@@ -461,9 +461,9 @@ pub unsafe extern "C" fn wh_consumer_group_metadata(
     view: *mut wh_view,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c).
-        let answer = unsafe { Answer::new(batch, view)? };
+        let answer = unsafe { BatchOut::new(batch, view)? };
         let m = handle::consumer(consumer)?
             .group_metadata()
             .ok_or_else(|| Error::new(Code::STATE, "the consumer has no group"))?;
@@ -488,5 +488,5 @@ pub unsafe extern "C" fn wh_consumer_close(
     timeout_ms: i32,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || handle::take_consumer(consumer)?.close(timeout(timeout_ms)))
+    ffi_call(err, || handle::take_consumer(consumer)?.close(timeout(timeout_ms)))
 }

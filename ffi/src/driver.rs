@@ -2,10 +2,10 @@
 #![allow(unsafe_code)]
 
 use crate::batch::{Batch, wh_record, wh_view};
-use crate::border::{Out, array, border, text, wh_error};
+use crate::boundary::{OutParam, array, ffi_call, text, wh_error};
 use crate::functions::{functions, wh_function};
 use crate::handle::{self, Object};
-use crate::lists::{Answer, wh_partition_count};
+use crate::lists::{BatchOut, wh_partition_count};
 use crate::streams::{arrow_stream, json, json_lines};
 use arrow_array::ffi_stream::FFI_ArrowArrayStream;
 use std::collections::BTreeMap;
@@ -13,7 +13,7 @@ use std::sync::Arc;
 use wellhead::streams::{Keys, Plan};
 use wellhead_base::{Error, Result};
 
-pub use crate::driven::Driver;
+pub use crate::driver_handle::Driver;
 
 /// Opens a driver for a plan (JSON). Every topic has one partition but for those of `partitions`, a
 /// list of topics with their counts. The wall clock begins at 0.
@@ -32,15 +32,15 @@ pub unsafe extern "C" fn wh_driver_new(
     driver: *mut u64,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
-        crate::log::listen();
+    ffi_call(err, || {
+        crate::log::init();
         // SAFETY: the caller's promise (tested: table.c, streams.c).
         let (plan, counts, registered, out) = unsafe {
             (
                 text(plan, plan_len, "the plan")?,
                 array(partitions, partition_count, "the counts of partitions")?,
                 functions(functions_ptr, function_count)?,
-                Out::new(driver, "the driver")?,
+                OutParam::new(driver, "the driver")?,
             )
         };
         let mut by_topic = BTreeMap::new();
@@ -57,7 +57,7 @@ pub unsafe extern "C" fn wh_driver_new(
         }
         let made = Driver::new(Plan::from_json(plan)?, registered.functions.clone(), &by_topic)?;
         out.put(handle::insert(Object::Driver(Arc::new(made)))?);
-        registered.keep();
+        registered.take_ownership();
         Ok(())
     })
 }
@@ -80,7 +80,7 @@ pub unsafe extern "C" fn wh_driver_pipe(
     timestamp: i64,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         let maybe = |ptr, len: i64, what| -> Result<Option<&[u8]>> {
             if len == -1 {
                 return Ok(None);
@@ -111,7 +111,7 @@ pub unsafe extern "C" fn wh_driver_advance_time(
     timestamp: i64,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || handle::driver(driver)?.with(|d| d.advance_time(timestamp)))
+    ffi_call(err, || handle::driver(driver)?.with(|d| d.advance_time(timestamp)))
 }
 
 /// The wall clock goes on by so many milliseconds: timers, and inputs that count as idle.
@@ -124,7 +124,7 @@ pub unsafe extern "C" fn wh_driver_advance_wall(
     duration_ms: i64,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || handle::driver(driver)?.with(|d| d.advance_wall(duration_ms)))
+    ffi_call(err, || handle::driver(driver)?.with(|d| d.advance_wall(duration_ms)))
 }
 
 /// The next records that were written to a topic, at most `max_records`, in the order of writing:
@@ -145,10 +145,10 @@ pub unsafe extern "C" fn wh_driver_read(
     view: *mut wh_view,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c, streams.c).
         let (topic, answer) =
-            unsafe { (text(topic, topic_len, "the topic")?, Answer::new(batch, view)?) };
+            unsafe { (text(topic, topic_len, "the topic")?, BatchOut::new(batch, view)?) };
         let mut b = Batch::default();
         for r in handle::driver(driver)?.with(|d| d.take(topic, max_records))? {
             let data_offset = b.arena.len() as u64;
@@ -183,9 +183,9 @@ pub unsafe extern "C" fn wh_driver_table(
     stream: *mut FFI_ArrowArrayStream,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c, streams.c).
-        let out = unsafe { Out::new(stream, "the stream")? };
+        let out = unsafe { OutParam::new(stream, "the stream")? };
         out.put(arrow_stream(&handle::driver(driver)?.with(|d| d.table(node))?)?);
         Ok(())
     })
@@ -204,10 +204,10 @@ pub unsafe extern "C" fn wh_driver_find(
     stream: *mut FFI_ArrowArrayStream,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c, streams.c).
         let (keys, out) =
-            unsafe { (text(keys, keys_len, "the keys")?, Out::new(stream, "the stream")?) };
+            unsafe { (text(keys, keys_len, "the keys")?, OutParam::new(stream, "the stream")?) };
         let driver = handle::driver(driver)?;
         let keys = Keys::from_json(keys)?;
         out.put(arrow_stream(&driver.with(|d| d.find(node, &keys))?)?);
@@ -227,9 +227,9 @@ pub unsafe extern "C" fn wh_driver_table_json(
     view: *mut wh_view,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c, streams.c).
-        let answer = unsafe { Answer::new(batch, view)? };
+        let answer = unsafe { BatchOut::new(batch, view)? };
         answer.put(json_lines(&handle::driver(driver)?.with(|d| d.table(node))?)?)
     })
 }
@@ -245,9 +245,9 @@ pub unsafe extern "C" fn wh_driver_metrics(
     view: *mut wh_view,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c).
-        let answer = unsafe { Answer::new(batch, view)? };
+        let answer = unsafe { BatchOut::new(batch, view)? };
         let counters = handle::driver(driver)?.with(|d| Ok(d.counters()))?;
         answer.put(Batch::text(json(&counters)?))
     })
@@ -264,9 +264,9 @@ pub unsafe extern "C" fn wh_driver_told(
     view: *mut wh_view,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c).
-        let answer = unsafe { Answer::new(batch, view)? };
+        let answer = unsafe { BatchOut::new(batch, view)? };
         let told = handle::driver(driver)?.with(|d| Ok(d.told()))?;
         answer.put(Batch::text(json(&told)?))
     })
@@ -278,7 +278,7 @@ pub unsafe extern "C" fn wh_driver_told(
 /// `err` is null or points to a wh_error.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn wh_driver_restart(driver: u64, err: *mut wh_error) -> i32 {
-    border(err, || handle::driver(driver)?.restart())
+    ffi_call(err, || handle::driver(driver)?.restart())
 }
 
 /// Closes the handle; what was not read is gone.
@@ -287,5 +287,5 @@ pub unsafe extern "C" fn wh_driver_restart(driver: u64, err: *mut wh_error) -> i
 /// `err` is null or points to a wh_error.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn wh_driver_close(driver: u64, err: *mut wh_error) -> i32 {
-    border(err, || handle::take_driver(driver).map(drop))
+    ffi_call(err, || handle::take_driver(driver).map(drop))
 }

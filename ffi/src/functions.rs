@@ -8,7 +8,7 @@
 //! call.
 #![allow(unsafe_code)]
 
-use crate::border::{array, text, wh_error};
+use crate::boundary::{array, text, wh_error};
 use arrow_array::ffi::{FFI_ArrowArray, FFI_ArrowSchema, from_ffi, to_ffi};
 use arrow_array::{Array, RecordBatch, StructArray};
 use std::ffi::c_void;
@@ -107,7 +107,7 @@ struct Function {
     release: wh_function_release,
     context: *mut c_void,
     /// The call that registers it succeeded, so the context is ours to release.
-    ours: AtomicBool,
+    owns_context: AtomicBool,
 }
 
 // SAFETY: the context is the caller's, who promised with wh_function_call that it may be used from
@@ -118,7 +118,7 @@ unsafe impl Sync for Function {}
 
 impl Drop for Function {
     fn drop(&mut self) {
-        if let (true, Some(release)) = (self.ours.load(Ordering::Acquire), self.release) {
+        if let (true, Some(release)) = (self.owns_context.load(Ordering::Acquire), self.release) {
             // SAFETY: registered together with this context, and this is the last reference
             // (tested: streams.c).
             unsafe { release(self.context) };
@@ -127,16 +127,16 @@ impl Drop for Function {
 }
 
 /// Registered functions, before it is sure that the call succeeds.
-pub struct Registered {
+pub struct RegisteredFunctions {
     all: Vec<Arc<Function>>,
     pub functions: Functions,
 }
 
-impl Registered {
+impl RegisteredFunctions {
     /// The call succeeded: from now on contexts are released with the last user of each.
-    pub fn keep(self) {
+    pub fn take_ownership(self) {
         for f in &self.all {
-            f.ours.store(true, Ordering::Release);
+            f.owns_context.store(true, Ordering::Release);
         }
     }
 }
@@ -146,10 +146,10 @@ impl Registered {
 /// # Safety
 /// `ptr` and every pointer in it are valid for their lengths during the call; what they name may be
 /// called until it is released.
-pub unsafe fn functions(ptr: *const wh_function, count: usize) -> Result<Registered> {
+pub unsafe fn functions(ptr: *const wh_function, count: usize) -> Result<RegisteredFunctions> {
     // SAFETY: the caller's promise (tested: table.c, streams.c).
     let list = unsafe { array(ptr, count, "the functions")? };
-    let mut out = Registered { all: Vec::new(), functions: Functions::default() };
+    let mut out = RegisteredFunctions { all: Vec::new(), functions: Functions::default() };
     for f in list {
         // SAFETY: the caller's promise (tested: table.c).
         let name = unsafe { text(f.name, f.name_len, "a function's name")? }.to_owned();
@@ -164,7 +164,7 @@ pub unsafe fn functions(ptr: *const wh_function, count: usize) -> Result<Registe
             process,
             release: f.release,
             context: f.context,
-            ours: AtomicBool::new(false),
+            owns_context: AtomicBool::new(false),
         });
         if process.is_some() {
             let called = function.clone();
@@ -175,7 +175,7 @@ pub unsafe fn functions(ptr: *const wh_function, count: usize) -> Result<Registe
         } else {
             let (map, foreach) = (function.clone(), function.clone());
             out.functions.map.insert(name.clone(), Arc::new(move |b: &RecordBatch| map.map(b)));
-            out.functions.foreach.insert(name, Arc::new(move |b: &RecordBatch| foreach.told(b)));
+            out.functions.foreach.insert(name, Arc::new(move |b: &RecordBatch| foreach.foreach(b)));
         }
         out.all.push(function);
     }
@@ -186,24 +186,24 @@ impl Function {
     fn map(&self, batch: &RecordBatch) -> Result<RecordBatch> {
         let (mut array, mut schema) = (FFI_ArrowArray::empty(), FFI_ArrowSchema::empty());
         self.run(batch, &raw mut array, &raw mut schema)?;
-        self.given(array, schema)?.ok_or_else(|| self.wrong("gave no columns"))
+        self.import_output(array, schema)?.ok_or_else(|| self.invalid("gave no columns"))
     }
 
     /// What the function filled in; None where it left it released.
-    fn given(&self, array: FFI_ArrowArray, schema: FFI_ArrowSchema) -> Result<Option<RecordBatch>> {
+    fn import_output(&self, array: FFI_ArrowArray, schema: FFI_ArrowSchema) -> Result<Option<RecordBatch>> {
         if array.is_released() || schema.release().is_none() {
             return Ok(None);
         }
         // SAFETY: the function promised to fill both by Arrow's rules; what can be checked of the
         // columns is checked next (tested: streams.c).
         let data = unsafe { from_ffi(array, &schema) }
-            .map_err(|e| self.wrong(&format!("gave what cannot be read: {e}")))?;
+            .map_err(|e| self.invalid(&format!("gave what cannot be read: {e}")))?;
         // Offsets, lengths and UTF-8: a column that lies about them would be read out of bounds
         // later.
         data.validate_full()
-            .map_err(|e| self.wrong(&format!("gave columns that are not whole: {e}")))?;
+            .map_err(|e| self.invalid(&format!("gave columns that are not whole: {e}")))?;
         if !matches!(data.data_type(), arrow_schema::DataType::Struct(_)) || data.null_count() > 0 {
-            return Err(self.wrong(&format!(
+            return Err(self.invalid(&format!(
                 "gave {} and not a struct of columns without nulls of its own",
                 data.data_type()
             )));
@@ -212,8 +212,8 @@ impl Function {
     }
 
     fn process(&self, why: Why, event_time: Option<i64>, batch: &RecordBatch) -> Result<Gave> {
-        let Some(process) = self.process else { return Err(self.wrong("has no process")) };
-        let (mut array, mut schema) = self.columns(batch)?;
+        let Some(process) = self.process else { return Err(self.invalid("has no process")) };
+        let (mut array, mut schema) = self.export_input(batch)?;
         let (mut out, mut out_schema) = (FFI_ArrowArray::empty(), FFI_ArrowSchema::empty());
         let (mut changes, mut changes_schema) = (FFI_ArrowArray::empty(), FFI_ArrowSchema::empty());
         let mut error = wh_error { code: 0, flags: 0, message_len: 0, message: [0; 500] };
@@ -233,19 +233,19 @@ impl Function {
                 &raw mut error,
             )
         };
-        self.said(code, &error)?;
+        self.check_status(code, &error)?;
         Ok(Gave {
-            rows: self.given(out, out_schema)?,
-            changes: self.given(changes, changes_schema)?,
+            rows: self.import_output(out, out_schema)?,
+            changes: self.import_output(changes, changes_schema)?,
         })
     }
 
-    fn told(&self, batch: &RecordBatch) -> Result<()> {
+    fn foreach(&self, batch: &RecordBatch) -> Result<()> {
         self.run(batch, std::ptr::null_mut(), std::ptr::null_mut())
     }
 
     /// Both are released when they go, unless the function moved them away.
-    fn columns(&self, batch: &RecordBatch) -> Result<(FFI_ArrowArray, FFI_ArrowSchema)> {
+    fn export_input(&self, batch: &RecordBatch) -> Result<(FFI_ArrowArray, FFI_ArrowSchema)> {
         let data = StructArray::from(batch.clone()).into_data();
         to_ffi(&data).map_err(|e| {
             Error::new(Code::FAIL, format!("columns for the function \"{}\": {e}", self.name))
@@ -258,8 +258,8 @@ impl Function {
         out_array: *mut FFI_ArrowArray,
         out_schema: *mut FFI_ArrowSchema,
     ) -> Result<()> {
-        let Some(call) = self.call else { return Err(self.wrong("has no call")) };
-        let (mut array, mut schema) = self.columns(batch)?;
+        let Some(call) = self.call else { return Err(self.invalid("has no call")) };
+        let (mut array, mut schema) = self.export_input(batch)?;
         let mut error = wh_error { code: 0, flags: 0, message_len: 0, message: [0; 500] };
         // SAFETY: registered as a function of this type; every pointer is to something of ours that
         // outlives the call, or null as the type's comment says (tested: streams.c).
@@ -273,21 +273,21 @@ impl Function {
                 &raw mut error,
             )
         };
-        self.said(code, &error)
+        self.check_status(code, &error)
     }
 
     /// The error that a function said, where its code is one.
-    fn said(&self, code: i32, error: &wh_error) -> Result<()> {
+    fn check_status(&self, code: i32, error: &wh_error) -> Result<()> {
         if code == 0 {
             return Ok(());
         }
         // Who writes the text by snprintf leaves the length as it was, 0: then it ends with its
         // zero.
-        let most =
+        let max_len =
             if error.message_len == 0 { error.message.len() } else { error.message_len as usize };
-        let said: Vec<u8> =
-            error.message.iter().take(most).map(|c| *c as u8).take_while(|c| *c != 0).collect();
-        let said = String::from_utf8_lossy(&said);
+        let message: Vec<u8> =
+            error.message.iter().take(max_len).map(|c| *c as u8).take_while(|c| *c != 0).collect();
+        let message = String::from_utf8_lossy(&message);
         let code = i16::try_from(code)
             .ok()
             .map(Code)
@@ -298,12 +298,12 @@ impl Function {
             format!(
                 "the function \"{}\" failed: {}",
                 self.name,
-                if said.is_empty() { "it said nothing" } else { &said }
+                if message.is_empty() { "it said nothing" } else { &message }
             ),
         ))
     }
 
-    fn wrong(&self, what: &str) -> Error {
+    fn invalid(&self, what: &str) -> Error {
         Error::invalid_arg(format!("the function \"{}\" {what}", self.name))
     }
 }

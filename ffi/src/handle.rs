@@ -13,7 +13,7 @@
 //! pull it away.
 
 use crate::batch::Batch;
-use crate::driven::Driver;
+use crate::driver_handle::Driver;
 use parking_lot::RwLock;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -35,7 +35,7 @@ pub enum Object {
 }
 
 impl Object {
-    fn noun(&self) -> &'static str {
+    fn type_name(&self) -> &'static str {
         match self {
             Object::Broker(_) => "broker",
             Object::Producer(_) => "producer",
@@ -73,7 +73,7 @@ fn slab() -> &'static RwLock<Slab> {
 }
 
 impl Slab {
-    fn place(&self, index: u32) -> Option<usize> {
+    fn slot_index(&self, index: u32) -> Option<usize> {
         index.checked_sub(self.first).map(|at| at as usize)
     }
 }
@@ -101,9 +101,9 @@ pub fn insert(object: Object) -> Result<u64> {
 }
 
 /// Why `handle` stands for nothing.
-fn stale(slab: &Slab, handle: u64) -> Error {
+fn invalid_handle(slab: &Slab, handle: u64) -> Error {
     let (index, generation) = (handle as u32, (handle >> 32) as u32);
-    match slab.place(index).and_then(|at| slab.slots.get(at)) {
+    match slab.slot_index(index).and_then(|at| slab.slots.get(at)) {
         _ if generation != 0 && index < slab.first => Error::new(
             Code::STATE,
             "the handle was opened before a fork and works only in the parent process; open a new \
@@ -121,9 +121,9 @@ fn stale(slab: &Slab, handle: u64) -> Error {
 pub fn get(handle: u64) -> Result<Object> {
     let slab = slab().read();
     let (index, generation) = (handle as u32, (handle >> 32) as u32);
-    match slab.place(index).and_then(|at| slab.slots.get(at)) {
+    match slab.slot_index(index).and_then(|at| slab.slots.get(at)) {
         Some(Slot { generation: g, object: Some(o) }) if *g == generation => Ok(o.clone()),
-        _ => Err(stale(&slab, handle)),
+        _ => Err(invalid_handle(&slab, handle)),
     }
 }
 
@@ -132,16 +132,16 @@ pub fn get(handle: u64) -> Result<Object> {
 fn remove(handle: u64, noun: &str, wanted: impl Fn(&Object) -> bool) -> Result<Object> {
     let mut slab = slab().write();
     let (index, generation) = (handle as u32, (handle >> 32) as u32);
-    let at = slab.place(index).unwrap_or(usize::MAX);
+    let at = slab.slot_index(index).unwrap_or(usize::MAX);
     let taken = match slab.slots.get_mut(at) {
         Some(s) if s.generation == generation => match s.object.take_if(|o| wanted(o)) {
             Some(o) => o,
             None => match &s.object {
-                Some(o) => return Err(wrong(noun, o)),
-                None => return Err(stale(&slab, handle)),
+                Some(o) => return Err(wrong_type(noun, o)),
+                None => return Err(invalid_handle(&slab, handle)),
             },
         },
-        _ => return Err(stale(&slab, handle)),
+        _ => return Err(invalid_handle(&slab, handle)),
     };
     let slot = &mut slab.slots[at];
     if let Some(next) = slot.generation.checked_add(1) {
@@ -151,10 +151,10 @@ fn remove(handle: u64, noun: &str, wanted: impl Fn(&Object) -> bool) -> Result<O
     Ok(taken)
 }
 
-fn wrong(noun: &str, is: &Object) -> Error {
+fn wrong_type(noun: &str, is: &Object) -> Error {
     Error::new(
         Code::INVALID_TYPE,
-        format!("the handle is that of a {}, not of a {noun}", is.noun()),
+        format!("the handle is that of a {}, not of a {noun}", is.type_name()),
     )
 }
 
@@ -164,14 +164,14 @@ macro_rules! kinds {
         pub fn $get(handle: u64) -> Result<$type> {
             match get(handle)? {
                 Object::$variant(x) => Ok(x),
-                other => Err(wrong($noun, &other)),
+                other => Err(wrong_type($noun, &other)),
             }
         }
         #[doc = concat!("Takes the ", $noun, " out; its handle is closed.")]
         pub fn $take(handle: u64) -> Result<$type> {
             match remove(handle, $noun, |o| matches!(o, Object::$variant(_)))? {
                 Object::$variant(x) => Ok(x),
-                other => Err(wrong($noun, &other)),
+                other => Err(wrong_type($noun, &other)),
             }
         }
     )*};

@@ -10,7 +10,7 @@ mod groups;
 mod security;
 mod topics;
 
-use crate::border::flags;
+use crate::boundary::flags;
 use serde_json::{Map, Value, json};
 use std::time::Duration;
 use wellhead::admin::{ConfigResource, ResourceType};
@@ -20,20 +20,20 @@ use wellhead::{
 use wellhead_base::{Error, Result};
 
 /// A request's member, read with its path in the error.
-struct Req<'a>(&'a Value, &'a str);
+struct RequestField<'a>(&'a Value, &'a str);
 
-impl<'a> Req<'a> {
-    fn bad(&self, want: &str) -> Error {
+impl<'a> RequestField<'a> {
+    fn type_error(&self, want: &str) -> Error {
         Error::invalid_arg(format!("the request's \"{}\" is not {want}", self.1))
     }
-    fn get(&self, name: &'a str) -> Req<'a> {
-        Req(self.0.get(name).unwrap_or(&Value::Null), name)
+    fn get(&self, name: &'a str) -> RequestField<'a> {
+        RequestField(self.0.get(name).unwrap_or(&Value::Null), name)
     }
     fn is_null(&self) -> bool {
         self.0.is_null()
     }
     fn text(&self) -> Result<&'a str> {
-        self.0.as_str().ok_or_else(|| self.bad("a text"))
+        self.0.as_str().ok_or_else(|| self.type_error("a text"))
     }
     fn text_or_none(&self) -> Result<Option<&'a str>> {
         if self.is_null() { Ok(None) } else { self.text().map(Some) }
@@ -42,34 +42,34 @@ impl<'a> Req<'a> {
         if self.is_null() {
             Ok(default)
         } else {
-            self.0.as_i64().ok_or_else(|| self.bad("a whole number"))
+            self.0.as_i64().ok_or_else(|| self.type_error("a whole number"))
         }
     }
     fn int32(&self, default: i32) -> Result<i32> {
-        i32::try_from(self.int(i64::from(default))?).map_err(|_| self.bad("a number of 32 bits"))
+        i32::try_from(self.int(i64::from(default))?).map_err(|_| self.type_error("a number of 32 bits"))
     }
     fn flag(&self) -> Result<bool> {
         if self.is_null() {
             Ok(false)
         } else {
-            self.0.as_bool().ok_or_else(|| self.bad("true or false"))
+            self.0.as_bool().ok_or_else(|| self.type_error("true or false"))
         }
     }
-    fn list<T>(&self, each: impl Fn(Req<'a>) -> Result<T>) -> Result<Vec<T>> {
+    fn list<T>(&self, each: impl Fn(RequestField<'a>) -> Result<T>) -> Result<Vec<T>> {
         match self.0 {
             Value::Null => Ok(Vec::new()),
-            Value::Array(a) => a.iter().map(|v| each(Req(v, self.1))).collect(),
-            _ => Err(self.bad("a list")),
+            Value::Array(a) => a.iter().map(|v| each(RequestField(v, self.1))).collect(),
+            _ => Err(self.type_error("a list")),
         }
     }
     fn texts(&self) -> Result<Vec<&'a str>> {
         self.list(|r| r.text())
     }
-    fn pairs<T>(&self, each: impl Fn(&'a str, Req<'a>) -> Result<T>) -> Result<Vec<T>> {
+    fn pairs<T>(&self, each: impl Fn(&'a str, RequestField<'a>) -> Result<T>) -> Result<Vec<T>> {
         match self.0 {
             Value::Null => Ok(Vec::new()),
-            Value::Object(m) => m.iter().map(|(k, v)| each(k, Req(v, k))).collect(),
-            _ => Err(self.bad("an object")),
+            Value::Object(m) => m.iter().map(|(k, v)| each(k, RequestField(v, k))).collect(),
+            _ => Err(self.type_error("an object")),
         }
     }
     fn ids(&self) -> Result<Vec<Vec<i32>>> {
@@ -105,8 +105,8 @@ pub fn call(admin: &Admin, op: &str, request: &str, timeout: Duration) -> Result
         serde_json::from_str(request)
             .map_err(|e| Error::invalid_arg(format!("the request is not JSON: {e}")))?
     };
-    let r = Req(&parsed, "request");
-    let answer = match op {
+    let r = RequestField(&parsed, "request");
+    let response = match op {
         "create_topics" => topics::create_topics(admin, &r, timeout),
         "delete_topics" => topics::delete_topics(admin, &r, timeout),
         "create_partitions" => topics::create_partitions(admin, &r, timeout),
@@ -127,13 +127,13 @@ pub fn call(admin: &Admin, op: &str, request: &str, timeout: Duration) -> Result
         "list_offsets" => topics::list_offsets(admin, &r, timeout),
         _ => security::call(admin, op, &r, timeout),
     };
-    Ok(answer?.to_string())
+    Ok(response?.to_string())
 }
 
 fn error(e: &Error) -> Value {
     json!({"code": e.code.get(), "message": e.message(), "flags": flags(e)})
 }
-fn maybe(e: Option<&Error>) -> Value {
+fn optional_error(e: Option<&Error>) -> Value {
     e.map_or(Value::Null, error)
 }
 
@@ -157,7 +157,7 @@ fn partitions(list: &[TopicPartitionOffset]) -> Value {
             json!({
                 "topic": &*p.topic, "partition": p.partition, "offset": p.offset,
                 "leader_epoch": p.leader_epoch, "metadata": p.metadata,
-                "error": maybe(p.error.as_ref()),
+                "error": optional_error(p.error.as_ref()),
             })
         })
         .collect()
@@ -174,13 +174,13 @@ fn topic(t: &TopicMetadata) -> Value {
         .map(|p| {
             json!({
                 "id": p.id, "leader": p.leader, "leader_epoch": p.leader_epoch,
-                "replicas": p.replicas, "isr": p.isr, "error": maybe(p.error.as_ref()),
+                "replicas": p.replicas, "isr": p.isr, "error": optional_error(p.error.as_ref()),
             })
         })
         .collect();
     json!({
         "name": &*t.name, "id": t.id.to_string(), "internal": t.internal, "partitions": partitions,
-        "error": maybe(t.error.as_ref()),
+        "error": optional_error(t.error.as_ref()),
     })
 }
 
@@ -202,7 +202,7 @@ mod tests {
     fn requests_are_read_strictly() {
         let v =
             json!({"topic": "t", "partition": 3, "big": 1_i64 << 40, "list": [1], "null": null});
-        let r = Req(&v, "request");
+        let r = RequestField(&v, "request");
         assert_eq!(r.tp().unwrap(), TopicPartition::new("t", 3));
         assert!(r.get("big").int32(0).is_err());
         assert!(r.get("list").texts().is_err());

@@ -15,19 +15,19 @@
 
 pub mod admin;
 pub mod batch;
-pub mod border;
+pub mod boundary;
 pub mod broker;
 pub mod consumer;
-mod driven;
+mod driver_handle;
 pub mod driver;
 pub mod functions;
 pub mod handle;
 pub mod json;
-pub mod lend;
+pub mod borrow;
 pub mod lists;
 pub mod log;
-pub mod login;
-pub mod plain;
+pub mod credentials;
+pub mod c_strings;
 pub mod producer;
 pub mod stats;
 pub mod streams;

@@ -3,7 +3,7 @@
 #![allow(unsafe_code)]
 
 use crate::batch::{Batch, wh_partition, wh_view};
-use crate::border::{Out, array, border, nullable_len, text, wh_error};
+use crate::boundary::{OutParam, array, ffi_call, nullable_len, text, wh_error};
 use crate::handle::{self, Object};
 use std::sync::Arc;
 use wellhead::{TopicPartition, TopicPartitionOffset};
@@ -111,12 +111,12 @@ pub fn batch_of(list: &[TopicPartitionOffset]) -> Batch {
 }
 
 /// Where an answer goes: the handle of a batch, and its view.
-pub struct Answer {
-    handle: Out<u64>,
+pub struct BatchOut {
+    handle: OutParam<u64>,
     view: *mut wh_view,
 }
 
-impl Answer {
+impl BatchOut {
     /// # Safety
     /// Both are valid for writes during the call; the view may be null.
     pub unsafe fn new(handle: *mut u64, view: *mut wh_view) -> Result<Self> {
@@ -124,7 +124,7 @@ impl Answer {
             return Err(Error::invalid_arg("the view is not aligned"));
         }
         // SAFETY: the caller's promise (tested: table.c).
-        Ok(Self { handle: unsafe { Out::new(handle, "the batch")? }, view })
+        Ok(Self { handle: unsafe { OutParam::new(handle, "the batch")? }, view })
     }
     pub fn put(self, batch: Batch) -> Result<()> {
         let batch = Arc::new(batch);
@@ -152,9 +152,9 @@ impl Answer {
 /// `view` points to a wh_view; `err` is null or points to a wh_error.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn wh_batch_view(batch: u64, view: *mut wh_view, err: *mut wh_error) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c).
-        let view = unsafe { Out::new(view, "the view")? };
+        let view = unsafe { OutParam::new(view, "the view")? };
         view.put(handle::batch(batch)?.view());
         Ok(())
     })
@@ -166,7 +166,7 @@ pub unsafe extern "C" fn wh_batch_view(batch: u64, view: *mut wh_view, err: *mut
 /// `err` is null or points to a wh_error; nobody reads the batch any more.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn wh_batch_free(batch: u64, err: *mut wh_error) -> i32 {
-    border(err, || handle::take_batch(batch).map(drop))
+    ffi_call(err, || handle::take_batch(batch).map(drop))
 }
 
 #[cfg(test)]

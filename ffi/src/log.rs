@@ -3,7 +3,7 @@
 //! engine's `tracing` events itself keeps them.
 #![allow(unsafe_code)]
 
-use crate::border::{border, wh_error};
+use crate::boundary::{ffi_call, wh_error};
 use std::fmt::Write;
 use std::sync::Once;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -23,9 +23,9 @@ static LEVEL: AtomicU32 = AtomicU32::new(WH_LOG_WARNINGS);
 static ONCE: Once = Once::new();
 
 /// Begins to listen; every function that opens something calls it.
-pub fn listen() {
+pub fn init() {
     ONCE.call_once(|| {
-        let _ = tracing::subscriber::set_global_default(Lines);
+        let _ = tracing::subscriber::set_global_default(StderrLogger);
     });
 }
 
@@ -37,15 +37,15 @@ fn level_of(level: Level) -> u32 {
     }
 }
 
-struct Lines;
+struct StderrLogger;
 
 #[derive(Default)]
-struct Text {
+struct LogLine {
     message: String,
     rest: String,
 }
 
-impl Text {
+impl LogLine {
     fn line(self, error: bool) -> String {
         format!(
             "wellhead: {}: {}{}\n",
@@ -56,7 +56,7 @@ impl Text {
     }
 }
 
-impl Visit for Text {
+impl Visit for LogLine {
     fn record_debug(&mut self, field: &Field, value: &dyn std::fmt::Debug) {
         let _ = match field.name() {
             "message" => write!(self.message, "{value:?}"),
@@ -66,7 +66,7 @@ impl Visit for Text {
     }
 }
 
-impl Subscriber for Lines {
+impl Subscriber for StderrLogger {
     fn enabled(&self, m: &Metadata<'_>) -> bool {
         level_of(*m.level()) <= WH_LOG_WARNINGS
             && m.is_event()
@@ -81,7 +81,7 @@ impl Subscriber for Lines {
         if level_of(*event.metadata().level()) > LEVEL.load(Ordering::Relaxed) {
             return;
         }
-        let mut text = Text::default();
+        let mut text = LogLine::default();
         event.record(&mut text);
         // One write a line; nobody can be told when standard error is gone.
         let _ = std::io::Write::write_all(
@@ -99,7 +99,7 @@ impl Subscriber for Lines {
 /// `err` is null or points to a wh_error.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn wh_log_level(level: u32, err: *mut wh_error) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         if level > WH_LOG_WARNINGS {
             return Err(Error::invalid_arg(format!("there is no WH_LOG_ of {level}")));
         }

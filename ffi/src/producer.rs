@@ -2,9 +2,9 @@
 #![allow(unsafe_code)]
 
 use crate::batch::{Batch, wh_view};
-use crate::border::{Out, array, array_mut, border, flags, nullable_len, timeout, wh_error};
+use crate::boundary::{OutParam, array, array_mut, ffi_call, flags, nullable_len, timeout, wh_error};
 use crate::handle::{self, Object};
-use crate::lists::{Answer, properties, range, range_text, wh_property};
+use crate::lists::{BatchOut, properties, range, range_text, wh_property};
 use crate::log;
 use std::time::Duration;
 use wellhead::{Event, Producer, ProducerRecord};
@@ -48,12 +48,12 @@ pub unsafe extern "C" fn wh_producer_new(
     producer: *mut u64,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c).
         let (props, out) = unsafe {
-            (properties(properties_ptr, property_count)?, Out::new(producer, "the producer")?)
+            (properties(properties_ptr, property_count)?, OutParam::new(producer, "the producer")?)
         };
-        log::listen();
+        log::init();
         let producer = Producer::new(props)?;
         producer.watch_troubles(false);
         out.put(handle::insert(Object::Producer(producer))?);
@@ -78,7 +78,7 @@ pub unsafe extern "C" fn wh_producer_send_batch(
     results: *mut i16,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c).
         let (arena, records, results) = unsafe {
             (
@@ -103,7 +103,7 @@ pub unsafe extern "C" fn wh_producer_send_batch(
 /// The hot loop of producing; about what `Producer::send` costs, and one UTF-8 check per change of
 /// topic.
 fn send_all(producer: &Producer, arena: &[u8], records: &[wh_send], results: &mut [i16]) -> usize {
-    let mut refused = 0;
+    let mut rejected = 0;
     let mut headers: Vec<(&str, Option<&[u8]>)> = Vec::new();
     let mut topic: (u64, u32, &str) = (0, 0, "");
     let mut full = false;
@@ -117,13 +117,13 @@ fn send_all(producer: &Producer, arena: &[u8], records: &[wh_send], results: &mu
         *result = match sent {
             Ok(()) => 0,
             Err(e) => {
-                refused += 1;
+                rejected += 1;
                 full |= e.code == Code::QUEUE_FULL;
                 if e.code.is_ok() { Code::FAIL.get() } else { e.code.get() }
             }
         };
     }
-    refused
+    rejected
 }
 
 fn send_one<'a>(
@@ -202,9 +202,9 @@ pub unsafe extern "C" fn wh_producer_reports(
     view: *mut wh_view,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c).
-        let answer = unsafe { Answer::new(batch, view)? };
+        let answer = unsafe { BatchOut::new(batch, view)? };
         let p = handle::producer(producer)?;
         let mut b = Batch::default();
         for r in &p.poll_reports(max_reports, timeout(timeout_ms)) {
@@ -232,7 +232,7 @@ pub unsafe extern "C" fn wh_producer_set_reports(
     wanted: i32,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         handle::producer(producer)?.set_reports(wanted != 0);
         Ok(())
     })
@@ -250,9 +250,9 @@ pub unsafe extern "C" fn wh_producer_flush(
     remaining: *mut u64,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c).
-        let out = unsafe { Out::new(remaining, "remaining")? };
+        let out = unsafe { OutParam::new(remaining, "remaining")? };
         out.put(handle::producer(producer)?.flush(timeout(timeout_ms)) as u64);
         Ok(())
     })
@@ -271,14 +271,14 @@ pub unsafe extern "C" fn wh_producer_outstanding(
     waiting: *mut u64,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c).
-        let out = unsafe { Out::new(outstanding, "outstanding")? };
+        let out = unsafe { OutParam::new(outstanding, "outstanding")? };
         let p = handle::producer(producer)?;
         out.put(p.outstanding() as u64);
         if !waiting.is_null() {
             // SAFETY: the caller's promise (tested: table.c).
-            unsafe { Out::new(waiting, "waiting")? }.put(p.reports_waiting() as u64);
+            unsafe { OutParam::new(waiting, "waiting")? }.put(p.reports_waiting() as u64);
         }
         Ok(())
     })
@@ -296,7 +296,7 @@ pub unsafe extern "C" fn wh_producer_purge(
     in_flight: i32,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         handle::producer(producer)?.purge(queued != 0, in_flight != 0);
         Ok(())
     })
@@ -308,7 +308,7 @@ pub unsafe extern "C" fn wh_producer_purge(
 /// `err` is null or points to a wh_error.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn wh_fatal_error(client: u64, err: *mut wh_error) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         let fatal = match handle::get(client)? {
             Object::Producer(p) => p.fatal_error(),
             Object::Consumer(c) => c.fatal_error(),
@@ -339,7 +339,7 @@ pub unsafe extern "C" fn wh_producer_close(
     timeout_ms: i32,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         let p = handle::take_producer(producer)?;
         p.close(if timeout_ms == 0 { Duration::ZERO } else { timeout(timeout_ms) });
         Ok(())
@@ -353,9 +353,9 @@ pub unsafe extern "C" fn wh_producer_close(
 /// `fd` points to an int32_t; `err` is null or points to a wh_error.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn wh_event_fd(client: u64, fd: *mut i32, err: *mut wh_error) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c).
-        let out = unsafe { Out::new(fd, "fd")? };
+        let out = unsafe { OutParam::new(fd, "fd")? };
         out.put(match handle::get(client)? {
             Object::Producer(p) => p.event_fd(),
             Object::Consumer(c) => c.event_fd(),

@@ -2,9 +2,9 @@
 #![allow(unsafe_code)]
 
 use crate::batch::{Batch, wh_view};
-use crate::border::{border, wh_error};
+use crate::boundary::{ffi_call, wh_error};
 use crate::handle::{self, Object};
-use crate::lists::Answer;
+use crate::lists::BatchOut;
 use wellhead_base::env::{Clock, SystemClock};
 use wellhead_base::{Code, Error};
 
@@ -22,9 +22,9 @@ pub unsafe extern "C" fn wh_stats(
     view: *mut wh_view,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c).
-        let answer = unsafe { Answer::new(batch, view)? };
+        let answer = unsafe { BatchOut::new(batch, view)? };
         let wall_ms = SystemClock::default().wall_ms();
         let text = match handle::get(client)? {
             Object::Producer(p) => p.stats().json("producer", wall_ms),

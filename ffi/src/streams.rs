@@ -5,10 +5,10 @@
 #![allow(unsafe_code)]
 
 use crate::batch::{Batch, wh_view};
-use crate::border::{Out, border, text, timeout, wh_error};
+use crate::boundary::{OutParam, ffi_call, text, timeout, wh_error};
 use crate::functions::{functions, wh_function};
 use crate::handle::{self, Object};
-use crate::lists::{Answer, properties, wh_property};
+use crate::lists::{BatchOut, properties, wh_property};
 use crate::log;
 use arrow_array::RecordBatchIterator;
 use arrow_array::ffi_stream::FFI_ArrowArrayStream;
@@ -65,10 +65,10 @@ pub unsafe extern "C" fn wh_streams_check(
     view: *mut wh_view,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c, streams.c).
         let (plan, answer) =
-            unsafe { (text(plan, plan_len, "the plan")?, Answer::new(batch, view)?) };
+            unsafe { (text(plan, plan_len, "the plan")?, BatchOut::new(batch, view)?) };
         answer.put(Batch::text(Plan::from_json(plan)?.check()?.describe()))
     })
 }
@@ -88,13 +88,13 @@ pub unsafe extern "C" fn wh_streams_diff(
     view: *mut wh_view,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c, streams.c).
         let (plan, old, answer) = unsafe {
             (
                 text(plan, plan_len, "the plan")?,
                 text(old_plan, old_plan_len, "the old plan")?,
-                Answer::new(batch, view)?,
+                BatchOut::new(batch, view)?,
             )
         };
         let diff = Plan::from_json(plan)?.check()?.diff(&Plan::check_earlier(old)?);
@@ -114,10 +114,10 @@ pub unsafe extern "C" fn wh_expr_parse(
     view: *mut wh_view,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c, streams.c).
         let (expr, answer) =
-            unsafe { (text(expr, expr_len, "the expression")?, Answer::new(batch, view)?) };
+            unsafe { (text(expr, expr_len, "the expression")?, BatchOut::new(batch, view)?) };
         answer.put(Batch::text(json(&Expr::parse(expr)?)?))
     })
 }
@@ -144,14 +144,14 @@ pub unsafe extern "C" fn wh_streams_sql(
     view: *mut wh_view,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c, streams.c).
         let (plan, catalog, sql, answer) = unsafe {
             (
                 text(plan, plan_len, "the plan")?,
                 text(catalog, catalog_len, "the catalog")?,
                 text(sql, sql_len, "the statements")?,
-                Answer::new(batch, view)?,
+                BatchOut::new(batch, view)?,
             )
         };
         answer.put(Batch::text(wellhead::streams::sql::run_json(plan, catalog, sql)?))
@@ -180,24 +180,24 @@ pub unsafe extern "C" fn wh_streams_start(
     program: *mut u64,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c, streams.c).
         let (plan, props, registered, out) = unsafe {
             (
                 text(plan, plan_len, "the plan")?,
                 properties(properties_ptr, property_count)?,
                 functions(functions_ptr, function_count)?,
-                Out::new(program, "the program")?,
+                OutParam::new(program, "the program")?,
             )
         };
-        log::listen();
+        log::init();
         let app = App::start(
             &Plan::from_json(plan)?,
             registered.functions.clone(),
             Config::from_pairs(props)?,
         )?;
         out.put(handle::insert(Object::Program(Arc::new(app)))?);
-        registered.keep();
+        registered.take_ownership();
         Ok(())
     })
 }
@@ -215,7 +215,7 @@ pub unsafe extern "C" fn wh_registry_configure(
     property_count: usize,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c).
         let (url, props) = unsafe {
             (text(url, url_len, "the URL")?, properties(properties_ptr, property_count)?)
@@ -240,11 +240,11 @@ pub unsafe extern "C" fn wh_streams_reset(
     view: *mut wh_view,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c).
         let (props, answer) =
-            unsafe { (properties(properties_ptr, property_count)?, Answer::new(batch, view)?) };
-        log::listen();
+            unsafe { (properties(properties_ptr, property_count)?, BatchOut::new(batch, view)?) };
+        log::init();
         let config = Config::from_pairs(props)?;
         let apps = Applications::new(&config.client, timeout(timeout_ms))?;
         let deleted = apps.reset(&config.application)?;
@@ -262,9 +262,9 @@ pub unsafe extern "C" fn wh_streams_state(
     state: *mut i32,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c).
-        let out = unsafe { Out::new(state, "the state")? };
+        let out = unsafe { OutParam::new(state, "the state")? };
         out.put(match handle::program(program)?.state() {
             State::Starting => WH_STREAMS_STARTING,
             State::Restoring => WH_STREAMS_RESTORING,
@@ -287,7 +287,7 @@ pub unsafe extern "C" fn wh_streams_wait_running(
     timeout_ms: i32,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || handle::program(program)?.wait_running(timeout(timeout_ms)))
+    ffi_call(err, || handle::program(program)?.wait_running(timeout(timeout_ms)))
 }
 
 /// Waits up to `timeout_ms` until the program ended. 0 when it was stopped, the error by which it
@@ -301,7 +301,7 @@ pub unsafe extern "C" fn wh_streams_wait_ended(
     timeout_ms: i32,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || handle::program(program)?.wait_ended(timeout(timeout_ms)))
+    ffi_call(err, || handle::program(program)?.wait_ended(timeout(timeout_ms)))
 }
 
 /// The program's figures: the arena is a JSON object of numbers.
@@ -317,9 +317,9 @@ pub unsafe extern "C" fn wh_streams_metrics(
     view: *mut wh_view,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c).
-        let answer = unsafe { Answer::new(batch, view)? };
+        let answer = unsafe { BatchOut::new(batch, view)? };
         let metrics = handle::program(program)?.metrics(timeout(timeout_ms))?;
         answer.put(Batch::text(json(&metrics)?))
     })
@@ -342,9 +342,9 @@ pub unsafe extern "C" fn wh_streams_told(
     view: *mut wh_view,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c).
-        let answer = unsafe { Answer::new(batch, view)? };
+        let answer = unsafe { BatchOut::new(batch, view)? };
         let told = handle::program(program)?.told(timeout(timeout_ms))?;
         answer.put(Batch::text(json(&told)?))
     })
@@ -360,7 +360,7 @@ pub unsafe extern "C" fn wh_streams_commit(
     timeout_ms: i32,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || handle::program(program)?.commit(timeout(timeout_ms)))
+    ffi_call(err, || handle::program(program)?.commit(timeout(timeout_ms)))
 }
 
 /// What the table of the plan's node `node` holds in this process, sorted by key, with a last
@@ -378,9 +378,9 @@ pub unsafe extern "C" fn wh_streams_table(
     stream: *mut FFI_ArrowArrayStream,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c, streams.c).
-        let out = unsafe { Out::new(stream, "the stream")? };
+        let out = unsafe { OutParam::new(stream, "the stream")? };
         out.put(arrow_stream(&handle::program(program)?.table(node, timeout(timeout_ms))?)?);
         Ok(())
     })
@@ -406,10 +406,10 @@ pub unsafe extern "C" fn wh_streams_find(
     stream: *mut FFI_ArrowArrayStream,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c, streams.c).
         let (keys, out) =
-            unsafe { (text(keys, keys_len, "the keys")?, Out::new(stream, "the stream")?) };
+            unsafe { (text(keys, keys_len, "the keys")?, OutParam::new(stream, "the stream")?) };
         let program = handle::program(program)?;
         out.put(arrow_stream(&program.find(node, Keys::from_json(keys)?, timeout(timeout_ms))?)?);
         Ok(())
@@ -430,9 +430,9 @@ pub unsafe extern "C" fn wh_streams_table_json(
     view: *mut wh_view,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c, streams.c).
-        let answer = unsafe { Answer::new(batch, view)? };
+        let answer = unsafe { BatchOut::new(batch, view)? };
         answer.put(json_lines(&handle::program(program)?.table(node, timeout(timeout_ms))?)?)
     })
 }
@@ -445,7 +445,7 @@ pub unsafe extern "C" fn wh_streams_table_json(
 /// `err` is null or points to a wh_error.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn wh_streams_stop(program: u64, timeout_ms: i32, err: *mut wh_error) -> i32 {
-    border(err, || handle::program(program)?.stop(timeout(timeout_ms)))
+    ffi_call(err, || handle::program(program)?.stop(timeout(timeout_ms)))
 }
 
 /// Stops the program and closes its handle. Returns what wh_streams_stop does, and the handle is
@@ -461,7 +461,7 @@ pub unsafe extern "C" fn wh_streams_close(
     timeout_ms: i32,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         handle::program(program)?.outside()?;
         handle::take_program(program)?.stop(timeout(timeout_ms))
     })

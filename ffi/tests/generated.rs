@@ -4,7 +4,7 @@
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use wellhead_base::{Code, Error};
-use wellhead_c::border::{WH_FLAG_RETRIABLE, flags};
+use wellhead_c::boundary::{WH_FLAG_RETRIABLE, flags};
 
 fn check(path: &Path, fresh: &str) {
     if std::env::var_os("WELLHEAD_REGENERATE").is_some() {

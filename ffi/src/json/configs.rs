@@ -1,6 +1,6 @@
 //! The admin's operations about settings and the cluster itself, as JSON.
 
-use super::{Req, broker, error};
+use super::{RequestField, broker, error};
 use serde_json::{Map, Value, json};
 use std::time::Duration;
 use wellhead::Admin;
@@ -16,7 +16,7 @@ pub(super) fn describe_cluster(admin: &Admin, timeout: Duration) -> Result<Value
     }))
 }
 
-pub(super) fn describe_configs(admin: &Admin, r: &Req<'_>, timeout: Duration) -> Result<Value> {
+pub(super) fn describe_configs(admin: &Admin, r: &RequestField<'_>, timeout: Duration) -> Result<Value> {
     let found = admin.describe_configs(&r.get("resources").list(|x| x.resource())?, timeout)?;
     Ok(found
         .into_iter()
@@ -28,7 +28,7 @@ pub(super) fn describe_configs(admin: &Admin, r: &Req<'_>, timeout: Duration) ->
         .collect())
 }
 
-pub(super) fn alter_configs(admin: &Admin, r: &Req<'_>, timeout: Duration) -> Result<Value> {
+pub(super) fn alter_configs(admin: &Admin, r: &RequestField<'_>, timeout: Duration) -> Result<Value> {
     let changes = r.get("resources").list(|x| {
         Ok((
             x.resource()?,
@@ -42,7 +42,7 @@ pub(super) fn alter_configs(admin: &Admin, r: &Req<'_>, timeout: Duration) -> Re
 
 pub(super) fn incremental_alter_configs(
     admin: &Admin,
-    r: &Req<'_>,
+    r: &RequestField<'_>,
     timeout: Duration,
 ) -> Result<Value> {
     let changes = r.get("resources").list(|x| {

@@ -1,13 +1,13 @@
 //! The admin's operations about groups and their offsets, as JSON.
 
-use super::{Req, broker, error, outcomes, partitions};
+use super::{RequestField, broker, error, outcomes, partitions};
 use serde_json::{Map, Value, json};
 use std::time::Duration;
 use wellhead::admin::{GroupDescription, GroupListing};
 use wellhead::{Admin, TopicPartition};
 use wellhead_base::Result;
 
-pub(super) fn list_groups(admin: &Admin, r: &Req<'_>, timeout: Duration) -> Result<Value> {
+pub(super) fn list_groups(admin: &Admin, r: &RequestField<'_>, timeout: Duration) -> Result<Value> {
     let (groups, errors) =
         admin.list_groups(&r.get("states").texts()?, &r.get("types").texts()?, timeout)?;
     let listed = |g: &GroupListing| {
@@ -20,15 +20,15 @@ pub(super) fn list_groups(admin: &Admin, r: &Req<'_>, timeout: Duration) -> Resu
     Ok(json!({"groups": groups, "errors": errors.iter().map(error).collect::<Vec<_>>()}))
 }
 
-pub(super) fn describe_groups(admin: &Admin, r: &Req<'_>, timeout: Duration) -> Result<Value> {
+pub(super) fn describe_groups(admin: &Admin, r: &RequestField<'_>, timeout: Duration) -> Result<Value> {
     Ok(outcomes(admin.describe_groups(&r.get("groups").texts()?, timeout)?, group))
 }
 
-pub(super) fn delete_groups(admin: &Admin, r: &Req<'_>, timeout: Duration) -> Result<Value> {
+pub(super) fn delete_groups(admin: &Admin, r: &RequestField<'_>, timeout: Duration) -> Result<Value> {
     Ok(outcomes(admin.delete_groups(&r.get("groups").texts()?, timeout)?, |()| Map::new()))
 }
 
-pub(super) fn list_group_offsets(admin: &Admin, r: &Req<'_>, timeout: Duration) -> Result<Value> {
+pub(super) fn list_group_offsets(admin: &Admin, r: &RequestField<'_>, timeout: Duration) -> Result<Value> {
     let wanted = r.get("partitions");
     let tps = wanted.list(|p| p.tp())?;
     let tps = (!wanted.is_null()).then_some(tps.as_slice());
@@ -40,7 +40,7 @@ pub(super) fn list_group_offsets(admin: &Admin, r: &Req<'_>, timeout: Duration) 
     )?))
 }
 
-pub(super) fn alter_group_offsets(admin: &Admin, r: &Req<'_>, timeout: Duration) -> Result<Value> {
+pub(super) fn alter_group_offsets(admin: &Admin, r: &RequestField<'_>, timeout: Duration) -> Result<Value> {
     Ok(partitions(&admin.alter_group_offsets(
         r.get("group").text()?,
         &r.get("partitions").list(|p| p.tpo())?,
@@ -48,7 +48,7 @@ pub(super) fn alter_group_offsets(admin: &Admin, r: &Req<'_>, timeout: Duration)
     )?))
 }
 
-pub(super) fn delete_group_offsets(admin: &Admin, r: &Req<'_>, timeout: Duration) -> Result<Value> {
+pub(super) fn delete_group_offsets(admin: &Admin, r: &RequestField<'_>, timeout: Duration) -> Result<Value> {
     Ok(partitions(&admin.delete_group_offsets(
         r.get("group").text()?,
         &r.get("partitions").list(|p| p.tp())?,

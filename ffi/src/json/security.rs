@@ -1,34 +1,34 @@
 //! The admin's operations about who may do what, and elections of leaders, as JSON.
 
-use super::{Req, error, maybe};
+use super::{RequestField, error, optional_error};
 use serde_json::{Value, json};
 use std::time::Duration;
 use wellhead::Admin;
 use wellhead::admin::{Acl, AclFilter, ScramChange, ScramCredential};
 use wellhead_base::{Code, Error, Result};
 
-impl Req<'_> {
+impl RequestField<'_> {
     fn byte(&self, default: i8) -> Result<i8> {
-        i8::try_from(self.int(i64::from(default))?).map_err(|_| self.bad("a number of 8 bits"))
+        i8::try_from(self.int(i64::from(default))?).map_err(|_| self.type_error("a number of 8 bits"))
     }
-    fn own(&self) -> Result<String> {
+    fn string(&self) -> Result<String> {
         self.text().map(str::to_owned)
     }
-    fn own_or_none(&self) -> Result<Option<String>> {
+    fn string_or_none(&self) -> Result<Option<String>> {
         Ok(self.text_or_none()?.map(str::to_owned))
     }
     /// Bytes as hexadecimal digits.
     fn hex(&self) -> Result<Vec<u8>> {
         let bytes = data_encoding::HEXLOWER_PERMISSIVE.decode(self.text()?.as_bytes());
-        bytes.map_err(|_| self.bad("bytes in hexadecimal"))
+        bytes.map_err(|_| self.type_error("bytes in hexadecimal"))
     }
     fn acl(&self) -> Result<Acl> {
         Ok(Acl {
             resource_type: self.get("resource_type").byte(0)?,
-            name: self.get("name").own()?,
+            name: self.get("name").string()?,
             pattern: self.get("pattern").byte(3)?,
-            principal: self.get("principal").own()?,
-            host: self.get("host").own()?,
+            principal: self.get("principal").string()?,
+            host: self.get("host").string()?,
             operation: self.get("operation").byte(0)?,
             permission: self.get("permission").byte(0)?,
         })
@@ -36,10 +36,10 @@ impl Req<'_> {
     fn acl_filter(&self) -> Result<AclFilter> {
         Ok(AclFilter {
             resource_type: self.get("resource_type").byte(1)?,
-            name: self.get("name").own_or_none()?,
+            name: self.get("name").string_or_none()?,
             pattern: self.get("pattern").byte(1)?,
-            principal: self.get("principal").own_or_none()?,
-            host: self.get("host").own_or_none()?,
+            principal: self.get("principal").string_or_none()?,
+            host: self.get("host").string_or_none()?,
             operation: self.get("operation").byte(1)?,
             permission: self.get("permission").byte(1)?,
         })
@@ -57,7 +57,7 @@ impl Req<'_> {
                 salted: self.get("salted_password").hex()?,
             }
         };
-        Ok((self.get("user").own()?, change))
+        Ok((self.get("user").string()?, change))
     }
 }
 
@@ -72,17 +72,17 @@ fn acls(all: &[Acl]) -> Value {
     all.iter().map(one).collect()
 }
 
-pub(super) fn call(admin: &Admin, op: &str, r: &Req<'_>, timeout: Duration) -> Result<Value> {
+pub(super) fn call(admin: &Admin, op: &str, r: &RequestField<'_>, timeout: Duration) -> Result<Value> {
     Ok(match op {
         "create_acls" => {
             let done = admin.create_acls(&r.get("acls").list(|a| a.acl())?, timeout)?;
-            done.iter().map(|o| json!({"error": maybe(o.as_ref().err())})).collect()
+            done.iter().map(|o| json!({"error": optional_error(o.as_ref().err())})).collect()
         }
         "describe_acls" => acls(&admin.describe_acls(&r.get("filter").acl_filter()?, timeout)?),
         "delete_acls" => {
             let done = admin.delete_acls(&r.get("filters").list(|f| f.acl_filter())?, timeout)?;
             done.iter()
-                .map(|d| json!({"acls": acls(&d.acls), "error": maybe(d.error.as_ref())}))
+                .map(|d| json!({"acls": acls(&d.acls), "error": optional_error(d.error.as_ref())}))
                 .collect()
         }
         "describe_scram" => {
@@ -104,7 +104,7 @@ pub(super) fn call(admin: &Admin, op: &str, r: &Req<'_>, timeout: Duration) -> R
         "alter_scram" => {
             let done = admin.alter_scram(&r.get("changes").list(|c| c.scram_change())?, timeout)?;
             done.iter()
-                .map(|(user, o)| json!({"name": user, "error": maybe(o.as_ref().err())}))
+                .map(|(user, o)| json!({"name": user, "error": optional_error(o.as_ref().err())}))
                 .collect()
         }
         "elect_leaders" => {
@@ -116,7 +116,7 @@ pub(super) fn call(admin: &Admin, op: &str, r: &Req<'_>, timeout: Duration) -> R
                 timeout,
             )?;
             let row = |(p, o): &(wellhead::TopicPartition, Result<()>)| {
-                let error = maybe(o.as_ref().err());
+                let error = optional_error(o.as_ref().err());
                 json!({"topic": &*p.topic, "partition": p.partition, "error": error})
             };
             done.iter().map(row).collect()
@@ -136,7 +136,7 @@ mod tests {
 
     #[test]
     fn bytes_are_pairs_of_digits() {
-        let hex = |text: &str| Req(&json!(text), "salt").hex().ok();
+        let hex = |text: &str| RequestField(&json!(text), "salt").hex().ok();
         assert_eq!(hex("00ffA1"), Some(vec![0, 255, 0xa1]));
         assert_eq!(hex(""), Some(vec![]));
         assert_eq!((hex("0"), hex("0g"), hex("\u{e9}")), (None, None, None));
@@ -144,7 +144,7 @@ mod tests {
 
     #[test]
     fn a_filter_without_members_matches_all() {
-        assert_eq!(Req(&json!({}), "filter").acl_filter().unwrap(), AclFilter::default());
-        assert!(Req(&json!({"operation": 300}), "filter").acl_filter().is_err());
+        assert_eq!(RequestField(&json!({}), "filter").acl_filter().unwrap(), AclFilter::default());
+        assert!(RequestField(&json!({"operation": 300}), "filter").acl_filter().is_err());
     }
 }

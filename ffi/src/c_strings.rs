@@ -6,7 +6,7 @@
 //! the functions that take a length.
 #![allow(unsafe_code)]
 
-use crate::border::{array, border, nullable_len, wh_error};
+use crate::boundary::{array, ffi_call, nullable_len, wh_error};
 use crate::handle;
 use std::ffi::{CStr, CString, c_char, c_void};
 use std::sync::OnceLock;
@@ -16,9 +16,9 @@ use wellhead_base::{Code, Error, Result};
 /// The names and texts of all codes, each with its final zero, made once.
 fn codes() -> &'static [(i16, CString, CString)] {
     static CODES: OnceLock<Vec<(i16, CString, CString)>> = OnceLock::new();
-    let ended = |text: &str| CString::new(text).unwrap_or_default();
+    let c_string = |text: &str| CString::new(text).unwrap_or_default();
     CODES.get_or_init(|| {
-        Code::ALL.iter().map(|&(code, name, text, _)| (code, ended(name), ended(text))).collect()
+        Code::ALL.iter().map(|&(code, name, text, _)| (code, c_string(name), c_string(text))).collect()
     })
 }
 
@@ -45,7 +45,7 @@ pub extern "C" fn wh_error_text(code: i32) -> *const c_char {
 ///
 /// # Safety
 /// A pointer that is not null ends with a zero and is valid up to it during `'a`.
-unsafe fn ended<'a>(text: *const c_char, what: &str) -> Result<&'a str> {
+unsafe fn c_str<'a>(text: *const c_char, what: &str) -> Result<&'a str> {
     if text.is_null() {
         return Err(Error::invalid_arg(format!("{what} is null")));
     }
@@ -87,11 +87,11 @@ pub unsafe extern "C" fn wh_producer_send(
     token: u64,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c, plain.c).
         let (topic, key, value) = unsafe {
             (
-                ended(topic, "the topic")?,
+                c_str(topic, "the topic")?,
                 bytes(key, key_len, "the key")?,
                 bytes(value, value_len, "the value")?,
             )
@@ -121,12 +121,12 @@ pub unsafe extern "C" fn wh_consumer_subscribe_to(
     topic_count: usize,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c, plain.c).
         let topics = unsafe { array(topics, topic_count, "the topics")? };
         // SAFETY: the same (tested: table.c, plain.c).
         let names: Vec<&str> =
-            topics.iter().map(|t| unsafe { ended(*t, "a topic") }).collect::<Result<_>>()?;
+            topics.iter().map(|t| unsafe { c_str(*t, "a topic") }).collect::<Result<_>>()?;
         if names.is_empty() {
             return Err(Error::invalid_arg("no topic is named"));
         }

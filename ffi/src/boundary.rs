@@ -37,12 +37,12 @@ pub const WH_FLAG_LOST: u32 = 4;
 /// The flags of an error. A topic that is not there stays so until somebody makes it: who calls
 /// until it is no such error would call for ever.
 pub fn flags(e: &Error) -> u32 {
-    let again = e.retriable() && e.code != Code::UNKNOWN_TOPIC_OR_PART;
-    (if e.fatal { WH_FLAG_FATAL } else { 0 }) | (if again { WH_FLAG_RETRIABLE } else { 0 })
+    let retriable = e.retriable() && e.code != Code::UNKNOWN_TOPIC_OR_PART;
+    (if e.fatal { WH_FLAG_FATAL } else { 0 }) | (if retriable { WH_FLAG_RETRIABLE } else { 0 })
 }
 
 /// Runs a call's body: stops panics, writes the error out. Returns the code.
-pub(crate) fn border(err: *mut wh_error, body: impl FnOnce() -> Result<()>) -> i32 {
+pub(crate) fn ffi_call(err: *mut wh_error, body: impl FnOnce() -> Result<()>) -> i32 {
     let outcome = catch_unwind(AssertUnwindSafe(body));
     let e = match outcome {
         Ok(Ok(())) => return 0,
@@ -137,9 +137,9 @@ pub fn nullable_len(len: impl Into<i64>, what: &str) -> Result<Option<usize>> {
 
 /// Where a result goes. Checked before the work is done, so that nothing is made that nobody can
 /// have.
-pub struct Out<T>(*mut T);
+pub struct OutParam<T>(*mut T);
 
-impl<T> Out<T> {
+impl<T> OutParam<T> {
     /// # Safety
     /// A pointer that is not null is valid for a write of `T` until the call returns.
     pub unsafe fn new(ptr: *mut T, what: &str) -> Result<Self> {
@@ -168,7 +168,7 @@ mod tests {
     #[test]
     fn a_message_has_no_zero_but_its_last() {
         let mut err = wh_error { code: 0, flags: 0, message_len: 0, message: [1; 500] };
-        let code = border(&raw mut err, || Err(Error::invalid_arg("no property a\0b")));
+        let code = ffi_call(&raw mut err, || Err(Error::invalid_arg("no property a\0b")));
         assert_eq!((code, err.code), (i32::from(Code::INVALID_ARG.get()), code));
         let bytes = err.message.map(|c| c as u8);
         assert_eq!(
@@ -184,14 +184,14 @@ mod tests {
         let said = |e: &wh_error| {
             e.message[..e.message_len as usize].iter().map(|c| *c as u8).collect::<Vec<u8>>()
         };
-        assert_eq!(border(&raw mut e, || panic!("boom {}", 7)), -196);
+        assert_eq!(ffi_call(&raw mut e, || panic!("boom {}", 7)), -196);
         assert_eq!(said(&e), b"internal error: boom 7");
         let long = "é".repeat(400);
-        assert_eq!(border(&raw mut e, || Err(Error::invalid_arg(long.clone()))), -186);
+        assert_eq!(ffi_call(&raw mut e, || Err(Error::invalid_arg(long.clone()))), -186);
         assert_eq!(e.message_len, 498);
         assert!(String::from_utf8(said(&e)).is_ok());
         assert_eq!(e.message[498], 0);
-        assert_eq!(border(std::ptr::null_mut(), || Err(Error::code(Code::NO_ERROR))), -196);
+        assert_eq!(ffi_call(std::ptr::null_mut(), || Err(Error::code(Code::NO_ERROR))), -196);
     }
 
     #[test]
@@ -206,7 +206,7 @@ mod tests {
             assert!(array(odd, 1, "x").is_err());
             assert!(array(word.as_ptr(), usize::MAX, "x").is_err());
             assert!(text([0xffu8].as_ptr(), 1, "x").is_err());
-            assert!(Out::<u64>::new(std::ptr::null_mut(), "x").is_err());
+            assert!(OutParam::<u64>::new(std::ptr::null_mut(), "x").is_err());
         }
     }
 }

@@ -1,7 +1,7 @@
 //! What a client logs in with from its next connection on.
 #![allow(unsafe_code)]
 
-use crate::border::{border, wh_error};
+use crate::boundary::{ffi_call, wh_error};
 use crate::handle::{self, Object};
 use crate::lists::{properties, wh_property};
 use wellhead::Token;
@@ -22,7 +22,7 @@ pub unsafe extern "C" fn wh_set_login(
     property_count: usize,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c).
         let given = unsafe { properties(properties_ptr, property_count)? };
         let client = handle::get(client)?;
@@ -43,7 +43,7 @@ pub unsafe extern "C" fn wh_set_login(
                 Object::Producer(p) => p.set_token(token),
                 Object::Consumer(c) => c.set_token(token),
                 Object::Admin(a) => a.set_token(token),
-                _ => no_client(),
+                _ => not_a_client(),
             };
         }
         let (Some(user), Some(password)) = (get("sasl.username"), get("sasl.password")) else {
@@ -53,12 +53,12 @@ pub unsafe extern "C" fn wh_set_login(
             Object::Producer(p) => p.set_credentials(user, password),
             Object::Consumer(c) => c.set_credentials(user, password),
             Object::Admin(a) => a.set_credentials(user, password),
-            _ => return no_client(),
+            _ => return not_a_client(),
         }
         Ok(())
     })
 }
 
-fn no_client() -> Result<()> {
+fn not_a_client() -> Result<()> {
     Err(Error::new(Code::INVALID_TYPE, "the handle is no client's"))
 }

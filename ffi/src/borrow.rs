@@ -4,9 +4,9 @@
 #![allow(unsafe_code)]
 
 use crate::batch::{Batch, wh_view};
-use crate::border::{border, wh_error};
+use crate::boundary::{ffi_call, wh_error};
 use crate::handle;
-use crate::lists::Answer;
+use crate::lists::BatchOut;
 
 /// wh_consumer_lend, in a counter: the loan is over.
 pub const WH_LOAN_ENDED: u32 = 1 << 31;
@@ -37,9 +37,9 @@ pub unsafe extern "C" fn wh_consumer_lend(
     view: *mut wh_view,
     err: *mut wh_error,
 ) -> i32 {
-    border(err, || {
+    ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c).
-        let answer = unsafe { Answer::new(batch, view)? };
+        let answer = unsafe { BatchOut::new(batch, view)? };
         let c = handle::consumer(consumer)?;
         if back != 0 {
             handle::take_batch(back)?;
@@ -51,7 +51,7 @@ pub unsafe extern "C" fn wh_consumer_lend(
                 if b.arena.len() >= max_bytes.max(1) {
                     break;
                 }
-                b.push_loan(loan, max_bytes);
+                b.push_borrowed(loan, max_bytes);
             }
         }
         let event = match max_records {
