@@ -6,7 +6,7 @@ mod security;
 use crate::errors::{self, KafkaError};
 use crate::exit;
 use crate::types::{self, TopicPartition};
-use crate::wait::{self, Kept};
+use crate::wait::{self, ForkGuard};
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use pyo3::types::PyList;
@@ -21,18 +21,18 @@ use wellhead_base::env::{Clock, SystemClock};
 use wellhead_base::{Error, Result};
 
 /// What became of one item: its error, or its value.
-type Outcome<T> = (String, Option<Py<KafkaError>>, Option<T>);
-type Node = (i32, String, i32, Option<String>);
-type Resource = (i8, String);
-type Entry = (String, Option<String>, i8, bool, bool, bool, Vec<(String, Option<String>, i8)>);
-type Member = (String, Option<String>, String, String, Py<PyList>);
-type Group = (String, String, String, String, Vec<Member>, Node, i32);
+type ItemResult<T> = (String, Option<Py<KafkaError>>, Option<T>);
+type NodeTuple = (i32, String, i32, Option<String>);
+type ResourceTuple = (i8, String);
+type ConfigEntryTuple = (String, Option<String>, i8, bool, bool, bool, Vec<(String, Option<String>, i8)>);
+type MemberTuple = (String, Option<String>, String, String, Py<PyList>);
+type GroupTuple = (String, String, String, String, Vec<MemberTuple>, NodeTuple, i32);
 
 fn error(py: Python<'_>, e: Option<&Error>) -> PyResult<Option<Py<KafkaError>>> {
-    e.map(|e| errors::object(py, e)).transpose()
+    e.map(|e| errors::to_kafka_error(py, e)).transpose()
 }
 
-fn node(b: &BrokerMetadata) -> Node {
+fn node(b: &BrokerMetadata) -> NodeTuple {
     (b.id, b.host.clone(), b.port, b.rack.clone())
 }
 
@@ -61,7 +61,7 @@ fn topic_to_py(py: Python<'_>, t: &TopicMetadata) -> PyResult<Py<PyAny>> {
 
 /// (cluster id, controller, brokers, topics, the broker that answered).
 pub fn metadata_to_py(py: Python<'_>, m: &Metadata) -> PyResult<Py<PyAny>> {
-    let brokers: Vec<Node> = m.brokers.iter().map(node).collect();
+    let brokers: Vec<NodeTuple> = m.brokers.iter().map(node).collect();
     let topics: Vec<Py<PyAny>> =
         m.topics.iter().map(|t| topic_to_py(py, t)).collect::<PyResult<_>>()?;
     Ok((m.cluster_id.clone(), m.controller_id, brokers, topics, node(&m.originating_broker))
@@ -70,20 +70,20 @@ pub fn metadata_to_py(py: Python<'_>, m: &Metadata) -> PyResult<Py<PyAny>> {
         .unbind())
 }
 
-fn outcomes<T, U>(
+fn item_results<T, U>(
     py: Python<'_>,
     list: Vec<(String, Result<T>)>,
     value: impl Fn(T) -> PyResult<U>,
-) -> PyResult<Vec<Outcome<U>>> {
+) -> PyResult<Vec<ItemResult<U>>> {
     list.into_iter()
         .map(|(name, r)| match r {
             Ok(v) => Ok((name, None, Some(value(v)?))),
-            Err(e) => Ok((name, Some(errors::object(py, &e)?), None)),
+            Err(e) => Ok((name, Some(errors::to_kafka_error(py, &e)?), None)),
         })
         .collect()
 }
 
-fn resource(r: &Resource) -> PyResult<ConfigResource> {
+fn resource(r: &ResourceTuple) -> PyResult<ConfigResource> {
     let kind = match r.0 {
         2 => ResourceType::Topic,
         4 => ResourceType::Broker,
@@ -99,43 +99,43 @@ fn resource(r: &Resource) -> PyResult<ConfigResource> {
     Ok(ConfigResource { kind, name: r.1.clone() })
 }
 
-fn resource_outcomes<T, U>(
+fn resource_results<T, U>(
     py: Python<'_>,
     list: Vec<(ConfigResource, Result<T>)>,
     value: impl Fn(T) -> U,
-) -> PyResult<Vec<(Resource, Option<Py<KafkaError>>, Option<U>)>> {
+) -> PyResult<Vec<(ResourceTuple, Option<Py<KafkaError>>, Option<U>)>> {
     list.into_iter()
         .map(|(r, outcome)| {
             let r = (r.kind as i8, r.name);
             match outcome {
                 Ok(v) => Ok((r, None, Some(value(v)))),
-                Err(e) => Ok((r, Some(errors::object(py, &e)?), None)),
+                Err(e) => Ok((r, Some(errors::to_kafka_error(py, &e)?), None)),
             }
         })
         .collect()
 }
 
-fn entry(e: ConfigEntry) -> Entry {
+fn entry(e: ConfigEntry) -> ConfigEntryTuple {
     let synonyms = e.synonyms.into_iter().map(|s| (s.name, s.value, s.source)).collect();
     (e.name, e.value, e.source, e.read_only, e.is_default, e.sensitive, synonyms)
 }
 
 #[pyclass(name = "_Admin", module = "wellhead._wellhead", frozen)]
 pub struct Admin {
-    engine: Kept<wellhead::Admin>,
+    engine: ForkGuard<wellhead::Admin>,
     /// What goes wrong beside the calls, for `error_cb`; None when nobody asked. Bounded: the
     /// channel drops what nobody fetches.
-    troubles: Option<Mutex<Receiver<Error>>>,
+    background_errors: Option<Mutex<Receiver<Error>>>,
     closed: AtomicBool,
 }
 
 /// Troubles that wait for `error_cb`; while it does not return, more are not told.
-const TROUBLES_MAX: usize = 100;
+const BACKGROUND_ERRORS_MAX: usize = 100;
 
 impl Admin {
-    pub fn of(py: Python<'_>, engine: Result<wellhead::Admin>) -> PyResult<Py<Self>> {
-        let engine = Kept::new(engine.map_err(|e| errors::raise(&e))?);
-        Py::new(py, Self { engine, troubles: None, closed: AtomicBool::new(false) })
+    pub fn from_engine(py: Python<'_>, engine: Result<wellhead::Admin>) -> PyResult<Py<Self>> {
+        let engine = ForkGuard::new(engine.map_err(|e| errors::raise(&e))?);
+        Py::new(py, Self { engine, background_errors: None, closed: AtomicBool::new(false) })
     }
     /// Runs `work` on the engine's admin with an eye on signals.
     fn run<T: Send + 'static>(
@@ -160,27 +160,27 @@ impl Admin {
     fn new(pairs: Vec<(String, String)>, troubles: bool) -> PyResult<Self> {
         let engine = wellhead::Admin::new(pairs).map_err(|e| errors::raise(&e))?;
         let troubles = troubles.then(|| {
-            let (tx, rx) = mpsc::sync_channel(TROUBLES_MAX);
+            let (tx, rx) = mpsc::sync_channel(BACKGROUND_ERRORS_MAX);
             engine.watch_troubles(move |e| {
                 let _ = tx.try_send(e);
             });
             Mutex::new(rx)
         });
-        Ok(Self { engine: Kept::new(engine), troubles, closed: AtomicBool::new(false) })
+        Ok(Self { engine: ForkGuard::new(engine), background_errors: troubles, closed: AtomicBool::new(false) })
     }
     /// Waits a moment for what goes wrong beside the calls; None: the client is closed, or the
     /// interpreter is ending.
     fn next_troubles(&self, py: Python<'_>) -> PyResult<Option<Vec<Py<KafkaError>>>> {
-        let Some(troubles) = &self.troubles else { return Ok(None) };
-        if !self.engine.here() || self.closed.load(Ordering::Relaxed) || exit::begun() {
+        let Some(troubles) = &self.background_errors else { return Ok(None) };
+        if !self.engine.in_owning_process() || self.closed.load(Ordering::Relaxed) || exit::is_finalizing() {
             return Ok(None);
         }
         let found: Vec<Error> = py.detach(|| {
             let rx = wait::lock(troubles);
-            let first = rx.recv_timeout(wait::SLICE).ok();
+            let first = rx.recv_timeout(wait::SIGNAL_CHECK_INTERVAL).ok();
             first.into_iter().chain(rx.try_iter()).collect()
         });
-        found.iter().map(|e| errors::object(py, e)).collect::<PyResult<_>>().map(Some)
+        found.iter().map(|e| errors::to_kafka_error(py, e)).collect::<PyResult<_>>().map(Some)
     }
     /// What this client can tell about itself, as librdkafka's JSON. There an admin client is a
     /// producer.
@@ -218,7 +218,7 @@ impl Admin {
     }
     fn close(&self) {
         self.closed.store(true, Ordering::Relaxed);
-        if self.engine.here() {
+        if self.engine.in_owning_process() {
             self.engine.get().close();
         }
     }
@@ -234,7 +234,7 @@ impl Admin {
         topics: Vec<(String, i32, i32, Vec<Vec<i32>>, Vec<(String, String)>)>,
         validate_only: bool,
         timeout: f64,
-    ) -> PyResult<Vec<Outcome<()>>> {
+    ) -> PyResult<Vec<ItemResult<()>>> {
         let topics: Vec<NewTopic> = topics
             .into_iter()
             .map(|(name, partitions, replication, assignment, configs)| NewTopic {
@@ -246,16 +246,16 @@ impl Admin {
             })
             .collect();
         let timeout = wait::seconds(Some(timeout));
-        outcomes(py, self.run(py, move |a| a.create_topics(&topics, timeout, validate_only))?, Ok)
+        item_results(py, self.run(py, move |a| a.create_topics(&topics, timeout, validate_only))?, Ok)
     }
     fn delete_topics(
         &self,
         py: Python<'_>,
         topics: Vec<String>,
         timeout: f64,
-    ) -> PyResult<Vec<Outcome<()>>> {
+    ) -> PyResult<Vec<ItemResult<()>>> {
         let timeout = wait::seconds(Some(timeout));
-        outcomes(py, self.run(py, move |a| a.delete_topics(&strs(&topics), timeout))?, Ok)
+        item_results(py, self.run(py, move |a| a.delete_topics(&strs(&topics), timeout))?, Ok)
     }
     fn create_partitions(
         &self,
@@ -263,14 +263,14 @@ impl Admin {
         topics: Vec<(String, i32, Vec<Vec<i32>>)>,
         validate_only: bool,
         timeout: f64,
-    ) -> PyResult<Vec<Outcome<()>>> {
+    ) -> PyResult<Vec<ItemResult<()>>> {
         let timeout = wait::seconds(Some(timeout));
         let work = move |a: &wellhead::Admin| {
             let wanted: Vec<(&str, i32, Vec<Vec<i32>>)> =
                 topics.iter().map(|(t, n, r)| (t.as_str(), *n, r.clone())).collect();
             a.create_partitions(&wanted, timeout, validate_only)
         };
-        outcomes(py, self.run(py, work)?, Ok)
+        item_results(py, self.run(py, work)?, Ok)
     }
     fn delete_records<'py>(
         &self,
@@ -278,7 +278,7 @@ impl Admin {
         before: &Bound<'py, PyAny>,
         timeout: f64,
     ) -> PyResult<Bound<'py, PyList>> {
-        let (before, timeout) = (types::many(before)?, wait::seconds(Some(timeout)));
+        let (before, timeout) = (types::extract_offsets(before)?, wait::seconds(Some(timeout)));
         let done = self.run(py, move |a| a.delete_records(&before, timeout))?;
         types::list(py, &done)
     }
@@ -325,7 +325,7 @@ impl Admin {
         &self,
         py: Python<'_>,
         timeout: f64,
-    ) -> PyResult<(String, i32, Vec<Node>, i32)> {
+    ) -> PyResult<(String, i32, Vec<NodeTuple>, i32)> {
         let timeout = wait::seconds(Some(timeout));
         let d = self.run(py, move |a| a.describe_cluster(timeout))?;
         Ok((
@@ -338,37 +338,37 @@ impl Admin {
     fn describe_configs(
         &self,
         py: Python<'_>,
-        resources: Vec<Resource>,
+        resources: Vec<ResourceTuple>,
         timeout: f64,
-    ) -> PyResult<Vec<(Resource, Option<Py<KafkaError>>, Option<Vec<Entry>>)>> {
+    ) -> PyResult<Vec<(ResourceTuple, Option<Py<KafkaError>>, Option<Vec<ConfigEntryTuple>>)>> {
         let resources: Vec<ConfigResource> =
             resources.iter().map(resource).collect::<PyResult<_>>()?;
         let timeout = wait::seconds(Some(timeout));
         let list = self.run(py, move |a| a.describe_configs(&resources, timeout))?;
-        resource_outcomes(py, list, |entries| entries.into_iter().map(entry).collect())
+        resource_results(py, list, |entries| entries.into_iter().map(entry).collect())
     }
     fn alter_configs(
         &self,
         py: Python<'_>,
-        changes: Vec<(Resource, Vec<(String, Option<String>)>)>,
+        changes: Vec<(ResourceTuple, Vec<(String, Option<String>)>)>,
         validate_only: bool,
         timeout: f64,
-    ) -> PyResult<Vec<(Resource, Option<Py<KafkaError>>, Option<()>)>> {
+    ) -> PyResult<Vec<(ResourceTuple, Option<Py<KafkaError>>, Option<()>)>> {
         let changes: Vec<(ConfigResource, Vec<(String, Option<String>)>)> =
             changes.into_iter().map(|(r, c)| Ok((resource(&r)?, c))).collect::<PyResult<_>>()?;
         let timeout = wait::seconds(Some(timeout));
         let list = self.run(py, move |a| a.alter_configs(&changes, timeout, validate_only))?;
-        resource_outcomes(py, list, |()| ())
+        resource_results(py, list, |()| ())
     }
     /// Changes as (name, operation, value); operations are Kafka's numbers: 0 set, 1 delete, 2
     /// append, 3 subtract.
     fn incremental_alter_configs(
         &self,
         py: Python<'_>,
-        changes: Vec<(Resource, Vec<(String, i8, Option<String>)>)>,
+        changes: Vec<(ResourceTuple, Vec<(String, i8, Option<String>)>)>,
         validate_only: bool,
         timeout: f64,
-    ) -> PyResult<Vec<(Resource, Option<Py<KafkaError>>, Option<()>)>> {
+    ) -> PyResult<Vec<(ResourceTuple, Option<Py<KafkaError>>, Option<()>)>> {
         let op = |n: i8| match n {
             0 => Ok(AlterOp::Set),
             1 => Ok(AlterOp::Delete),
@@ -387,7 +387,7 @@ impl Admin {
         let timeout = wait::seconds(Some(timeout));
         let list =
             self.run(py, move |a| a.incremental_alter_configs(&wanted, timeout, validate_only))?;
-        resource_outcomes(py, list, |()| ())
+        resource_results(py, list, |()| ())
     }
     /// Groups as (id, protocol type, state, type), and the errors of brokers that did not answer.
     fn list_groups(
@@ -400,7 +400,7 @@ impl Admin {
         let timeout = wait::seconds(Some(timeout));
         let (groups, errs) =
             self.run(py, move |a| a.list_groups(&strs(&states), &strs(&types), timeout))?;
-        let errs = errs.iter().map(|e| errors::object(py, e)).collect::<PyResult<_>>()?;
+        let errs = errs.iter().map(|e| errors::to_kafka_error(py, e)).collect::<PyResult<_>>()?;
         Ok((
             groups
                 .into_iter()
@@ -414,10 +414,10 @@ impl Admin {
         py: Python<'_>,
         groups: Vec<String>,
         timeout: f64,
-    ) -> PyResult<Vec<Outcome<Group>>> {
+    ) -> PyResult<Vec<ItemResult<GroupTuple>>> {
         let timeout = wait::seconds(Some(timeout));
         let list = self.run(py, move |a| a.describe_groups(&strs(&groups), timeout))?;
-        outcomes(py, list, |g| {
+        item_results(py, list, |g| {
             let mut members = Vec::with_capacity(g.members.len());
             for m in g.members {
                 let assignment: Vec<TopicPartitionOffset> =
@@ -446,9 +446,9 @@ impl Admin {
         py: Python<'_>,
         groups: Vec<String>,
         timeout: f64,
-    ) -> PyResult<Vec<Outcome<()>>> {
+    ) -> PyResult<Vec<ItemResult<()>>> {
         let timeout = wait::seconds(Some(timeout));
-        outcomes(py, self.run(py, move |a| a.delete_groups(&strs(&groups), timeout))?, Ok)
+        item_results(py, self.run(py, move |a| a.delete_groups(&strs(&groups), timeout))?, Ok)
     }
     #[pyo3(signature = (group, partitions, require_stable, timeout))]
     fn list_group_offsets<'py>(
@@ -473,7 +473,7 @@ impl Admin {
         offsets: &Bound<'py, PyAny>,
         timeout: f64,
     ) -> PyResult<Bound<'py, PyList>> {
-        let (offsets, timeout) = (types::many(offsets)?, wait::seconds(Some(timeout)));
+        let (offsets, timeout) = (types::extract_offsets(offsets)?, wait::seconds(Some(timeout)));
         let list = self.run(py, move |a| a.alter_group_offsets(&group, &offsets, timeout))?;
         types::list(py, &list)
     }
@@ -508,17 +508,17 @@ impl Admin {
                     -5 => OffsetSpec::LatestTiered,
                     ms => OffsetSpec::Timestamp(*ms),
                 };
-                Ok((types::one(t)?.tp(), spec))
+                Ok((types::extract_offset(t)?.tp(), spec))
             })
             .collect::<PyResult<_>>()?;
         let timeout = wait::seconds(Some(timeout));
         let list = self.run(py, move |a| a.list_offsets(&specs, read_committed, timeout))?;
         list.into_iter()
             .map(|(tp, r)| {
-                let t = TopicPartition::of(py, &tp.at(OFFSET_INVALID))?;
+                let t = TopicPartition::from_engine(py, &tp.at(OFFSET_INVALID))?;
                 match r {
                     Ok(o) => Ok((t, None, Some((o.offset, o.timestamp, o.leader_epoch)))),
-                    Err(e) => Ok((t, Some(errors::object(py, &e)?), None)),
+                    Err(e) => Ok((t, Some(errors::to_kafka_error(py, &e)?), None)),
                 }
             })
             .collect()
@@ -527,7 +527,7 @@ impl Admin {
     fn create_acls(
         &self,
         py: Python<'_>,
-        acls: Vec<security::Binding>,
+        acls: Vec<security::AclBindingTuple>,
         timeout: f64,
     ) -> PyResult<Vec<Option<Py<KafkaError>>>> {
         let acls: Vec<_> = acls.into_iter().map(security::acl).collect();
@@ -537,9 +537,9 @@ impl Admin {
     fn describe_acls(
         &self,
         py: Python<'_>,
-        filter: security::Filter,
+        filter: security::AclFilterTuple,
         timeout: f64,
-    ) -> PyResult<Vec<security::Binding>> {
+    ) -> PyResult<Vec<security::AclBindingTuple>> {
         let (filter, timeout) = (security::filter(filter), wait::seconds(Some(timeout)));
         Ok(self
             .run(py, move |a| a.describe_acls(&filter, timeout))?
@@ -551,9 +551,9 @@ impl Admin {
     fn delete_acls(
         &self,
         py: Python<'_>,
-        filters: Vec<security::Filter>,
+        filters: Vec<security::AclFilterTuple>,
         timeout: f64,
-    ) -> PyResult<Vec<(Option<Py<KafkaError>>, Vec<security::Binding>)>> {
+    ) -> PyResult<Vec<(Option<Py<KafkaError>>, Vec<security::AclBindingTuple>)>> {
         let filters: Vec<_> = filters.into_iter().map(security::filter).collect();
         let timeout = wait::seconds(Some(timeout));
         security::deleted(py, self.run(py, move |a| a.delete_acls(&filters, timeout))?)
@@ -564,7 +564,7 @@ impl Admin {
         py: Python<'_>,
         users: Option<Vec<String>>,
         timeout: f64,
-    ) -> PyResult<Vec<Outcome<Vec<(i8, i32)>>>> {
+    ) -> PyResult<Vec<ItemResult<Vec<(i8, i32)>>>> {
         let timeout = wait::seconds(Some(timeout));
         let list = self
             .run(py, move |a| a.describe_scram(users.as_deref().map(strs).as_deref(), timeout))?;
@@ -573,11 +573,11 @@ impl Admin {
     fn alter_scram(
         &self,
         py: Python<'_>,
-        changes: Vec<security::Change>,
+        changes: Vec<security::ScramChangeTuple>,
         timeout: f64,
-    ) -> PyResult<Vec<Outcome<()>>> {
+    ) -> PyResult<Vec<ItemResult<()>>> {
         let changes: Vec<_> = changes.into_iter().map(security::change).collect();
         let timeout = wait::seconds(Some(timeout));
-        outcomes(py, self.run(py, move |a| a.alter_scram(&changes, timeout))?, Ok)
+        item_results(py, self.run(py, move |a| a.alter_scram(&changes, timeout))?, Ok)
     }
 }

@@ -23,7 +23,7 @@ const CHUNK_BYTES_MAX: usize = 1 << 30;
 
 /// The records `from..to` of a set.
 #[derive(Clone)]
-pub struct Part {
+pub struct RecordRange {
     pub set: Arc<RecordSet>,
     pub from: usize,
     pub to: usize,
@@ -78,12 +78,12 @@ fn bytes_column<'a, I: Iterator<Item = Option<&'a [u8]>>>(
         }));
         values().flatten().for_each(|v| data.extend_from_slice(v));
     }
-    let known: Option<Vec<bool>> =
+    let validity: Option<Vec<bool>> =
         values().any(|v| v.is_none()).then(|| values().map(|v| v.is_some()).collect());
     Ok(Arc::new(BinaryArray::try_new(
         OffsetBuffer::new(offsets.into()),
         Buffer::from_vec(data),
-        known.map(NullBuffer::from),
+        validity.map(NullBuffer::from),
     )?))
 }
 
@@ -133,7 +133,7 @@ fn columns(sets: &[RecordSet], schema: &Arc<Schema>) -> Result<RecordBatch, Arro
         offsets.extend_from_slice(set.offsets());
         times.extend_from_slice(set.timestamps());
     }
-    let known =
+    let validity =
         times.iter().any(|t| *t < 0).then(|| times.iter().map(|t| *t >= 0).collect::<NullBuffer>());
     let columns: Vec<ArrayRef> = vec![
         Arc::new(StringArray::try_new(
@@ -143,7 +143,7 @@ fn columns(sets: &[RecordSet], schema: &Arc<Schema>) -> Result<RecordBatch, Arro
         )?),
         Arc::new(Int32Array::from(partitions)),
         Arc::new(Int64Array::from(offsets)),
-        Arc::new(TimestampMillisecondArray::try_new(times.into(), known)?.with_timezone("UTC")),
+        Arc::new(TimestampMillisecondArray::try_new(times.into(), validity)?.with_timezone("UTC")),
         bytes_column(
             rows,
             sets.iter().map(RecordSet::key_bytes).sum(),
@@ -160,7 +160,7 @@ fn columns(sets: &[RecordSet], schema: &Arc<Schema>) -> Result<RecordBatch, Arro
 }
 
 /// The bytes that records take in columns.
-fn weight(set: &RecordSet) -> usize {
+fn column_bytes(set: &RecordSet) -> usize {
     let of = |r: RecordRef<'_>| {
         r.headers().map(|(k, v)| k.len() + v.map_or(0, <[u8]>::len)).sum::<usize>()
     };
@@ -169,36 +169,36 @@ fn weight(set: &RecordSet) -> usize {
 }
 
 /// The records as columns, in as many chunks as the offsets of a column need (nearly always one).
-fn chunks(parts: &[Part], schema: &Arc<Schema>) -> Result<Vec<RecordBatch>, ArrowError> {
-    let (mut out, mut sets, mut room) =
+fn chunks(parts: &[RecordRange], schema: &Arc<Schema>) -> Result<Vec<RecordBatch>, ArrowError> {
+    let (mut out, mut sets, mut remaining) =
         (Vec::with_capacity(1), Vec::with_capacity(parts.len()), CHUNK_BYTES_MAX);
     let mut waiting: Vec<RecordSet> =
         parts.iter().rev().map(|p| p.set.slice(p.from..p.to)).collect();
     while let Some(set) = waiting.pop() {
-        let bytes = weight(&set);
-        if bytes > room && set.len() > 1 {
+        let bytes = column_bytes(&set);
+        if bytes > remaining && set.len() > 1 {
             let half = set.len() / 2;
             waiting.extend([set.slice(half..set.len()), set.slice(0..half)]);
             continue;
         }
-        if bytes > room && !sets.is_empty() {
+        if bytes > remaining && !sets.is_empty() {
             out.push(columns(&std::mem::take(&mut sets), schema)?);
-            room = CHUNK_BYTES_MAX;
+            remaining = CHUNK_BYTES_MAX;
         }
-        room = room.saturating_sub(bytes);
+        remaining = remaining.saturating_sub(bytes);
         sets.push(set);
     }
     out.push(columns(&sets, schema)?);
     Ok(out)
 }
 
-fn failed(e: &ArrowError) -> PyErr {
+fn arrow_error(e: &ArrowError) -> PyErr {
     errors::raise_code(Code::FAIL, &format!("cannot make Arrow columns: {e}"))
 }
 
-pub fn stream_capsule<'py>(py: Python<'py>, parts: &[Part]) -> PyResult<Bound<'py, PyCapsule>> {
+pub fn stream_capsule<'py>(py: Python<'py>, parts: &[RecordRange]) -> PyResult<Bound<'py, PyCapsule>> {
     let schema = Arc::new(schema());
-    let made = py.detach(|| chunks(parts, &schema)).map_err(|e| failed(&e))?;
+    let made = py.detach(|| chunks(parts, &schema)).map_err(|e| arrow_error(&e))?;
     let reader = RecordBatchIterator::new(made.into_iter().map(Ok), schema);
     PyCapsule::new_with_value(
         py,
@@ -208,6 +208,6 @@ pub fn stream_capsule<'py>(py: Python<'py>, parts: &[Part]) -> PyResult<Bound<'p
 }
 
 pub fn schema_capsule(py: Python<'_>) -> PyResult<Bound<'_, PyCapsule>> {
-    let schema = FFI_ArrowSchema::try_from(schema()).map_err(|e| failed(&e))?;
+    let schema = FFI_ArrowSchema::try_from(schema()).map_err(|e| arrow_error(&e))?;
     PyCapsule::new_with_value(py, schema, c"arrow_schema")
 }

@@ -2,8 +2,8 @@
 //! made when they are asked for through `__arrow_c_stream__`, and what is handed out then lives on
 //! its own, also after the batch and the consumer are gone.
 
-use crate::arrow::{self, Part};
-use crate::handle::Handle;
+use crate::arrow::{self, RecordRange};
+use crate::handle::ConsumerHandle;
 use crate::message::Message;
 use crate::{errors, types, wait};
 use pyo3::exceptions::{PyIndexError, PyValueError};
@@ -16,24 +16,24 @@ use wellhead::{RecordSet, TopicPartitionOffset};
 /// stream interface reads it: `pyarrow.table(batch)`, `polars.DataFrame(batch)`, `duckdb`.
 #[pyclass(module = "wellhead", frozen)]
 pub struct Batch {
-    parts: Vec<Part>,
+    parts: Vec<RecordRange>,
     rows: usize,
     /// The consumer it came from, to commit; None in another process.
-    handle: Option<Arc<Handle>>,
+    handle: Option<Arc<ConsumerHandle>>,
 }
 
 impl Batch {
-    pub fn new(parts: Vec<Part>, handle: Option<Arc<Handle>>) -> Self {
+    pub fn new(parts: Vec<RecordRange>, handle: Option<Arc<ConsumerHandle>>) -> Self {
         Self { rows: parts.iter().map(|p| p.to - p.from).sum(), parts, handle }
     }
     /// The records `from..to` of all.
-    fn cut(&self, from: usize, to: usize) -> Self {
+    fn slice(&self, from: usize, to: usize) -> Self {
         let (mut parts, mut at) = (Vec::new(), 0);
         for p in &self.parts {
             let n = p.to - p.from;
             let (first, end) = (from.clamp(at, at + n) - at, to.clamp(at, at + n) - at);
             if first < end {
-                parts.push(Part { set: p.set.clone(), from: p.from + first, to: p.from + end });
+                parts.push(RecordRange { set: p.set.clone(), from: p.from + first, to: p.from + end });
             }
             at += n;
         }
@@ -62,11 +62,11 @@ impl Batch {
     }
 }
 
-type Packed<'py> = (String, i32, Bound<'py, PyBytes>);
+type PickledRange<'py> = (String, i32, Bound<'py, PyBytes>);
 
 /// What a batch is asked for in brackets.
 #[derive(FromPyObject)]
-enum Index<'py> {
+enum BatchIndex<'py> {
     #[pyo3(annotation = "int")]
     One(isize),
     #[pyo3(annotation = "slice")]
@@ -82,7 +82,7 @@ impl Batch {
         for (topic, partition, batches) in parts {
             let sets = RecordSet::from_batches(topic, partition, batches.into())
                 .map_err(|e| errors::raise(&e))?;
-            out.extend(sets.into_iter().map(|set| Part {
+            out.extend(sets.into_iter().map(|set| RecordRange {
                 from: 0,
                 to: set.len(),
                 set: Arc::new(set),
@@ -93,8 +93,8 @@ impl Batch {
     /// A batch may go to another process. Only where it was read can it commit.
     fn __reduce__<'py>(
         slf: &Bound<'py, Self>,
-    ) -> PyResult<(Bound<'py, PyType>, (Vec<Packed<'py>>,))> {
-        let pack = |p: &Part| {
+    ) -> PyResult<(Bound<'py, PyType>, (Vec<PickledRange<'py>>,))> {
+        let pack = |p: &RecordRange| {
             let batches = p.set.slice(p.from..p.to).to_batches().map_err(|e| errors::raise(&e))?;
             Ok((p.set.topic.to_string(), p.set.partition, PyBytes::new(slf.py(), &batches)))
         };
@@ -110,10 +110,10 @@ impl Batch {
     }
     /// The record at `index` as a Message (negative counts from the end), or the records of a slice
     /// as a Batch.
-    fn __getitem__<'py>(&self, py: Python<'py>, index: Index<'py>) -> PyResult<Bound<'py, PyAny>> {
+    fn __getitem__<'py>(&self, py: Python<'py>, index: BatchIndex<'py>) -> PyResult<Bound<'py, PyAny>> {
         let index = match index {
-            Index::One(i) => i,
-            Index::Slice(slice) => {
+            BatchIndex::One(i) => i,
+            BatchIndex::Slice(slice) => {
                 let s = slice.indices(self.rows as isize)?;
                 if s.step != 1 {
                     return Err(PyValueError::new_err(
@@ -123,7 +123,7 @@ impl Batch {
                 }
                 return Ok(Bound::new(
                     py,
-                    self.cut(s.start as usize, s.stop.max(s.start) as usize),
+                    self.slice(s.start as usize, s.stop.max(s.start) as usize),
                 )?
                 .into_any());
             }
@@ -134,7 +134,7 @@ impl Batch {
             if (0..n).contains(&i) {
                 return Ok(Bound::new(
                     py,
-                    Message::read(part.set.clone(), part.from + i as usize),
+                    Message::fetched(part.set.clone(), part.from + i as usize),
                 )?
                 .into_any());
             }
@@ -147,7 +147,7 @@ impl Batch {
         let all: Vec<Message> = self
             .parts
             .iter()
-            .flat_map(|p| (p.from..p.to).map(|i| Message::read(p.set.clone(), i)))
+            .flat_map(|p| (p.from..p.to).map(|i| Message::fetched(p.set.clone(), i)))
             .collect();
         PyList::new(py, all)
     }

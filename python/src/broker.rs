@@ -1,14 +1,14 @@
 //! The base of `wellhead.Broker`: the engine's broker in this process.
 
 use crate::log;
-use crate::wait::{self, Kept, lock};
+use crate::wait::{self, ForkGuard, lock};
 use pyo3::prelude::*;
 use std::path::PathBuf;
 use std::sync::Mutex;
 
 #[pyclass(name = "_Broker", module = "wellhead._wellhead", frozen)]
 pub struct Broker {
-    engine: Mutex<Option<Kept<wellhead::Broker>>>,
+    engine: Mutex<Option<ForkGuard<wellhead::Broker>>>,
     bootstrap: String,
     addresses: Vec<String>,
     registry: Option<String>,
@@ -19,12 +19,12 @@ impl Broker {
     /// Opens the data directory and starts. Waits for recovery.
     #[new]
     fn new(py: Python<'_>, data: PathBuf, properties: Vec<(String, String)>) -> PyResult<Self> {
-        log::listen();
+        log::install_subscriber();
         let engine = wait::run_result(py, "", move || wellhead::Broker::open(&data, &properties))?;
         let bootstrap = engine.bootstrap_servers();
         let addresses = engine.listen_addrs().iter().map(ToString::to_string).collect();
         let registry = engine.registry_url();
-        Ok(Self { engine: Mutex::new(Some(Kept::new(engine))), bootstrap, addresses, registry })
+        Ok(Self { engine: Mutex::new(Some(ForkGuard::new(engine))), bootstrap, addresses, registry })
     }
     fn bootstrap_servers(&self) -> String {
         self.bootstrap.clone()
@@ -40,7 +40,7 @@ impl Broker {
     }
     fn close(&self, py: Python<'_>) -> PyResult<()> {
         let Some(engine) = lock(&self.engine).take() else { return Ok(()) };
-        if !engine.here() {
+        if !engine.in_owning_process() {
             return Ok(()); // the parent's; forgotten by Kept
         }
         wait::run_result(py, "", move || engine.get().close())

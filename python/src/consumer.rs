@@ -9,11 +9,11 @@ mod read;
 
 use crate::batch::Batch;
 use crate::errors;
-use crate::handle::Handle;
+use crate::handle::ConsumerHandle;
 use crate::message::Message;
 use crate::stats::StatsCallback;
 use crate::types;
-use crate::wait::{self, Kept, Seconds, lock};
+use crate::wait::{self, ForkGuard, Seconds, lock};
 use crate::{admin, log};
 use events::Callbacks;
 use pyo3::exceptions::{PyRuntimeError, PyTypeError, PyValueError};
@@ -33,21 +33,21 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[pyclass(name = "_Consumer", module = "wellhead._wellhead", subclass, frozen)]
 pub struct Consumer {
-    handle: OnceLock<Arc<Handle>>,
+    handle: OnceLock<Arc<ConsumerHandle>>,
     stats: OnceLock<Option<StatsCallback>>,
     callbacks: Mutex<Callbacks>,
     logger: Mutex<Option<Py<PyAny>>>,
-    voice: OnceLock<log::Voice>,
+    client_log: OnceLock<log::ClientLog>,
     /// What `poll()` takes one by one. The engine knows how far, and ends it where the partition is
     /// sought or given up.
-    loan: Mutex<Option<Loan>>,
+    borrowed: Mutex<Option<Loan>>,
     /// Set by every call that answers a rebalance.
-    answered: AtomicBool,
+    rebalance_handled: AtomicBool,
     /// A coroutine answers a rebalance. Until it has, nothing is given out.
-    answering: AtomicBool,
+    rebalance_deferred: AtomicBool,
     /// No address was given. The log has said so once; every attempt would say it again in a
     /// message, which confluent-kafka has not.
-    nowhere: AtomicBool,
+    no_bootstrap_servers: AtomicBool,
     /// `close()` has begun: a second one, of another thread or of the callback that the first one
     /// calls, has nothing to do.
     closing: AtomicBool,
@@ -63,7 +63,7 @@ fn callable(o: Option<Bound<'_, PyAny>>, name: &str) -> PyResult<Option<Py<PyAny
 }
 
 impl Consumer {
-    fn handle(&self) -> PyResult<&Arc<Handle>> {
+    fn handle(&self) -> PyResult<&Arc<ConsumerHandle>> {
         self.handle
             .get()
             .ok_or_else(|| errors::closed("Consumer closed: its __init__() was not called"))
@@ -71,7 +71,7 @@ impl Consumer {
     fn engine(&self) -> PyResult<&wellhead::Consumer> {
         self.handle()?.engine()
     }
-    fn open(&self) -> bool {
+    fn is_open(&self) -> bool {
         self.handle.get().is_some_and(|h| !h.closed.load(Ordering::Relaxed))
     }
 
@@ -84,7 +84,7 @@ impl Consumer {
     }
 
     /// The offsets that `commit` and `store_offsets` were called with; None: those stored.
-    fn chosen(
+    fn offsets_argument(
         py: Python<'_>,
         message: Option<Bound<'_, PyAny>>,
         offsets: Option<Bound<'_, PyAny>>,
@@ -95,7 +95,7 @@ impl Consumer {
                 Err(PyValueError::new_err("message and offsets are mutually exclusive"))
             }
             (None, None) => Ok(None),
-            (None, Some(offsets)) => Ok(Some(types::many(&offsets)?)),
+            (None, Some(offsets)) => Ok(Some(types::extract_offsets(&offsets)?)),
             (Some(message), None) => {
                 let message = message
                     .cast::<Message>()
@@ -122,11 +122,11 @@ impl Consumer {
             stats: OnceLock::new(),
             callbacks: Mutex::default(),
             logger: Mutex::default(),
-            voice: OnceLock::new(),
-            loan: Mutex::default(),
-            answered: AtomicBool::new(false),
-            answering: AtomicBool::new(false),
-            nowhere: AtomicBool::new(false),
+            client_log: OnceLock::new(),
+            borrowed: Mutex::default(),
+            rebalance_handled: AtomicBool::new(false),
+            rebalance_deferred: AtomicBool::new(false),
+            no_bootstrap_servers: AtomicBool::new(false),
             closing: AtomicBool::new(false),
         }
     }
@@ -151,7 +151,7 @@ impl Consumer {
             ["bootstrap.servers", "metadata.broker.list"].contains(&name.as_str())
                 && !value.is_empty()
         };
-        self.nowhere.store(!pairs.iter().any(address), Ordering::Relaxed);
+        self.no_bootstrap_servers.store(!pairs.iter().any(address), Ordering::Relaxed);
         let engine = wellhead::Consumer::new(pairs).map_err(|e| errors::raise(&e))?;
         {
             let mut c = lock(&self.callbacks);
@@ -159,9 +159,9 @@ impl Consumer {
             c.error = error_cb;
         }
         *lock(&self.logger) = logger;
-        let _ = self.voice.set(log::Voice::of(engine.speaker()));
+        let _ = self.client_log.set(log::ClientLog::register(engine.speaker()));
         let _ = self.stats.set(StatsCallback::new(stats_cb, stats_interval_ms));
-        let handle = Arc::new(Handle { engine: Kept::new(engine), closed: AtomicBool::new(false) });
+        let handle = Arc::new(ConsumerHandle { engine: ForkGuard::new(engine), closed: AtomicBool::new(false) });
         self.handle
             .set(handle)
             .map_err(|_| PyRuntimeError::new_err("Consumer.__init__() was called twice"))
@@ -224,23 +224,23 @@ impl Consumer {
     /// or a number.
     fn assign(&self, py: Python<'_>, partitions: &Bound<'_, PyAny>) -> PyResult<()> {
         let engine = self.engine()?;
-        let partitions = types::many(partitions)?;
-        self.answered.store(true, Ordering::Relaxed);
+        let partitions = types::extract_offsets(partitions)?;
+        self.rebalance_handled.store(true, Ordering::Relaxed);
         py.detach(|| engine.assign(&partitions))
             .map_err(|e| errors::raise_with(&e, "Failed to set assignment"))
     }
     /// Reads nothing.
     fn unassign(&self, py: Python<'_>) -> PyResult<()> {
         let engine = self.engine()?;
-        self.answered.store(true, Ordering::Relaxed);
+        self.rebalance_handled.store(true, Ordering::Relaxed);
         py.detach(|| engine.unassign())
             .map_err(|e| errors::raise_with(&e, "Failed to remove assignment"))
     }
     /// Reads these partitions, too.
     fn incremental_assign(&self, py: Python<'_>, partitions: &Bound<'_, PyAny>) -> PyResult<()> {
         let engine = self.engine()?;
-        let partitions = types::many(partitions)?;
-        self.answered.store(true, Ordering::Relaxed);
+        let partitions = types::extract_offsets(partitions)?;
+        self.rebalance_handled.store(true, Ordering::Relaxed);
         py.detach(|| engine.incremental_assign(&partitions))
             .map_err(|e| errors::raise_with(&e, "Failed to incremental assign"))
     }
@@ -248,7 +248,7 @@ impl Consumer {
     fn incremental_unassign(&self, py: Python<'_>, partitions: &Bound<'_, PyAny>) -> PyResult<()> {
         let engine = self.engine()?;
         let partitions = types::partitions(partitions)?;
-        self.answered.store(true, Ordering::Relaxed);
+        self.rebalance_handled.store(true, Ordering::Relaxed);
         py.detach(|| engine.incremental_unassign(&partitions))
             .map_err(|e| errors::raise_with(&e, "Failed to incremental unassign"))
     }
@@ -269,14 +269,14 @@ impl Consumer {
     /// Tells that a coroutine answers the rebalance that is being handled: `_answer` comes when it
     /// has ended.
     fn _defer(&self) {
-        self.answering.store(true, Ordering::Relaxed);
+        self.rebalance_deferred.store(true, Ordering::Relaxed);
     }
     /// The end of a coroutine that `_defer` told of. Gives the default answer, unless assign or the
     /// like came first.
     fn _answer(&self, py: Python<'_>, revoke: bool, partitions: &Bound<'_, PyAny>) -> PyResult<()> {
-        self.answering.store(false, Ordering::Relaxed);
-        let partitions = types::many(partitions)?;
-        self.answer_unless_done(py, revoke, &partitions)
+        self.rebalance_deferred.store(false, Ordering::Relaxed);
+        let partitions = types::extract_offsets(partitions)?;
+        self.apply_default_assignment(py, revoke, &partitions)
     }
 
     /// The next message, or None after `timeout` seconds (negative: never). A message may stand for
@@ -296,7 +296,7 @@ impl Consumer {
         num_messages: i64,
         timeout: f64,
     ) -> PyResult<Bound<'py, PyList>> {
-        read::consume(slf, wanted(num_messages)?, timeout)
+        read::consume(slf, check_num_messages(num_messages)?, timeout)
     }
     /// Up to `max_rows` records as a batch of columns. Waits up to `timeout` seconds (None: for
     /// ever) for the first, then up to `linger` seconds for more; None when there was none.
@@ -321,7 +321,7 @@ impl Consumer {
         num_messages: i64,
         over: bool,
     ) -> PyResult<Option<Bound<'py, PyList>>> {
-        read::consume_now(slf, wanted(num_messages)?, over)
+        read::consume_now(slf, check_num_messages(num_messages)?, over)
     }
     /// The next message of an iteration: errors that pass are told, others raised. Also None when
     /// the consumer is closed.
@@ -330,7 +330,7 @@ impl Consumer {
     }
     /// True when there are records for a batch.
     fn _some_now(slf: &Bound<'_, Self>) -> PyResult<Option<bool>> {
-        Ok(read::some_now(slf, 1)?.then_some(true))
+        Ok(read::has_records_now(slf, 1)?.then_some(true))
     }
     /// A batch of `max_rows` records, or with `over` of those that are there.
     fn _batch_now(slf: &Bound<'_, Self>, max_rows: usize, over: bool) -> PyResult<Option<Batch>> {
@@ -353,7 +353,7 @@ impl Consumer {
         timeout: f64,
     ) -> PyResult<Option<Bound<'py, PyList>>> {
         let engine = self.engine()?;
-        let chosen = Self::chosen(py, message, offsets, "commit")?;
+        let chosen = Self::offsets_argument(py, message, offsets, "commit")?;
         if asynchronous {
             let asked = py.detach(|| engine.commit_async_told(chosen.as_deref()));
             return asked.map(|()| None).map_err(|e| errors::raise_with(&e, "Commit failed"));
@@ -374,7 +374,7 @@ impl Consumer {
         offsets: Option<Bound<'_, PyAny>>,
     ) -> PyResult<()> {
         let engine = self.engine()?;
-        let Some(chosen) = Self::chosen(py, message, offsets, "store")? else {
+        let Some(chosen) = Self::offsets_argument(py, message, offsets, "store")? else {
             return Err(PyValueError::new_err("expected either message or offsets"));
         };
         engine.store_offsets(&chosen).map_err(|e| errors::raise_with(&e, "StoreOffsets failed"))
@@ -411,7 +411,7 @@ impl Consumer {
     #[pyo3(signature = (partition, timeout = 30.0))]
     fn seek(&self, py: Python<'_>, partition: &Bound<'_, PyAny>, timeout: f64) -> PyResult<()> {
         let (engine, timeout) = (self.engine()?.clone(), wait::seconds(Some(timeout)));
-        let t = types::one(partition)?;
+        let t = types::extract_offset(partition)?;
         let doing = format!("Failed to seek to offset {}", t.offset);
         wait::run_result(py, &doing, move || engine.seek(&t.tp(), t.offset, timeout))
     }
@@ -440,7 +440,7 @@ impl Consumer {
         cached: bool,
     ) -> PyResult<(i64, i64)> {
         let engine = self.engine()?;
-        let t = types::one(partition)?.tp();
+        let t = types::extract_offset(partition)?.tp();
         if cached {
             return Ok(engine.cached_watermarks(&t));
         }
@@ -462,7 +462,7 @@ impl Consumer {
         timeout: f64,
     ) -> PyResult<Bound<'py, PyList>> {
         let (engine, timeout) = (self.engine()?.clone(), wait::seconds(Some(timeout)));
-        let times = types::many(partitions)?;
+        let times = types::extract_offsets(partitions)?;
         let list = wait::run_result(py, "Failed to get offsets", move || {
             engine.offsets_for_times(&times, timeout)
         })?;
@@ -485,7 +485,7 @@ impl Consumer {
         topic: Option<String>,
         timeout: f64,
     ) -> PyResult<Py<PyAny>> {
-        if !self.open() {
+        if !self.is_open() {
             return Err(errors::closed(errors::HANDLE_CLOSED));
         }
         let (engine, timeout) = (self.engine()?.clone(), wait::seconds(Some(timeout)));
@@ -495,14 +495,14 @@ impl Consumer {
         admin::metadata_to_py(py, &m)
     }
     fn _admin(&self, py: Python<'_>) -> PyResult<Py<admin::Admin>> {
-        admin::Admin::of(py, self.engine()?.admin())
+        admin::Admin::from_engine(py, self.engine()?.admin())
     }
     /// The file descriptor that is readable while events wait.
     fn _event_fd(&self) -> PyResult<i32> {
         Ok(self.engine()?.event_fd())
     }
     fn _closed(&self) -> bool {
-        !self.open()
+        !self.is_open()
     }
 
     /// What it logs in with from the next connection on.
@@ -525,12 +525,12 @@ impl Consumer {
     /// `on_revoke` callback is called first.
     fn close(slf: &Bound<'_, Self>) -> PyResult<()> {
         let (me, py) = (slf.get(), slf.py());
-        if !me.may_close()? {
+        if !me.claim_close()? {
             return Ok(());
         }
-        let called = me.give_up(slf);
-        me.end(py, CLOSE_TIMEOUT)?;
-        me.tell_last(slf)?;
+        let called = me.revoke_on_close(slf);
+        me.close_engine(py, CLOSE_TIMEOUT)?;
+        me.serve_final_commits(slf)?;
         called
     }
     /// An exception ended the work on what `consume()` gave: it is not done when the consumer
@@ -542,15 +542,15 @@ impl Consumer {
     /// The first part of `close()`, for an event loop: calls `on_revoke`. `_end` and `_last`
     /// follow.
     fn _begin_close(slf: &Bound<'_, Self>) -> PyResult<()> {
-        if slf.get().may_close()? { slf.get().give_up(slf) } else { Ok(()) }
+        if slf.get().claim_close()? { slf.get().revoke_on_close(slf) } else { Ok(()) }
     }
     /// Ends it. No callback runs: also at the interpreter's end.
     fn _end(&self, py: Python<'_>, timeout: f64) -> PyResult<()> {
-        self.end(py, wait::seconds(Some(timeout)))
+        self.close_engine(py, wait::seconds(Some(timeout)))
     }
     /// What a consumer that was ended has still to tell.
     fn _last(slf: &Bound<'_, Self>) -> PyResult<()> {
-        slf.get().tell_last(slf)
+        slf.get().serve_final_commits(slf)
     }
 
     fn __traverse__(&self, visit: PyVisit<'_>) -> Result<(), PyTraverseError> {
@@ -577,7 +577,7 @@ impl Consumer {
 }
 
 /// How many messages `consume()` is asked for.
-fn wanted(num_messages: i64) -> PyResult<usize> {
+fn check_num_messages(num_messages: i64) -> PyResult<usize> {
     if (0..=CONSUME_MAX).contains(&num_messages) {
         return Ok(num_messages as usize);
     }
@@ -586,13 +586,13 @@ fn wanted(num_messages: i64) -> PyResult<usize> {
 
 impl Consumer {
     /// Whether this call is the one that closes it.
-    fn may_close(&self) -> PyResult<bool> {
+    fn claim_close(&self) -> PyResult<bool> {
         let Some(handle) = self.handle.get() else { return Ok(false) };
         handle.engine.check("Consumer")?;
         Ok(!handle.closed.load(Ordering::SeqCst) && !self.closing.swap(true, Ordering::SeqCst))
     }
     /// Lets the program do what it does when partitions go.
-    fn give_up(&self, slf: &Bound<'_, Self>) -> PyResult<()> {
+    fn revoke_on_close(&self, slf: &Bound<'_, Self>) -> PyResult<()> {
         let engine = self.engine()?;
         let Some(callback) =
             lock(&self.callbacks).on_revoke.as_ref().map(|c| c.clone_ref(slf.py()))
@@ -608,28 +608,28 @@ impl Consumer {
         callback.call1(slf.py(), (slf, types::list(slf.py(), &held)?)).map(|_| ())
     }
     /// Ends the object for the end of the program; the engine's consumer is still to be closed.
-    pub fn take_to_end(&self) -> Option<wellhead::Consumer> {
-        let handle = self.handle.get().filter(|h| h.engine.here())?;
+    pub fn take_for_shutdown(&self) -> Option<wellhead::Consumer> {
+        let handle = self.handle.get().filter(|h| h.engine.in_owning_process())?;
         (!handle.closed.swap(true, Ordering::SeqCst)).then(|| handle.engine.get().clone())
     }
 
     /// What the engine had to say about this consumer, to its logger.
     fn serve_log(&self, py: Python<'_>) -> PyResult<()> {
-        self.voice.get().map_or(Ok(()), |voice| voice.serve(py, &self.logger))
+        self.client_log.get().map_or(Ok(()), |voice| voice.serve(py, &self.logger))
     }
 
-    fn end(&self, py: Python<'_>, timeout: Duration) -> PyResult<()> {
+    fn close_engine(&self, py: Python<'_>, timeout: Duration) -> PyResult<()> {
         let Some(handle) = self.handle.get() else { return Ok(()) };
-        if !handle.engine.here() || handle.closed.swap(true, Ordering::SeqCst) {
+        if !handle.engine.in_owning_process() || handle.closed.swap(true, Ordering::SeqCst) {
             return Ok(());
         }
-        lock(&self.loan).take();
+        lock(&self.borrowed).take();
         let engine = handle.engine.get().clone();
         wait::run_result(py, "Failed to close", move || engine.close(timeout))
     }
     /// Outcomes of commits that came while it closed. Other news is nobody's any more.
-    fn tell_last(&self, slf: &Bound<'_, Self>) -> PyResult<()> {
-        let Some(handle) = self.handle.get().filter(|h| h.engine.here()) else { return Ok(()) };
+    fn serve_final_commits(&self, slf: &Bound<'_, Self>) -> PyResult<()> {
+        let Some(handle) = self.handle.get().filter(|h| h.engine.in_owning_process()) else { return Ok(()) };
         for event in handle.engine.get().last_events() {
             if matches!(event, Event::Committed { .. }) {
                 self.handle_event(slf, event)?;

@@ -9,10 +9,10 @@ use wellhead_base::{Error, Result};
 
 /// A statement and, with `ESCAPE_FORMULAS`, the query whose escaped rows it expects as the table
 /// `wellhead_export`.
-pub type Texts = (String, Option<String>);
+pub type RenderedStatement = (String, Option<String>);
 
 /// A statement's text; of another statement than COPY it is the statement's own.
-pub fn text(statement: &Statement, escape_formulas: bool) -> Result<Texts> {
+pub fn render(statement: &Statement, escape_formulas: bool) -> Result<RenderedStatement> {
     let Statement::Copy { source, to, target, options, .. } = statement else {
         return Ok((statement.to_string(), None));
     };

@@ -23,11 +23,11 @@ pub fn raise(e: &Error) -> PyErr {
 }
 
 /// As `raise`, with the operation before the text: `Failed to ...: Local: Timed out`.
-pub fn raise_with(e: &Error, doing: &str) -> PyErr {
+pub fn raise_with(e: &Error, context: &str) -> PyErr {
     Python::attach(|py| {
         let text =
-            if doing.is_empty() { reason(e) } else { Some(format!("{doing}: {}", e.message())) };
-        match make(py, e.code, text, e.fatal, e.retriable()) {
+            if context.is_empty() { reason(e) } else { Some(format!("{context}: {}", e.message())) };
+        match new_kafka_error(py, e.code, text, e.fatal, e.retriable()) {
             Ok(error) => KafkaException::new_err((error,)),
             Err(err) => err,
         }
@@ -45,7 +45,7 @@ pub fn queue_full() -> PyErr {
 }
 
 pub fn closed(what: &str) -> PyErr {
-    exit::rest_if_over();
+    exit::park_if_exiting();
     PyRuntimeError::new_err(what.to_owned())
 }
 
@@ -58,7 +58,7 @@ fn reason(e: &Error) -> Option<String> {
     (e.message() != e.code.description()).then(|| e.message().to_owned())
 }
 
-fn make(
+fn new_kafka_error(
     py: Python<'_>,
     code: Code,
     text: Option<String>,
@@ -83,13 +83,13 @@ fn make(
 }
 
 /// The error as a Python object, for callbacks and fields.
-pub fn object(py: Python<'_>, e: &Error) -> PyResult<Py<KafkaError>> {
-    make(py, e.code, reason(e), e.fatal, e.retriable())
+pub fn to_kafka_error(py: Python<'_>, e: &Error) -> PyResult<Py<KafkaError>> {
+    new_kafka_error(py, e.code, reason(e), e.fatal, e.retriable())
 }
 
 /// An error object with another text.
-pub fn object_of(py: Python<'_>, code: Code, text: Option<String>) -> PyResult<Py<KafkaError>> {
-    make(py, code, text, false, code.retriable())
+pub fn kafka_error_with_text(py: Python<'_>, code: Code, text: Option<String>) -> PyResult<Py<KafkaError>> {
+    new_kafka_error(py, code, text, false, code.retriable())
 }
 
 /// What an error object says: a KafkaError, or what a program put in its place.

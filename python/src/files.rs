@@ -5,7 +5,7 @@
 
 use crate::errors;
 use crate::frame::Frame;
-use crate::told::Told;
+use crate::dropped_records::Told;
 use crate::wait::lock;
 use arrow_array::ffi_stream::FFI_ArrowArrayStream;
 use arrow_array::{RecordBatch, RecordBatchReader};
@@ -26,7 +26,7 @@ pub struct Files {
     table: Arc<Together>,
     columns: Vec<usize>,
     schema: SchemaRef,
-    told: Py<Told>,
+    dropped: Py<Told>,
     /// Of the last reading, also of some of the columns: bytes of the files that are read, and the
     /// one that is being read.
     read: Arc<Mutex<(u64, Progress)>>,
@@ -49,7 +49,7 @@ impl Files {
                 given.set(name, value)?;
             }
             let table = Together::open_with(wellhead_files::paths(name)?, &given)?;
-            Ok(Self::of(Arc::new(table), None, told, Arc::default()))
+            Ok(Self::with_columns(Arc::new(table), None, told, Arc::default()))
         })
         .map_err(|e: Error| PyValueError::new_err(e.message().to_owned()))
     }
@@ -59,7 +59,7 @@ impl Files {
         let places =
             columns.iter().map(|c| wellhead_files::column(names(), c)).collect::<Result<_>>();
         let places = places.map_err(|e| PyValueError::new_err(e.message().to_owned()))?;
-        Ok(Self::of(self.table.clone(), Some(places), self.told.clone_ref(py), self.read.clone()))
+        Ok(Self::with_columns(self.table.clone(), Some(places), self.dropped.clone_ref(py), self.read.clone()))
     }
     /// The columns' types, as the engine writes them.
     fn types(&self) -> Vec<String> {
@@ -98,14 +98,14 @@ impl Files {
         requested_schema: Option<Py<PyAny>>,
     ) -> PyResult<Bound<'py, PyCapsule>> {
         let _ = requested_schema; // a wish that may be left unheard
-        let rows = Rows {
+        let rows = FileBatchReader {
             table: self.table.clone(),
             next: 0,
-            now: None,
+            current: None,
             columns: self.columns.clone(),
             schema: self.schema.clone(),
-            left_out: run::Told::default(),
-            told: self.told.clone_ref(py),
+            skipped: run::Told::default(),
+            dropped: self.dropped.clone_ref(py),
             read: self.read.clone(),
         };
         *lock(&self.read) = Default::default();
@@ -118,38 +118,38 @@ impl Files {
 }
 
 impl Files {
-    fn of(
+    fn with_columns(
         table: Arc<Together>,
         columns: Option<Vec<usize>>,
-        told: Py<Told>,
+        dropped: Py<Told>,
         read: Arc<Mutex<(u64, Progress)>>,
     ) -> Files {
         let columns = columns.unwrap_or_else(|| (0..table.fields().len()).collect());
         let schema = Frame::new(&RecordBatch::new_empty(table.schema(&columns))).batch().schema();
-        Files { table, columns, schema, told, read }
+        Files { table, columns, schema, dropped, read }
     }
 }
 
-struct Rows {
+struct FileBatchReader {
     table: Arc<Together>,
     /// The file behind the one that is read.
     next: usize,
-    now: Option<Part>,
+    current: Option<Part>,
     columns: Vec<usize>,
     schema: SchemaRef,
-    left_out: run::Told,
-    told: Py<Told>,
+    skipped: run::Told,
+    dropped: Py<Told>,
     read: Arc<Mutex<(u64, Progress)>>,
 }
 
-impl Rows {
-    fn more(&mut self) -> Result<Option<RecordBatch>> {
+impl FileBatchReader {
+    fn read_batch(&mut self) -> Result<Option<RecordBatch>> {
         loop {
-            if let Some(part) = &mut self.now {
+            if let Some(part) = &mut self.current {
                 if let Some(batch) = part.next_batch()? {
                     return Ok(Some(batch));
                 }
-                self.ended();
+                self.finish_file();
             }
             if self.next == self.table.files() {
                 return Ok(None);
@@ -158,12 +158,12 @@ impl Rows {
             let part = self.table.read(self.next - 1, &self.columns)?;
             let mut read = lock(&self.read);
             *read = (read.0 + read.1.read(), part.reader.progress().clone());
-            self.now = Some(part);
+            self.current = Some(part);
         }
     }
     /// Of the file that was read.
-    fn ended(&mut self) {
-        let Some(Part { reader, .. }) = self.now.take() else { return };
+    fn finish_file(&mut self) {
+        let Some(Part { reader, .. }) = self.current.take() else { return };
         for found in reader.found_while_reading() {
             tracing::warn!("{}: {found} (option {})", reader.name(), found.option);
         }
@@ -174,17 +174,17 @@ impl Rows {
                 reason: first.why.clone(),
                 ..Example::default()
             };
-            self.left_out.add(Fate::Unreadable, reader.name(), bad.count, first);
+            self.skipped.add(Fate::Unreadable, reader.name(), bad.count, first);
         }
     }
 }
-impl Drop for Rows {
+impl Drop for FileBatchReader {
     fn drop(&mut self) {
-        self.ended();
-        self.told.get().keep(std::mem::take(&mut self.left_out));
+        self.finish_file();
+        self.dropped.get().store(std::mem::take(&mut self.skipped));
     }
 }
-impl Iterator for Rows {
+impl Iterator for FileBatchReader {
     type Item = Result<RecordBatch, ArrowError>;
 
     fn next(&mut self) -> Option<Self::Item> {
@@ -192,13 +192,13 @@ impl Iterator for Rows {
         let one = |b: RecordBatch| {
             RecordBatch::try_new(schema, Frame::new(&b).batch().columns().to_vec())
         };
-        match self.more() {
+        match self.read_batch() {
             Ok(batch) => batch.map(one),
             Err(e) => Some(Err(ArrowError::ExternalError(e.message().into()))),
         }
     }
 }
-impl RecordBatchReader for Rows {
+impl RecordBatchReader for FileBatchReader {
     fn schema(&self) -> SchemaRef {
         self.schema.clone()
     }

@@ -34,7 +34,7 @@ pub struct Frame {
     batch: RecordBatch,
 }
 
-fn failed(e: &ArrowError) -> PyErr {
+fn arrow_error(e: &ArrowError) -> PyErr {
     errors::raise_code(Code::FAIL, &format!("a column operation failed: {e}"))
 }
 
@@ -137,7 +137,7 @@ impl Frame {
                     one.as_primitive::<TimestampMillisecondType>().clone().with_timezone("UTC"),
                 )
             } else {
-                arrow_cast::cast(&one, c.data_type()).map_err(|e| failed(&e))?
+                arrow_cast::cast(&one, c.data_type()).map_err(|e| arrow_error(&e))?
             };
             wanted.push((c.clone(), one));
         }
@@ -150,7 +150,7 @@ impl Frame {
             arrow_select::take::take_record_batch(batch, &UInt32Array::from_iter_values(hits))
         })
         .map(|batch| Frame { batch })
-        .map_err(|e| failed(&e))
+        .map_err(|e| arrow_error(&e))
     }
     #[pyo3(signature = (requested_schema = None))]
     fn __arrow_c_stream__<'py>(
@@ -177,7 +177,7 @@ impl Frame {
         Ok((self.__arrow_c_schema__(py)?, PyCapsule::new_with_value(py, array, c"arrow_array")?))
     }
     fn __arrow_c_schema__<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyCapsule>> {
-        let schema = FFI_ArrowSchema::try_from(&*self.batch.schema()).map_err(|e| failed(&e))?;
+        let schema = FFI_ArrowSchema::try_from(&*self.batch.schema()).map_err(|e| arrow_error(&e))?;
         PyCapsule::new_with_value(py, schema, c"arrow_schema")
     }
     /// A batch of what a function gave: another frame, a dict of columns, or what has an Arrow
@@ -193,7 +193,7 @@ impl Frame {
             return Ok(Frame { batch: f.get().batch.clone() });
         }
         if let Ok(d) = given.cast::<PyDict>() {
-            return Ok(Frame::new(&of_dict(d, &types)?));
+            return Ok(Frame::new(&from_dict(d, &types)?));
         }
         if given.hasattr("__arrow_c_stream__")? {
             let reader = RecordBatchStreamReader::from_pyarrow_bound(given)?;
@@ -205,7 +205,7 @@ impl Frame {
             let batch = if batches.len() == 1 {
                 batches.into_iter().next().expect("one")
             } else {
-                arrow_select::concat::concat_batches(&schema, &batches).map_err(|e| failed(&e))?
+                arrow_select::concat::concat_batches(&schema, &batches).map_err(|e| arrow_error(&e))?
             };
             return Ok(Frame::new(&batch));
         }
@@ -219,7 +219,7 @@ impl Frame {
     }
 }
 
-fn of_dict(d: &Bound<'_, PyDict>, types: &[(String, String)]) -> PyResult<RecordBatch> {
+fn from_dict(d: &Bound<'_, PyDict>, types: &[(String, String)]) -> PyResult<RecordBatch> {
     let mut fields = Vec::new();
     let mut columns: Vec<ArrayRef> = Vec::new();
     for (name, text) in types {
@@ -253,7 +253,7 @@ fn of_dict(d: &Bound<'_, PyDict>, types: &[(String, String)]) -> PyResult<Record
     let options =
         RecordBatchOptions::new().with_row_count(Some(columns.first().map_or(0, |c| c.len())));
     RecordBatch::try_new_with_options(Arc::new(Schema::new(fields)), columns, &options)
-        .map_err(|e| failed(&e))
+        .map_err(|e| arrow_error(&e))
 }
 
 /// A column of Python's values; None is null.
@@ -495,7 +495,7 @@ fn to_list<'py>(py: Python<'py>, c: &ArrayRef) -> PyResult<Bound<'py, PyList>> {
         // of it.
         other => match Type::of_arrow(other) {
             Some(t) if t.arrow() != *other => {
-                to_list(py, &arrow_cast::cast(c, &t.arrow()).map_err(|e| failed(&e))?)
+                to_list(py, &arrow_cast::cast(c, &t.arrow()).map_err(|e| arrow_error(&e))?)
             }
             _ => Err(PyTypeError::new_err(format!(
                 "a column of type {other} has no values in Python; read it as Arrow"

@@ -9,7 +9,7 @@
 
 mod admin;
 #[cfg(feature = "full")]
-mod answers;
+mod query_engine;
 mod arrow;
 mod batch;
 mod broker;
@@ -18,12 +18,12 @@ mod command;
 mod consumer;
 #[cfg(feature = "full")]
 mod copy;
-mod end;
+mod shutdown;
 mod errors;
 mod exit;
 #[cfg(feature = "full")]
 mod files;
-mod follow;
+mod push_query;
 mod frame;
 mod handle;
 #[cfg(feature = "full")]
@@ -31,14 +31,14 @@ mod load;
 mod log;
 mod message;
 #[cfg(feature = "full")]
-mod nulls;
+mod in_subquery;
 mod producer;
 #[cfg(feature = "full")]
 mod sql;
 mod stats;
 mod streams;
 mod table;
-mod told;
+mod dropped_records;
 mod types;
 mod wait;
 
@@ -61,14 +61,14 @@ mod _wellhead {
     #[pymodule_export]
     use super::consumer::Consumer;
     #[pymodule_export]
-    use super::end::_end_clients;
+    use super::shutdown::_end_clients;
     #[pymodule_export]
     use super::exit::_leaving;
     #[cfg(feature = "full")]
     #[pymodule_export]
     use super::files::Files;
     #[pymodule_export]
-    use super::follow::Following;
+    use super::push_query::Following;
     #[pymodule_export]
     use super::frame::Frame;
     #[cfg(feature = "full")]
@@ -91,7 +91,7 @@ mod _wellhead {
     #[pymodule_export]
     use super::table::Table;
     #[pymodule_export]
-    use super::told::Told;
+    use super::dropped_records::Told;
     #[pymodule_export]
     use super::types::TopicPartition;
     #[pymodule_export]

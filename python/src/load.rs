@@ -24,24 +24,24 @@ const READ_BYTES: usize = 1 << 20;
 
 /// Reads an object of Python that has `read`. It is called on the thread that loads, which is the
 /// caller's.
-struct Readable {
-    from: Py<PyAny>,
-    rest: Vec<u8>,
-    at: usize,
+struct PyFileReader {
+    file: Py<PyAny>,
+    buffer: Vec<u8>,
+    position: usize,
 }
-impl io::Read for Readable {
+impl io::Read for PyFileReader {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
-        if self.at == self.rest.len() {
-            (self.rest, self.at) =
-                (Python::attach(|py| piece(self.from.bind(py))).map_err(io::Error::other)?, 0);
+        if self.position == self.buffer.len() {
+            (self.buffer, self.position) =
+                (Python::attach(|py| read_chunk(self.file.bind(py))).map_err(io::Error::other)?, 0);
         }
-        let n = out.len().min(self.rest.len() - self.at);
-        out[..n].copy_from_slice(&self.rest[self.at..self.at + n]);
-        self.at += n;
+        let n = out.len().min(self.buffer.len() - self.position);
+        out[..n].copy_from_slice(&self.buffer[self.position..self.position + n]);
+        self.position += n;
         Ok(n)
     }
 }
-fn piece(from: &Bound<'_, PyAny>) -> PyResult<Vec<u8>> {
+fn read_chunk(from: &Bound<'_, PyAny>) -> PyResult<Vec<u8>> {
     let got = from.call_method1("read", (READ_BYTES,))?;
     if let Ok(text) = got.cast::<PyString>() {
         return Ok(text.to_str()?.as_bytes().to_vec());
@@ -72,47 +72,47 @@ fn inputs(name: &str, source: &Bound<'_, PyAny>, options: &ReadOptions) -> PyRes
         let schema = batches.schema();
         Reader::from_table(name, &schema, Box::new(batches), options)
     } else {
-        let from = Readable { from: source.clone().unbind(), rest: Vec::new(), at: 0 };
+        let from = PyFileReader { file: source.clone().unbind(), buffer: Vec::new(), position: 0 };
         py.detach(|| Reader::from_reader(name, from, options))
     };
     Ok(vec![Input::Reader(Box::new(reader.map_err(|e| raise(&e))?))])
 }
 
-fn finding(f: &Found) -> (String, String, &'static str, bool) {
+fn inference_to_py(f: &Found) -> (String, String, &'static str, bool) {
     (f.what.clone(), f.found.clone(), f.option, f.sure)
 }
 
 /// What Python hears while it goes on.
-struct Listener {
+struct ProgressListener {
     progress: Option<Py<PyAny>>,
-    understood: Vec<Vec<(String, String, &'static str, bool)>>,
-    looked: Instant,
+    inferred: Vec<Vec<(String, String, &'static str, bool)>>,
+    last_check: Instant,
     raised: Option<PyErr>,
 }
-impl Watch for Listener {
+impl Watch for ProgressListener {
     fn opened(&mut self, reader: &Reader) {
-        self.understood.push(reader.understood().iter().map(finding).collect());
+        self.inferred.push(reader.understood().iter().map(inference_to_py).collect());
     }
     fn goes_on(&mut self, reader: Option<&Reader>) -> bool {
-        if self.raised.is_some() || self.looked.elapsed() < wait::SLICE {
+        if self.raised.is_some() || self.last_check.elapsed() < wait::SIGNAL_CHECK_INTERVAL {
             return self.raised.is_none();
         }
-        self.looked = Instant::now();
-        let said = Python::attach(|py| {
+        self.last_check = Instant::now();
+        let result = Python::attach(|py| {
             py.check_signals()?;
             if let (Some(f), Some(r)) = (&self.progress, reader) {
                 f.call1(py, (r.name(), r.rows(), r.progress().read(), r.progress().total()))?;
             }
             Ok(())
         });
-        self.raised = said.err();
+        self.raised = result.err();
         self.raised.is_none()
     }
 }
 
-fn told<'py>(py: Python<'py>, told: &Told) -> PyResult<(u64, Bound<'py, PyList>)> {
-    let first = told.first.iter().map(|b| (b.line, b.text.clone(), b.why.clone()));
-    Ok((told.count, PyList::new(py, first.collect::<Vec<_>>())?))
+fn rejected_rows<'py>(py: Python<'py>, rejected: &Told) -> PyResult<(u64, Bound<'py, PyList>)> {
+    let first = rejected.first.iter().map(|b| (b.line, b.text.clone(), b.why.clone()));
+    Ok((rejected.count, PyList::new(py, first.collect::<Vec<_>>())?))
 }
 
 fn file<'py>(py: Python<'py>, f: &FileDone) -> PyResult<Bound<'py, PyDict>> {
@@ -121,8 +121,8 @@ fn file<'py>(py: Python<'py>, f: &FileDone) -> PyResult<Bound<'py, PyDict>> {
     d.set_item("rows", f.rows)?;
     d.set_item("already_there", f.there)?;
     d.set_item("known", f.known)?;
-    d.set_item("unreadable", told(py, &f.unreadable)?)?;
-    d.set_item("refused", told(py, &f.refused)?)?;
+    d.set_item("unreadable", rejected_rows(py, &f.unreadable)?)?;
+    d.set_item("refused", rejected_rows(py, &f.refused)?)?;
     d.set_item("lost", f.lost)?;
     d.set_item("changed", f.changed)?;
     d.set_item("infinite", f.endless)?;
@@ -154,10 +154,10 @@ pub fn _load<'py>(
     }
     let out = PyDict::new(py);
     let mut listener =
-        Listener { progress, understood: Vec::new(), looked: Instant::now(), raised: None };
+        ProgressListener { progress, inferred: Vec::new(), last_check: Instant::now(), raised: None };
     let Some(topic) = topic else {
-        out.set_item("files", look(py, all, &settings, &mut listener)?)?;
-        out.set_item("understood", listener.understood)?;
+        out.set_item("files", dry_run(py, all, &settings, &mut listener)?)?;
+        out.set_item("understood", listener.inferred)?;
         return Ok(out);
     };
     let (key, time, format, partitions, again) = shape;
@@ -192,11 +192,11 @@ pub fn _load<'py>(
     for f in &outcome.files {
         files.append(file(py, f)?)?;
     }
-    for (lines, f) in listener.understood.iter_mut().zip(&outcome.files) {
-        lines.extend(f.found.iter().map(finding));
+    for (lines, f) in listener.inferred.iter_mut().zip(&outcome.files) {
+        lines.extend(f.found.iter().map(inference_to_py));
     }
     out.set_item("files", files)?;
-    out.set_item("understood", listener.understood)?;
+    out.set_item("understood", listener.inferred)?;
     out.set_item("created", outcome.made)?;
     out.set_item("sql", outcome.statement(&job).map(|s| format!("{s};")))?;
     match outcome.files.iter().find_map(|f| f.why.as_ref()) {
@@ -215,11 +215,11 @@ pub fn _load<'py>(
 }
 
 /// The name and the columns of each input; nothing is loaded.
-fn look<'py>(
+fn dry_run<'py>(
     py: Python<'py>,
     all: Vec<Input>,
     settings: &ReadOptions,
-    listener: &mut Listener,
+    listener: &mut ProgressListener,
 ) -> PyResult<Bound<'py, PyList>> {
     let files = PyList::empty(py);
     for input in all {

@@ -21,28 +21,28 @@ use tracing::{Event, Level, Metadata, Subscriber};
 use wellhead_base::process::PerProcess;
 use wellhead_base::log_context::Speaker;
 
-const WAITING_MAX: usize = 100;
+const QUEUED_LINES_MAX: usize = 100;
 
 /// A line, and whether it is an error.
-type Line = (bool, String);
+type LogLine = (bool, String);
 
 #[derive(Default)]
-struct Queue {
-    any: AtomicBool,
-    lines: Mutex<VecDeque<Line>>,
+struct LogQueue {
+    non_empty: AtomicBool,
+    lines: Mutex<VecDeque<LogLine>>,
 }
 
-impl Queue {
-    fn push(&self, line: Line) {
+impl LogQueue {
+    fn push(&self, line: LogLine) {
         let mut lines = lock(&self.lines);
-        if lines.len() == WAITING_MAX {
+        if lines.len() == QUEUED_LINES_MAX {
             lines.pop_front();
         }
         lines.push_back(line);
-        self.any.store(true, Ordering::Release);
+        self.non_empty.store(true, Ordering::Release);
     }
-    fn take(&self) -> VecDeque<Line> {
-        if self.any.swap(false, Ordering::Acquire) {
+    fn take(&self) -> VecDeque<LogLine> {
+        if self.non_empty.swap(false, Ordering::Acquire) {
             std::mem::take(&mut *lock(&self.lines))
         } else {
             VecDeque::new()
@@ -51,52 +51,52 @@ impl Queue {
 }
 
 #[derive(Default)]
-struct Heard {
+struct LogRouter {
     /// Of the clients that serve their own.
-    clients: Mutex<BTreeMap<Speaker, Arc<Queue>>>,
-    rest: Queue,
+    clients: Mutex<BTreeMap<Speaker, Arc<LogQueue>>>,
+    shared: LogQueue,
     /// A thread hands the rest over. Locked while it does.
-    handing: Mutex<()>,
-    awake: AtomicBool,
+    forwarding: Mutex<()>,
+    forwarder_running: AtomicBool,
 }
 
-static HEARD: PerProcess<Heard> = PerProcess::new();
+static ROUTER: PerProcess<LogRouter> = PerProcess::new();
 
-fn heard() -> &'static Heard {
-    HEARD.get_or_init(Heard::default)
+fn router() -> &'static LogRouter {
+    ROUTER.get_or_init(LogRouter::default)
 }
 
 /// Begins to gather what the engine says. A host program that gathers it already keeps it.
-pub fn listen() {
+pub fn install_subscriber() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
-        let _ = tracing::subscriber::set_global_default(Gather);
+        let _ = tracing::subscriber::set_global_default(LogSubscriber);
     });
 }
 
 /// What one client has to say.
-pub struct Voice(Speaker, Arc<Queue>);
+pub struct ClientLog(Speaker, Arc<LogQueue>);
 
-impl Voice {
-    pub fn of(client: Speaker) -> Self {
-        listen();
-        let queue = Arc::new(Queue::default());
-        lock(&heard().clients).insert(client, queue.clone());
+impl ClientLog {
+    pub fn register(client: Speaker) -> Self {
+        install_subscriber();
+        let queue = Arc::new(LogQueue::default());
+        lock(&router().clients).insert(client, queue.clone());
         Self(client, queue)
     }
     /// Hands what waits to its logger.
     pub fn serve(&self, py: Python<'_>, logger: &Mutex<Option<Py<PyAny>>>) -> PyResult<()> {
-        if !self.1.any.load(Ordering::Relaxed) {
+        if !self.1.non_empty.load(Ordering::Relaxed) {
             return Ok(());
         }
         let logger = lock(logger).as_ref().map(|l| l.clone_ref(py));
-        say(py, logger.as_ref(), &self.1.take())
+        emit(py, logger.as_ref(), &self.1.take())
     }
 }
 
-impl Drop for Voice {
+impl Drop for ClientLog {
     fn drop(&mut self) {
-        lock(&heard().clients).remove(&self.0);
+        lock(&router().clients).remove(&self.0);
         for line in self.1.take() {
             rest(line);
         }
@@ -104,33 +104,33 @@ impl Drop for Voice {
 }
 
 /// What belongs to nobody who would serve it.
-fn rest(line: Line) {
-    let heard = heard();
-    heard.rest.push(line);
-    if !heard.awake.swap(true, Ordering::SeqCst) {
+fn rest(line: LogLine) {
+    let heard = router();
+    heard.shared.push(line);
+    if !heard.forwarder_running.swap(true, Ordering::SeqCst) {
         let thread = std::thread::Builder::new().name("wellhead-log".into()).stack_size(512 * 1024);
-        if thread.spawn(hand_over).is_err() {
+        if thread.spawn(forward_shared).is_err() {
             // The next line tries again, and the end of the program says the rest.
-            heard.awake.store(false, Ordering::SeqCst);
+            heard.forwarder_running.store(false, Ordering::SeqCst);
         }
     }
 }
 
-fn hand_over() {
-    let heard = heard();
+fn forward_shared() {
+    let heard = router();
     loop {
         {
-            let _handing = lock(&heard.handing);
-            if exit::begun() {
+            let _forwarding = lock(&heard.forwarding);
+            if exit::is_finalizing() {
                 return;
             }
             // An exception of a handler is nobody's: there is no call of the program that it could
             // come out of.
-            let _ = Python::try_attach(|py| say(py, None, &heard.rest.take()));
+            let _ = Python::try_attach(|py| emit(py, None, &heard.shared.take()));
         }
-        heard.awake.store(false, Ordering::SeqCst);
+        heard.forwarder_running.store(false, Ordering::SeqCst);
         // What came since has seen this thread awake.
-        if !heard.rest.any.load(Ordering::Acquire) || heard.awake.swap(true, Ordering::SeqCst) {
+        if !heard.shared.non_empty.load(Ordering::Acquire) || heard.forwarder_running.swap(true, Ordering::SeqCst) {
             return;
         }
     }
@@ -140,34 +140,34 @@ fn hand_over() {
 /// engine's threads from Python.
 #[pyfunction]
 pub fn _ending(py: Python<'_>) -> PyResult<()> {
-    let heard = heard();
-    exit::begin();
-    py.detach(|| drop(lock(&heard.handing)));
+    let heard = router();
+    exit::begin_finalizing();
+    py.detach(|| drop(lock(&heard.forwarding)));
     let clients: Vec<_> = lock(&heard.clients).values().cloned().collect();
     for queue in clients {
-        say(py, None, &queue.take())?;
+        emit(py, None, &queue.take())?;
     }
-    say(py, None, &heard.rest.take())
+    emit(py, None, &heard.shared.take())
 }
 
-struct Gather;
+struct LogSubscriber;
 
-struct Text {
+struct EventText {
     message: String,
-    rest: String,
+    fields: String,
 }
 
-impl Visit for Text {
+impl Visit for EventText {
     fn record_debug(&mut self, field: &Field, value: &dyn std::fmt::Debug) {
         let _ = match field.name() {
             "message" => write!(self.message, "{value:?}"),
-            "error" => write!(self.rest, ": {value:?}"),
-            name => write!(self.rest, ", {name} {value:?}"),
+            "error" => write!(self.fields, ": {value:?}"),
+            name => write!(self.fields, ", {name} {value:?}"),
         };
     }
 }
 
-impl Subscriber for Gather {
+impl Subscriber for LogSubscriber {
     fn enabled(&self, m: &Metadata<'_>) -> bool {
         *m.level() <= Level::WARN && m.is_event() && m.target().starts_with("wellhead")
     }
@@ -177,10 +177,10 @@ impl Subscriber for Gather {
     fn record(&self, _: &Id, _: &Record<'_>) {}
     fn record_follows_from(&self, _: &Id, _: &Id) {}
     fn event(&self, event: &Event<'_>) {
-        let mut text = Text { message: String::new(), rest: String::new() };
+        let mut text = EventText { message: String::new(), fields: String::new() };
         event.record(&mut text);
-        let line = (*event.metadata().level() == Level::ERROR, text.message + &text.rest);
-        let client = lock(&heard().clients).get(&Speaker::current()).cloned();
+        let line = (*event.metadata().level() == Level::ERROR, text.message + &text.fields);
+        let client = lock(&router().clients).get(&Speaker::current()).cloned();
         match client {
             Some(queue) => queue.push(line),
             None => rest(line),
@@ -190,7 +190,7 @@ impl Subscriber for Gather {
     fn exit(&self, _: &Id) {}
 }
 
-fn say(py: Python<'_>, logger: Option<&Py<PyAny>>, lines: &VecDeque<Line>) -> PyResult<()> {
+fn emit(py: Python<'_>, logger: Option<&Py<PyAny>>, lines: &VecDeque<LogLine>) -> PyResult<()> {
     lines.iter().try_for_each(|(error, text)| {
         log(py, logger, if *error { "error" } else { "warning" }, text)
     })

@@ -16,7 +16,7 @@ use wellhead::{OFFSET_INVALID, RecordRef, RecordSet, TopicPartitionOffset};
 
 /// What a message holds itself.
 #[derive(Default)]
-pub struct Own {
+pub struct OwnedFields {
     /// A string, unless a program put something else there.
     pub topic: Option<Py<PyAny>>,
     pub partition: Option<i32>,
@@ -32,33 +32,33 @@ pub struct Own {
     pub delivery_count: Option<i16>,
 }
 
-enum Body {
-    Read { set: Arc<RecordSet>, index: u32 },
-    Own(Box<Own>),
+enum MessageBody {
+    Fetched { set: Arc<RecordSet>, index: u32 },
+    Owned(Box<OwnedFields>),
 }
 
 /// A record, or an error in place of one: look at `error()` first.
 #[pyclass(module = "wellhead", subclass)]
 pub struct Message {
-    body: Body,
+    body: MessageBody,
 }
 
 impl Message {
-    pub fn read(set: Arc<RecordSet>, index: usize) -> Self {
-        Self { body: Body::Read { set, index: index as u32 } }
+    pub fn fetched(set: Arc<RecordSet>, index: usize) -> Self {
+        Self { body: MessageBody::Fetched { set, index: index as u32 } }
     }
-    pub fn own(own: Own) -> Self {
-        Self { body: Body::Own(Box::new(own)) }
+    pub fn from_fields(own: OwnedFields) -> Self {
+        Self { body: MessageBody::Owned(Box::new(own)) }
     }
     fn record(set: &RecordSet, index: u32) -> PyResult<RecordRef<'_>> {
         set.get(index as usize)
             .ok_or_else(|| errors::closed("this message's batch does not hold it any more"))
     }
     /// Turns a message that was read into one that owns its fields, so that they can be replaced.
-    fn owned(&mut self, py: Python<'_>) -> PyResult<&mut Own> {
-        if let Body::Read { set, index } = &self.body {
+    fn owned(&mut self, py: Python<'_>) -> PyResult<&mut OwnedFields> {
+        if let MessageBody::Fetched { set, index } = &self.body {
             let r = Self::record(set, *index)?;
-            let own = Own {
+            let own = OwnedFields {
                 topic: Some(PyString::new(py, &set.topic).into_any().unbind()),
                 partition: Some(set.partition),
                 offset: Some(r.offset),
@@ -71,17 +71,17 @@ impl Message {
                 leader_epoch: (set.leader_epoch >= 0).then_some(set.leader_epoch),
                 delivery_count: None,
             };
-            self.body = Body::Own(Box::new(own));
+            self.body = MessageBody::Owned(Box::new(own));
         }
         match &mut self.body {
-            Body::Own(own) => Ok(own),
-            Body::Read { .. } => unreachable!("replaced above"),
+            MessageBody::Owned(own) => Ok(own),
+            MessageBody::Fetched { .. } => unreachable!("replaced above"),
         }
     }
     /// What to commit so that the record after this one is read next.
     pub fn commit_offset(&self, py: Python<'_>) -> PyResult<Result<TopicPartitionOffset, String>> {
         match &self.body {
-            Body::Read { set, index } => {
+            MessageBody::Fetched { set, index } => {
                 let mut t = TopicPartitionOffset::new(
                     set.topic.clone(),
                     set.partition,
@@ -90,7 +90,7 @@ impl Message {
                 t.leader_epoch = set.leader_epoch;
                 Ok(Ok(t))
             }
-            Body::Own(o) => {
+            MessageBody::Owned(o) => {
                 if let Some(e) = &o.error {
                     return Ok(Err(errors::text(e.bind(py))?));
                 }
@@ -160,7 +160,7 @@ impl Message {
     #[new]
     #[pyo3(signature = (*_args, **_kwargs))]
     fn new(_args: &Bound<'_, PyTuple>, _kwargs: Option<&Bound<'_, PyDict>>) -> Self {
-        Self::own(Own::default())
+        Self::from_fields(OwnedFields::default())
     }
     /// Numbers below zero (a delivery count: below one) mean that there is none.
     #[pyo3(
@@ -184,7 +184,7 @@ impl Message {
         leader_epoch: Option<i32>,
         delivery_count: Option<i16>,
     ) {
-        self.body = Body::Own(Box::new(Own {
+        self.body = MessageBody::Owned(Box::new(OwnedFields {
             topic,
             partition: partition.filter(|p| *p >= 0),
             offset: offset.filter(|o| *o >= 0),
@@ -200,36 +200,36 @@ impl Message {
     }
     fn topic<'py>(&self, py: Python<'py>) -> Option<Bound<'py, PyAny>> {
         match &self.body {
-            Body::Read { set, .. } => Some(PyString::new(py, &set.topic).into_any()),
-            Body::Own(o) => o.topic.as_ref().map(|t| t.bind(py).clone()),
+            MessageBody::Fetched { set, .. } => Some(PyString::new(py, &set.topic).into_any()),
+            MessageBody::Owned(o) => o.topic.as_ref().map(|t| t.bind(py).clone()),
         }
     }
     fn partition(&self) -> Option<i32> {
         match &self.body {
-            Body::Read { set, .. } => Some(set.partition),
-            Body::Own(o) => o.partition,
+            MessageBody::Fetched { set, .. } => Some(set.partition),
+            MessageBody::Owned(o) => o.partition,
         }
     }
     fn offset(&self) -> PyResult<Option<i64>> {
         match &self.body {
-            Body::Read { set, index } => Ok(Some(Self::record(set, *index)?.offset)),
-            Body::Own(o) => Ok(o.offset),
+            MessageBody::Fetched { set, index } => Ok(Some(Self::record(set, *index)?.offset)),
+            MessageBody::Owned(o) => Ok(o.offset),
         }
     }
     fn key<'py>(&self, py: Python<'py>) -> PyResult<Option<Bound<'py, PyAny>>> {
         match &self.body {
-            Body::Read { set, index } => {
+            MessageBody::Fetched { set, index } => {
                 Ok(Self::record(set, *index)?.key.map(|b| PyBytes::new(py, b).into_any()))
             }
-            Body::Own(o) => Ok(o.key.as_ref().map(|k| k.bind(py).clone())),
+            MessageBody::Owned(o) => Ok(o.key.as_ref().map(|k| k.bind(py).clone())),
         }
     }
     fn value<'py>(&self, py: Python<'py>) -> PyResult<Option<Bound<'py, PyAny>>> {
         match &self.body {
-            Body::Read { set, index } => {
+            MessageBody::Fetched { set, index } => {
                 Ok(Self::record(set, *index)?.value.map(|b| PyBytes::new(py, b).into_any()))
             }
-            Body::Own(o) => Ok(o.value.as_ref().map(|v| v.bind(py).clone())),
+            MessageBody::Owned(o) => Ok(o.value.as_ref().map(|v| v.bind(py).clone())),
         }
     }
     /// As `key()`; a deserializing consumer's messages hold the deserialized object.
@@ -243,45 +243,45 @@ impl Message {
     /// A list of (name, value), in order, or None.
     fn headers<'py>(&self, py: Python<'py>) -> PyResult<Option<Bound<'py, PyAny>>> {
         match &self.body {
-            Body::Read { set, index } => {
+            MessageBody::Fetched { set, index } => {
                 Ok(header_list(py, &Self::record(set, *index)?)?.map(Bound::into_any))
             }
-            Body::Own(o) => Ok(o.headers.as_ref().map(|h| h.bind(py).clone())),
+            MessageBody::Owned(o) => Ok(o.headers.as_ref().map(|h| h.bind(py).clone())),
         }
     }
     pub fn error<'py>(&self, py: Python<'py>) -> Option<Bound<'py, PyAny>> {
         match &self.body {
-            Body::Read { .. } => None,
-            Body::Own(o) => o.error.as_ref().map(|e| e.bind(py).clone()),
+            MessageBody::Fetched { .. } => None,
+            MessageBody::Owned(o) => o.error.as_ref().map(|e| e.bind(py).clone()),
         }
     }
     /// (type, milliseconds since the Unix epoch); the type is one of TIMESTAMP_*.
     fn timestamp(&self) -> PyResult<(i32, i64)> {
         match &self.body {
-            Body::Read { set, index } => {
+            MessageBody::Fetched { set, index } => {
                 let r = Self::record(set, *index)?;
                 Ok((r.timestamp_type as i32, r.timestamp))
             }
-            Body::Own(o) => Ok(o.timestamp),
+            MessageBody::Owned(o) => Ok(o.timestamp),
         }
     }
     /// In a delivery report: seconds from produce() to the report.
     fn latency(&self) -> Option<f64> {
         match &self.body {
-            Body::Read { .. } => None,
-            Body::Own(o) => o.latency,
+            MessageBody::Fetched { .. } => None,
+            MessageBody::Owned(o) => o.latency,
         }
     }
     fn leader_epoch(&self) -> Option<i32> {
         match &self.body {
-            Body::Read { set, .. } => (set.leader_epoch >= 0).then_some(set.leader_epoch),
-            Body::Own(o) => o.leader_epoch,
+            MessageBody::Fetched { set, .. } => (set.leader_epoch >= 0).then_some(set.leader_epoch),
+            MessageBody::Owned(o) => o.leader_epoch,
         }
     }
     fn delivery_count(&self) -> Option<i16> {
         match &self.body {
-            Body::Read { .. } => None,
-            Body::Own(o) => o.delivery_count,
+            MessageBody::Fetched { .. } => None,
+            MessageBody::Owned(o) => o.delivery_count,
         }
     }
     fn set_topic(&mut self, py: Python<'_>, topic: Py<PyAny>) -> PyResult<()> {
@@ -307,10 +307,10 @@ impl Message {
     /// The length of the value.
     fn __len__(&self, py: Python<'_>) -> PyResult<usize> {
         match &self.body {
-            Body::Read { set, index } => {
+            MessageBody::Fetched { set, index } => {
                 Ok(Self::record(set, *index)?.value.map_or(0, <[u8]>::len))
             }
-            Body::Own(o) => o.value.as_ref().map_or(Ok(0), |v| v.bind(py).len()),
+            MessageBody::Owned(o) => o.value.as_ref().map_or(Ok(0), |v| v.bind(py).len()),
         }
     }
     /// A message is always true, also with an empty value.
@@ -362,22 +362,22 @@ fn not_none(py: Python<'_>, o: Py<PyAny>) -> Option<Py<PyAny>> {
 }
 
 /// Bytes of the caller, borrowed where Python already holds them as bytes.
-pub enum Data<'py> {
+pub enum BytesArg<'py> {
     Bytes(Bound<'py, PyBytes>),
     Copy(Vec<u8>),
 }
 
-impl Data<'_> {
+impl BytesArg<'_> {
     pub fn as_slice(&self) -> &[u8] {
         match self {
-            Data::Bytes(b) => b.as_bytes(),
-            Data::Copy(v) => v,
+            BytesArg::Bytes(b) => b.as_bytes(),
+            BytesArg::Copy(v) => v,
         }
     }
 }
 
 /// Whether `data` takes it.
-pub fn is_data(o: &Bound<'_, PyAny>) -> bool {
+pub fn is_bytes_like(o: &Bound<'_, PyAny>) -> bool {
     o.is_instance_of::<PyBytes>()
         || o.is_instance_of::<PyString>()
         || o.is_instance_of::<PyByteArray>()
@@ -388,21 +388,21 @@ pub fn is_data(o: &Bound<'_, PyAny>) -> bool {
 #[inline]
 pub fn bytes_of<'a, 'py>(
     o: Option<&'a Bound<'py, PyAny>>,
-    kept: &'a mut Option<Data<'py>>,
+    kept: &'a mut Option<BytesArg<'py>>,
 ) -> PyResult<Option<&'a [u8]>> {
     if let Some(o) = o
         && let Ok(b) = o.cast::<PyBytes>()
     {
         return Ok(Some(b.as_bytes()));
     }
-    *kept = data(o)?;
-    Ok(kept.as_ref().map(Data::as_slice))
+    *kept = bytes_arg(o)?;
+    Ok(kept.as_ref().map(BytesArg::as_slice))
 }
 
 /// What a report gives back of a key or value: the caller's object when it is bytes, else the bytes
 /// that were sent of it.
 #[inline]
-pub fn sent(
+pub fn report_bytes(
     py: Python<'_>,
     given: Option<&Bound<'_, PyAny>>,
     bytes: Option<&[u8]>,
@@ -414,19 +414,19 @@ pub fn sent(
 }
 
 /// A key or value: None, bytes, str (as UTF-8), bytearray or memoryview.
-pub fn data<'py>(o: Option<&Bound<'py, PyAny>>) -> PyResult<Option<Data<'py>>> {
+pub fn bytes_arg<'py>(o: Option<&Bound<'py, PyAny>>) -> PyResult<Option<BytesArg<'py>>> {
     let Some(o) = o else { return Ok(None) };
     if let Ok(b) = o.cast::<PyBytes>() {
-        return Ok(Some(Data::Bytes(b.clone())));
+        return Ok(Some(BytesArg::Bytes(b.clone())));
     }
     if let Ok(s) = o.cast::<PyString>() {
-        return Ok(Some(Data::Copy(s.to_cow()?.into_owned().into_bytes())));
+        return Ok(Some(BytesArg::Copy(s.to_cow()?.into_owned().into_bytes())));
     }
     if let Ok(b) = o.cast::<PyByteArray>() {
-        return Ok(Some(Data::Copy(b.to_vec())));
+        return Ok(Some(BytesArg::Copy(b.to_vec())));
     }
     if o.is_instance_of::<PyMemoryView>() {
-        return Ok(Some(Data::Bytes(o.call_method0("tobytes")?.cast_into()?)));
+        return Ok(Some(BytesArg::Bytes(o.call_method0("tobytes")?.cast_into()?)));
     }
     Err(PyTypeError::new_err(format!(
         "a bytes-like object is required, not '{}'",
@@ -435,7 +435,7 @@ pub fn data<'py>(o: Option<&Bound<'py, PyAny>>) -> PyResult<Option<Data<'py>>> {
 }
 
 /// Headers of the caller: a dict or another mapping, or a list or tuple of (name, value).
-pub fn headers<'py>(o: Option<&Bound<'py, PyAny>>) -> PyResult<Vec<(String, Option<Data<'py>>)>> {
+pub fn headers<'py>(o: Option<&Bound<'py, PyAny>>) -> PyResult<Vec<(String, Option<BytesArg<'py>>)>> {
     let Some(o) = o else { return Ok(Vec::new()) };
     let mut out = Vec::new();
     if let Ok(d) = o.cast::<PyDict>() {
@@ -479,11 +479,11 @@ fn header_name(o: &Bound<'_, PyAny>) -> PyResult<String> {
     o.str()?.extract()
 }
 
-fn header_value<'py>(o: &Bound<'py, PyAny>) -> PyResult<Option<Data<'py>>> {
+fn header_value<'py>(o: &Bound<'py, PyAny>) -> PyResult<Option<BytesArg<'py>>> {
     if o.is_none() {
         return Ok(None);
     }
-    match data(Some(o)) {
+    match bytes_arg(Some(o)) {
         Ok(d) => Ok(d),
         Err(_) => Err(PyTypeError::new_err(format!(
             "expected header value to be None, binary, or unicode string, not {}",

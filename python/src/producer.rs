@@ -6,8 +6,8 @@
 //! the reports. An exception of a callback leaves the remaining reports for the next call.
 
 use crate::errors;
-use crate::message::{self, Data, Message, Own};
-use crate::wait::{self, Kept, Slices, lock};
+use crate::message::{self, BytesArg, Message, OwnedFields};
+use crate::wait::{self, ForkGuard, InterruptibleWait, lock};
 use crate::{admin, log, stats::StatsCallback};
 use pyo3::exceptions::{PyRuntimeError, PyTypeError};
 use pyo3::gc::{PyTraverseError, PyVisit};
@@ -27,7 +27,7 @@ const REPORTS_MAX: usize = 256;
 const FLUSH_SLICE: Duration = Duration::from_millis(50);
 
 /// What one record's report needs.
-struct Slot {
+struct PendingDelivery {
     callback: Py<PyAny>,
     topic: Py<PyString>,
     /// Bytes, as they were sent; with the value.
@@ -37,13 +37,13 @@ struct Slot {
 
 /// Slots by token; token 0 means that nobody waits for the report.
 #[derive(Default)]
-struct Slab {
-    slots: Vec<Option<Slot>>,
+struct DeliverySlab {
+    slots: Vec<Option<PendingDelivery>>,
     free: Vec<u32>,
 }
 
-impl Slab {
-    fn put(&mut self, slot: Slot) -> u64 {
+impl DeliverySlab {
+    fn put(&mut self, slot: PendingDelivery) -> u64 {
         if let Some(i) = self.free.pop() {
             self.slots[i as usize] = Some(slot);
             return u64::from(i) + 1;
@@ -51,7 +51,7 @@ impl Slab {
         self.slots.push(Some(slot));
         self.slots.len() as u64
     }
-    fn take(&mut self, token: u64) -> Option<Slot> {
+    fn take(&mut self, token: u64) -> Option<PendingDelivery> {
         let i = usize::try_from(token.checked_sub(1)?).ok()?;
         let slot = self.slots.get_mut(i)?.take()?;
         self.free.push(i as u32);
@@ -60,11 +60,11 @@ impl Slab {
 }
 
 struct Inner {
-    engine: Kept<wellhead::Producer>,
+    engine: ForkGuard<wellhead::Producer>,
     /// Somebody waits for reports: the default callback, or once a record had one of its own.
     reports: AtomicBool,
     stats: Option<StatsCallback>,
-    voice: log::Voice,
+    client_log: log::ClientLog,
     /// Threads in flush: they want to know whether their callbacks produce.
     flushing: AtomicUsize,
 }
@@ -85,7 +85,7 @@ pub struct Producer {
     on_delivery: Mutex<Option<Py<PyAny>>>,
     error_cb: Mutex<Option<Py<PyAny>>>,
     logger: Mutex<Option<Py<PyAny>>>,
-    slab: Mutex<Slab>,
+    slab: Mutex<DeliverySlab>,
     waiting: Mutex<VecDeque<(Arc<DeliveryReport>, usize)>>,
 }
 
@@ -102,7 +102,7 @@ impl Producer {
     }
 
     /// The next record somebody waits for, with its slot.
-    fn next_report(&self) -> Option<(Slot, Arc<DeliveryReport>, usize)> {
+    fn next_report(&self) -> Option<(PendingDelivery, Arc<DeliveryReport>, usize)> {
         let mut waiting = lock(&self.waiting);
         let mut slab = lock(&self.slab);
         while let Some((report, next)) = waiting.front_mut() {
@@ -123,9 +123,9 @@ impl Producer {
         let mut served = 0;
         while let Some((slot, report, i)) = self.next_report() {
             served += 1;
-            let error = report.error.as_ref().map(|e| errors::object(py, e)).transpose()?;
+            let error = report.error.as_ref().map(|e| errors::to_kafka_error(py, e)).transpose()?;
             let known = report.base_offset >= 0 && report.error.is_none();
-            let message = Message::own(Own {
+            let message = Message::from_fields(OwnedFields {
                 topic: Some(slot.topic.into_any()),
                 partition: (report.partition >= 0).then_some(report.partition),
                 offset: known.then_some(report.base_offset + i as i64),
@@ -176,7 +176,7 @@ impl Producer {
         let mut raised = Ok(errors.len());
         for e in &errors {
             if raised.is_ok() {
-                raised = callback.call1(py, (errors::object(py, e)?,)).map(|_| errors.len());
+                raised = callback.call1(py, (errors::to_kafka_error(py, e)?,)).map(|_| errors.len());
             } else {
                 let logger = lock(&self.logger).as_ref().map(|l| l.clone_ref(py));
                 log::warn(py, logger.as_ref(), e.message())?;
@@ -205,7 +205,7 @@ impl Producer {
         let key_bytes = message::bytes_of(key, &mut key_data)?;
         let header_data = message::headers(headers)?;
         let borrowed: Vec<(&str, Option<&[u8]>)> =
-            header_data.iter().map(|(n, v)| (n.as_str(), v.as_ref().map(Data::as_slice))).collect();
+            header_data.iter().map(|(n, v)| (n.as_str(), v.as_ref().map(BytesArg::as_slice))).collect();
         let callback = match callback {
             Some(c) => Some(c.clone().unbind()),
             None if !inner.reports.load(Ordering::Relaxed) => None,
@@ -217,11 +217,11 @@ impl Producer {
                 if !inner.reports.swap(true, Ordering::Relaxed) {
                     inner.engine.get().set_reports(true);
                 }
-                lock(&self.slab).put(Slot {
+                lock(&self.slab).put(PendingDelivery {
                     callback,
                     topic: topic.clone().unbind(),
-                    key: message::sent(py, key, key_bytes),
-                    value: message::sent(py, value, value_bytes),
+                    key: message::report_bytes(py, key, key_bytes),
+                    value: message::report_bytes(py, value, value_bytes),
                 })
             }
         };
@@ -286,10 +286,10 @@ impl Producer {
         }
         *lock(&self.error_cb) = error_cb;
         *lock(&self.logger) = logger;
-        let voice = log::Voice::of(engine.speaker());
+        let voice = log::ClientLog::register(engine.speaker());
         let inner = Inner {
-            voice,
-            engine: Kept::new(engine),
+            client_log: voice,
+            engine: ForkGuard::new(engine),
             reports: AtomicBool::new(reports),
             stats: StatsCallback::new(stats_cb, stats_interval_ms),
             flushing: AtomicUsize::new(0),
@@ -395,7 +395,7 @@ impl Producer {
                 headers.as_ref(),
             )? {
                 Ok(()) => queued += 1,
-                Err(e) => d.set_item("_error", errors::object(py, &e)?)?,
+                Err(e) => d.set_item("_error", errors::to_kafka_error(py, &e)?)?,
             }
         }
         Ok(queued)
@@ -406,7 +406,7 @@ impl Producer {
     #[pyo3(signature = (timeout = -1.0), text_signature = "($self, timeout=-1.0)")]
     fn poll(&self, py: Python<'_>, timeout: f64) -> PyResult<usize> {
         let inner = self.inner()?;
-        inner.voice.serve(py, &self.logger)?;
+        inner.client_log.serve(py, &self.logger)?;
         let mut served =
             self.serve(py)? + self.serve_errors(py, inner)? + self.serve_stats(py, inner)?;
         if inner.reports.load(Ordering::Relaxed) {
@@ -416,12 +416,12 @@ impl Producer {
         if served > 0 || timeout == 0.0 {
             return Ok(served);
         }
-        let slices = Slices::new(wait::seconds(Some(timeout)));
+        let slices = InterruptibleWait::new(wait::seconds(Some(timeout)));
         while let Some(slice) = slices.next(py)? {
             let engine = inner.engine.get();
             let reports = py.detach(|| engine.poll_reports(REPORTS_MAX, slice));
             self.fetch(reports);
-            inner.voice.serve(py, &self.logger)?;
+            inner.client_log.serve(py, &self.logger)?;
             served =
                 self.serve(py)? + self.serve_errors(py, inner)? + self.serve_stats(py, inner)?;
             if served > 0 || self.closed.load(Ordering::Relaxed) {
@@ -501,7 +501,7 @@ impl Producer {
     /// is seen although the cluster is away.
     fn _leave(&self, py: Python<'_>, patience: f64) -> PyResult<()> {
         let Some(inner) =
-            self.inner.get().filter(|i| i.engine.here() && !self.closed.load(Ordering::Relaxed))
+            self.inner.get().filter(|i| i.engine.in_owning_process() && !self.closed.load(Ordering::Relaxed))
         else {
             return Ok(());
         };
@@ -543,7 +543,7 @@ impl Producer {
     }
 
     fn _admin(&self, py: Python<'_>) -> PyResult<Py<admin::Admin>> {
-        admin::Admin::of(py, self.inner()?.engine.get().admin())
+        admin::Admin::from_engine(py, self.inner()?.engine.get().admin())
     }
 
     /// The file descriptor that is readable while reports wait.
@@ -611,7 +611,7 @@ fn check_batch(messages: &Bound<'_, PyList>) -> PyResult<()> {
             item.cast::<PyDict>().map_err(|_| wrong(&format!("at index {i} must be a dict")))?;
         for name in ["value", "key"] {
             let field = d.get_item(name)?.filter(|v| !v.is_none());
-            if field.is_some_and(|f| !message::is_data(&f)) {
+            if field.is_some_and(|f| !message::is_bytes_like(&f)) {
                 return Err(wrong(&format!("{name} at index {i} must be bytes or str")));
             }
         }
@@ -627,8 +627,8 @@ fn check_batch(messages: &Bound<'_, PyList>) -> PyResult<()> {
 impl Producer {
     /// Ends the object for the end of the program; the engine's producer is still to be flushed and
     /// closed.
-    pub fn take_to_end(&self) -> Option<wellhead::Producer> {
-        let inner = self.inner.get().filter(|i| i.engine.here())?;
+    pub fn take_for_shutdown(&self) -> Option<wellhead::Producer> {
+        let inner = self.inner.get().filter(|i| i.engine.in_owning_process())?;
         (!self.closed.swap(true, Ordering::SeqCst)).then(|| inner.engine.get().clone())
     }
 
@@ -658,14 +658,14 @@ impl Producer {
         }
         self.serve(py)?;
         self.serve_errors(py, inner)?;
-        inner.voice.serve(py, &self.logger)?;
+        inner.client_log.serve(py, &self.logger)?;
         Ok(left)
     }
 
     fn flush_marked(&self, py: Python<'_>, inner: &Inner, timeout: Duration) -> PyResult<usize> {
         let engine = inner.engine.get();
         let mut mark = engine.mark();
-        let slices = Slices::new(timeout);
+        let slices = InterruptibleWait::new(timeout);
         loop {
             let slice = slices.next(py)?;
             PRODUCED.set(false);

@@ -11,7 +11,7 @@ mod json_order;
 
 use crate::copy;
 use crate::frame::Frame;
-use crate::nulls;
+use crate::in_subquery;
 use crate::streams::raise;
 use arrow_array::builder::{ListBuilder, TimestampMillisecondBuilder};
 use arrow_array::cast::AsArray;
@@ -40,15 +40,15 @@ use wellhead_query::walk::{Each, Look, walk, walk_expr, walk_items};
 type Columns = Vec<(String, String)>;
 /// A function that a statement calls: its name, the expression as JSON, the columns that it takes,
 /// and its type.
-type Computed = (String, String, Columns, String);
+type ScalarUdf = (String, String, Columns, String);
 
-fn wrong(e: &dyn std::fmt::Display) -> PyErr {
+fn value_error(e: &dyn std::fmt::Display) -> PyErr {
     PyValueError::new_err(e.to_string())
 }
 
 /// The question of a text. The names of its tables are one word each, as those of topics are that
 /// have dots.
-fn question(text: &str) -> PyResult<Question> {
+fn parse_query(text: &str) -> PyResult<Question> {
     const NONE: &str = "a question begins with SELECT, WITH, VALUES or COPY: the other statements \
                         are the command's, `wellhead sql`";
     let first = text.split_whitespace().next().unwrap_or_default().to_ascii_uppercase();
@@ -64,7 +64,7 @@ fn question(text: &str) -> PyResult<Question> {
     }
     match all.remove(0).0 {
         Asked::Ask(mut q) => {
-            let _ = walk(&mut q.tree, &mut Joined);
+            let _ = walk(&mut q.tree, &mut DottedNameRewriter);
             Ok(q)
         }
         Asked::Select(_) | Asked::Explain(_) => Err(PyValueError::new_err(
@@ -76,24 +76,24 @@ fn question(text: &str) -> PyResult<Question> {
 }
 
 /// A question's text with its place in the script before it, so that messages name that one.
-pub fn placed(q: &Question) -> String {
+pub fn text_at_script_position(q: &Question) -> String {
     let lines = q.place.line.saturating_sub(1) as usize;
     let columns = q.place.column.saturating_sub(1) as usize;
     format!("{}{}{}", "\n".repeat(lines), " ".repeat(columns), q.text)
 }
 
 /// What stands behind a table's name: `WITH (dates = 'dmy')`.
-type Given = Vec<(String, String)>;
+type TableOptions = Vec<(String, String)>;
 
 /// What a statement reads: the names in FROM that are no subquery's, each once, with what is said
 /// of it there.
 #[pyfunction]
-pub fn _sql_names(text: &str) -> PyResult<Vec<(String, Given)>> {
+pub fn _sql_names(text: &str) -> PyResult<Vec<(String, TableOptions)>> {
     // What others write is put into our words first: `read_csv('a.csv')` is a name.
-    let mut statement = tree::ready(&question(text)?, &|_| Some(tree::Known::default()))
+    let mut statement = tree::ready(&parse_query(text)?, &|_| Some(tree::Known::default()))
         .map_err(|e| raise(&e))?
         .tree;
-    let mut hints = Hints::default();
+    let mut hints = TableOptionsExtractor::default();
     if let ControlFlow::Break(e) = walk(&mut statement, &mut hints) {
         return Err(raise(&e));
     }
@@ -115,8 +115,8 @@ pub fn _sql_names(text: &str) -> PyResult<Vec<(String, Given)>> {
 
 /// Takes what is said of tables behind their names; no engine wants to read it.
 #[derive(Default)]
-struct Hints(Vec<(String, Given)>);
-impl Look for Hints {
+struct TableOptionsExtractor(Vec<(String, TableOptions)>);
+impl Look for TableOptionsExtractor {
     fn pre_visit_table_factor(&mut self, t: &mut TableFactor) -> ControlFlow<Error> {
         let TableFactor::Table { name, with_hints, .. } = t else {
             return ControlFlow::Continue(());
@@ -153,7 +153,7 @@ pub fn _sql_limits(
 }
 
 /// A topic's columns, also those of every record; and, where it is a table, its key's.
-type Topic = (Columns, Option<Vec<String>>);
+type TopicSchema = (Columns, Option<Vec<String>>);
 
 /// The statement in words that mean the same to another engine, the functions that it calls,
 /// whether it reads the columns that every record has, whether its rows come as they lie in their
@@ -163,12 +163,12 @@ type Topic = (Columns, Option<Vec<String>>);
 #[pyfunction]
 pub fn _sql_ready(
     text: &str,
-    topics: HashMap<String, Topic>,
+    topics: HashMap<String, TopicSchema>,
     others: HashMap<String, Columns>,
     memory_bytes: usize,
     scalars: HashSet<String>,
-) -> PyResult<(copy::Texts, Vec<Computed>, bool, bool, Vec<Windows>)> {
-    let q = question(text)?;
+) -> PyResult<(copy::RenderedStatement, Vec<ScalarUdf>, bool, bool, Vec<WindowUdf>)> {
+    let q = parse_query(text)?;
     let known = |name: &str| {
         let (_, key) = topics.get(name)?;
         Some(tree::Known { table: key.is_some(), key: key.clone().unwrap_or_default() })
@@ -182,14 +182,14 @@ pub fn _sql_ready(
         .map_err(|e| raise(&e))?;
     let tables: HashMap<String, Columns> =
         topics.into_iter().map(|(name, (columns, _))| (name, columns)).chain(others).collect();
-    let _ = walk(&mut statement, &mut Plain);
-    let _ = walk(&mut statement, &mut Hints::default());
+    let _ = walk(&mut statement, &mut CastRewriter);
+    let _ = walk(&mut statement, &mut TableOptionsExtractor::default());
     let windows = panes::below(&mut statement).map_err(|e| raise(&q.place.of(&e)))?;
-    let mut names = Names::default();
+    let mut names = StatementNames::default();
     let _ = walk(&mut statement, &mut names);
-    in_their_case(&mut statement, &names, &tables);
-    let mut writer = Writer::default();
-    for (name, shown) in &names.read {
+    resolve_column_case(&mut statement, &names, &tables);
+    let mut writer = ExprRewriter::default();
+    for (name, shown) in &names.tables {
         for (column, ty) in tables.get(name).into_iter().flatten() {
             let Ok(ty) = Type::parse(ty) else {
                 writer.known.insert(format!("{shown}.{column}"), None);
@@ -197,19 +197,19 @@ pub fn _sql_ready(
                 continue;
             };
             let quoted = |name: &String| Ident::with_quote('"', name);
-            writer.know(
+            writer.add_column(
                 format!("{shown}.{column}"),
                 &ty,
                 ast::Expr::CompoundIdentifier(vec![quoted(shown), quoted(column)]),
             );
-            writer.know(column.clone(), &ty, ast::Expr::Identifier(quoted(column)));
+            writer.add_column(column.clone(), &ty, ast::Expr::Identifier(quoted(column)));
         }
     }
     writer.find_json_aliases(&mut statement);
     // Outside of what a SELECT reads for itself such a name may be that of an expression and not
     // the column's.
-    writer.whole = writer.known.clone();
-    for name in names.given {
+    writer.all_columns = writer.known.clone();
+    for name in names.aliases {
         writer.known.insert(name, None);
     }
     // A window's end is computed from it.
@@ -219,21 +219,21 @@ pub fn _sql_ready(
     );
     writer.tables = tables.into_keys().collect();
     let _ = walk(&mut statement, &mut writer);
-    let (text, unescaped) = copy::text(&statement, q.escape_formulas).map_err(|e| raise(&e))?;
+    let (text, unescaped) = copy::render(&statement, q.escape_formulas).map_err(|e| raise(&e))?;
     let text = if q.explains() { format!("EXPLAIN {text}") } else { text };
     Ok((
         (text, unescaped),
-        writer.made,
+        writer.udfs,
         pseudo,
         in_order,
-        windows.into_iter().map(|(name, pane)| (name, of_group(pane), lengths(pane))).collect(),
+        windows.into_iter().map(|(name, pane)| (name, needs_whole_group(pane), lengths(pane))).collect(),
     ))
 }
 
 /// A name without quotes may be written in any case where that leaves no choice.
-fn in_their_case(statement: &mut Statement, names: &Names, tables: &HashMap<String, Columns>) {
+fn resolve_column_case(statement: &mut Statement, names: &StatementNames, tables: &HashMap<String, Columns>) {
     let columns: Vec<&str> = names
-        .read
+        .tables
         .iter()
         .filter_map(|(name, _)| tables.get(name))
         .flatten()
@@ -249,7 +249,7 @@ fn in_their_case(statement: &mut Statement, names: &Names, tables: &HashMap<Stri
         if let Some(i) = name.filter(|i| {
             i.quote_style.is_none()
                 && !columns.contains(&i.value.as_str())
-                && !names.given.contains(&i.value)
+                && !names.aliases.contains(&i.value)
         }) && let Some(meant) = tree::but_for_case(&i.value, columns.iter().copied())
         {
             others.push((i.value.clone(), meant));
@@ -262,8 +262,8 @@ fn in_their_case(statement: &mut Statement, names: &Names, tables: &HashMap<Stri
 }
 
 /// Makes one word of the name of a topic that has dots.
-struct Joined;
-impl Look for Joined {
+struct DottedNameRewriter;
+impl Look for DottedNameRewriter {
     fn pre_visit_table_factor(&mut self, t: &mut TableFactor) -> ControlFlow<Error> {
         if let TableFactor::Table { name, alias, args: None, .. } = t
             && name.0.len() > 1
@@ -284,8 +284,8 @@ impl Look for Joined {
 }
 
 /// Writes casts as SQL has them.
-struct Plain;
-impl Look for Plain {
+struct CastRewriter;
+impl Look for CastRewriter {
     fn post_visit_expr(&mut self, e: &mut ast::Expr) -> ControlFlow<Error> {
         let ast::Expr::Function(f) = e else { return ControlFlow::Continue(()) };
         let FunctionArguments::List(list) = &f.args else { return ControlFlow::Continue(()) };
@@ -337,9 +337,9 @@ fn sql_type(ty: &Type) -> Option<DataType> {
 
 /// A function that gives the starts of windows: its name, whether it asks all times of a group in
 /// their order, and the lengths.
-type Windows = (String, bool, (i64, i64, i64));
+type WindowUdf = (String, bool, (i64, i64, i64));
 
-fn of_group(pane: Pane) -> bool {
+fn needs_whole_group(pane: Pane) -> bool {
     !matches!(pane, Pane::Hop { .. })
 }
 /// A hopping window's size and advance, a session's gap, a sliding window's size; the others are 0.
@@ -361,7 +361,7 @@ pub fn _panes(lengths: (i64, i64, i64), times: &Frame) -> PyResult<Frame> {
     };
     let rows = times.batch();
     let times =
-        arrow_cast::cast(rows.column(0), &Type::Timestamp.arrow()).map_err(|e| wrong(&e))?;
+        arrow_cast::cast(rows.column(0), &Type::Timestamp.arrow()).map_err(|e| value_error(&e))?;
     let times = times.as_primitive::<TimestampMillisecondType>().values();
     let mut out = ListBuilder::new(TimestampMillisecondBuilder::new());
     for starts in pane.starts(times) {
@@ -371,25 +371,25 @@ pub fn _panes(lengths: (i64, i64, i64), times: &Frame) -> PyResult<Frame> {
     let lists: ArrayRef = Arc::new(out.finish());
     let field = ArrowField::new("value", lists.data_type().clone(), true);
     let batch = RecordBatch::try_new(Arc::new(ArrowSchema::new(vec![field])), vec![lists])
-        .map_err(|e| wrong(&e))?;
+        .map_err(|e| value_error(&e))?;
     Ok(Frame::new(&batch))
 }
 
 /// Computes an expression for some rows.
 #[pyfunction]
 pub fn _compute(expression: &str, columns: Columns, given: &Frame) -> PyResult<Frame> {
-    let e: Expr = serde_json::from_str(expression).map_err(|e| wrong(&e))?;
+    let e: Expr = serde_json::from_str(expression).map_err(|e| value_error(&e))?;
     let schema = schema(&columns)?;
     let ready = Bound::new(&e, &schema).map_err(|e| raise(&e))?;
     let rows = given.batch();
     let own =
-        |(c, f): (&ArrayRef, &Field)| arrow_cast::cast(c, &f.ty.arrow()).map_err(|e| wrong(&e));
+        |(c, f): (&ArrayRef, &Field)| arrow_cast::cast(c, &f.ty.arrow()).map_err(|e| value_error(&e));
     let own = rows.columns().iter().zip(schema.fields()).map(own).collect::<PyResult<Vec<_>>>()?;
     let value =
         ready.eval(&Chunk::new(schema, own, vec![0; rows.num_rows()])).map_err(|e| raise(&e))?;
     let field = ArrowField::new("value", value.data_type().clone(), true);
     let batch = RecordBatch::try_new(Arc::new(ArrowSchema::new(vec![field])), vec![value])
-        .map_err(|e| wrong(&e))?;
+        .map_err(|e| value_error(&e))?;
     Ok(Frame::new(&batch))
 }
 
@@ -402,21 +402,21 @@ fn schema(columns: &Columns) -> PyResult<Arc<Schema>> {
 
 /// The names of a statement.
 #[derive(Default)]
-struct Names {
+struct StatementNames {
     /// Tables, and how their columns' names begin.
-    read: Vec<(String, String)>,
+    tables: Vec<(String, String)>,
     /// What expressions are called.
-    given: Vec<String>,
+    aliases: Vec<String>,
 }
-impl Look for Names {
+impl Look for StatementNames {
     fn pre_visit_query(&mut self, q: &mut ast::Query) -> ControlFlow<Error> {
         for cte in q.with.iter().flat_map(|w| &w.cte_tables) {
-            self.given.extend(cte.alias.columns.iter().map(|c| c.name.value.clone()));
+            self.aliases.extend(cte.alias.columns.iter().map(|c| c.name.value.clone()));
         }
         ControlFlow::Continue(())
     }
     fn pre_visit_select(&mut self, s: &mut ast::Select) -> ControlFlow<Error> {
-        self.given.extend(s.projection.iter().filter_map(|i| match i {
+        self.aliases.extend(s.projection.iter().filter_map(|i| match i {
             SelectItem::ExprWithAlias { expr, alias } => {
                 let same = matches!(expr, ast::Expr::Identifier(i) if i.value == alias.value);
                 (!same).then(|| alias.value.clone())
@@ -428,52 +428,52 @@ impl Look for Names {
     fn pre_visit_table_factor(&mut self, t: &mut TableFactor) -> ControlFlow<Error> {
         if let TableFactor::Table { name, alias, args: None, .. } = t {
             let last = name.0.last().and_then(|p| p.as_ident()).map(|i| i.value.clone());
-            let shown = alias.as_ref().map(|a| a.name.value.clone()).or(last);
-            self.read.push((dotted(name), shown.unwrap_or_default()));
+            let qualifier = alias.as_ref().map(|a| a.name.value.clone()).or(last);
+            self.tables.push((dotted(name), qualifier.unwrap_or_default()));
         }
         ControlFlow::Continue(())
     }
 }
 
-type Known = BTreeMap<String, Option<(Type, ast::Expr)>>;
+type KnownColumns = BTreeMap<String, Option<(Type, ast::Expr)>>;
 
 /// Puts functions in the place of expressions.
 #[derive(Default)]
-struct Writer {
+struct ExprRewriter {
     /// Columns by their names as a statement may write them: the type, and the name that the other
     /// engine is told. None: several columns of several types have that name.
-    known: Known,
+    known: KnownColumns,
     /// The same with those that are also what an expression is called.
-    whole: Known,
+    all_columns: KnownColumns,
     tables: Vec<String>,
-    made: Vec<Computed>,
+    udfs: Vec<ScalarUdf>,
     /// Aliases of json expressions, which an outer query sees as text.
     json_aliases: HashSet<String>,
     /// What is grouped by, and the name by which it stands within other expressions: it is one
     /// value there.
     groups: Vec<(ast::Expr, String)>,
 }
-impl Writer {
-    fn know(&mut self, name: String, ty: &Type, told: ast::Expr) {
-        let known = self.known.entry(name).or_insert_with(|| Some((ty.clone(), told)));
+impl ExprRewriter {
+    fn add_column(&mut self, name: String, ty: &Type, reference: ast::Expr) {
+        let known = self.known.entry(name).or_insert_with(|| Some((ty.clone(), reference)));
         if known.as_ref().is_some_and(|(other, _)| other != ty) {
             *known = None;
         }
     }
     /// The call that stands for an expression of known columns; None where streams do not know it.
     /// What is JSON has to be a text there: one without quotes where it is a text in JSON too.
-    fn computed(&mut self, e: &ast::Expr) -> Option<ast::Expr> {
-        let known = self.made.len();
+    fn udf_call(&mut self, e: &ast::Expr) -> Option<ast::Expr> {
+        let known = self.udfs.len();
         let (ty, call) = self.typed(e)?;
         if ty != Type::Json || !matches!(call, ast::Expr::Function(_)) {
             return Some(call);
         }
-        self.made.truncate(known);
+        self.udfs.truncate(known);
         Some(self.typed(&cast(e.clone(), DataType::Varchar(None)))?.1)
     }
     /// Whether a comparison means something else to an engine that sees texts where JSON is:
     /// `place.height > 9`. One of two columns that are equal stays, as joins are planned by it.
-    fn of_json(&mut self, e: &ast::Expr) -> bool {
+    fn compares_json(&mut self, e: &ast::Expr) -> bool {
         let sides = match e {
             ast::Expr::BinaryOp { left, op: Op::Eq | Op::NotEq, right }
                 if [left, right].iter().any(|s| matches!(***s, ast::Expr::Value(_))) =>
@@ -486,9 +486,9 @@ impl Writer {
             ast::Expr::InList { expr, .. } => [expr, expr],
             _ => return false,
         };
-        let known = self.made.len();
+        let known = self.udfs.len();
         let found = sides.iter().any(|s| self.typed(s).is_some_and(|(ty, _)| ty == Type::Json));
-        self.made.truncate(known);
+        self.udfs.truncate(known);
         found
     }
     fn typed(&mut self, e: &ast::Expr) -> Option<(Type, ast::Expr)> {
@@ -548,24 +548,24 @@ impl Writer {
         let json = serde_json::to_string(&ours).ok()?;
         // `_compute` must be able to read it back, and serde_json limits the nesting.
         serde_json::from_str::<Expr>(&json).ok()?;
-        let name = match self.made.iter().find(|(_, known, ..)| *known == json) {
+        let name = match self.udfs.iter().find(|(_, known, ..)| *known == json) {
             Some((name, ..)) => name.clone(),
             None => {
-                let name = format!("wellhead_{}", self.made.len());
-                self.made.push((name.clone(), json, columns.clone(), ready.ty().to_string()));
+                let name = format!("wellhead_{}", self.udfs.len());
+                self.udfs.push((name.clone(), json, columns.clone(), ready.ty().to_string()));
                 name
             }
         };
-        let told =
-            |(c, _): &(String, String)| self.known.get(c)?.as_ref().map(|(_, told)| told.clone());
-        Some((ready.ty().clone(), call(&name, columns.iter().filter_map(told).collect())))
+        let reference =
+            |(c, _): &(String, String)| self.known.get(c)?.as_ref().map(|(_, reference)| reference.clone());
+        Some((ready.ty().clone(), call(&name, columns.iter().filter_map(reference).collect())))
     }
     fn groups(&mut self, by: &ast::GroupByExpr) {
         let ast::GroupByExpr::Expressions(by, _) = by else { return };
-        for g in by.iter().filter(|g| computes(g)) {
+        for g in by.iter().filter(|g| is_computation(g)) {
             if let Some(value) = self.typed(g) {
                 let name = format!("wellhead_group_{}", self.groups.len());
-                self.whole.insert(name.clone(), Some(value.clone()));
+                self.all_columns.insert(name.clone(), Some(value.clone()));
                 self.known.insert(name.clone(), Some(value));
                 self.groups.push((g.clone(), name));
             }
@@ -627,7 +627,7 @@ fn constant(ty: &Type, value: &ArrayRef) -> Option<ast::Expr> {
 
 /// What is computed, and neither compared nor decided: the other engine plans joins and filters by
 /// that.
-fn computes(e: &ast::Expr) -> bool {
+fn is_computation(e: &ast::Expr) -> bool {
     use ast::Expr as E;
     match e {
         E::BinaryOp { op: Op::Arrow | Op::LongArrow, .. } | E::CompoundFieldAccess { .. } => true,
@@ -646,7 +646,7 @@ fn computes(e: &ast::Expr) -> bool {
     }
 }
 
-impl Look for Writer {
+impl Look for ExprRewriter {
     fn pre_visit_query(&mut self, q: &mut ast::Query) -> ControlFlow<Error> {
         self.order_json_by_value(q);
         ControlFlow::Continue(())
@@ -654,7 +654,7 @@ impl Look for Writer {
     fn pre_visit_select(&mut self, s: &mut ast::Select) -> ControlFlow<Error> {
         // `FROM orders` has its columns by now.
         s.flavor = ast::SelectFlavor::Standard;
-        nulls::told(s);
+        in_subquery::rewrite_nulls(s);
         self.groups(&s.group_by);
         let ours = |t: &TableFactor| match t {
             TableFactor::Table { name, args: None, .. } => self.tables.contains(&dotted(name)),
@@ -664,7 +664,7 @@ impl Look for Writer {
             && s.from.iter().all(|f| ours(&f.relation) && f.joins.iter().all(|j| ours(&j.relation)))
         {
             // Here nobody sees what the SELECT calls its expressions.
-            let reduced = std::mem::replace(&mut self.known, self.whole.clone());
+            let reduced = std::mem::replace(&mut self.known, self.all_columns.clone());
             let _ = walk_items(&mut s.projection, self);
             if let Some(e) = &mut s.selection {
                 let _ = walk_expr(e, self);
@@ -684,8 +684,8 @@ impl Look for Writer {
             }
             _ => false,
         };
-        if (computes(e) || path || self.of_json(e))
-            && let Some(call) = self.computed(e)
+        if (is_computation(e) || path || self.compares_json(e))
+            && let Some(call) = self.udf_call(e)
         {
             *e = call;
         }
@@ -696,10 +696,10 @@ impl Look for Writer {
             // `user.age`, where that is the name of one column.
             ast::Expr::CompoundIdentifier(parts) => {
                 let name: Vec<&str> = parts.iter().map(|p| p.value.as_str()).collect();
-                if let Some(Some((_, told @ ast::Expr::Identifier(_)))) =
+                if let Some(Some((_, reference @ ast::Expr::Identifier(_)))) =
                     self.known.get(&name.join("."))
                 {
-                    *e = told.clone();
+                    *e = reference.clone();
                 }
             }
             // A part may be walked twice.

@@ -41,7 +41,7 @@ impl StatsCallback {
         &self,
         py: Python<'_>,
         kind: &str,
-        look: impl FnOnce() -> Stats,
+        snapshot: impl FnOnce() -> Stats,
         quotas: impl FnOnce() -> Vec<Throttled>,
     ) -> PyResult<usize> {
         let mut calls = 0;
@@ -64,7 +64,7 @@ impl StatsCallback {
             }
             *last = Instant::now();
         }
-        callback.call1(py, (look().json(kind, SystemClock::default().wall_ms()),))?;
+        callback.call1(py, (snapshot().json(kind, SystemClock::default().wall_ms()),))?;
         Ok(calls + 1)
     }
 

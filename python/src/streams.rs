@@ -10,7 +10,7 @@ use crate::errors;
 use crate::exit;
 use crate::frame::Frame;
 use crate::log;
-use crate::wait::{self, Kept, Slices, lock};
+use crate::wait::{self, ForkGuard, InterruptibleWait, lock};
 use arrow_array::RecordBatch;
 use pyo3::exceptions::{PyKeyError, PyRuntimeError, PyValueError};
 use pyo3::prelude::*;
@@ -35,12 +35,12 @@ pub fn raise(e: &Error) -> PyErr {
 }
 
 /// The exception that ended a program.
-type Raised = Arc<Mutex<Option<PyErr>>>;
+type CallbackException = Arc<Mutex<Option<PyErr>>>;
 
 /// Calls Python from the engine. The error's text is the traceback.
-fn call<T>(name: &str, raised: &Raised, work: impl FnOnce(Python<'_>) -> PyResult<T>) -> Result<T> {
+fn call<T>(name: &str, raised: &CallbackException, work: impl FnOnce(Python<'_>) -> PyResult<T>) -> Result<T> {
     let over = || Error::new(Code::DESTROY, "the interpreter is ending");
-    if exit::begun() {
+    if exit::is_finalizing() {
         return Err(over());
     }
     let done = Python::try_attach(|py| {
@@ -63,9 +63,9 @@ fn traceback(py: Python<'_>, e: &PyErr) -> String {
     text.map_or_else(|_| e.to_string(), |lines| lines.concat().trim_end().to_owned())
 }
 
-type Given = HashMap<String, Py<PyAny>>;
+type PyFunctions = HashMap<String, Py<PyAny>>;
 
-fn functions(map: Given, foreach: Given, process: Given, raised: &Raised) -> Functions {
+fn functions(map: PyFunctions, foreach: PyFunctions, process: PyFunctions, raised: &CallbackException) -> Functions {
     let mut f = Functions::default();
     for (name, function) in map {
         let (raised, name_of) = (raised.clone(), name.clone());
@@ -94,9 +94,9 @@ fn functions(map: Given, foreach: Given, process: Given, raised: &Raised) -> Fun
         let (raised, name_of) = (raised.clone(), name.clone());
         let called: BatchedFn = Arc::new(move |why, event_time, batch: &RecordBatch| {
             call(&name_of, &raised, |py| {
-                let gave = function.bind(py).call1((why as i32, event_time, Frame::new(batch)))?;
+                let output = function.bind(py).call1((why as i32, event_time, Frame::new(batch)))?;
                 let (rows, changes): (Option<Bound<'_, Frame>>, Option<Bound<'_, Frame>>) =
-                    gave.extract()?;
+                    output.extract()?;
                 Ok(Gave {
                     rows: rows.map(|f| f.get().batch().clone()),
                     changes: changes.map(|f| f.get().batch().clone()),
@@ -193,8 +193,8 @@ pub fn _plan_diff(new: &str, old: &str) -> PyResult<String> {
 /// A running program.
 #[pyclass(name = "_App", module = "wellhead._wellhead", frozen)]
 pub struct App {
-    engine: Kept<Arc<run::App>>,
-    raised: Raised,
+    engine: ForkGuard<Arc<run::App>>,
+    raised: CallbackException,
 }
 
 impl App {
@@ -217,7 +217,7 @@ impl App {
         once: impl Fn(&run::App, Duration) -> Result<()> + Sync,
     ) -> PyResult<bool> {
         let engine = self.engine()?;
-        let slices = Slices::new(wait::seconds(timeout));
+        let slices = InterruptibleWait::new(wait::seconds(timeout));
         while let Some(slice) = slices.next(py)? {
             match py.detach(|| once(&engine, slice)) {
                 Ok(()) => return Ok(true),
@@ -227,7 +227,7 @@ impl App {
         }
         Ok(false)
     }
-    fn ask<T: Send + 'static>(
+    fn request<T: Send + 'static>(
         &self,
         py: Python<'_>,
         work: impl FnOnce(&run::App) -> Result<T> + Send + 'static,
@@ -246,19 +246,19 @@ impl App {
     fn new(
         py: Python<'_>,
         plan: &str,
-        map: Given,
-        foreach: Given,
-        process: Given,
+        map: PyFunctions,
+        foreach: PyFunctions,
+        process: PyFunctions,
         config: Vec<(String, String)>,
     ) -> PyResult<Self> {
         let plan = Plan::from_json(plan).map_err(|e| raise(&e))?;
         let config = run::Config::from_pairs(config).map_err(|e| raise(&e))?;
-        log::listen();
-        let raised = Raised::default();
+        log::install_subscriber();
+        let raised = CallbackException::default();
         let functions = functions(map, foreach, process, &raised);
         let engine = wait::run(py, move || run::App::start(&plan, functions, config))?
             .map_err(|e| raise(&e))?;
-        Ok(Self { engine: Kept::new(Arc::new(engine)), raised })
+        Ok(Self { engine: ForkGuard::new(Arc::new(engine)), raised })
     }
     /// Resets a stopped application, and returns the deleted topics.
     #[staticmethod]
@@ -266,7 +266,7 @@ impl App {
         let config = run::Config::from_pairs(config).map_err(|e| raise(&e))?;
         let timeout = Duration::try_from_secs_f64(timeout.clamp(-1.0, f64::from(i32::MAX)))
             .map_err(|e| PyValueError::new_err(format!("timeout: {e}")))?;
-        log::listen();
+        log::install_subscriber();
         let reset = move || {
             run::admin::Applications::new(&config.client, timeout)?.reset(&config.application)
         };
@@ -299,20 +299,20 @@ impl App {
     }
     fn stop(&self, py: Python<'_>, timeout: Option<f64>) -> PyResult<()> {
         let timeout = wait::seconds(timeout);
-        self.ask(py, move |a| a.stop(timeout))
+        self.request(py, move |a| a.stop(timeout))
     }
     fn commit(&self, py: Python<'_>, timeout: Option<f64>) -> PyResult<()> {
         let timeout = wait::seconds(timeout);
-        self.ask(py, move |a| a.commit(timeout))
+        self.request(py, move |a| a.commit(timeout))
     }
     fn catch_up(&self, py: Python<'_>, timeout: Option<f64>) -> PyResult<()> {
         let timeout = wait::seconds(timeout);
-        self.ask(py, move |a| a.catch_up(timeout))
+        self.request(py, move |a| a.catch_up(timeout))
     }
     /// The rows of a table of the plan that this process has.
     fn table(&self, py: Python<'_>, node: usize, timeout: Option<f64>) -> PyResult<Frame> {
         let timeout = wait::seconds(timeout);
-        self.ask(py, move |a| a.table(node, timeout)?.to_record_batch()).map(|b| Frame::new(&b))
+        self.request(py, move |a| a.table(node, timeout)?.to_record_batch()).map(|b| Frame::new(&b))
     }
     /// Some rows of it; `keys` is JSON.
     fn find(
@@ -324,19 +324,19 @@ impl App {
     ) -> PyResult<Frame> {
         let (keys, timeout) =
             (Keys::from_json(keys).map_err(|e| raise(&e))?, wait::seconds(timeout));
-        self.ask(py, move |a| a.find(node, keys, timeout)?.to_record_batch())
+        self.request(py, move |a| a.find(node, keys, timeout)?.to_record_batch())
             .map(|b| Frame::new(&b))
     }
     /// As JSON.
     fn metrics(&self, py: Python<'_>, timeout: Option<f64>) -> PyResult<String> {
         let timeout = wait::seconds(timeout);
-        let m = self.ask(py, move |a| a.metrics(timeout))?;
+        let m = self.request(py, move |a| a.metrics(timeout))?;
         serde_json::to_string(&m).map_err(|e| PyValueError::new_err(e.to_string()))
     }
     /// What is in no answer, as JSON.
     fn told(&self, py: Python<'_>, timeout: Option<f64>) -> PyResult<String> {
         let timeout = wait::seconds(timeout);
-        let told = self.ask(py, move |a| a.told(timeout))?;
+        let told = self.request(py, move |a| a.told(timeout))?;
         serde_json::to_string(&told).map_err(|e| PyValueError::new_err(e.to_string()))
     }
 }
@@ -347,7 +347,7 @@ type Record = (Option<Vec<u8>>, Option<Vec<u8>>, i64);
 #[pyclass(name = "_TestDriver", module = "wellhead._wellhead", frozen)]
 pub struct TestDriver {
     driver: Mutex<driver::TestDriver>,
-    raised: Raised,
+    raised: CallbackException,
 }
 
 impl TestDriver {
@@ -382,7 +382,7 @@ impl TestDriver {
     }
 }
 
-fn out<'py>(
+fn record_to_py<'py>(
     py: Python<'py>,
     r: &driver::Record,
 ) -> (Option<Bound<'py, PyBytes>>, Option<Bound<'py, PyBytes>>, i64) {
@@ -396,13 +396,13 @@ impl TestDriver {
     fn new(
         py: Python<'_>,
         plan: &str,
-        map: Given,
-        foreach: Given,
-        process: Given,
+        map: PyFunctions,
+        foreach: PyFunctions,
+        process: PyFunctions,
         partitions: BTreeMap<String, i32>,
     ) -> PyResult<Self> {
-        log::listen();
-        let raised = Raised::default();
+        log::install_subscriber();
+        let raised = CallbackException::default();
         let functions = functions(map, foreach, process, &raised);
         let plan = Plan::from_json(plan).map_err(|e| raise(&e))?;
         let driver = py
@@ -434,7 +434,7 @@ impl TestDriver {
         py: Python<'py>,
         topic: &str,
     ) -> PyResult<Option<(Option<Bound<'py, PyBytes>>, Option<Bound<'py, PyBytes>>, i64)>> {
-        Ok(self.with(py, |d| d.take(topic, 1))?.pop().map(|r| out(py, &r)))
+        Ok(self.with(py, |d| d.take(topic, 1))?.pop().map(|r| record_to_py(py, &r)))
     }
     fn table(&self, py: Python<'_>, node: usize) -> PyResult<Frame> {
         self.with(py, |d| d.table(node)?.to_record_batch()).map(|b| Frame::new(&b))
@@ -455,9 +455,9 @@ impl TestDriver {
         &self,
         py: Python<'_>,
         plan: &str,
-        map: Given,
-        foreach: Given,
-        process: Given,
+        map: PyFunctions,
+        foreach: PyFunctions,
+        process: PyFunctions,
     ) -> PyResult<()> {
         let functions = functions(map, foreach, process, &self.raised);
         let plan = Plan::from_json(plan).map_err(|e| raise(&e))?;

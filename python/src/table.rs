@@ -8,8 +8,8 @@ use crate::errors;
 use crate::exit;
 use crate::frame::Frame;
 use crate::streams::raise;
-use crate::told::Told;
-use crate::wait::{self, Kept, lock};
+use crate::dropped_records::Told;
+use crate::wait::{self, ForkGuard, lock};
 use arrow_array::ffi_stream::FFI_ArrowArrayStream;
 use arrow_array::{RecordBatch, RecordBatchOptions, RecordBatchReader};
 use arrow_pyarrow::FromPyArrow;
@@ -36,11 +36,11 @@ pub struct Table {
     /// Where the columns stand in the node's rows.
     columns: Vec<usize>,
     schema: SchemaRef,
-    told: Py<Told>,
+    dropped: Py<Told>,
 }
 
 impl Table {
-    fn wished(&self, wish: Schema) -> PyResult<(Vec<usize>, SchemaRef)> {
+    fn project_to(&self, wish: Schema) -> PyResult<(Vec<usize>, SchemaRef)> {
         let mut columns = Vec::with_capacity(wish.fields().len());
         for f in wish.fields() {
             let at =
@@ -101,7 +101,7 @@ impl Table {
             .collect::<Result<Vec<_>, _>>()
             .map_err(|e| wrong(&e))?;
         let schema = Arc::new(rows.project(&columns).map_err(|e| wrong(&e))?);
-        Ok(Self { plan, client, timeout: wait::seconds(Some(timeout)), columns, schema, told })
+        Ok(Self { plan, client, timeout: wait::seconds(Some(timeout)), columns, schema, dropped: told })
     }
     fn __arrow_c_schema__<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyCapsule>> {
         let schema = FFI_ArrowSchema::try_from(&*self.schema)
@@ -119,17 +119,17 @@ impl Table {
         wish: Option<&Bound<'py, PyAny>>,
     ) -> PyResult<Bound<'py, PyCapsule>> {
         let (columns, schema) = match wish {
-            Some(wish) => self.wished(Schema::from_pyarrow_bound(wish)?)?,
+            Some(wish) => self.project_to(Schema::from_pyarrow_bound(wish)?)?,
             None => (self.columns.clone(), self.schema.clone()),
         };
-        let rows = Rows {
+        let rows = TopicBatchReader {
             open: Some((self.plan.clone(), self.client.clone(), self.timeout)),
-            query: Kept::new(Mutex::new(None)),
+            query: ForkGuard::new(Mutex::new(None)),
             ready: VecDeque::new(),
             columns,
             schema,
-            told: self.told.clone_ref(py),
-            _keep: keep,
+            dropped: self.dropped.clone_ref(py),
+            _broker: keep,
         };
         PyCapsule::new_with_value(
             py,
@@ -140,7 +140,7 @@ impl Table {
 }
 
 /// These columns of a batch, of the types that the schema says.
-fn shown(
+fn project_and_cast(
     rows: &RecordBatch,
     columns: &[usize],
     schema: &SchemaRef,
@@ -152,22 +152,22 @@ fn shown(
 }
 
 /// The reading of one stream.
-struct Rows {
+struct TopicBatchReader {
     /// What is opened, until it is.
     open: Option<(Plan, Vec<(String, String)>, Duration)>,
-    query: Kept<Mutex<Option<Query>>>,
+    query: ForkGuard<Mutex<Option<Query>>>,
     ready: VecDeque<RecordBatch>,
     columns: Vec<usize>,
     schema: SchemaRef,
     /// Hears what was left out, also where a reader has enough before the end.
-    told: Py<Told>,
+    dropped: Py<Told>,
     /// Whoever opened the broker that is read.
-    _keep: Py<PyAny>,
+    _broker: Py<PyAny>,
 }
 
-impl Rows {
-    fn more(&mut self) -> wellhead_base::Result<bool> {
-        if !self.query.here() {
+impl TopicBatchReader {
+    fn fill(&mut self) -> wellhead_base::Result<bool> {
+        if !self.query.in_owning_process() {
             return Err(wellhead_base::Error::new(
                 Code::STATE,
                 "the stream was begun before a fork, in the parent process",
@@ -179,24 +179,24 @@ impl Rows {
             *query = Some(Query::open(&plan, node, &client, Until::Now, timeout)?);
         }
         while let Some(q) = &mut *query {
-            if exit::begun() {
+            if exit::is_finalizing() {
                 return Err(wellhead_base::Error::new(Code::DESTROY, "the interpreter is ending"));
             }
             let whole = q.is_table();
             let chunks = if whole {
-                q.finish(usize::MAX, || !exit::begun())?.map(|c| vec![c])
+                q.finish(usize::MAX, || !exit::is_finalizing())?.map(|c| vec![c])
             } else {
-                q.next(wait::SLICE)?
+                q.next(wait::SIGNAL_CHECK_INTERVAL)?
             };
             if whole || chunks.is_none() {
-                self.told.get().keep(q.told());
+                self.dropped.get().store(q.told());
                 *query = None;
             }
             let Some(chunks) = chunks else { break };
             for c in chunks.iter().filter(|c| !c.is_empty()) {
                 let rows = Frame::new(&c.to_record_batch()?);
                 self.ready
-                    .push_back(shown(rows.batch(), &self.columns, &self.schema).map_err(kernel)?);
+                    .push_back(project_and_cast(rows.batch(), &self.columns, &self.schema).map_err(kernel)?);
             }
             if !self.ready.is_empty() {
                 return Ok(true);
@@ -206,22 +206,22 @@ impl Rows {
     }
 }
 
-impl Drop for Rows {
+impl Drop for TopicBatchReader {
     fn drop(&mut self) {
-        if self.query.here()
+        if self.query.in_owning_process()
             && let Some(q) = &*lock(self.query.get())
         {
-            self.told.get().keep(q.told());
+            self.dropped.get().store(q.told());
         }
     }
 }
 
-impl Iterator for Rows {
+impl Iterator for TopicBatchReader {
     type Item = Result<RecordBatch, ArrowError>;
 
     fn next(&mut self) -> Option<Self::Item> {
         if self.ready.is_empty()
-            && let Err(e) = self.more()
+            && let Err(e) = self.fill()
         {
             return Some(Err(ArrowError::ExternalError(e.message().into())));
         }
@@ -229,7 +229,7 @@ impl Iterator for Rows {
     }
 }
 
-impl RecordBatchReader for Rows {
+impl RecordBatchReader for TopicBatchReader {
     fn schema(&self) -> SchemaRef {
         self.schema.clone()
     }

@@ -100,8 +100,8 @@ impl TopicPartition {
 }
 
 impl TopicPartition {
-    pub fn of(py: Python<'_>, t: &TopicPartitionOffset) -> PyResult<Self> {
-        let error = t.error.as_ref().map(|e| errors::object(py, e)).transpose()?;
+    pub fn from_engine(py: Python<'_>, t: &TopicPartitionOffset) -> PyResult<Self> {
+        let error = t.error.as_ref().map(|e| errors::to_kafka_error(py, e)).transpose()?;
         Ok(Self {
             topic: t.topic.to_string(),
             partition: t.partition,
@@ -112,7 +112,7 @@ impl TopicPartition {
             error,
         })
     }
-    pub fn plain(&self) -> TopicPartitionOffset {
+    pub fn to_engine(&self) -> TopicPartitionOffset {
         TopicPartitionOffset {
             topic: Arc::from(self.topic.as_str()),
             partition: self.partition,
@@ -125,32 +125,32 @@ impl TopicPartition {
 }
 
 /// One TopicPartition of the caller.
-pub fn one(item: &Bound<'_, PyAny>) -> PyResult<TopicPartitionOffset> {
+pub fn extract_offset(item: &Bound<'_, PyAny>) -> PyResult<TopicPartitionOffset> {
     match item.cast::<TopicPartition>() {
-        Ok(t) => Ok(t.borrow().plain()),
+        Ok(t) => Ok(t.borrow().to_engine()),
         Err(_) => Err(PyTypeError::new_err("expected TopicPartition")),
     }
 }
 
 /// A list (or any sequence) of TopicPartition of the caller.
-pub fn many(list: &Bound<'_, PyAny>) -> PyResult<Vec<TopicPartitionOffset>> {
+pub fn extract_offsets(list: &Bound<'_, PyAny>) -> PyResult<Vec<TopicPartitionOffset>> {
     let wrong = || PyTypeError::new_err("requires list of TopicPartition");
     if list.is_instance_of::<PyString>() {
         return Err(wrong());
     }
-    list.try_iter().map_err(|_| wrong())?.map(|item| one(&item?)).collect()
+    list.try_iter().map_err(|_| wrong())?.map(|item| extract_offset(&item?)).collect()
 }
 
 /// The same without offsets.
 pub fn partitions(list: &Bound<'_, PyAny>) -> PyResult<Vec<wellhead::TopicPartition>> {
-    Ok(many(list)?.iter().map(TopicPartitionOffset::tp).collect())
+    Ok(extract_offsets(list)?.iter().map(TopicPartitionOffset::tp).collect())
 }
 
 /// A Python list for the caller.
 pub fn list<'py>(py: Python<'py>, items: &[TopicPartitionOffset]) -> PyResult<Bound<'py, PyList>> {
     let out = PyList::empty(py);
     for t in items {
-        out.append(Py::new(py, TopicPartition::of(py, t)?)?)?;
+        out.append(Py::new(py, TopicPartition::from_engine(py, t)?)?)?;
     }
     Ok(out)
 }

@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 use wellhead_base::{Code, Result};
 
 /// The longest wait without a look at signals.
-pub const SLICE: Duration = Duration::from_millis(100);
+pub const SIGNAL_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// What "for ever" means, so that deadlines can be added up.
 pub const FOREVER: Duration = Duration::from_secs(365 * 24 * 3600);
 
@@ -32,18 +32,18 @@ pub fn _forked() {
 
 /// Which side of a fork an object was made on.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub struct Birth(u32);
+pub struct ForkGeneration(u32);
 
-impl Birth {
-    pub fn now() -> Self {
+impl ForkGeneration {
+    pub fn current() -> Self {
         Self(FORKS.load(Ordering::Relaxed))
     }
     /// Whether this process is the one the object was made in.
-    pub fn here(self) -> bool {
-        self == Self::now()
+    pub fn is_current(self) -> bool {
+        self == Self::current()
     }
     pub fn check(self, what: &str) -> PyResult<()> {
-        if self.here() {
+        if self.is_current() {
             return Ok(());
         }
         Err(PyRuntimeError::new_err(format!(
@@ -56,26 +56,26 @@ impl Birth {
 /// A handle of the engine. After a fork it is refused, and never dropped: the threads that its end
 /// would wait for live in the parent only, and files of the parent would be closed as if this were
 /// it.
-pub struct Kept<T>(Option<T>, Birth);
+pub struct ForkGuard<T>(Option<T>, ForkGeneration);
 
-impl<T> Kept<T> {
+impl<T> ForkGuard<T> {
     pub fn new(handle: T) -> Self {
-        Self(Some(handle), Birth::now())
+        Self(Some(handle), ForkGeneration::current())
     }
     pub fn get(&self) -> &T {
         self.0.as_ref().expect("taken only while it is dropped")
     }
-    pub fn here(&self) -> bool {
-        self.1.here()
+    pub fn in_owning_process(&self) -> bool {
+        self.1.is_current()
     }
     pub fn check(&self, what: &str) -> PyResult<()> {
         self.1.check(what)
     }
 }
 
-impl<T> Drop for Kept<T> {
+impl<T> Drop for ForkGuard<T> {
     fn drop(&mut self) {
-        if !self.1.here() {
+        if !self.1.is_current() {
             std::mem::forget(self.0.take());
         }
     }
@@ -112,13 +112,13 @@ pub fn seconds(timeout: Option<f64>) -> Duration {
 }
 
 /// A wait in slices.
-pub struct Slices {
+pub struct InterruptibleWait {
     timeout: Duration,
     /// Known from the first slice on: who finds something at once asks no clock.
     end: Cell<Option<Instant>>,
 }
 
-impl Slices {
+impl InterruptibleWait {
     pub fn new(timeout: Duration) -> Self {
         Self { timeout, end: Cell::new(None) }
     }
@@ -129,10 +129,10 @@ impl Slices {
         let end = self.end.get().unwrap_or(now + self.timeout);
         self.end.set(Some(end));
         let left = end.saturating_duration_since(now);
-        if exit::begun() {
+        if exit::is_finalizing() {
             return Ok(None);
         }
-        Ok((!left.is_zero()).then(|| left.min(SLICE)))
+        Ok((!left.is_zero()).then(|| left.min(SIGNAL_CHECK_INTERVAL)))
     }
 }
 
@@ -154,12 +154,12 @@ pub fn run<T: Send + 'static>(
         })?;
     let mut rx = rx;
     loop {
-        let (back, answer) = py.detach(move || {
-            let answer = rx.recv_timeout(SLICE);
-            (rx, answer)
+        let (back, received) = py.detach(move || {
+            let received = rx.recv_timeout(SIGNAL_CHECK_INTERVAL);
+            (rx, received)
         });
         rx = back;
-        match answer {
+        match received {
             Ok(v) => return Ok(v),
             Err(mpsc::RecvTimeoutError::Disconnected) => {
                 return Err(PyRuntimeError::new_err(
@@ -168,7 +168,7 @@ pub fn run<T: Send + 'static>(
             }
             Err(mpsc::RecvTimeoutError::Timeout) => py.check_signals()?,
         }
-        if exit::begun() {
+        if exit::is_finalizing() {
             return Err(PyRuntimeError::new_err("the interpreter is ending"));
         }
     }
@@ -177,8 +177,8 @@ pub fn run<T: Send + 'static>(
 /// `run` for what returns the engine's result; `doing` begins the text of its error.
 pub fn run_result<T: Send + 'static>(
     py: Python<'_>,
-    doing: &str,
+    context: &str,
     work: impl FnOnce() -> Result<T> + Send + 'static,
 ) -> PyResult<T> {
-    run(py, work)?.map_err(|e| errors::raise_with(&e, doing))
+    run(py, work)?.map_err(|e| errors::raise_with(&e, context))
 }

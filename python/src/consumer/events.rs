@@ -6,7 +6,7 @@
 //! the default to us.
 
 use super::Consumer;
-use crate::message::{Message, Own};
+use crate::message::{Message, OwnedFields};
 use crate::wait::lock;
 use crate::{errors, log, types};
 use pyo3::prelude::*;
@@ -28,7 +28,7 @@ pub struct Callbacks {
 }
 
 /// A message in place of a record: an error, or the end of a partition.
-pub struct Note {
+pub struct PolledMessage {
     pub message: Message,
     /// None for the end of a partition.
     pub error: Option<Error>,
@@ -36,7 +36,7 @@ pub struct Note {
 
 /// Errors that only say that something on the way does not work at the moment; the client goes on
 /// by itself.
-fn on_the_way(e: &Error) -> bool {
+fn is_connection_error(e: &Error) -> bool {
     !e.fatal
         && matches!(
             e.code,
@@ -52,7 +52,7 @@ fn on_the_way(e: &Error) -> bool {
 /// Errors after which the next records may come without anybody doing anything: they do not end an
 /// iteration. The topic may be made, a leader or coordinator found, and a member that was too slow
 /// joins again.
-pub fn passes(e: &Error) -> bool {
+pub fn is_transient(e: &Error) -> bool {
     !e.fatal
         && (e.retriable()
             || matches!(e.code, Code::UNKNOWN_TOPIC_OR_PART | Code::MAX_POLL_EXCEEDED))
@@ -67,28 +67,28 @@ pub fn end_of_partition(
 ) -> PyResult<Message> {
     let text =
         format!("Fetch reached end of partition at offset {offset} (HighwaterMark {offset})");
-    Ok(Message::own(Own {
+    Ok(Message::from_fields(OwnedFields {
         topic: Some(PyString::new(py, topic).into_any().unbind()),
         partition: Some(partition),
         offset: Some(offset),
-        error: Some(errors::object_of(py, Code::PARTITION_EOF, Some(text))?.into_any()),
+        error: Some(errors::kafka_error_with_text(py, Code::PARTITION_EOF, Some(text))?.into_any()),
         timestamp: NO_TIMESTAMP,
-        ..Own::default()
+        ..OwnedFields::default()
     }))
 }
 
 /// An error, as a message that says where it is.
-fn failure(py: Python<'_>, e: &Error) -> PyResult<Message> {
+fn error_message(py: Python<'_>, e: &Error) -> PyResult<Message> {
     let place = e.place();
-    Ok(Message::own(Own {
+    Ok(Message::from_fields(OwnedFields {
         topic: place.map(|p| PyString::new(py, &p.topic).into_any().unbind()),
         // What concerns the whole topic has partition 0, as confluent-kafka's: programs print it
         // with %d.
         partition: place.map(|p| p.partition.max(0)),
         offset: place.map(|p| p.offset).filter(|o| *o >= 0),
-        error: Some(errors::object(py, e)?.into_any()),
+        error: Some(errors::to_kafka_error(py, e)?.into_any()),
         timestamp: NO_TIMESTAMP,
-        ..Own::default()
+        ..OwnedFields::default()
     }))
 }
 
@@ -98,11 +98,11 @@ impl Consumer {
         &self,
         slf: &Bound<'_, Self>,
         event: Event,
-    ) -> PyResult<Option<Note>> {
+    ) -> PyResult<Option<PolledMessage>> {
         let py = slf.py();
         match event {
             Event::Records(_) => Ok(None), // comes by itself only out of `take`
-            Event::PartitionEof { topic, partition, offset } => Ok(Some(Note {
+            Event::PartitionEof { topic, partition, offset } => Ok(Some(PolledMessage {
                 message: end_of_partition(py, &topic, partition, offset)?,
                 error: None,
             })),
@@ -115,26 +115,26 @@ impl Consumer {
             Event::Committed { error, offsets } => {
                 let callback = lock(&self.callbacks).on_commit.as_ref().map(|c| c.clone_ref(py));
                 if let Some(callback) = callback {
-                    let error = error.as_ref().map(|e| errors::object(py, e)).transpose()?;
+                    let error = error.as_ref().map(|e| errors::to_kafka_error(py, e)).transpose()?;
                     callback.call1(py, (error, types::list(py, &offsets)?))?;
                 }
                 Ok(None)
             }
             Event::Error(e)
-                if e.code == Code::INVALID_ARG && self.nowhere.load(Ordering::Relaxed) =>
+                if e.code == Code::INVALID_ARG && self.no_bootstrap_servers.load(Ordering::Relaxed) =>
             {
                 Ok(None)
             }
-            Event::Error(e) if on_the_way(&e) => self.tell(py, &e).map(|()| None),
-            Event::Error(e) => Ok(Some(Note { message: failure(py, &e)?, error: Some(e) })),
+            Event::Error(e) if is_connection_error(&e) => self.report_error(py, &e).map(|()| None),
+            Event::Error(e) => Ok(Some(PolledMessage { message: error_message(py, &e)?, error: Some(e) })),
         }
     }
 
     /// An error that ends nothing: to `error_cb`, else to the log.
-    pub(super) fn tell(&self, py: Python<'_>, e: &Error) -> PyResult<()> {
+    pub(super) fn report_error(&self, py: Python<'_>, e: &Error) -> PyResult<()> {
         let callback = lock(&self.callbacks).error.as_ref().map(|c| c.clone_ref(py));
         if let Some(callback) = callback {
-            return callback.call1(py, (errors::object(py, e)?,)).map(|_| ());
+            return callback.call1(py, (errors::to_kafka_error(py, e)?,)).map(|_| ());
         }
         let logger = lock(&self.logger).as_ref().map(|l| l.clone_ref(py));
         log::warn(py, logger.as_ref(), e.message())
@@ -157,28 +157,28 @@ impl Consumer {
             };
             chosen.as_ref().map(|c| c.clone_ref(py))
         };
-        self.answered.store(false, Ordering::Relaxed);
+        self.rebalance_handled.store(false, Ordering::Relaxed);
         let called = match callback {
             Some(callback) => callback.call1(py, (slf, types::list(py, partitions)?)).map(|_| ()),
             None => Ok(()),
         };
         // Also when the callback raised: the group waits for an answer.
-        if !self.answering.load(Ordering::Relaxed) {
-            self.answer_unless_done(py, revoke, partitions)?;
+        if !self.rebalance_deferred.load(Ordering::Relaxed) {
+            self.apply_default_assignment(py, revoke, partitions)?;
         }
         called
     }
 
     /// The default answer to a rebalance, unless the program gave one.
-    pub(super) fn answer_unless_done(
+    pub(super) fn apply_default_assignment(
         &self,
         py: Python<'_>,
         revoke: bool,
         partitions: &[TopicPartitionOffset],
     ) -> PyResult<()> {
-        if self.answered.load(Ordering::Relaxed)
+        if self.rebalance_handled.load(Ordering::Relaxed)
             || self.closing.load(Ordering::Relaxed)
-            || !self.open()
+            || !self.is_open()
         {
             return Ok(());
         }

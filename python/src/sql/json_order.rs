@@ -3,7 +3,7 @@
 //! The statement is rewritten before it is planned, so this covers expressions over the columns of
 //! tables and files, and their aliases in outer queries.
 
-use super::{Writer, call, cast, dotted, sql_type};
+use super::{ExprRewriter, call, cast, dotted, sql_type};
 use sqlparser::ast::{
     BinaryOperator, Expr, FunctionArg, FunctionArgExpr, FunctionArgumentClause, FunctionArguments,
     OrderByExpr, OrderByKind, Query, Select, SelectItem, SetExpr, Statement, Value, WindowType,
@@ -40,7 +40,7 @@ fn column_name(e: &Expr) -> Option<&String> {
     }
 }
 
-impl Writer {
+impl ExprRewriter {
     /// Finds the aliases that stand for json everywhere in the statement.
     pub(super) fn find_json_aliases(&mut self, statement: &mut Statement) {
         let mut aliases = Aliases(Vec::new());
@@ -155,9 +155,9 @@ impl Writer {
         // The keys of strings start with "b".
         let key = wellhead::streams::expr::Expr::parse("coalesce(json_sort_key(x), 'b' || x)");
         let key = serde_json::to_string(&key.expect("a valid expression")).expect("it serializes");
-        if self.made.iter().all(|(name, ..)| name != NAME) {
+        if self.udfs.iter().all(|(name, ..)| name != NAME) {
             let columns = vec![("x".to_owned(), "string".to_owned())];
-            self.made.push((NAME.to_owned(), key, columns, "string".to_owned()));
+            self.udfs.push((NAME.to_owned(), key, columns, "string".to_owned()));
         }
         call(NAME, vec![text])
     }
@@ -167,9 +167,9 @@ impl Writer {
     }
 
     fn type_of(&mut self, e: &Expr) -> Option<Type> {
-        let registered = self.made.len();
+        let registered = self.udfs.len();
         let found = self.typed(e).map(|(ty, _)| ty);
-        self.made.truncate(registered);
+        self.udfs.truncate(registered);
         found
     }
 }

@@ -5,7 +5,7 @@
 //! piece while somebody wants them. Does not own: what a question means there (`sql`), and how rows
 //! are shown. Without that package there is no engine, and the command says so.
 
-use crate::sql::placed;
+use crate::sql::text_at_script_position;
 use arrow_array::ffi_stream::RecordBatchStreamReader;
 use arrow_array::{Array, ArrayRef, RecordBatch, StringArray};
 use arrow_cast::display::{ArrayFormatter, FormatOptions};
@@ -26,13 +26,13 @@ use wellhead_query::limits::MemoryLimit;
 use wellhead_query::tree;
 
 /// How often whoever waits for rows looks whether they are still wanted.
-const LOOK: Duration = Duration::from_millis(100);
+const CANCEL_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Lets the command ask it.
-pub fn offer() {
+pub fn register() {
     wellhead_cli::answer_by(Box::new(|client, timeout| {
         Python::attach(|py| match py.import("wellhead._engine") {
-            Ok(engine) => Ok(Some(Box::new(Beside {
+            Ok(engine) => Ok(Some(Box::new(PythonQueryEngine {
                 engine: engine.unbind(),
                 client: client.to_vec(),
                 memory: None,
@@ -50,7 +50,7 @@ pub fn offer() {
     }));
 }
 
-struct Beside {
+struct PythonQueryEngine {
     engine: Py<PyModule>,
     client: Vec<(String, String)>,
     timeout: Duration,
@@ -58,7 +58,7 @@ struct Beside {
 }
 
 /// What Python said of a question.
-fn said(py: Python<'_>, e: &PyErr, q: &Question) -> Error {
+fn query_error(py: Python<'_>, e: &PyErr, q: &Question) -> Error {
     let text = e.value(py).to_string();
     let text = [
         "Error during planning: ",
@@ -72,9 +72,9 @@ fn said(py: Python<'_>, e: &PyErr, q: &Question) -> Error {
     q.place.of(&Error::invalid_arg(text.replace('\n', " ")))
 }
 
-impl Beside {
+impl PythonQueryEngine {
     /// The answer's frame, and whoever tells what it left out.
-    fn begin(
+    fn start_query(
         &self,
         py: Python<'_>,
         q: &Question,
@@ -97,40 +97,40 @@ impl Beside {
             }
         }
         let args = (
-            placed(q),
+            text_at_script_position(q),
             sources,
             self.client.clone(),
             self.timeout.as_secs_f64(),
             self.memory.map(MemoryLimit::bytes),
         );
-        let begun = self.engine.bind(py).call_method1("answer", args).and_then(|a| a.extract());
-        begun.map_err(|e| said(py, &e, q))
+        let started = self.engine.bind(py).call_method1("answer", args).and_then(|a| a.extract());
+        started.map_err(|e| query_error(py, &e, q))
     }
 }
 
-impl Engine for Beside {
+impl Engine for PythonQueryEngine {
     fn set_memory_limit(&mut self, bytes: usize) -> Result<()> {
         self.memory = Some(MemoryLimit::new(bytes)?);
         Ok(())
     }
     fn explain(&self, q: &Question, catalog: &Catalog) -> Result<String> {
         Python::attach(|py| {
-            let (frame, _) = self.begin(py, q, catalog)?;
+            let (frame, _) = self.start_query(py, q, catalog)?;
             let text =
                 self.engine.bind(py).call_method1("plan_of", (frame,)).and_then(|t| t.extract());
-            text.map_err(|e| said(py, &e, q))
+            text.map_err(|e| query_error(py, &e, q))
         })
     }
     fn ask<'a>(&'a self, q: &'a Question, catalog: &Catalog) -> Result<Box<dyn Answers + 'a>> {
-        let (rows, told) = Python::attach(|py| {
-            let (frame, told) = self.begin(py, q, catalog)?;
+        let (rows, dropped) = Python::attach(|py| {
+            let (frame, dropped) = self.start_query(py, q, catalog)?;
             let rows = RecordBatchStreamReader::from_pyarrow_bound(frame.bind(py))
-                .map_err(|e| said(py, &e, q))?;
-            Ok::<_, Error>((rows, told))
+                .map_err(|e| query_error(py, &e, q))?;
+            Ok::<_, Error>((rows, dropped))
         })?;
         let schema = schema(&rows)?;
         // It computes in `next`, for as long as it takes.
-        let (to, from) = sync_channel(1);
+        let (to, receiver) = sync_channel(1);
         let work = move || {
             for batch in rows {
                 if to.send(batch).is_err() {
@@ -143,7 +143,7 @@ impl Engine for Beside {
             .spawn(work)
             .map_err(|e| Error::new(Code::CRIT_SYS_RESOURCE, format!("a thread: {e}")))?;
         let memory = self.memory.map_or_else(MemoryLimit::detect, Ok)?;
-        Ok(Box::new(Rows { schema, memory, from, told, question: q }))
+        Ok(Box::new(ResultBatches { schema, memory, receiver, told: dropped, query: q }))
     }
 }
 
@@ -170,16 +170,16 @@ fn schema(rows: &RecordBatchStreamReader) -> Result<Arc<Schema>> {
     Schema::new(fields, 0)
 }
 
-struct Rows<'a> {
+struct ResultBatches<'a> {
     schema: Arc<Schema>,
     memory: MemoryLimit,
-    from: Receiver<std::result::Result<RecordBatch, ArrowError>>,
+    receiver: Receiver<std::result::Result<RecordBatch, ArrowError>>,
     told: Py<PyAny>,
-    question: &'a Question,
+    query: &'a Question,
 }
 
-impl Rows<'_> {
-    fn ours(&self, batch: &RecordBatch) -> Result<Vec<ArrayRef>> {
+impl ResultBatches<'_> {
+    fn convert_columns(&self, batch: &RecordBatch) -> Result<Vec<ArrayRef>> {
         let one = |(c, f): (&ArrayRef, &Field)| -> Result<ArrayRef> {
             if f.ty == Type::Json {
                 return wellhead_files::convert(
@@ -208,23 +208,23 @@ impl Rows<'_> {
     }
 }
 
-impl Answers for Rows<'_> {
+impl Answers for ResultBatches<'_> {
     fn schema(&self) -> Arc<Schema> {
         self.schema.clone()
     }
-    fn next(&mut self, go_on: &mut dyn FnMut() -> bool) -> Result<Option<Vec<ArrayRef>>> {
+    fn next(&mut self, keep_going: &mut dyn FnMut() -> bool) -> Result<Option<Vec<ArrayRef>>> {
         loop {
-            match self.from.recv_timeout(LOOK) {
+            match self.receiver.recv_timeout(CANCEL_CHECK_INTERVAL) {
                 Ok(Ok(batch)) if batch.num_rows() == 0 => {}
-                Ok(Ok(batch)) => return self.ours(&batch).map(Some),
+                Ok(Ok(batch)) => return self.convert_columns(&batch).map(Some),
                 Ok(Err(e)) if e.to_string().contains("Resources exhausted") => {
                     return Err(Error::new(Code::FAIL, self.memory.exceeded("the query")));
                 }
                 Ok(Err(e)) => {
-                    return Err(self.question.place.of(&Error::invalid_arg(e.to_string())));
+                    return Err(self.query.place.of(&Error::invalid_arg(e.to_string())));
                 }
                 Err(RecvTimeoutError::Disconnected) => return Ok(None),
-                Err(RecvTimeoutError::Timeout) if !go_on() => return Ok(None),
+                Err(RecvTimeoutError::Timeout) if !keep_going() => return Ok(None),
                 Err(RecvTimeoutError::Timeout) => {}
             }
         }

@@ -7,7 +7,7 @@ use pyo3::prelude::*;
 use std::time::{Duration, Instant};
 
 /// How long consumers may take to commit and to leave their groups.
-const LEAVE: Duration = Duration::from_secs(1);
+const CONSUMER_CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Ends these clients without a callback. What producers have queued, also those that are gone,
 /// gets `timeout` seconds. `failed`: an error ended the program, so that consumers commit nothing
@@ -20,8 +20,8 @@ pub fn _end_clients(
     timeout: f64,
     failed: bool,
 ) -> PyResult<usize> {
-    let producers: Vec<_> = producers.iter().filter_map(|p| p.get().take_to_end()).collect();
-    let consumers: Vec<_> = consumers.iter().filter_map(|c| c.get().take_to_end()).collect();
+    let producers: Vec<_> = producers.iter().filter_map(|p| p.get().take_for_shutdown()).collect();
+    let consumers: Vec<_> = consumers.iter().filter_map(|c| c.get().take_for_shutdown()).collect();
     let until = Instant::now() + wait::seconds(Some(timeout));
     wait::run(py, move || {
         let left = || until.saturating_duration_since(Instant::now());
@@ -39,7 +39,7 @@ pub fn _end_clients(
         std::thread::scope(|s| {
             for c in &consumers {
                 // Where no thread can be started it is closed here, one after the other.
-                let close = || drop(if failed { c.give_up(LEAVE) } else { c.close(LEAVE) });
+                let close = || drop(if failed { c.give_up(CONSUMER_CLOSE_TIMEOUT) } else { c.close(CONSUMER_CLOSE_TIMEOUT) });
                 if std::thread::Builder::new()
                     .stack_size(128 * 1024)
                     .spawn_scoped(s, close)

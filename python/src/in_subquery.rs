@@ -12,19 +12,19 @@ use wellhead_base::Error;
 use wellhead_query::walk::{Look, walk_expr};
 
 /// Spells out what is unknown in the condition of a SELECT.
-pub fn told(s: &mut Select) {
+pub fn rewrite_nulls(s: &mut Select) {
     let factors = s
         .from
         .iter()
         .flat_map(|f| std::iter::once(&f.relation).chain(f.joins.iter().map(|j| &j.relation)));
-    let around: Vec<String> = factors.filter_map(shown).collect();
+    let outer_tables: Vec<String> = factors.filter_map(table_qualifier).collect();
     if let Some(e) = &mut s.selection {
-        within(e, true, &around);
+        rewrite_expr(e, true, &outer_tables);
     }
 }
 
 /// By what name a table's columns are called.
-fn shown(t: &TableFactor) -> Option<String> {
+fn table_qualifier(t: &TableFactor) -> Option<String> {
     match t {
         TableFactor::Table { name, alias, .. } => alias
             .as_ref()
@@ -35,20 +35,20 @@ fn shown(t: &TableFactor) -> Option<String> {
     }
 }
 
-fn within(e: &mut Expr, alone: bool, around: &[String]) {
+fn rewrite_expr(e: &mut Expr, top_level: bool, outer_tables: &[String]) {
     match e {
-        Expr::Nested(inner) => within(inner, alone, around),
+        Expr::Nested(inner) => rewrite_expr(inner, top_level, outer_tables),
         Expr::BinaryOp { left, op, right } => {
-            let alone = alone && *op == BinaryOperator::And;
-            within(left, alone, around);
-            within(right, alone, around);
+            let top_level = top_level && *op == BinaryOperator::And;
+            rewrite_expr(left, top_level, outer_tables);
+            rewrite_expr(right, top_level, outer_tables);
         }
         Expr::UnaryOp { op: UnaryOperator::Not, expr } => {
             let one = matches!(&**expr, Expr::InSubquery { .. })
                 || matches!(&**expr, Expr::Nested(n) if matches!(**n, Expr::InSubquery { .. }));
-            within(expr, alone && one, around);
+            rewrite_expr(expr, top_level && one, outer_tables);
         }
-        Expr::InSubquery { expr, subquery, negated } if !alone && !asks(subquery, around) => {
+        Expr::InSubquery { expr, subquery, negated } if !top_level && !is_correlated(subquery, outer_tables) => {
             let not = if *negated { "NOT " } else { "" };
             let text = format!(
                 "({not}CASE WHEN (SELECT count(*) FROM ({subquery}) AS wellhead_rows) = 0 THEN \
@@ -67,11 +67,11 @@ fn within(e: &mut Expr, alone: bool, around: &[String]) {
 }
 
 /// Whether a subquery goes by the rows around it: then it cannot be counted by itself.
-fn asks(q: &Query, around: &[String]) -> bool {
-    struct Asks<'a>(&'a [String], Vec<String>, Vec<String>);
-    impl Look for Asks<'_> {
+fn is_correlated(q: &Query, outer_tables: &[String]) -> bool {
+    struct CorrelationFinder<'a>(&'a [String], Vec<String>, Vec<String>);
+    impl Look for CorrelationFinder<'_> {
         fn pre_visit_table_factor(&mut self, t: &mut TableFactor) -> ControlFlow<Error> {
-            self.2.extend(shown(t));
+            self.2.extend(table_qualifier(t));
             ControlFlow::Continue(())
         }
         fn pre_visit_expr(&mut self, e: &mut Expr) -> ControlFlow<Error> {
@@ -83,7 +83,7 @@ fn asks(q: &Query, around: &[String]) -> bool {
             ControlFlow::Continue(())
         }
     }
-    let mut asks = Asks(around, Vec::new(), Vec::new());
-    let _ = walk_expr(&mut Expr::Subquery(Box::new(q.clone())), &mut asks);
-    asks.1.iter().any(|name| !asks.2.contains(name))
+    let mut finder = CorrelationFinder(outer_tables, Vec::new(), Vec::new());
+    let _ = walk_expr(&mut Expr::Subquery(Box::new(q.clone())), &mut finder);
+    finder.1.iter().any(|name| !finder.2.contains(name))
 }

@@ -6,7 +6,7 @@
 
 use crate::errors;
 use crate::frame::Frame;
-use crate::wait::{self, Kept, lock};
+use crate::wait::{self, ForkGuard, lock};
 use arrow_array::{ArrayRef, BooleanArray, RecordBatch, UInt32Array};
 use arrow_schema::{DataType, Field, Schema};
 use pyo3::exceptions::PyValueError;
@@ -22,7 +22,7 @@ use wellhead_base::{Code, Error, Result};
 #[pyclass(name = "_Query", module = "wellhead._wellhead", frozen)]
 pub struct Following {
     /// None once it is closed.
-    query: Kept<Mutex<Option<Query>>>,
+    query: ForkGuard<Mutex<Option<Query>>>,
     /// The key's columns; none of a stream.
     key: Vec<String>,
 }
@@ -47,7 +47,7 @@ impl Following {
         } else {
             Vec::new()
         };
-        Ok(Self { query: Kept::new(Mutex::new(Some(query))), key })
+        Ok(Self { query: ForkGuard::new(Mutex::new(Some(query))), key })
     }
     /// The columns by which a row replaces another one.
     fn key(&self) -> Vec<String> {
@@ -55,7 +55,7 @@ impl Following {
     }
     /// The next rows, in pieces; none where nothing came for so many seconds.
     fn next(&self, py: Python<'_>, wait: f64) -> PyResult<Vec<Frame>> {
-        if !self.query.here() {
+        if !self.query.in_owning_process() {
             return Err(errors::raise_code(
                 Code::STATE,
                 "the query was begun before a fork, in the parent process",
@@ -83,7 +83,7 @@ impl Following {
         serde_json::to_string(&told).map_err(|e| PyValueError::new_err(e.to_string()))
     }
     fn close(&self, py: Python<'_>) {
-        if self.query.here() {
+        if self.query.in_owning_process() {
             py.detach(|| drop(lock(self.query.get()).take()));
         }
     }
@@ -94,14 +94,14 @@ fn changes(c: &Chunk) -> Result<RecordBatch> {
     let batch = c.to_record_batch()?;
     let kept: Vec<usize> = (0..c.len()).filter(|i| c.op(*i) != Op::Before).collect();
     let wrong = |e: arrow_schema::ArrowError| Error::new(Code::FAIL, e.to_string());
-    let places = UInt32Array::from_iter_values(
+    let indexes = UInt32Array::from_iter_values(
         kept.iter().map(|i| u32::try_from(*i).expect("a chunk has fewer rows")),
     );
-    let batch = arrow_select::take::take_record_batch(&batch, &places).map_err(wrong)?;
-    let gone: ArrayRef =
+    let batch = arrow_select::take::take_record_batch(&batch, &indexes).map_err(wrong)?;
+    let deleted: ArrayRef =
         Arc::new(kept.iter().map(|i| Some(c.op(*i) == Op::Delete)).collect::<BooleanArray>());
     let mut fields: Vec<Arc<Field>> = batch.schema().fields().iter().cloned().collect();
     fields.push(Arc::new(Field::new("_deleted", DataType::Boolean, false)));
-    let columns = batch.columns().iter().cloned().chain([gone]).collect();
+    let columns = batch.columns().iter().cloned().chain([deleted]).collect();
     RecordBatch::try_new(Arc::new(Schema::new(fields)), columns).map_err(wrong)
 }

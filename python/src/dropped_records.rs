@@ -12,17 +12,17 @@ use wellhead::streams::run;
 
 #[pyclass(name = "_Told", module = "wellhead._wellhead", frozen)]
 pub struct Told {
-    aloud: bool,
+    log_warnings: bool,
     last: Mutex<run::Told>,
 }
 
 impl Told {
     /// A reading has ended.
-    pub fn keep(&self, told: run::Told) {
-        if self.aloud {
-            told.entries().iter().for_each(|e| tracing::warn!("{e}"));
+    pub fn store(&self, dropped: run::Told) {
+        if self.log_warnings {
+            dropped.entries().iter().for_each(|e| tracing::warn!("{e}"));
         }
-        *lock(&self.last) = told;
+        *lock(&self.last) = dropped;
     }
 }
 
@@ -31,8 +31,8 @@ impl Told {
     /// `aloud`: the logger `wellhead` has it too.
     #[new]
     fn new(aloud: bool) -> Self {
-        log::listen();
-        Self { aloud, last: Mutex::default() }
+        log::install_subscriber();
+        Self { log_warnings: aloud, last: Mutex::default() }
     }
     /// As JSON.
     fn json(&self) -> PyResult<String> {
