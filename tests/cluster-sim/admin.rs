@@ -1,7 +1,7 @@
 //! Who administers the cluster: makes the topics, moves partitions and leaders, and has one topic
 //! come and go.
 
-use crate::line::{Line, Said, decode};
+use crate::connection::{ClientConnection, Received, decode};
 use crate::world::World;
 use wellhead_base::Code;
 use wellhead_wire::messages::alter_partition_reassignments_request::{
@@ -38,7 +38,7 @@ fn topic(name: &str, partitions: i32, configs: Vec<CreatableTopicConfig>) -> Cre
 
 #[derive(Default)]
 pub struct Admin {
-    line: Option<Line>,
+    line: Option<ClientConnection>,
     asked: bool,
     made: usize,
 }
@@ -74,9 +74,9 @@ impl Admin {
             return Ok(());
         }
         match line.answer()? {
-            Said::Nothing => {}
-            Said::Closed => self.line = None,
-            Said::Answer(bytes) => {
+            Received::Nothing => {}
+            Received::Closed => self.line = None,
+            Received::Response(bytes) => {
                 let r = decode::<CreateTopicsRequest>(&bytes, CREATE)?;
                 let code = r.topics.first().map_or(Code::FAIL, |t| Code(t.error_code));
                 if matches!(code, Code::NO_ERROR | Code::TOPIC_ALREADY_EXISTS) {

@@ -52,7 +52,7 @@ struct Shared {
     ended: Mutex<Option<Result<(), String>>>,
 }
 
-struct Life {
+struct Incarnation {
     node: Arc<Node>,
     name: String,
     server: Arc<Server>,
@@ -67,7 +67,7 @@ pub struct Machine {
     pub slot: usize,
     pub disk: SimDisk,
     clock: Arc<SimClock>,
-    life: Option<Life>,
+    incarnation: Option<Incarnation>,
     /// It stays down until then.
     pub down_until: i64,
     /// It is down for want of power.
@@ -87,7 +87,7 @@ impl Machine {
             slot,
             disk,
             clock,
-            life: None,
+            incarnation: None,
             down_until: 0,
             dark: false,
             paused_until: 0,
@@ -183,13 +183,13 @@ impl Machine {
                 Some(listening.map(|()| starting.start()).map_err(|e| e.to_string()));
         });
         drop(context);
-        self.life = Some(Life { node, name, server, shared, up: false, stopping: false, runtime });
+        self.incarnation = Some(Incarnation { node, name, server, shared, up: false, stopping: false, runtime });
         Ok(())
     }
 
     /// The process is gone, and with the power what was not synced.
     pub fn end(&mut self, power: Option<u64>) {
-        if let Some(Life { node, server, shared, runtime, .. }) = self.life.take() {
+        if let Some(Incarnation { node, server, shared, runtime, .. }) = self.incarnation.take() {
             // Nothing of what it was doing may reach the disk any more.
             self.disk.power_off_at(self.disk.changes());
             drop(node.dirs.commit_now());
@@ -209,7 +209,7 @@ impl Machine {
 
     /// Begins the orderly end; [`Self::ended`] tells when it is over.
     pub fn stop(&mut self) {
-        let Some(life) = self.life.as_mut().filter(|l| l.up && !l.stopping) else { return };
+        let Some(life) = self.incarnation.as_mut().filter(|l| l.up && !l.stopping) else { return };
         life.stopping = true;
         let (node, server, shared) = (life.node.clone(), life.server.clone(), life.shared.clone());
         life.runtime.spawn(async move {
@@ -222,13 +222,13 @@ impl Machine {
         });
     }
     pub fn ended(&self) -> Option<Result<(), String>> {
-        self.life.as_ref().and_then(|l| lock(&l.shared.ended).take())
+        self.incarnation.as_ref().and_then(|l| lock(&l.shared.ended).take())
     }
 
     /// Time goes on by `ms`, and the process does what is due. An error is why it did not start.
     pub fn step(&mut self, ms: i64, now_ms: i64) -> Result<(), String> {
         self.clock.mono_ms.fetch_add(ms, Ordering::Relaxed);
-        let Some(life) = &mut self.life else { return Ok(()) };
+        let Some(life) = &mut self.incarnation else { return Ok(()) };
         self.owed_ms += ms;
         if now_ms < self.paused_until {
             return Ok(());
@@ -259,28 +259,28 @@ impl Machine {
 
     /// Runs a task in the node's process.
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        if let Some(life) = &self.life {
+        if let Some(life) = &self.incarnation {
             life.runtime.spawn(task);
         }
     }
 
     /// The node, once it is up.
     pub fn node(&self) -> Option<&Arc<Node>> {
-        self.life.as_ref().filter(|l| l.up).map(|l| &l.node)
+        self.incarnation.as_ref().filter(|l| l.up).map(|l| &l.node)
     }
     /// The node of a process that runs, whether it is up or not.
     pub fn any_node(&self) -> Option<&Arc<Node>> {
-        self.life.as_ref().map(|l| &l.node)
+        self.incarnation.as_ref().map(|l| &l.node)
     }
     pub fn alive(&self) -> bool {
-        self.life.is_some()
+        self.incarnation.is_some()
     }
     pub fn runs(&self, now_ms: i64) -> bool {
-        self.life.as_ref().is_some_and(|l| l.up && !l.stopping) && now_ms >= self.paused_until
+        self.incarnation.as_ref().is_some_and(|l| l.up && !l.stopping) && now_ms >= self.paused_until
     }
     /// A connection with the node's server; None where nobody listens.
     pub fn connect(&self) -> Option<ClientEnd> {
-        self.life.as_ref().and_then(|l| in_process::connect(&l.name).ok())
+        self.incarnation.as_ref().and_then(|l| in_process::connect(&l.name).ok())
     }
 }
 

@@ -4,7 +4,7 @@
 
 mod admin;
 mod history;
-mod line;
+mod connection;
 mod machine;
 mod net;
 mod node_log;

@@ -61,12 +61,12 @@ pub fn refused() -> NetError {
 
 /// What is under way in one direction, with the time at which it arrives.
 #[derive(Default)]
-struct Way {
+struct DeliveryQueue {
     queue: VecDeque<(i64, Bytes)>,
     last: i64,
 }
 
-impl Way {
+impl DeliveryQueue {
     fn send(&mut self, bytes: Bytes, now_ms: i64, delay_ms: u64, rng: &mut Rng) {
         self.last = self.last.max(now_ms + rng.below(delay_ms) as i64);
         self.queue.push_back((self.last, bytes));
@@ -99,8 +99,8 @@ struct Pipe {
     tells: mpsc::Sender<Frame>,
     /// The listening side's end of the server.
     server: ClientEnd,
-    there: Way,
-    back: Way,
+    there: DeliveryQueue,
+    back: DeliveryQueue,
     /// One of the two machines lost its power: the other one hears nothing more.
     silent: bool,
 }
@@ -126,8 +126,8 @@ impl Net {
             asks,
             tells,
             server,
-            there: Way::default(),
-            back: Way::default(),
+            there: DeliveryQueue::default(),
+            back: DeliveryQueue::default(),
             silent: false,
         });
         ClientEnd { requests, responses }

@@ -1,7 +1,7 @@
 //! A group without members that commits ever larger offsets, and asks for them. An acknowledged
 //! commit is never taken back, whoever coordinates the group by then.
 
-use crate::line::{Line, Said, decode};
+use crate::connection::{ClientConnection, Received, decode};
 use crate::world::World;
 use wellhead_base::{Code, TopicId};
 use wellhead_wire::messages::offset_commit_request::{
@@ -16,17 +16,17 @@ const FETCH: i16 = 7;
 const GROUP: &str = "g";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Asked {
+enum PendingRequest {
     Nothing,
-    Who,
+    FindCoordinator,
     Commit(i64),
     /// With what was acknowledged then.
     Fetch(i64),
 }
 
 pub struct Offsets {
-    line: Option<Line>,
-    asked: Asked,
+    line: Option<ClientConnection>,
+    pending: PendingRequest,
     coordinator: Option<usize>,
     tried: i64,
     pub acknowledged: i64,
@@ -34,17 +34,17 @@ pub struct Offsets {
 
 impl Offsets {
     pub fn new() -> Self {
-        Self { line: None, asked: Asked::Nothing, coordinator: None, tried: 0, acknowledged: -1 }
+        Self { line: None, pending: PendingRequest::Nothing, coordinator: None, tried: 0, acknowledged: -1 }
     }
     fn again(&mut self) {
-        (self.line, self.asked, self.coordinator) = (None, Asked::Nothing, None);
+        (self.line, self.pending, self.coordinator) = (None, PendingRequest::Nothing, None);
     }
 
     /// It waits for each answer as long as the connection lasts: a commit that it had given up
     /// could else be written behind a later one.
     pub fn turn(&mut self, world: &mut World) -> Result<(), String> {
         let topic = world.parts[0].topic.clone();
-        if self.asked != Asked::Nothing {
+        if self.pending != PendingRequest::Nothing {
             return self.hear(world);
         }
         if world.rng.below(4) > 0 {
@@ -61,11 +61,11 @@ impl Offsets {
             return Ok(());
         };
         let taken = if self.coordinator != Some(line.slot) {
-            self.asked = Asked::Who;
+            self.pending = PendingRequest::FindCoordinator;
             line.send(FIND, &FindCoordinatorRequest { key: GROUP.into(), ..Default::default() })?
         } else if world.rng.below(3) > 0 {
             self.tried += 1;
-            self.asked = Asked::Commit(self.tried);
+            self.pending = PendingRequest::Commit(self.tried);
             let p = OffsetCommitRequestPartition {
                 partition_index: 0,
                 committed_offset: self.tried,
@@ -85,7 +85,7 @@ impl Offsets {
             };
             line.send(COMMIT, &request)?
         } else {
-            self.asked = Asked::Fetch(self.acknowledged);
+            self.pending = PendingRequest::Fetch(self.acknowledged);
             let topics =
                 Some(vec![OffsetFetchRequestTopic { name: topic, partition_indexes: vec![0] }]);
             line.send(
@@ -102,25 +102,25 @@ impl Offsets {
     fn hear(&mut self, world: &mut World) -> Result<(), String> {
         let Some(line) = &mut self.line else { return Ok(()) };
         let bytes = match line.answer()? {
-            Said::Nothing => return Ok(()),
-            Said::Closed => {
+            Received::Nothing => return Ok(()),
+            Received::Closed => {
                 self.again();
                 return Ok(());
             }
-            Said::Answer(bytes) => bytes,
+            Received::Response(bytes) => bytes,
         };
         let slot = line.slot;
-        let (now, asked) = (world.now_ms, self.asked);
+        let (now, asked) = (world.now_ms, self.pending);
         world.trace.line(|| format!("{now} offsets {asked:?} by {slot}: {} bytes", bytes.len()));
-        match std::mem::replace(&mut self.asked, Asked::Nothing) {
-            Asked::Nothing => {}
-            Asked::Who => {
+        match std::mem::replace(&mut self.pending, PendingRequest::Nothing) {
+            PendingRequest::Nothing => {}
+            PendingRequest::FindCoordinator => {
                 let r = decode::<FindCoordinatorRequest>(&bytes, FIND)?;
                 self.again();
                 self.coordinator =
                     usize::try_from(r.node_id - 1).ok().filter(|_| r.error_code == 0);
             }
-            Asked::Commit(offset) => {
+            PendingRequest::Commit(offset) => {
                 let r = decode::<OffsetCommitRequest>(&bytes, COMMIT)?;
                 let code = r
                     .topics
@@ -134,7 +134,7 @@ impl Offsets {
                     self.again();
                 }
             }
-            Asked::Fetch(known) => {
+            PendingRequest::Fetch(known) => {
                 let r = decode::<OffsetFetchRequest>(&bytes, FETCH)?;
                 let p = r.topics.first().and_then(|t| t.partitions.first());
                 let Some(p) = p.filter(|p| r.error_code == 0 && p.error_code == 0) else {

@@ -2,7 +2,7 @@
 //! goes out again until it is acknowledged, in order.
 
 use crate::history::Sent;
-use crate::line::{Line, Said, decode};
+use crate::connection::{ClientConnection, Received, decode};
 use crate::world::World;
 use std::collections::VecDeque;
 use wellhead_base::{Code, TopicId};
@@ -31,7 +31,7 @@ pub struct Producer {
     /// Not acknowledged yet, in order; the first `flying` of them are under way.
     open: VecDeque<Batch>,
     flying: usize,
-    line: Option<Line>,
+    line: Option<ClientConnection>,
     asks_id: bool,
     since: i64,
     /// One of its batches was acknowledged.
@@ -164,9 +164,9 @@ impl Producer {
     fn hear(&mut self, world: &mut World) -> Result<(), String> {
         while let Some(line) = &mut self.line {
             match line.answer()? {
-                Said::Nothing => return Ok(()),
-                Said::Closed => self.again(),
-                Said::Answer(bytes) if self.asks_id => {
+                Received::Nothing => return Ok(()),
+                Received::Closed => self.again(),
+                Received::Response(bytes) if self.asks_id => {
                     let r = decode::<InitProducerIdRequest>(&bytes, INIT)?;
                     if r.error_code == 0 {
                         (self.id, self.asks_id) = (world.new_producer(r.producer_id)?, false);
@@ -174,7 +174,7 @@ impl Producer {
                         self.again();
                     }
                 }
-                Said::Answer(bytes) => {
+                Received::Response(bytes) => {
                     self.since = world.now_ms;
                     let r = decode::<ProduceRequest>(&bytes, PRODUCE)?;
                     let Some(p) = r.responses.first().and_then(|t| t.partition_responses.first())

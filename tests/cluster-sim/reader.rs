@@ -2,7 +2,7 @@
 //! must never be out of range anywhere.
 
 use crate::history::read;
-use crate::line::{Line, Said, decode};
+use crate::connection::{ClientConnection, Received, decode};
 use crate::world::World;
 use wellhead_base::Code;
 use wellhead_wire::messages::FetchRequest;
@@ -14,7 +14,7 @@ const PATIENCE_MS: i64 = 1_500;
 pub struct Reader {
     part: usize,
     pub position: i64,
-    line: Option<Line>,
+    line: Option<ClientConnection>,
     asked_at: Option<i64>,
 }
 
@@ -62,12 +62,12 @@ impl Reader {
             return Ok(());
         };
         match line.answer()? {
-            Said::Nothing if world.now_ms <= since + PATIENCE_MS => Ok(()),
-            Said::Nothing | Said::Closed => {
+            Received::Nothing if world.now_ms <= since + PATIENCE_MS => Ok(()),
+            Received::Nothing | Received::Closed => {
                 self.again();
                 Ok(())
             }
-            Said::Answer(bytes) => {
+            Received::Response(bytes) => {
                 self.asked_at = None;
                 let slot = line.slot;
                 let r = decode::<FetchRequest>(&bytes, FETCH)?;

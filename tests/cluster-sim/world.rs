@@ -6,7 +6,7 @@ mod scenarios;
 
 use crate::admin::{Admin, TOPICS};
 use crate::history::{Part, Sent, read};
-use crate::line::Line;
+use crate::connection::ClientConnection;
 use crate::machine::{Machine, WALL_MS};
 use crate::net::{Dialing, Net, host, refused};
 use crate::offsets::Offsets;
@@ -276,11 +276,11 @@ impl World {
 
     // ---- what clients find ----
 
-    pub fn line(&self, slot: usize) -> Option<Line> {
-        self.machines[slot].connect().map(|end| Line::new(slot, end))
+    pub fn line(&self, slot: usize) -> Option<ClientConnection> {
+        self.machines[slot].connect().map(|end| ClientConnection::new(slot, end))
     }
     /// A connection with the leader of a partition, as one of the nodes knows it, or with any node.
-    pub fn line_to_leader(&mut self, part: usize) -> Option<Line> {
+    pub fn line_to_leader(&mut self, part: usize) -> Option<ClientConnection> {
         let count = self.machines.len();
         let asked = self.rng.below(count as u64) as usize;
         let any = self.rng.below(10) == 0;

@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 use wellhead_broker::Broker;
 use wellhead_client::admin::{AlterOp, ConfigChange, ConfigResource, NewTopic, ResourceType};
-use wellhead_cluster_tests::nodes::{Life, NODES, Nodes};
-use wellhead_cluster_tests::work::{self, Group, Writer};
+use wellhead_cluster_tests::nodes::{RunningNode, NODES, Nodes};
+use wellhead_cluster_tests::workload::{self, Group, Writer};
 use wellhead_cluster_tests::{STUCK, until};
 use wellhead_wire::messages::{DescribeTopicPartitionsRequest, MetadataRequest, MetadataResponse};
 
@@ -18,23 +18,23 @@ const RETURN: Duration = Duration::from_secs(2);
 /// What this very node tells a client of Kafka's.
 fn told_by(node: &Broker) -> MetadataResponse {
     let all = MetadataRequest { topics: None, ..MetadataRequest::default() };
-    until("an answer", || work::ask(&node.address(), &all, 12))
+    until("an answer", || workload::ask(&node.address(), &all, 12))
 }
 
 #[test]
 fn a_node_that_is_back_tells_what_happened_meanwhile() {
     let mut nodes: Nodes<Broker> = Nodes::start();
-    let (_, admin) = work::together_on_t(&nodes);
+    let (_, admin) = workload::together_on_t(&nodes);
     for i in 0..NODES {
         nodes.take(i).stop();
         let name = format!("without-{i}");
-        work::create_on(&admin, &name, 2);
+        workload::create_on(&admin, &name, 2);
         let began = Instant::now();
         nodes.again(i);
         let names: Vec<Option<String>> = if i == 1 {
             // As Java's admin client asks.
             let all = DescribeTopicPartitionsRequest::default();
-            let told = until("an answer", || work::ask(&nodes.life(i).address(), &all, 0));
+            let told = until("an answer", || workload::ask(&nodes.life(i).address(), &all, 0));
             told.topics.into_iter().map(|t| t.name).collect()
         } else {
             told_by(nodes.life(i)).topics.into_iter().map(|t| t.name).collect()
@@ -43,14 +43,14 @@ fn a_node_that_is_back_tells_what_happened_meanwhile() {
         assert!(knows || began.elapsed() >= RETURN, "old news without need: {names:?}");
         let told = told_by(nodes.life(i));
         assert!(told.brokers.iter().any(|b| b.node_id == told.controller_id), "{told:?}");
-        work::in_sync(&admin, "t", NODES);
+        workload::in_sync(&admin, "t", NODES);
     }
 }
 
 #[test]
 fn each_node_is_stopped_in_turn_and_no_client_notices() {
     let mut nodes: Nodes<Broker> = Nodes::start();
-    let (bootstrap, admin) = work::together_on_t(&nodes);
+    let (bootstrap, admin) = workload::together_on_t(&nodes);
     let writer = Writer::start(&bootstrap, "t");
     let group = Group::start(&bootstrap, "t", "g", 2);
     writer.goes_on(SOME);
@@ -60,23 +60,23 @@ fn each_node_is_stopped_in_turn_and_no_client_notices() {
         writer.goes_on(SOME);
         eprintln!("node {i} stopped: nothing was acknowledged for {} ms", writer.gap().as_millis());
         nodes.again(i);
-        work::in_sync(&admin, "t", NODES);
+        workload::in_sync(&admin, "t", NODES);
     }
     let acknowledged = writer.finish();
-    work::check(&bootstrap, "t", &acknowledged);
+    workload::check(&bootstrap, "t", &acknowledged);
     group.reads(&acknowledged);
     group.finish();
-    assert_eq!(work::committed(&bootstrap, "t", "g"), acknowledged.len() as i64);
+    assert_eq!(workload::committed(&bootstrap, "t", "g"), acknowledged.len() as i64);
 }
 
 #[test]
 fn nodes_come_back_at_other_addresses() {
     let mut nodes: Nodes<Broker> = Nodes::start();
-    work::together_on_t(&nodes);
+    workload::together_on_t(&nodes);
     for i in 0..NODES {
         nodes.take(i).stop();
         nodes.elsewhere(i);
-        work::in_sync(&work::admin(&nodes.bootstrap()), "t", NODES);
+        workload::in_sync(&workload::admin(&nodes.bootstrap()), "t", NODES);
     }
 }
 
@@ -84,7 +84,7 @@ fn nodes_come_back_at_other_addresses() {
 fn each_node_decides_on_its_own_log() {
     wellhead_base::loggers::install_level_setter(|_, _| {});
     let nodes: Nodes<Broker> = Nodes::start();
-    let (_, admin) = work::together(&nodes);
+    let (_, admin) = workload::together(&nodes);
     let of = |id: usize| ConfigResource { kind: ResourceType::BrokerLogger, name: id.to_string() };
     let change =
         ConfigChange { name: "wellhead_log".into(), op: AlterOp::Set, value: Some("DEBUG".into()) };
@@ -97,10 +97,10 @@ fn each_node_decides_on_its_own_log() {
 #[test]
 fn a_node_to_spare_votes_in_the_place_of_one_that_is_gone() {
     let mut nodes: Nodes<Broker> = Nodes::start();
-    let admin = work::admin(&nodes.bootstrap());
-    work::voters(&nodes.life(0).address(), NODES);
+    let admin = workload::admin(&nodes.bootstrap());
+    workload::voters(&nodes.life(0).address(), NODES);
     nodes.add();
-    work::brokers(&admin, NODES + 1);
+    workload::brokers(&admin, NODES + 1);
     nodes.take(1).stop();
     until("another one votes", || {
         admin.voters(STUCK).ok().filter(|v| v.len() == NODES && v.contains(&4) && !v.contains(&2))
@@ -115,7 +115,7 @@ fn a_node_to_spare_votes_in_the_place_of_one_that_is_gone() {
 #[test]
 fn a_node_whose_disk_is_gone_ends_and_others_take_over() {
     let nodes: Nodes<Broker> = Nodes::start();
-    let (bootstrap, admin) = work::together_on_t(&nodes);
+    let (bootstrap, admin) = workload::together_on_t(&nodes);
     let writer = Writer::start(&bootstrap, "t");
     writer.goes_on(SOME);
     let leads = |i: &usize| nodes.life(*i).node().cluster().expect("a member").is_controller();
@@ -131,30 +131,30 @@ fn a_node_whose_disk_is_gone_ends_and_others_take_over() {
         .expect("another one leads");
     let why = until("the end of the node", || nodes.life(lost).failure());
     assert!(why.message().contains("cluster leave --node"), "{why}");
-    work::in_sync(&admin, "t", NODES - 1);
+    workload::in_sync(&admin, "t", NODES - 1);
     writer.goes_on(SOME);
-    work::check(&bootstrap, "t", &writer.finish());
+    workload::check(&bootstrap, "t", &writer.finish());
 }
 
 #[test]
 fn all_nodes_come_back_at_other_addresses() {
     let mut nodes: Nodes<Broker> = Nodes::start();
-    work::together_on_t(&nodes);
+    workload::together_on_t(&nodes);
     (0..NODES).for_each(|i| nodes.take(i).stop());
     // None of them finds another one where it was.
     (0..NODES).for_each(|i| nodes.elsewhere(i));
-    work::in_sync(&work::admin(&nodes.bootstrap()), "t", NODES);
+    workload::in_sync(&workload::admin(&nodes.bootstrap()), "t", NODES);
 }
 
 #[test]
 fn what_no_majority_can_decide_is_not_decided_later() {
     let mut nodes: Nodes<Broker> = Nodes::start();
-    work::together_on_t(&nodes);
+    workload::together_on_t(&nodes);
     let leads = |i: &usize| nodes.life(*i).node().cluster().expect("a member").is_controller();
     let left = until("a controller", || (0..NODES).find(leads));
     let others: Vec<usize> = (0..NODES).filter(|i| *i != left).collect();
     others.iter().for_each(|i| nodes.take(*i).stop());
-    let alone = work::admin(&nodes.life(left).address());
+    let alone = workload::admin(&nodes.life(left).address());
     until("it knows that nobody follows", || {
         alone.metadata(None, STUCK).ok().filter(|m| m.controller_id < 0)
     });
@@ -173,10 +173,10 @@ fn what_no_majority_can_decide_is_not_decided_later() {
     };
     let late = (0..20).find_map(refused).expect("a refusal that says why");
     others.iter().for_each(|i| nodes.again(*i));
-    let admin = work::admin(&nodes.bootstrap());
-    work::in_sync(&admin, "t", NODES);
+    let admin = workload::admin(&nodes.bootstrap());
+    workload::in_sync(&admin, "t", NODES);
     // Had it been kept, it would stand before this one.
-    work::create(&admin, "after");
+    workload::create(&admin, "after");
     let known = admin.metadata(None, STUCK).expect("an answer");
     assert!(
         known.topics.iter().all(|t| *t.name != *late),
@@ -187,7 +187,7 @@ fn what_no_majority_can_decide_is_not_decided_later() {
 #[test]
 fn a_directory_joins_what_its_token_says_or_is_left_alone() {
     let mut nodes: Nodes<Broker> = Nodes::start();
-    work::together(&nodes);
+    workload::together(&nodes);
     let other = tempfile::tempdir().expect("a directory");
     let first = Broker::begin(other.path(), 1, "127.0.0.1:0", None, None);
     let token = first.secret(other.path());
@@ -203,7 +203,7 @@ fn a_directory_joins_what_its_token_says_or_is_left_alone() {
     let disk = tempfile::tempdir().expect("a directory");
     std::fs::create_dir(disk.path().join("lost+found")).expect("a folder");
     let node = Broker::start(disk.path(), join).expect("an empty directory");
-    let known = work::admin(&first.address()).metadata(None, STUCK).expect("an answer");
+    let known = workload::admin(&first.address()).metadata(None, STUCK).expect("an answer");
     assert_eq!(known.brokers.len(), 2, "who has started counts");
     // It knows the others by itself when it comes again.
     node.stop();

@@ -7,9 +7,9 @@ use std::time::Instant;
 use wellhead_base::env::Rng;
 use wellhead_client::Admin;
 use wellhead_cluster_tests::net::{self, CLIENTS, Isolated, Net, SMALL_DISK};
-use wellhead_cluster_tests::nodes::{Life, NODES, Nodes};
-use wellhead_cluster_tests::work::{self, Group, Writer};
-use wellhead_cluster_tests::{STUCK, apart, until};
+use wellhead_cluster_tests::nodes::{RunningNode, NODES, Nodes};
+use wellhead_cluster_tests::workload::{self, Group, Writer};
+use wellhead_cluster_tests::{STUCK, isolation, until};
 
 /// Enough to reach every partition's leader several times.
 const SOME: usize = 1_000;
@@ -50,7 +50,7 @@ struct Cluster {
 impl Cluster {
     fn start() -> Cluster {
         let nodes: Nodes<Isolated> = Nodes::start();
-        let (bootstrap, admin) = work::together_on_t(&nodes);
+        let (bootstrap, admin) = workload::together_on_t(&nodes);
         let (writer, group) =
             (Writer::start(&bootstrap, "t"), Group::start(&bootstrap, "t", "g", 2));
         writer.goes_on(SOME);
@@ -71,7 +71,7 @@ impl Cluster {
         until(&format!("others lead what node {id} led"), || {
             let told = self.admin.metadata(Some("t"), STUCK).ok()?;
             let partitions = &told.topics.first()?.partitions;
-            (partitions.len() == work::PARTITIONS as usize
+            (partitions.len() == workload::PARTITIONS as usize
                 && partitions.iter().all(|p| p.leader >= 0 && p.leader != id as i32))
             .then_some(())
         });
@@ -95,7 +95,7 @@ impl Cluster {
         // Writes are acknowledged while the fault lasts, and after it.
         self.writer.goes_on(SOME);
         end();
-        work::in_sync(&self.admin, "t", NODES);
+        workload::in_sync(&self.admin, "t", NODES);
         self.writer.goes_on(SOME);
         let gap = self.writer.gap();
         eprintln!(
@@ -114,7 +114,7 @@ impl Cluster {
             let begin = || ways.iter().for_each(|(from, to)| net.cut(*from, *to));
             let end = || {
                 if !ways.contains(&(CLIENTS, id)) {
-                    apart::misleads_nobody(&self.nodes.life(id - 1).address(), id as i32);
+                    isolation::misleads_nobody(&self.nodes.life(id - 1).address(), id as i32);
                 }
                 net.heal_all();
             };
@@ -150,7 +150,7 @@ impl Cluster {
             Fault::FullDisk => {
                 let filler = self.nodes.dir(SMALL_DISK - 1).join("filler");
                 let empty = || std::fs::remove_file(&filler).expect("the filler");
-                self.outlives("a full disk", SMALL_DISK, || work::fill(&filler), empty);
+                self.outlives("a full disk", SMALL_DISK, || workload::fill(&filler), empty);
             }
         }
     }
@@ -161,7 +161,7 @@ impl Cluster {
         let coordinator = usize::try_from(coordinator).expect("a node");
         let process = &self.nodes.life(coordinator - 1).0;
         let go_on = || {
-            let committed = || work::committed(&self.nodes.bootstrap(), "t", "g");
+            let committed = || workload::committed(&self.nodes.bootstrap(), "t", "g");
             let behind = committed();
             until("the group commits to another coordinator", || {
                 (committed() > behind).then_some(())
@@ -176,10 +176,10 @@ impl Cluster {
     fn lost_nothing(self) {
         let Cluster { nodes, writer, group, .. } = self;
         let (bootstrap, acknowledged) = (nodes.bootstrap(), writer.finish());
-        work::check(&bootstrap, "t", &acknowledged);
+        workload::check(&bootstrap, "t", &acknowledged);
         group.reads(&acknowledged);
         group.finish();
-        assert_eq!(work::committed(&bootstrap, "t", "g"), acknowledged.len() as i64);
+        assert_eq!(workload::committed(&bootstrap, "t", "g"), acknowledged.len() as i64);
     }
 }
 

@@ -5,11 +5,11 @@
 //! Nothing waits for luck: a test waits until something is so, and fails when that takes longer
 //! than anything may ([`STUCK`]).
 
-pub mod apart;
+pub mod isolation;
 pub mod net;
 pub mod nodes;
 pub mod schemas;
-pub mod work;
+pub mod workload;
 
 use std::time::{Duration, Instant};
 

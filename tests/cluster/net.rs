@@ -9,7 +9,7 @@
 //! bridge. A way is cut by a wrong hardware address of the other side: packets leave and reach
 //! nobody, as with a broken switch, and both ends keep their connections until they miss the other.
 
-use crate::nodes::{Command, Life, Process, secret_of};
+use crate::nodes::{Command, RunningNode, Process, secret_of};
 use crate::until;
 use std::io::Write;
 use std::path::Path;
@@ -213,7 +213,7 @@ impl Net {
 /// A node in its own network.
 pub struct Isolated(pub Process);
 
-impl Life for Isolated {
+impl RunningNode for Isolated {
     fn begin(dir: &Path, id: usize, _: &str, join: Option<&str>, secret: Option<&str>) -> Self {
         if id == SMALL_DISK && !dir.exists() {
             std::fs::create_dir(dir).expect("a directory");

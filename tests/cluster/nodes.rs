@@ -10,7 +10,7 @@ use wellhead_broker::Broker;
 pub const NODES: usize = 3;
 
 /// One node's life, from its start to its end.
-pub trait Life: Sized {
+pub trait RunningNode: Sized {
     /// Opens `dir` and listens on `listen`; `join` is the address of a node of the cluster.
     fn begin(dir: &Path, id: usize, listen: &str, join: Option<&str>, secret: Option<&str>)
     -> Self;
@@ -31,7 +31,7 @@ pub struct Nodes<L> {
     dir: tempfile::TempDir,
 }
 
-impl<L: Life> Nodes<L> {
+impl<L: RunningNode> Nodes<L> {
     /// The first begins alone; the others join it.
     pub fn start() -> Self {
         crate::log();
@@ -87,7 +87,7 @@ impl<L: Life> Nodes<L> {
     }
 }
 
-impl Life for Broker {
+impl RunningNode for Broker {
     fn begin(
         dir: &Path,
         id: usize,
@@ -144,7 +144,7 @@ pub fn program() -> PathBuf {
     path.filter(|p| p.exists()).expect("the command is not built: run `make test-cluster`")
 }
 
-impl Life for Process {
+impl RunningNode for Process {
     fn begin(
         dir: &Path,
         id: usize,

@@ -3,8 +3,8 @@
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use wellhead_cluster_tests::nodes::{Life, NODES, Nodes, Process};
-use wellhead_cluster_tests::work::{self, Group, Writer};
+use wellhead_cluster_tests::nodes::{RunningNode, NODES, Nodes, Process};
+use wellhead_cluster_tests::workload::{self, Group, Writer};
 use wellhead_cluster_tests::{schemas, until};
 
 const SOME: usize = 3_000;
@@ -12,7 +12,7 @@ const SOME: usize = 3_000;
 #[test]
 fn each_node_is_killed_in_turn_and_nothing_acknowledged_is_lost() {
     let mut nodes: Nodes<Process> = Nodes::start();
-    let (bootstrap, admin) = work::together_on_t(&nodes);
+    let (bootstrap, admin) = workload::together_on_t(&nodes);
     let writer = Writer::start(&bootstrap, "t");
     let group = Group::start(&bootstrap, "t", "g", 2);
     writer.goes_on(SOME);
@@ -22,26 +22,26 @@ fn each_node_is_killed_in_turn_and_nothing_acknowledged_is_lost() {
         writer.goes_on(SOME);
         eprintln!("node {i} killed: nothing was acknowledged for {} ms", writer.gap().as_millis());
         nodes.again(i);
-        work::in_sync(&admin, "t", NODES);
+        workload::in_sync(&admin, "t", NODES);
     }
     let acknowledged = writer.finish();
-    work::check(&bootstrap, "t", &acknowledged);
+    workload::check(&bootstrap, "t", &acknowledged);
     group.reads(&acknowledged);
     group.finish();
-    assert_eq!(work::committed(&bootstrap, "t", "g"), acknowledged.len() as i64);
+    assert_eq!(workload::committed(&bootstrap, "t", "g"), acknowledged.len() as i64);
 }
 
 #[test]
 fn two_of_five_are_killed_at_once_and_nothing_acknowledged_is_lost() {
     let mut nodes: Nodes<Process> = Nodes::start();
     let first = nodes.life(0).address();
-    let admin = work::admin(&first);
+    let admin = workload::admin(&first);
     (NODES..5).for_each(|_| nodes.add());
-    work::brokers(&admin, 5);
-    work::voters(&first, 5);
-    let (bootstrap, admin) = (nodes.bootstrap(), work::admin(&nodes.bootstrap()));
-    work::create_on(&admin, "t", 5);
-    work::in_sync(&admin, "t", 5);
+    workload::brokers(&admin, 5);
+    workload::voters(&first, 5);
+    let (bootstrap, admin) = (nodes.bootstrap(), workload::admin(&nodes.bootstrap()));
+    workload::create_on(&admin, "t", 5);
+    workload::in_sync(&admin, "t", 5);
     let writer = Writer::start(&bootstrap, "t");
     let group = Group::start(&bootstrap, "t", "g", 2);
     writer.goes_on(SOME);
@@ -56,19 +56,19 @@ fn two_of_five_are_killed_at_once_and_nothing_acknowledged_is_lost() {
             writer.gap().as_millis()
         );
         pair.iter().for_each(|i| nodes.again(*i));
-        work::in_sync(&admin, "t", 5);
+        workload::in_sync(&admin, "t", 5);
     }
     let acknowledged = writer.finish();
-    work::check(&bootstrap, "t", &acknowledged);
+    workload::check(&bootstrap, "t", &acknowledged);
     group.reads(&acknowledged);
     group.finish();
-    assert_eq!(work::committed(&bootstrap, "t", "g"), acknowledged.len() as i64);
+    assert_eq!(workload::committed(&bootstrap, "t", "g"), acknowledged.len() as i64);
 }
 
 #[test]
 fn an_id_stays_with_its_schema_while_the_registrys_leaders_die_and_hang() {
     let mut nodes: Nodes<Process> = Nodes::start();
-    let (_, admin) = work::together(&nodes);
+    let (_, admin) = workload::together(&nodes);
     let urls = |nodes: &Nodes<Process>| [0, 1, 2].map(|i| nodes.life(i).registry.clone());
     let (at, told) = (Arc::new(Mutex::new(urls(&nodes))), Arc::new(Mutex::new(Vec::new())));
     let enough = Arc::new(AtomicBool::new(false));

@@ -5,13 +5,13 @@ use std::time::Duration;
 use wellhead_broker::Broker;
 use wellhead_client::admin::NewTopic;
 use wellhead_client::{Admin, Consumer, Event, Producer, ProducerRecord, TopicPartition};
-use wellhead_cluster_tests::nodes::{Life, NODES, Nodes};
-use wellhead_cluster_tests::{STUCK, until, work};
+use wellhead_cluster_tests::nodes::{RunningNode, NODES, Nodes};
+use wellhead_cluster_tests::{STUCK, until, workload};
 
 /// A node in a rack of its own, `r1` to `r3`.
 struct Racked(Broker);
 
-impl Life for Racked {
+impl RunningNode for Racked {
     fn begin(
         dir: &Path,
         id: usize,
@@ -117,7 +117,7 @@ fn in_sync(admin: &Admin, topic: &str, isr: usize) {
 #[test]
 fn a_consumer_reads_in_its_rack_and_goes_on_at_the_leader_when_that_node_stops() {
     let mut nodes: Nodes<Racked> = Nodes::start();
-    let (bootstrap, admin) = work::together(&nodes);
+    let (bootstrap, admin) = workload::together(&nodes);
     create(&admin, "t", &[1, 2, 3], &[]);
     in_sync(&admin, "t", 3);
     produce(&bootstrap, "t", 0..1_000);
@@ -155,7 +155,7 @@ fn a_consumer_reads_in_its_rack_and_goes_on_at_the_leader_when_that_node_stops()
 #[test]
 fn after_an_unclean_election_a_consumer_goes_on_where_the_logs_part() {
     let mut nodes: Nodes<Racked> = Nodes::start();
-    let (bootstrap, admin) = work::together(&nodes);
+    let (bootstrap, admin) = workload::together(&nodes);
     create(&admin, "t", &[3, 2], &[("unclean.leader.election.enable", "true")]);
     in_sync(&admin, "t", 2);
     produce(&bootstrap, "t", 0..100);

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 use wellhead_broker::Broker;
-use wellhead_cluster_tests::nodes::{Life, NODES, Nodes};
+use wellhead_cluster_tests::nodes::{RunningNode, NODES, Nodes};
 use wellhead_cluster_tests::schemas::{ask, in_sync, knows, register};
-use wellhead_cluster_tests::{until, work};
+use wellhead_cluster_tests::{until, workload};
 
 fn url(node: &Broker) -> String {
     node.registry_url().expect("a registry")
@@ -16,10 +16,10 @@ fn registered(url: &str, name: &str) -> i32 {
 #[test]
 fn what_one_node_has_confirmed_every_other_knows() {
     let mut nodes: Nodes<Broker> = Nodes::start();
-    let (_, admin) = work::together(&nodes);
+    let (_, admin) = workload::together(&nodes);
     // One of four has no replica.
     nodes.add();
-    work::brokers(&admin, NODES + 1);
+    workload::brokers(&admin, NODES + 1);
     let urls: Vec<String> = (0..=NODES).map(|i| url(nodes.life(i))).collect();
     for at in &urls {
         let subjects =
@@ -60,8 +60,8 @@ fn the_schemas_of_a_first_node_outlive_it() {
     let (address, token) = (first.address(), first.secret(&dir(1)));
     let others =
         [2, 3].map(|id| Broker::begin(&dir(id), id, "127.0.0.1:0", Some(&address), Some(&token)));
-    work::voters(&address, NODES);
-    in_sync(&work::admin(&address), NODES);
+    workload::voters(&address, NODES);
+    in_sync(&workload::admin(&address), NODES);
     first.stop();
     for node in &others {
         knows(&url(node), "early", early);
@@ -72,7 +72,7 @@ fn the_schemas_of_a_first_node_outlive_it() {
 #[test]
 fn a_node_that_is_left_alone_still_knows_the_schema_of_an_id() {
     let mut nodes: Nodes<Broker> = Nodes::start();
-    let (_, admin) = work::together(&nodes);
+    let (_, admin) = workload::together(&nodes);
     let id = registered(&url(nodes.life(0)), "kept");
     let leader = in_sync(&admin, NODES).leader as usize - 1;
     let (left, other) = ((leader + 1) % NODES, (leader + 2) % NODES);
@@ -90,7 +90,7 @@ fn a_node_that_is_left_alone_still_knows_the_schema_of_an_id() {
 #[test]
 fn a_large_request_is_answered_through_every_node() {
     let nodes: Nodes<Broker> = Nodes::start();
-    work::together(&nodes);
+    workload::together(&nodes);
     let schema = format!(r#"{{"type":"int","note":"{}"}}"#, "x".repeat(600_000));
     let body = format!("{{\"schema\":{schema:?}}}");
     for i in 0..NODES {

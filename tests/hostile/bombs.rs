@@ -2,7 +2,7 @@
 //! it claims and what it yields are both bounded, whatever the codec.
 
 use crate::MEMORY;
-use crate::memory::{alone, directory};
+use crate::memory::{run_exclusively, directory};
 use std::time::{Duration, Instant};
 use wellhead_base::limits::{DECOMPRESSED_BATCH_BYTES_MAX, produced_batch_bytes_max};
 use wellhead_broker::Broker;
@@ -209,7 +209,7 @@ fn peak_of<T>(f: impl FnOnce() -> T) -> (T, usize) {
 
 #[test]
 fn a_broker_opens_no_bomb_and_a_consumer_neither() {
-    let alone = alone();
+    let alone = run_exclusively();
     let node = Node::start();
     let opened = ["opened-compacted", "opened-uncompressed", "opened-gzip", "opened-times"];
     // One reason each for the codecs that take long, all of them for the densest.
@@ -251,7 +251,7 @@ fn a_broker_opens_no_bomb_and_a_consumer_neither() {
 
 #[test]
 fn claims_are_not_believed_by_a_broker_or_a_consumer() {
-    let _alone = alone();
+    let _alone = run_exclusively();
     for (what, batch) in claims() {
         let node = Node::start();
         for topic in ["opened-compacted", "opened-uncompressed", "opened-times"] {
@@ -271,7 +271,7 @@ fn claims_are_not_believed_by_a_broker_or_a_consumer() {
 /// Many batches of a response, each within its bound: before, all of them were opened at once.
 #[test]
 fn many_small_bombs_in_one_answer_are_opened_one_by_one() {
-    let _alone = alone();
+    let _alone = run_exclusively();
     let node = Node::start();
     let mut plain =
         BatchBuilder::new(BuilderOptions { codec: Codec::Zstd, ..BuilderOptions::default() });

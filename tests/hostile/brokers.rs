@@ -1,7 +1,7 @@
 //! Brokers that are made up from the first byte (T2): a cluster of a million, one whose addresses all lead back to it, one that drips.
 
 use crate::MEMORY;
-use crate::memory::alone;
+use crate::memory::run_exclusively;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -136,7 +136,7 @@ fn admin(fake: &Fake) -> Admin {
 
 #[test]
 fn a_cluster_of_a_million_brokers_is_not_believed() {
-    let _alone = alone();
+    let _alone = run_exclusively();
     let fake = Fake::start(metadata(1_000_000));
     let a = admin(&fake);
     let before = MEMORY.current_usage();
@@ -157,7 +157,7 @@ fn a_cluster_of_a_million_brokers_is_not_believed() {
 /// Every leader has the address of the broker that was asked, which knows of no records: the producer's time is up and that is all.
 #[test]
 fn leaders_that_lead_back_to_the_same_broker_take_few_connections() {
-    let alone = alone();
+    let alone = run_exclusively();
     let fake = Fake::start(metadata(1_000));
     let at = fake.address();
     let pairs = [
@@ -181,7 +181,7 @@ fn leaders_that_lead_back_to_the_same_broker_take_few_connections() {
 
 #[test]
 fn an_answer_that_drips_is_given_up_in_time() {
-    let _alone = alone();
+    let _alone = run_exclusively();
     let fake = Fake::start(Arc::new(|h, _| {
         let r = MetadataResponse {
             brokers: (0..1_000).map(|_| MetadataResponseBroker::default()).collect(),

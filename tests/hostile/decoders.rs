@@ -2,7 +2,7 @@
 
 use crate::convert::{FromJson, Run};
 use crate::json::with_message;
-use crate::memory::{allowed, alone, peak};
+use crate::memory::{allowed, run_exclusively, peak};
 use crate::schema::Type;
 use crate::walk::{Content, build, definitions, lies, marks};
 use bytes::Bytes;
@@ -77,7 +77,7 @@ fn decode(name: &str, version: i16, body: Vec<u8>, what: &str) -> Result<usize, 
 
 #[test]
 fn every_place_of_every_message_in_every_version() {
-    let _alone = alone();
+    let _alone = run_exclusively();
     let (mut lied, mut cut, mut refused) = (0, 0, 0);
     for m in definitions().iter().filter(|m| m.kind == "request" || m.kind == "response") {
         for version in m.valid.lo..=m.valid.hi {
@@ -118,7 +118,7 @@ fn every_place_of_every_message_in_every_version() {
 /// truth, and there are as many of the smallest elements as a megabyte holds.
 #[test]
 fn many_of_the_smallest_elements_of_every_array() {
-    let _alone = alone();
+    let _alone = run_exclusively();
     const FRAME: usize = 128 << 10;
     let (mut arrays, mut read) = (0, 0);
     for m in definitions().iter().filter(|m| m.kind == "request" || m.kind == "response") {

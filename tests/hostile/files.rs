@@ -2,7 +2,7 @@
 //! and gives out what was written and nothing else, or says what is wrong and with which file. Nothing outside is touched.
 
 use crate::MEMORY;
-use crate::memory::{alone, directory};
+use crate::memory::{run_exclusively, directory};
 use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -187,7 +187,7 @@ fn damage(what: &str, path: &Path, victim: &Path, rng: &mut Rng) {
 
 #[test]
 fn whatever_was_done_to_a_file_the_truth_or_a_clear_error_comes() {
-    let alone = alone();
+    let alone = run_exclusively();
     let seed: u64 =
         std::env::var("WELLHEAD_SEED").ok().and_then(|s| s.parse().ok()).unwrap_or(20_261_128);
     println!("WELLHEAD_SEED={seed}");
@@ -294,7 +294,7 @@ fn whatever_was_done_to_a_file_the_truth_or_a_clear_error_comes() {
 
 #[test]
 fn what_is_made_is_for_its_owner_alone() {
-    let _alone = alone();
+    let _alone = run_exclusively();
     let root = directory();
     let dir = root.path().join("data");
     filled(&dir);
@@ -306,7 +306,7 @@ fn what_is_made_is_for_its_owner_alone() {
 
 #[test]
 fn a_partition_that_is_a_link_is_put_aside_and_names_with_paths_in_them_are_refused() {
-    let _alone = alone();
+    let _alone = run_exclusively();
     let root = directory();
     let (dir, elsewhere) = (root.path().join("data"), root.path().join("elsewhere"));
     fs::create_dir_all(&dir).expect("made");

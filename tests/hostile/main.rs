@@ -15,7 +15,7 @@ mod json;
 #[path = "../../core/wire/generator/schema.rs"]
 mod schema;
 
-mod answers;
+mod responses;
 mod bombs;
 mod brokers;
 mod decoders;

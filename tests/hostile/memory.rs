@@ -10,12 +10,12 @@ static ALONE: Mutex<()> = Mutex::new(());
 static PANICS: AtomicUsize = AtomicUsize::new(0);
 
 /// Held by a test for as long as it runs. Ends with an error if anything panicked meanwhile, in whatever thread.
-pub struct Alone {
+pub struct ExclusiveRun {
     _guard: MutexGuard<'static, ()>,
     panics: usize,
 }
 
-pub fn alone() -> Alone {
+pub fn run_exclusively() -> ExclusiveRun {
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {
         let print = std::panic::take_hook();
@@ -25,17 +25,17 @@ pub fn alone() -> Alone {
         }));
     });
     let guard = ALONE.lock();
-    Alone { _guard: guard, panics: PANICS.load(Ordering::SeqCst) }
+    ExclusiveRun { _guard: guard, panics: PANICS.load(Ordering::SeqCst) }
 }
 
-impl Alone {
+impl ExclusiveRun {
     /// Panics since the test began.
     pub fn panics(&self) -> usize {
         PANICS.load(Ordering::SeqCst) - self.panics
     }
 }
 
-impl Drop for Alone {
+impl Drop for ExclusiveRun {
     fn drop(&mut self) {
         if !std::thread::panicking() {
             assert_eq!(self.panics(), 0, "something panicked and was caught; see above");
@@ -63,7 +63,7 @@ pub fn allowed(frame: usize) -> usize {
 
 #[test]
 fn the_allocator_counts_what_is_only_asked_for() {
-    let _alone = alone();
+    let _alone = run_exclusively();
     let ((), n) = peak(|| drop(Vec::<u8>::with_capacity(300 << 20)));
     // A thread of an earlier test may give a little back meanwhile.
     assert!(n + (1 << 20) >= 300 << 20, "{n}");

@@ -15,7 +15,7 @@ use wellhead_wire::headers::response_header_version;
 
 /// What is wrong with an answer.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Wrong {
+pub enum ResponseFault {
     /// The n-th lie about the n-th place.
     Place(usize, usize),
     /// Ends after so many bytes, and its length says so.
@@ -37,7 +37,7 @@ pub enum Wrong {
 #[derive(Debug, Clone)]
 struct Plan {
     key: i16,
-    wrong: Wrong,
+    wrong: ResponseFault,
     times: usize,
 }
 
@@ -45,7 +45,7 @@ struct Plan {
 struct State {
     plan: Option<Plan>,
     /// Lies told since the plan was made, and the last one in words.
-    told: usize,
+    injected: usize,
     what: String,
     /// The last honest answer of each API: version and body.
     seen: BTreeMap<i16, (i16, Vec<u8>)>,
@@ -106,17 +106,17 @@ impl Proxy {
     }
 
     /// From now on the next `times` answers of an API are wrong.
-    pub fn lie(&self, key: i16, wrong: Wrong, times: usize) {
+    pub fn lie(&self, key: i16, wrong: ResponseFault, times: usize) {
         let mut s = self.state.lock();
         s.plan = Some(Plan { key, wrong, times });
-        s.told = 0;
+        s.injected = 0;
         s.what.clear();
     }
     /// Lies told since `lie`, and the last one in words. Ends them.
     pub fn honest(&self) -> (usize, String) {
         let mut s = self.state.lock();
         s.plan = None;
-        (s.told, s.what.clone())
+        (s.injected, s.what.clone())
     }
     /// The last lie.
     pub fn words(&self) -> String {
@@ -204,39 +204,39 @@ fn changed(
 ) -> Option<Vec<u8>> {
     let head = 4 + response_header_version(key, version) as usize;
     let mut s = state.lock();
-    let Some(plan) = s.plan.clone().filter(|p| p.key == key && s.told < p.times) else {
+    let Some(plan) = s.plan.clone().filter(|p| p.key == key && s.injected < p.times) else {
         s.seen.insert(key, (version, answer[head..].to_vec()));
         return None;
     };
     let with_length = |b: Vec<u8>| [&(b.len() as i32).to_be_bytes()[..], &b].concat();
     let (what, bytes) = match plan.wrong {
-        Wrong::Place(place, lie) => {
+        ResponseFault::Place(place, lie) => {
             let m = definitions.iter().find(|m| m.kind == "response" && m.api_key == key)?;
             let body = &answer[head..];
             let lie =
                 walk::lies(body, places(m, version, body).get(place)?).into_iter().nth(lie)?;
             (lie.what, with_length([&answer[..head], &lie.bytes].concat()))
         }
-        Wrong::Cut(n) if n < answer.len() => {
+        ResponseFault::Cut(n) if n < answer.len() => {
             (format!("cut at {n}"), with_length(answer[..n].to_vec()))
         }
-        Wrong::Flip(at, by) if at < answer.len() => {
+        ResponseFault::Flip(at, by) if at < answer.len() => {
             let mut b = answer.to_vec();
             b[at] ^= by;
             (format!("byte {at} changed by {by:#x}"), with_length(b))
         }
-        Wrong::Cut(_) | Wrong::Flip(..) => return None,
-        Wrong::Correlation => {
+        ResponseFault::Cut(_) | ResponseFault::Flip(..) => return None,
+        ResponseFault::Correlation => {
             ("another correlation id".into(), with_length([&[0x55; 4], &answer[4..]].concat()))
         }
-        Wrong::Length(n) => (format!("a length of {n}"), n.to_be_bytes().to_vec()),
-        Wrong::Twice => {
+        ResponseFault::Length(n) => (format!("a length of {n}"), n.to_be_bytes().to_vec()),
+        ResponseFault::Twice => {
             ("twice".into(), [with_length(answer.to_vec()), with_length(answer.to_vec())].concat())
         }
-        Wrong::Longer => ("bytes behind it".into(), with_length([answer, &[0xff; 64]].concat())),
-        Wrong::Hangup => ("the connection ends".into(), Vec::new()),
+        ResponseFault::Longer => ("bytes behind it".into(), with_length([answer, &[0xff; 64]].concat())),
+        ResponseFault::Hangup => ("the connection ends".into(), Vec::new()),
     };
-    s.told += 1;
+    s.injected += 1;
     s.what = format!("API {key} v{version}: {what}");
     Some(bytes)
 }

@@ -1,7 +1,7 @@
 //! The same lies through the server's real path: frames to an open broker, in process and over TCP. Every frame is answered or ends
 //! its connection with a log line that names the peer, the broker goes on, and what a frame costs stays in proportion to it.
 
-use crate::memory::{allowed, alone, directory};
+use crate::memory::{allowed, run_exclusively, directory};
 use crate::schema::{Field, Message, Type};
 use crate::walk::{Content, Kind, build, definitions, lies, marks};
 use crate::{MEMORY, log};
@@ -243,7 +243,7 @@ fn asks_to_wait(path: &str) -> bool {
 
 #[test]
 fn every_lie_is_answered_or_ends_its_connection() {
-    let alone = alone();
+    let alone = run_exclusively();
     let logged = log::capture();
     let node = node();
     let definitions = definitions();
@@ -350,7 +350,7 @@ fn every_lie_is_answered_or_ends_its_connection() {
 
 #[test]
 fn wrong_keys_versions_and_sizes() {
-    let _alone = alone();
+    let _alone = run_exclusively();
     let node = node();
     let rt = runtime();
     for key in [-1, 4, 7, 93, 1000, i16::MIN, i16::MAX] {
@@ -409,7 +409,7 @@ fn wrong_keys_versions_and_sizes() {
 /// Large frames of the smallest elements: what a handler makes of each element counts too.
 #[test]
 fn many_small_elements_through_the_handlers() {
-    let _alone = alone();
+    let _alone = run_exclusively();
     const FRAME: usize = 64 * 1024;
     let node = node();
     let all = definitions();
@@ -484,7 +484,7 @@ fn many_small_elements_through_the_handlers() {
 /// What a member says of itself is kept as long as the member, with its session of half an hour.
 #[test]
 fn members_of_groups_keep_little_memory() {
-    let _alone = alone();
+    let _alone = run_exclusively();
     let node = node();
     let join = |bytes: usize| {
         let protocol =

@@ -281,7 +281,7 @@ impl Walk<'_> {
 
 /// The same bytes with another value at a place.
 #[derive(Debug, Clone)]
-pub struct Lie {
+pub struct Mutation {
     pub what: String,
     pub bytes: Vec<u8>,
 }
@@ -292,12 +292,12 @@ fn replaced(b: &[u8], at: usize, len: usize, by: &[u8]) -> Vec<u8> {
 
 /// Everything that a peer may say at a place instead: for lengths {-2, -1, 0, 1, 2^15-1, 2^31-1, more than remains, an overlong
 /// varint}, for integers their ends, for strings what is not UTF-8, for tags unknown, doubled and unordered ones.
-pub fn lies(body: &[u8], mark: &Mark) -> Vec<Lie> {
+pub fn lies(body: &[u8], mark: &Mark) -> Vec<Mutation> {
     let mut out = Vec::new();
     let mut lie = |what: String, by: &[u8]| {
         let bytes = replaced(body, mark.at, mark.len, by);
         if bytes != body {
-            out.push(Lie { what: format!("{} {:?} {what}", mark.path, mark.kind), bytes });
+            out.push(Mutation { what: format!("{} {:?} {what}", mark.path, mark.kind), bytes });
         }
     };
     let remaining = (body.len() - mark.at - mark.len) as i64;
@@ -356,7 +356,7 @@ pub fn lies(body: &[u8], mark: &Mark) -> Vec<Lie> {
                     ("a tag beyond the body", &[1, 99, 0xff, 0xff, 0xff, 0xff, 0x0f]),
                 ] {
                     let bytes = replaced(body, mark.at, body.len() - at + mark.len, tags);
-                    out.push(Lie { what: format!("{} {what}", mark.path), bytes });
+                    out.push(Mutation { what: format!("{} {what}", mark.path), bytes });
                 }
                 let mut many = Vec::new();
                 uvarint(&mut many, 20_000);
@@ -364,7 +364,7 @@ pub fn lies(body: &[u8], mark: &Mark) -> Vec<Lie> {
                     uvarint(&mut many, 100 + tag);
                     many.push(0);
                 });
-                out.push(Lie {
+                out.push(Mutation {
                     what: format!("{} 20,000 unknown tags", mark.path),
                     bytes: [&body[..mark.at], &many].concat(),
                 });

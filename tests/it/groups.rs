@@ -20,7 +20,7 @@ const PARTITIONS: i32 = 6;
 
 /// What the members of a group have seen, and where they are.
 #[derive(Default)]
-struct Seen {
+struct GroupProgress {
     /// Times each record was read, by partition and offset.
     records: BTreeMap<(i32, i64), usize>,
     /// The partitions of each member, by its name.
@@ -28,13 +28,13 @@ struct Seen {
 }
 
 #[derive(Default)]
-struct Board {
-    seen: Mutex<Seen>,
+struct SharedProgress {
+    seen: Mutex<GroupProgress>,
     changed: Condvar,
 }
 
-impl Board {
-    fn wait(&self, what: &str, done: impl Fn(&Seen) -> bool) {
+impl SharedProgress {
+    fn wait(&self, what: &str, done: impl Fn(&GroupProgress) -> bool) {
         let end = Instant::now() + WAIT;
         let mut seen = self.seen.lock().expect("the board");
         while !done(&seen) {
@@ -72,7 +72,7 @@ struct Member {
 }
 
 impl Member {
-    fn start(name: &'static str, board: &Arc<Board>, pairs: Vec<(&'static str, String)>) -> Self {
+    fn start(name: &'static str, board: &Arc<SharedProgress>, pairs: Vec<(&'static str, String)>) -> Self {
         let (board, leave) = (board.clone(), Arc::new(AtomicBool::new(false)));
         let told = leave.clone();
         let thread = std::thread::spawn(move || {
@@ -153,7 +153,7 @@ fn members_come_and_go_and_every_record_is_read_once() {
         let dir = tempfile::tempdir().expect("a directory");
         let broker = open(dir.path());
         let admin = create(&broker);
-        let board = Arc::new(Board::default());
+        let board = Arc::new(SharedProgress::default());
         let member = |name| {
             Member::start(
                 name,
@@ -198,7 +198,7 @@ fn a_static_member_comes_back_to_what_it_had() {
     let dir = tempfile::tempdir().expect("a directory");
     let broker = open(dir.path());
     let admin = create(&broker);
-    let board = Arc::new(Board::default());
+    let board = Arc::new(SharedProgress::default());
     let member = |name: &'static str| {
         Member::start(name, &board, pairs(&broker, "g", &[("group.instance.id", name)]))
     };
@@ -233,7 +233,7 @@ fn an_administrator_moves_and_deletes_a_group() {
     let broker = open(dir.path());
     let admin = create(&broker);
     produce(&broker, 50);
-    let board = Arc::new(Board::default());
+    let board = Arc::new(SharedProgress::default());
     let a = Member::start("a", &board, pairs(&broker, "g", &[]));
     board.wait_for_records(300);
     // Nobody moves the offsets of a group that lives.
@@ -254,7 +254,7 @@ fn an_administrator_moves_and_deletes_a_group() {
     a.leave();
     let moved = admin.alter_group_offsets("g", &at(10), WAIT).expect("alter");
     assert!(moved.iter().all(|o| o.error.is_none()), "{moved:?}");
-    let board = Arc::new(Board::default());
+    let board = Arc::new(SharedProgress::default());
     let a = Member::start("a", &board, pairs(&broker, "g", &[]));
     board.wait_for_records(240);
     assert!(board.seen.lock().expect("the board").records.keys().all(|(_, offset)| *offset >= 10));
@@ -305,7 +305,7 @@ fn a_member_whose_subscription_cannot_be_read_gets_nothing_and_holds_up_nobody()
         let dir = tempfile::tempdir().expect("a directory");
         let broker = open(dir.path());
         create(&broker);
-        let board = Arc::new(Board::default());
+        let board = Arc::new(SharedProgress::default());
         let a = Member::start(
             "a",
             &board,

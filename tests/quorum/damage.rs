@@ -98,7 +98,7 @@ mod tests {
             world
                 .machines
                 .iter()
-                .all(|m| m.image_at() > end && !m.life.as_ref().unwrap().quorum.repairing())
+                .all(|m| m.image_at() > end && !m.incarnation.as_ref().unwrap().quorum.repairing())
         );
     }
 

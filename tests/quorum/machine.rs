@@ -25,7 +25,7 @@ pub struct Machine {
     moved: u64,
     pub disk: SimDisk,
     pub clock: Arc<ManualClock>,
-    pub life: Option<Life>,
+    pub incarnation: Option<Incarnation>,
     /// It stays down until then.
     pub down_until: i64,
     /// The process does not run until then, and owes so many milliseconds.
@@ -36,7 +36,7 @@ pub struct Machine {
     pub damaged: bool,
 }
 
-pub struct Life {
+pub struct Incarnation {
     pub quorum: Arc<Quorum>,
     pub image: Arc<Model>,
     dir: LogDir,
@@ -76,7 +76,7 @@ impl Machine {
             moved: 0,
             disk: SimDisk::new(),
             clock: Arc::new(ManualClock::at(1_000_000)),
-            life: None,
+            incarnation: None,
             down_until: 0,
             paused_until: 0,
             owed_ms: 0,
@@ -194,7 +194,7 @@ impl Machine {
                 }
             }
         });
-        self.life = Some(Life {
+        self.incarnation = Some(Incarnation {
             quorum,
             image,
             dir,
@@ -210,7 +210,7 @@ impl Machine {
 
     /// The process is gone, and with the power what was not synced.
     pub fn end(&mut self, power: Option<u64>) {
-        if let Some(Life { quorum, image, dir, metadata, runtime, .. }) = self.life.take() {
+        if let Some(Incarnation { quorum, image, dir, metadata, runtime, .. }) = self.incarnation.take() {
             // What waits for a sync holds the directory. Nothing of it may reach the disk any more.
             self.disk.power_off_at(self.disk.changes());
             drop(dir.commit_now());
@@ -230,7 +230,7 @@ impl Machine {
     /// Time goes on by `ms`, and the process does what is due.
     pub fn step(&mut self, ms: i64, now_ms: i64) {
         self.clock.advance(ms);
-        let Some(life) = &self.life else { return };
+        let Some(life) = &self.incarnation else { return };
         self.owed_ms += ms;
         if now_ms < self.paused_until {
             return;
@@ -248,10 +248,10 @@ impl Machine {
     }
 
     pub fn runs(&self, now_ms: i64) -> bool {
-        self.life.is_some() && now_ms >= self.paused_until
+        self.incarnation.is_some() && now_ms >= self.paused_until
     }
     pub fn image_at(&self) -> i64 {
-        self.life.as_ref().map_or(-1, |l| lock(&l.image.at).0)
+        self.incarnation.as_ref().map_or(-1, |l| lock(&l.image.at).0)
     }
 }
 

@@ -3,7 +3,7 @@
 //! thread's work and repeats.
 
 mod damage;
-mod fail_over;
+mod failover;
 mod history;
 mod machine;
 mod net;
@@ -61,7 +61,7 @@ fn main() -> ExitCode {
             seeds::note_panics();
             seeds::find_bugs(&quietly, bugs::QUORUM, a.bug.as_deref(), a.threads)
         }
-        "fail-over" => fail_over::measure(a.from, a.seeds),
+        "fail-over" => failover::measure(a.from, a.seeds),
         _ => {
             seeds::note_panics();
             seeds::report(&quietly, &a, "wellhead-quorum-sim", "quorum")

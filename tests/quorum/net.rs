@@ -14,19 +14,19 @@ use wellhead_base::env::Rng;
 use wellhead_quorum::{Member, Peers};
 
 #[derive(Debug, Clone)]
-pub struct Mail {
+pub struct Packet {
     pub from: usize,
     pub to: usize,
     /// Of the question; unique over all lives.
     pub id: u64,
-    pub what: What,
+    pub payload: Payload,
 }
 
 #[derive(Debug, Clone)]
-pub enum What {
+pub enum Payload {
     /// With the host that the sender looks for it on.
-    Ask(Bytes, String),
-    Answer(Bytes),
+    Request(Bytes, String),
+    Response(Bytes),
     /// Nobody listens there.
     Refused,
 }
@@ -34,7 +34,7 @@ pub enum What {
 /// One life's end of the network.
 pub struct Wire {
     pub me: usize,
-    pub out: Mutex<Vec<Mail>>,
+    pub out: Mutex<Vec<Packet>>,
     waiting: Mutex<BTreeMap<u64, oneshot::Sender<io::Result<Bytes>>>>,
     next: AtomicU64,
 }
@@ -68,8 +68,8 @@ impl Peers for Wire {
         let (sender, answer) = oneshot::channel();
         lock(&self.waiting).insert(id, sender);
         let address = &to.addresses[0];
-        let what = What::Ask(request, address.host.clone());
-        lock(&self.out).push(Mail { from: self.me, to: usize::from(address.port), id, what });
+        let payload = Payload::Request(request, address.host.clone());
+        lock(&self.out).push(Packet { from: self.me, to: usize::from(address.port), id, payload });
         Box::pin(async move {
             match tokio::time::timeout(within, answer).await {
                 Ok(Ok(answer)) => answer,
@@ -82,19 +82,19 @@ impl Peers for Wire {
 /// What is under way.
 #[derive(Default)]
 pub struct Net {
-    under_way: BTreeMap<(i64, u64), Mail>,
+    under_way: BTreeMap<(i64, u64), Packet>,
     sent: u64,
     /// From, to.
     pub cut: BTreeSet<(usize, usize)>,
 }
 
 impl Net {
-    pub fn send(&mut self, mail: Mail, now_ms: i64, delay_ms: u64, rng: &mut Rng) {
+    pub fn send(&mut self, mail: Packet, now_ms: i64, delay_ms: u64, rng: &mut Rng) {
         self.sent += 1;
         self.under_way.insert((now_ms + 1 + rng.below(delay_ms) as i64, self.sent), mail);
     }
     /// The next message that has arrived by now; those over a cut link are lost.
-    pub fn arrived(&mut self, now_ms: i64) -> Option<Mail> {
+    pub fn arrived(&mut self, now_ms: i64) -> Option<Packet> {
         loop {
             let first = self.under_way.first_entry().filter(|m| m.key().0 <= now_ms)?;
             let mail = first.remove();

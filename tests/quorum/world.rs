@@ -3,7 +3,7 @@
 use crate::damage::{self, Backup};
 use crate::history::{Shared, figure, lock};
 use crate::machine::{Machine, batch};
-use crate::net::{Mail, Net, What};
+use crate::net::{Packet, Net, Payload};
 use crate::plan::Plan;
 use crate::trace::Trace;
 use std::io;
@@ -23,7 +23,7 @@ const CHANGE_MS: i64 = 3_000;
 const MALFORMED: [u8; 3] = [wellhead_quorum::VERSION, 255, 2];
 
 /// What a task in a machine's process says to the world.
-enum Said {
+enum TaskEvent {
     Proposed(u64, Result<CommittedBatch, QuorumError>),
     Changed(Result<(), QuorumError>),
 }
@@ -36,7 +36,7 @@ pub struct World {
     pub now_ms: i64,
     rng: Rng,
     net: Net,
-    said: Arc<Mutex<Vec<Said>>>,
+    task_events: Arc<Mutex<Vec<TaskEvent>>>,
     lives: u64,
     values: u64,
     propose_at: i64,
@@ -64,7 +64,7 @@ impl World {
             now_ms: 0,
             rng,
             net: Net::default(),
-            said: Arc::default(),
+            task_events: Arc::default(),
             lives: 0,
             values: 0,
             propose_at: 0,
@@ -147,7 +147,7 @@ impl World {
 
     /// What a machine has sent goes on its way.
     fn post(&mut self, slot: usize) {
-        let Some(life) = &self.machines[slot].life else { return };
+        let Some(life) = &self.machines[slot].incarnation else { return };
         let out = std::mem::take(&mut *lock(&life.wire.out));
         for mail in out {
             if self.rng.below(1_000) < self.plan.lost {
@@ -160,39 +160,39 @@ impl World {
         }
     }
 
-    fn deliver(&mut self, mail: Mail) {
-        let (now, Mail { from, to, id, what }) = (self.now_ms, mail);
-        self.trace.line(|| match &what {
-            What::Ask(b, _) => format!("{now} {from}>{to} asks {id:x} {:x}", figure(0, b)),
-            What::Answer(b) => format!("{now} {from}>{to} answers {id:x} {:x}", figure(0, b)),
-            What::Refused => format!("{now} {from}>{to} refuses {id:x}"),
+    fn deliver(&mut self, mail: Packet) {
+        let (now, Packet { from, to, id, payload }) = (self.now_ms, mail);
+        self.trace.line(|| match &payload {
+            Payload::Request(b, _) => format!("{now} {from}>{to} asks {id:x} {:x}", figure(0, b)),
+            Payload::Response(b) => format!("{now} {from}>{to} answers {id:x} {:x}", figure(0, b)),
+            Payload::Refused => format!("{now} {from}>{to} refuses {id:x}"),
         });
-        let moved = matches!(&what, What::Ask(_, host) if host != self.machines[to].host());
-        let Some(life) = self.machines[to].life.as_ref().filter(|_| !moved) else {
-            if self.plan.refuses && matches!(what, What::Ask(..)) {
-                let back = Mail { from: to, to: from, id, what: What::Refused };
+        let moved = matches!(&payload, Payload::Request(_, host) if host != self.machines[to].host());
+        let Some(life) = self.machines[to].incarnation.as_ref().filter(|_| !moved) else {
+            if self.plan.refuses && matches!(payload, Payload::Request(..)) {
+                let back = Packet { from: to, to: from, id, payload: Payload::Refused };
                 self.net.send(back, now, self.plan.delay_ms, &mut self.rng);
             }
             return;
         };
-        match what {
-            What::Answer(bytes) => {
+        match payload {
+            Payload::Response(bytes) => {
                 if bytes[..] == MALFORMED {
                     lock(&self.history)
                         .broke(format!("machine {from} cannot take what machine {to} says"));
                 }
                 life.wire.answered(id, Ok(bytes));
             }
-            What::Refused => life.wire.answered(id, Err(io::ErrorKind::ConnectionRefused.into())),
-            What::Ask(bytes, _) => {
+            Payload::Refused => life.wire.answered(id, Err(io::ErrorKind::ConnectionRefused.into())),
+            Payload::Request(bytes, _) => {
                 let (quorum, wire) = (life.quorum.clone(), life.wire.clone());
                 life.runtime.spawn(async move {
                     let answer = quorum.receive(bytes).await;
-                    lock(&wire.out).push(Mail {
+                    lock(&wire.out).push(Packet {
                         from: to,
                         to: from,
                         id,
-                        what: What::Answer(answer),
+                        payload: Payload::Response(answer),
                     });
                 });
             }
@@ -203,7 +203,7 @@ impl World {
     fn look_after(&mut self, slot: usize) -> Step {
         let now = self.now_ms;
         let machine = &self.machines[slot];
-        let Some(life) = &machine.life else {
+        let Some(life) = &machine.incarnation else {
             return if now >= machine.down_until { self.start(slot, false) } else { Ok(()) };
         };
         let status = life.quorum.status();
@@ -226,14 +226,14 @@ impl World {
     /// The machine whose voter leads, of several the one of the latest term.
     pub fn leader(&self) -> Option<usize> {
         let leads = |m: &Machine| {
-            m.life.as_ref().map(|l| l.quorum.status()).filter(|s| s.is_leader).map(|s| (s.term, m.slot))
+            m.incarnation.as_ref().map(|l| l.quorum.status()).filter(|s| s.is_leader).map(|s| (s.term, m.slot))
         };
         self.machines.iter().filter(|m| m.runs(self.now_ms)).filter_map(leads).max().map(|l| l.1)
     }
 
     /// All others hear that this machine's process has ended.
     pub fn gone(&self, slot: usize) {
-        for life in self.machines.iter().filter(|m| m.slot != slot).filter_map(|m| m.life.as_ref())
+        for life in self.machines.iter().filter(|m| m.slot != slot).filter_map(|m| m.incarnation.as_ref())
         {
             let (quorum, member) = (life.quorum.clone(), self.machines[slot].member.clone());
             life.runtime.spawn(async move { drop(quorum.on_leader_exit(&member).await) });
@@ -255,9 +255,9 @@ impl World {
         self.values += 1;
         let value = self.values;
         let records = 1 + self.rng.below(3);
-        if let Some(life) = &self.machines[to].life {
+        if let Some(life) = &self.machines[to].incarnation {
             let (quorum, said, now, decides) =
-                (life.quorum.clone(), self.said.clone(), self.now_ms, self.plan.decides);
+                (life.quorum.clone(), self.task_events.clone(), self.now_ms, self.plan.decides);
             let (image, turn) = (life.image.clone(), life.turn.clone());
             let new =
                 move |at| MetadataBatch::new(batch(value, at, records, now).into()).expect("it is a batch");
@@ -274,17 +274,17 @@ impl World {
                 } else {
                     quorum.propose(new(None)).await
                 };
-                lock(&said).push(Said::Proposed(value, done));
+                lock(&said).push(TaskEvent::Proposed(value, done));
             });
         }
         value
     }
 
     fn listen(&mut self) {
-        let said = std::mem::take(&mut *lock(&self.said));
+        let said = std::mem::take(&mut *lock(&self.task_events));
         for one in said {
             match one {
-                Said::Proposed(value, done) => {
+                TaskEvent::Proposed(value, done) => {
                     self.trace.line(|| format!("{} proposal {value}: {done:?}", self.now_ms));
                     let mut history = lock(&self.history);
                     match done {
@@ -296,7 +296,7 @@ impl World {
                         Err(_) => {}
                     }
                 }
-                Said::Changed(done) => {
+                TaskEvent::Changed(done) => {
                     self.trace.line(|| format!("{} change: {done:?}", self.now_ms));
                     self.changing_since = None;
                 }
@@ -308,7 +308,7 @@ impl World {
     /// that they have now, and all others learn.
     fn members_are_right(&self) -> bool {
         let Some(status) =
-            self.leader().and_then(|l| self.machines[l].life.as_ref()).map(|l| l.quorum.status())
+            self.leader().and_then(|l| self.machines[l].incarnation.as_ref()).map(|l| l.quorum.status())
         else {
             return false;
         };
@@ -333,8 +333,8 @@ impl World {
         let Some(leader) = self.leader() else { return };
         let members: Vec<Member> = self.machines.iter().map(|m| m.member.clone()).collect();
         let voters: Vec<Member> = self.want.iter().map(|w| members[*w].clone()).collect();
-        let Some(life) = &self.machines[leader].life else { return };
-        let (quorum, said) = (life.quorum.clone(), self.said.clone());
+        let Some(life) = &self.machines[leader].incarnation else { return };
+        let (quorum, said) = (life.quorum.clone(), self.task_events.clone());
         let all = async move {
             for member in members {
                 quorum.add(member).await?;
@@ -346,7 +346,7 @@ impl World {
             if let Ok(done) =
                 tokio::time::timeout(Duration::from_millis(CHANGE_MS as u64), all).await
             {
-                lock(&said).push(Said::Changed(done));
+                lock(&said).push(TaskEvent::Changed(done));
             }
         });
         self.changing_since = Some(self.now_ms);
@@ -377,7 +377,7 @@ impl World {
             _ => self.rng.below(self.machines.len() as u64) as usize,
         };
         let (now, long) = (self.now_ms, 1 + self.rng.below(1_500) as i64);
-        let up = self.machines[slot].life.is_some();
+        let up = self.machines[slot].incarnation.is_some();
         if heal {
             self.net.cut.clear();
         }
@@ -395,7 +395,7 @@ impl World {
             let after = self.rng.below(60);
             self.machines[slot].disk.power_off_at(self.machines[slot].disk.changes() + after);
         }
-        if hand_over && let Some(life) = &self.machines[slot].life {
+        if hand_over && let Some(life) = &self.machines[slot].incarnation {
             let quorum = life.quorum.clone();
             life.runtime.spawn(async move { drop(quorum.transfer_leadership().await) });
             // And somewhere else somebody is wrong about it.
@@ -481,9 +481,9 @@ impl World {
 
     /// Has the leader remove a machine from the cluster; it is added again as a learner.
     fn leave(&mut self, slot: usize) {
-        let Some(life) = self.leader().and_then(|l| self.machines[l].life.as_ref()) else { return };
+        let Some(life) = self.leader().and_then(|l| self.machines[l].incarnation.as_ref()) else { return };
         let (quorum, said, member) =
-            (life.quorum.clone(), self.said.clone(), self.machines[slot].member.clone());
+            (life.quorum.clone(), self.task_events.clone(), self.machines[slot].member.clone());
         life.runtime.spawn(async move {
             if let Ok(done) = tokio::time::timeout(
                 Duration::from_millis(CHANGE_MS as u64),
@@ -491,7 +491,7 @@ impl World {
             )
             .await
             {
-                lock(&said).push(Said::Changed(done));
+                lock(&said).push(TaskEvent::Changed(done));
             }
         });
         self.want.retain(|w| *w != slot);
@@ -530,7 +530,7 @@ impl World {
         }
         let at: Vec<i64> = self.machines.iter().map(Machine::image_at).collect();
         let status: Vec<_> =
-            self.machines.iter().filter_map(|m| Some(m.life.as_ref()?.quorum.status())).collect();
+            self.machines.iter().filter_map(|m| Some(m.incarnation.as_ref()?.quorum.status())).collect();
         let end = lock(&self.history).end;
         Err(format!(
             "the voters are not whole again after {QUIET_MS} ms: the log ends at {end}, images at {at:?}; {status:?}"
@@ -541,7 +541,7 @@ impl World {
     fn compare(&mut self) -> Step {
         lock(&self.history).settle();
         for machine in &self.machines {
-            let Some(life) = &machine.life else { continue };
+            let Some(life) = &machine.incarnation else { continue };
             let offsets = life.metadata.offsets().map_err(|e| e.to_string())?;
             let mut at = offsets.log_start;
             while at < offsets.log_end {

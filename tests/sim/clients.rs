@@ -9,7 +9,7 @@ mod readers;
 
 use crate::admin::Admin;
 use crate::groups::GroupsClient;
-use crate::oracle::{Before, Checked, Part, Sent};
+use crate::oracle::{StateBeforeFetch, Checked, Part, Sent};
 use crate::plan::Plan;
 use crate::trace::Trace;
 use crate::world::{Step, Stop, World, broken};
@@ -39,7 +39,7 @@ impl Marks {
 enum Pending {
     /// Producer, and of each lane the batch by its first record.
     Produce(usize, Vec<(usize, u64)>),
-    Fetch(usize, i64, Before),
+    Fetch(usize, i64, StateBeforeFetch),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

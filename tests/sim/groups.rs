@@ -35,7 +35,7 @@ enum Member {
     Stable(String, i32),
 }
 
-enum Ask {
+enum GroupRequest {
     Commit(&'static str, usize, i64),
     Join(usize),
     Sync(usize, String, i32),
@@ -47,7 +47,7 @@ enum Ask {
 pub struct GroupsClient {
     committed: BTreeMap<(&'static str, usize), Committed>,
     members: [Member; MEMBERS],
-    asked: BTreeMap<u64, Ask>,
+    asked: BTreeMap<u64, GroupRequest>,
 }
 
 /// A group that is being moved, loaded or rebalanced; the client asks again.
@@ -105,7 +105,7 @@ impl GroupsClient {
         generation: i32,
     ) -> Step {
         // One at a time in a group, so that a later one never overtakes an earlier one.
-        if self.asked.values().any(|a| matches!(a, Ask::Commit(g, ..) if *g == group)) {
+        if self.asked.values().any(|a| matches!(a, GroupRequest::Commit(g, ..) if *g == group)) {
             return Ok(());
         }
         let lasting: Vec<usize> = (0..parts.len())
@@ -134,7 +134,7 @@ impl GroupsClient {
             ..Default::default()
         };
         let tag = world.send(0, COMMIT, &request)?;
-        self.asked.insert(tag, Ask::Commit(group, part, offset));
+        self.asked.insert(tag, GroupRequest::Commit(group, part, offset));
         Ok(())
     }
 
@@ -167,7 +167,7 @@ impl GroupsClient {
                 };
                 let tag = world.send(connection, SYNC, &request)?;
                 self.members[n] = Member::Busy;
-                self.asked.insert(tag, Ask::Sync(n, id, generation));
+                self.asked.insert(tag, GroupRequest::Sync(n, id, generation));
                 Ok(())
             }
             Member::Stable(id, generation) => match world.rng.below(10) {
@@ -185,7 +185,7 @@ impl GroupsClient {
                     };
                     let tag = world.send(connection, LEAVE, &request)?;
                     self.members[n] = Member::Out;
-                    self.asked.insert(tag, Ask::Leave);
+                    self.asked.insert(tag, GroupRequest::Leave);
                     Ok(())
                 }
                 // It goes away without a word.
@@ -202,7 +202,7 @@ impl GroupsClient {
                     };
                     let tag = world.send(connection, BEAT, &request)?;
                     self.members[n] = Member::Busy;
-                    self.asked.insert(tag, Ask::Beat(n, id, generation));
+                    self.asked.insert(tag, GroupRequest::Beat(n, id, generation));
                     Ok(())
                 }
                 _ => self.commit(world, parts, positions, "team", id, generation),
@@ -227,7 +227,7 @@ impl GroupsClient {
         let connection = Self::connection(world, n);
         let tag = world.send(connection, JOIN, &request)?;
         self.members[n] = Member::Busy;
-        self.asked.insert(tag, Ask::Join(n));
+        self.asked.insert(tag, GroupRequest::Join(n));
         Ok(())
     }
 
@@ -256,7 +256,7 @@ impl GroupsClient {
             }
         };
         match ask {
-            Ask::Commit(group, part, offset) => {
+            GroupRequest::Commit(group, part, offset) => {
                 let r = decode::<OffsetCommitRequest>(&bytes, COMMIT)?;
                 let code = Code(r.topics[0].partitions[0].error_code);
                 world.trace.line(|| format!("{group} commits {offset} of part {part}: {code:?}"));
@@ -267,7 +267,7 @@ impl GroupsClient {
                     c.known = c.known.max(Some(offset));
                 }
             }
-            Ask::Join(n) => {
+            GroupRequest::Join(n) => {
                 let r = decode::<JoinGroupRequest>(&bytes, JOIN)?;
                 let code = Code(r.error_code);
                 check(code, "JoinGroup")?;
@@ -281,7 +281,7 @@ impl GroupsClient {
                     _ => Member::Out,
                 };
             }
-            Ask::Sync(n, id, generation) => {
+            GroupRequest::Sync(n, id, generation) => {
                 let code = Code(decode::<SyncGroupRequest>(&bytes, SYNC)?.error_code);
                 check(code, "SyncGroup")?;
                 self.members[n] = match code {
@@ -293,7 +293,7 @@ impl GroupsClient {
                     _ => Member::Out,
                 };
             }
-            Ask::Beat(n, id, generation) => {
+            GroupRequest::Beat(n, id, generation) => {
                 let code = Code(decode::<HeartbeatRequest>(&bytes, BEAT)?.error_code);
                 check(code, "Heartbeat")?;
                 self.members[n] = match code {
@@ -302,7 +302,7 @@ impl GroupsClient {
                     _ => Member::Out,
                 };
             }
-            Ask::Leave => {}
+            GroupRequest::Leave => {}
         }
         Ok(())
     }

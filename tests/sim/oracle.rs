@@ -45,7 +45,7 @@ pub fn value_bytes(id: u64, len: usize) -> Vec<u8> {
 
 /// A record as a reader got it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Got {
+pub struct FetchedRecord {
     pub offset: i64,
     pub id: u64,
     pub ts: i64,
@@ -53,7 +53,7 @@ pub struct Got {
 
 /// What a reader knows when it asks.
 #[derive(Debug, Clone, Copy)]
-pub struct Before {
+pub struct StateBeforeFetch {
     pub tag: u64,
     pub high: i64,
     pub start: i64,
@@ -64,10 +64,10 @@ pub struct Before {
 pub struct Page {
     pub asked: i64,
     /// What was known of the partition when this was asked for: answers may come late.
-    pub before: Before,
+    pub before: StateBeforeFetch,
     pub high_watermark: i64,
     pub log_start: i64,
-    pub records: Vec<Got>,
+    pub records: Vec<FetchedRecord>,
     /// Offset after the last batch, also when compaction left it empty.
     pub next: i64,
 }
@@ -149,8 +149,8 @@ impl Part {
             .copied()
     }
     /// What is known before something is asked with this tag.
-    pub fn before(&self, tag: u64) -> Before {
-        Before { tag, high: self.high, start: self.start_acked }
+    pub fn before(&self, tag: u64) -> StateBeforeFetch {
+        StateBeforeFetch { tag, high: self.high, start: self.start_acked }
     }
     /// The lowest offset that readers may still ask for.
     pub fn start(&self) -> i64 {
@@ -388,13 +388,13 @@ impl Part {
     }
 
     /// Times of what is there, for questions by time.
-    pub fn first_at_or_after(records: &[Got], ts: i64) -> Option<&Got> {
+    pub fn first_at_or_after(records: &[FetchedRecord], ts: i64) -> Option<&FetchedRecord> {
         records.iter().find(|r| r.ts >= ts)
     }
 }
 
 /// Reads a fetch's bytes: every batch must be whole, its checksum right and its records what their numbers say.
-pub fn read_batches(bytes: &[u8], sent: &[Sent]) -> Checked<(Vec<Got>, Option<i64>)> {
+pub fn read_batches(bytes: &[u8], sent: &[Sent]) -> Checked<(Vec<FetchedRecord>, Option<i64>)> {
     let mut out = Vec::new();
     let mut next = None;
     let mut scratch = Vec::new();
@@ -426,7 +426,7 @@ pub fn read_batches(bytes: &[u8], sent: &[Sent]) -> Checked<(Vec<Got>, Option<i6
                     r.offset
                 ));
             }
-            out.push(Got { offset: r.offset, id, ts: r.timestamp });
+            out.push(FetchedRecord { offset: r.offset, id, ts: r.timestamp });
         }
     }
     Ok((out, next))

@@ -78,7 +78,7 @@ impl Clock for SimClock {
 
 type Inbox = Arc<Mutex<VecDeque<(u64, Outcome)>>>;
 /// What is asked while a commit waits for the disk.
-type Meanwhile = Arc<Mutex<VecDeque<(u64, usize, Bytes)>>>;
+type RequestsDuringCommit = Arc<Mutex<VecDeque<(u64, usize, Bytes)>>>;
 
 struct Connection {
     peer: Arc<Peer>,
@@ -86,7 +86,7 @@ struct Connection {
 }
 
 /// From one start to its end.
-struct Life {
+struct Incarnation {
     node: Arc<Node>,
     tasks: Vec<JoinHandle<()>>,
     connections: Vec<Connection>,
@@ -100,9 +100,9 @@ pub struct World {
     pub rng: Rng,
     pub plan: Plan,
     pub trace: Trace,
-    life: Option<Life>,
+    incarnation: Option<Incarnation>,
     inbox: Inbox,
-    meanwhile: Meanwhile,
+    requests_during_commit: RequestsDuringCommit,
     in_commit: Arc<AtomicBool>,
     next_tag: u64,
     /// Monotonic time at which the current life began, or the last one ended.
@@ -123,9 +123,9 @@ impl World {
             rng: Rng::seeded(seed),
             plan,
             trace,
-            life: None,
+            incarnation: None,
             inbox: Inbox::default(),
-            meanwhile: Meanwhile::default(),
+            requests_during_commit: RequestsDuringCommit::default(),
             in_commit: Arc::default(),
             next_tag: 1,
             now_ms: 0,
@@ -136,14 +136,14 @@ impl World {
         }
     }
 
-    fn life(&self) -> &Life {
-        self.life.as_ref().expect("the node is up")
+    fn incarnation(&self) -> &Incarnation {
+        self.incarnation.as_ref().expect("the node is up")
     }
     pub fn node(&self) -> &Arc<Node> {
-        &self.life().node
+        &self.incarnation().node
     }
     pub fn now_ms(&self) -> i64 {
-        match &self.life {
+        match &self.incarnation {
             Some(l) => {
                 let _context = l.runtime.enter();
                 l.clock.mono_ms()
@@ -192,7 +192,7 @@ impl World {
         };
         let tasks = node.start();
         drop(context);
-        self.life = Some(Life { node, tasks, connections: Vec::new(), clock, runtime });
+        self.incarnation = Some(Incarnation { node, tasks, connections: Vec::new(), clock, runtime });
         for n in 0..self.plan.connections {
             self.connect(n);
         }
@@ -206,7 +206,7 @@ impl World {
         let name = Endpoint::Embedded("sim".into());
         let peer = Arc::new(Peer::new(self.starts * 100 + n as u64, name.clone(), name, 0));
         let (answers, mut waiting) = mpsc::unbounded_channel::<(u64, ServiceReply)>();
-        let life = self.life.as_mut().expect("the node is up");
+        let life = self.incarnation.as_mut().expect("the node is up");
         // As `net`'s server does it: an answer for later is polled once those before it were sent.
         life.runtime.spawn(async move {
             while let Some((tag, mut answer)) = waiting.recv().await {
@@ -237,8 +237,8 @@ impl World {
     /// Ends the life as a kill or a power cut does: nothing is told to anybody.
     fn die(&mut self) {
         self.now_ms = self.now_ms();
-        self.meanwhile.lock().expect("one thread").clear();
-        if let Some(Life { node, tasks, connections, clock, runtime }) = self.life.take() {
+        self.requests_during_commit.lock().expect("one thread").clear();
+        if let Some(Incarnation { node, tasks, connections, clock, runtime }) = self.incarnation.take() {
             let context = runtime.enter();
             drop((connections, tasks));
             drop(context);
@@ -298,7 +298,7 @@ impl World {
 
     /// An orderly end and a new start.
     pub fn restart_cleanly(&mut self) -> Step {
-        let life = self.life.take().expect("the node is up");
+        let life = self.incarnation.take().expect("the node is up");
         self.trace.line(|| "-- clean close".to_owned());
         let node = life.node.clone();
         node.begin_stop();
@@ -320,7 +320,7 @@ impl World {
         drop(life.connections);
         life.runtime.shutdown_background();
         drop(life.node);
-        self.meanwhile.lock().expect("one thread").clear();
+        self.requests_during_commit.lock().expect("one thread").clear();
         self.inbox.lock().expect("one thread").clear();
         if self.disk.is_off() {
             return Err(Stop::Crash);
@@ -412,7 +412,7 @@ impl World {
     }
     /// No append is taken any more: a failed disk.
     pub fn is_offline(&self) -> bool {
-        self.life().node.dirs.offline().is_some()
+        self.incarnation().node.dirs.offline().is_some()
     }
 
     // ---- requests ----
@@ -423,13 +423,13 @@ impl World {
         self.next_tag += 1;
         let frame = encode_request(request, version, tag as i32, Some("sim"))
             .map_err(|e| Stop::Broken(format!("a request: {e}")))?;
-        let behind = self.meanwhile.lock().expect("one thread").iter().any(|m| m.1 == connection);
+        let behind = self.requests_during_commit.lock().expect("one thread").iter().any(|m| m.1 == connection);
         if behind || (self.plan.meanwhile && self.chance(30)) {
             // It comes while a commit waits for the disk, or a moment later.
-            self.meanwhile.lock().expect("one thread").push_back((tag, connection, frame));
+            self.requests_during_commit.lock().expect("one thread").push_back((tag, connection, frame));
             return Ok(tag);
         }
-        let life = self.life();
+        let life = self.incarnation();
         let _context = life.runtime.enter();
         arrive(&life.node, &life.connections[connection], tag, &frame);
         self.check_on()?;
@@ -438,7 +438,7 @@ impl World {
 
     /// Lets time pass: tasks run, timers fire, and unless the disk is slow what was appended becomes durable.
     pub fn tick(&mut self, ms: u64) -> Step {
-        let life = self.life();
+        let life = self.incarnation();
         life.runtime.block_on(async { tokio::time::sleep(Duration::from_millis(ms)).await });
         if self.disk.is_off() {
             return Err(Stop::Crash);
@@ -447,8 +447,8 @@ impl World {
             self.commit();
         }
         // What came for the disk's sake and found none.
-        let late: Vec<_> = self.meanwhile.lock().expect("one thread").drain(..).collect();
-        let life = self.life();
+        let late: Vec<_> = self.requests_during_commit.lock().expect("one thread").drain(..).collect();
+        let life = self.incarnation();
         {
             let _context = life.runtime.enter();
             for (tag, connection, frame) in late {
@@ -460,11 +460,11 @@ impl World {
     }
 
     fn commit(&mut self) {
-        let life = self.life();
+        let life = self.incarnation();
         let _context = life.runtime.enter();
         if self.plan.meanwhile {
             let (node, meanwhile, in_commit) =
-                (life.node.clone(), self.meanwhile.clone(), self.in_commit.clone());
+                (life.node.clone(), self.requests_during_commit.clone(), self.in_commit.clone());
             let senders: Vec<_> =
                 life.connections.iter().map(|c| (c.peer.clone(), c.answers.clone())).collect();
             self.disk.set_on_sync(Some(Arc::new(move |_| {
@@ -515,7 +515,7 @@ impl World {
         let tag = self.send(connection, version, request)?;
         let end = self.now_ms() + STUCK_MS;
         loop {
-            self.life().runtime.block_on(async { tokio::task::yield_now().await });
+            self.incarnation().runtime.block_on(async { tokio::task::yield_now().await });
             self.check_on()?;
             let mut answers = self.answers();
             let found = answers.iter().position(|a| a.0 == tag).map(|at| answers.remove(at).1);

@@ -3,12 +3,12 @@
 use crate::harness::{Cluster, Node, wait_for};
 use std::collections::BTreeSet;
 use wellhead_base::Code;
-use wellhead_cluster_tests::{until, work};
+use wellhead_cluster_tests::{until, workload};
 use wellhead_wire::messages::ListGroupsRequest;
 
 fn list(node: &Node) -> Result<Vec<String>, Code> {
     let request = ListGroupsRequest::default();
-    let response = until("a response", || work::ask(&node.address, &request, 4));
+    let response = until("a response", || workload::ask(&node.address, &request, 4));
     match Code(response.error_code) {
         Code::NO_ERROR => Ok(response.groups.into_iter().map(|g| g.group_id).collect()),
         code => Err(code),

@@ -1,7 +1,7 @@
 //! The readers of a seed: fetches in sequence, looks at one record, and the audit that reads everything and asks for times and offsets.
 
 use super::{FETCH, Pending, Sim};
-use crate::oracle::{Before, Got, Page, Part, read_batches};
+use crate::oracle::{StateBeforeFetch, FetchedRecord, Page, Part, read_batches};
 use crate::world::{Outcome, Step, Stop, broken, decode};
 use wellhead_base::Code;
 use wellhead_wire::messages::*;
@@ -64,7 +64,7 @@ impl Sim {
         &mut self,
         part: usize,
         asked: i64,
-        before: Before,
+        before: StateBeforeFetch,
         response: FetchResponse,
     ) -> Step<Option<Page>> {
         let name = self.parts[part].name();
@@ -130,7 +130,7 @@ impl Sim {
         &mut self,
         part: usize,
         asked: i64,
-        before: Before,
+        before: StateBeforeFetch,
         version: i16,
         outcome: Outcome,
     ) -> Step {
@@ -299,7 +299,7 @@ impl Sim {
     }
 
     /// The first record at or after a time is the one that reading finds.
-    pub(super) fn ask_times(&mut self, part: usize, records: &[Got]) -> Step {
+    pub(super) fn ask_times(&mut self, part: usize, records: &[FetchedRecord]) -> Step {
         let ts = records[self.world.rng.below(records.len() as u64) as usize].ts
             + self.world.rng.below(2) as i64;
         let want = Part::first_at_or_after(records, ts).map_or((-1, -1), |r| (r.offset, r.ts));

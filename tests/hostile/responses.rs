@@ -2,8 +2,8 @@
 //! done with it is an error that says so or no matter; and as soon as the broker is honest again it works.
 
 use crate::MEMORY;
-use crate::memory::alone;
-use crate::proxy::{Proxy, Wrong, places};
+use crate::memory::run_exclusively;
+use crate::proxy::{Proxy, ResponseFault, places};
 use crate::schema::Message;
 use crate::walk::{definitions, lies};
 use std::collections::BTreeSet;
@@ -48,7 +48,7 @@ fn next(name: &str) -> String {
 }
 
 /// One use of a client: an error must be one, with a code and words.
-type Use = fn(&Proxy) -> Result<(), Error>;
+type ClientOperation = fn(&Proxy) -> Result<(), Error>;
 
 fn produce(proxy: &Proxy) -> Result<(), Error> {
     let at = proxy.address();
@@ -186,9 +186,9 @@ fn administer(proxy: &Proxy) -> Result<(), Error> {
 /// A lie, and the client that is told it.
 struct Case {
     what: &'static str,
-    run: Use,
+    run: ClientOperation,
     key: i16,
-    wrong: Wrong,
+    wrong: ResponseFault,
 }
 
 /// One proxy with a topic that grows, and honest answers of everything that `runs` ask for.
@@ -225,7 +225,7 @@ fn cases(proxy: &Proxy, all: &[Message]) -> Vec<Case> {
     let mut out = Vec::new();
     let mut done = BTreeSet::<i16>::new();
     for (what, run) in
-        [("produce", produce as Use), ("consume", consume), ("administer", administer)]
+        [("produce", produce as ClientOperation), ("consume", consume), ("administer", administer)]
     {
         let before = proxy.seen();
         run(proxy).unwrap_or_else(|e| panic!("{what} with an honest broker: {e}"));
@@ -241,15 +241,15 @@ fn cases(proxy: &Proxy, all: &[Message]) -> Vec<Case> {
             assert!(!places.is_empty(), "{} v{version} cannot be walked", m.name);
             let mut add = |wrong| out.push(Case { what, run, key, wrong });
             for (i, place) in places.iter().enumerate() {
-                (0..lies(&body, place).len()).for_each(|lie| add(Wrong::Place(i, lie)));
+                (0..lies(&body, place).len()).for_each(|lie| add(ResponseFault::Place(i, lie)));
             }
             let len = body.len() + 4;
-            (0..len.min(200)).for_each(|n| add(Wrong::Cut(n)));
-            (4..len.min(300)).for_each(|n| add(Wrong::Flip(n, 0xff)));
+            (0..len.min(200)).for_each(|n| add(ResponseFault::Cut(n)));
+            (4..len.min(300)).for_each(|n| add(ResponseFault::Flip(n, 0xff)));
             for n in [i32::MAX, i32::MIN, -1, 0, 1, 3, 9_999_999, 10_000_001] {
-                add(Wrong::Length(n));
+                add(ResponseFault::Length(n));
             }
-            for wrong in [Wrong::Correlation, Wrong::Twice, Wrong::Longer, Wrong::Hangup] {
+            for wrong in [ResponseFault::Correlation, ResponseFault::Twice, ResponseFault::Longer, ResponseFault::Hangup] {
                 add(wrong);
             }
         }
@@ -279,7 +279,7 @@ fn told(proxy: &Proxy, case: &Case) -> (bool, Option<Error>) {
 /// `WELLHEAD_HOSTILE=n` takes every n-th case (1: all of them), from one that the seed says.
 #[test]
 fn a_lying_broker_gets_errors_and_an_honest_one_works_again() {
-    let alone = alone();
+    let alone = run_exclusively();
     let every: usize =
         std::env::var("WELLHEAD_HOSTILE").ok().and_then(|s| s.parse().ok()).unwrap_or(10);
     let seed: u64 =

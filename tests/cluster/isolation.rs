@@ -1,6 +1,6 @@
 //! What a node must say that is cut off from its cluster, while clients reach it and others lead.
 
-use crate::work::{admin, ask};
+use crate::workload::{admin, ask};
 use crate::{STUCK, until};
 use wellhead_base::Code;
 use wellhead_wire::messages::fetch_request::{FetchPartition, FetchTopic};

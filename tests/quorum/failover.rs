@@ -37,7 +37,7 @@ fn one(seed: u64, times: QuorumTiming, voters: usize, how: End) -> Step<i64> {
     let leader = world.leader().ok_or("there is no leader to lose")?;
     let began = world.now_ms;
     if matches!(how, End::Orderly) {
-        let life = world.machines[leader].life.as_ref().ok_or("it is up")?;
+        let life = world.machines[leader].incarnation.as_ref().ok_or("it is up")?;
         let quorum = life.quorum.clone();
         life.runtime.spawn(async move { drop(quorum.transfer_leadership().await) });
         while world.leader().is_none_or(|l| l == leader) {

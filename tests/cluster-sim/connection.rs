@@ -6,20 +6,20 @@ use wellhead_net::in_process::ClientEnd;
 use wellhead_wire::Request;
 use wellhead_wire::headers::{decode_response, encode_request};
 
-pub struct Line {
+pub struct ClientConnection {
     pub slot: usize,
     end: ClientEnd,
     next_id: i32,
 }
 
-pub enum Said {
+pub enum Received {
     Nothing,
-    Answer(Bytes),
+    Response(Bytes),
     /// The connection has ended.
     Closed,
 }
 
-impl Line {
+impl ClientConnection {
     pub fn new(slot: usize, end: ClientEnd) -> Self {
         Self { slot, end, next_id: 1 }
     }
@@ -31,14 +31,14 @@ impl Line {
         Ok(self.end.requests.try_send(frame).is_ok())
     }
     /// The next answer, in the order of the requests.
-    pub fn answer(&mut self) -> Result<Said, String> {
+    pub fn answer(&mut self) -> Result<Received, String> {
         use tokio::sync::mpsc::error::TryRecvError;
         match self.end.responses.try_recv() {
             Ok(frame) => {
-                frame.into_bytes().map(Said::Answer).map_err(|e| format!("an answer: {e}"))
+                frame.into_bytes().map(Received::Response).map_err(|e| format!("an answer: {e}"))
             }
-            Err(TryRecvError::Empty) => Ok(Said::Nothing),
-            Err(TryRecvError::Disconnected) => Ok(Said::Closed),
+            Err(TryRecvError::Empty) => Ok(Received::Nothing),
+            Err(TryRecvError::Disconnected) => Ok(Received::Closed),
         }
     }
 }

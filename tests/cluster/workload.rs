@@ -4,7 +4,7 @@
 //! partition must have ascending numbers, each once, and every one that was acknowledged where it
 //! was said to be.
 
-use crate::nodes::{Life, NODES, Nodes};
+use crate::nodes::{RunningNode, NODES, Nodes};
 use crate::{STUCK, until};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -39,7 +39,7 @@ pub fn admin(bootstrap: &str) -> Admin {
 
 /// Waits until all nodes take part and decide together, so that any one may go. Gives their
 /// addresses, and an admin.
-pub fn together<L: Life>(nodes: &Nodes<L>) -> (String, Admin) {
+pub fn together<L: RunningNode>(nodes: &Nodes<L>) -> (String, Admin) {
     let bootstrap = nodes.bootstrap();
     let admin = admin(&bootstrap);
     brokers(&admin, NODES);
@@ -48,7 +48,7 @@ pub fn together<L: Life>(nodes: &Nodes<L>) -> (String, Admin) {
 }
 
 /// The same with a topic `t` that all of them have in sync.
-pub fn together_on_t<L: Life>(nodes: &Nodes<L>) -> (String, Admin) {
+pub fn together_on_t<L: RunningNode>(nodes: &Nodes<L>) -> (String, Admin) {
     let (bootstrap, admin) = together(nodes);
     create(&admin, "t");
     in_sync(&admin, "t", NODES);
@@ -125,11 +125,11 @@ pub fn fill(path: &Path) {
 }
 
 /// Numbers by partition and offset.
-type Places = BTreeMap<(i32, i64), u64>;
+type RecordsByOffset = BTreeMap<(i32, i64), u64>;
 
 #[derive(Default)]
 struct Acknowledged {
-    places: Places,
+    places: RecordsByOffset,
     errors: Vec<String>,
     last: Option<Instant>,
     gap: Duration,
@@ -193,7 +193,7 @@ impl Writer {
     }
 
     /// Ends it, and gives where each record was said to be. No error may have reached it.
-    pub fn finish(self) -> Places {
+    pub fn finish(self) -> RecordsByOffset {
         self.ends.store(true, Ordering::Relaxed);
         let sent = self.thread.join().expect("the writer");
         let a = std::mem::take(&mut *self.acknowledged.lock());
@@ -233,14 +233,14 @@ fn numbers(records: &RecordSet) -> impl Iterator<Item = ((i32, i64), u64)> + '_ 
 }
 
 /// Reads the whole topic as it is now and compares it with what was acknowledged.
-pub fn check(bootstrap: &str, topic: &str, acknowledged: &Places) {
+pub fn check(bootstrap: &str, topic: &str, acknowledged: &RecordsByOffset) {
     let reader =
         Consumer::new([("bootstrap.servers", bootstrap), ("enable.partition.eof", "true")])
             .expect("a consumer");
     let all: Vec<_> =
         (0..PARTITIONS).map(|p| TopicPartitionOffset::new(topic, p, OFFSET_BEGINNING)).collect();
     reader.assign(&all).expect("assigning");
-    let (mut log, mut ended) = (Places::new(), BTreeSet::new());
+    let (mut log, mut ended) = (RecordsByOffset::new(), BTreeSet::new());
     until("the whole topic is read", || {
         for event in reader.poll(10_000, Duration::from_millis(100)).expect("events") {
             match event {
@@ -265,14 +265,14 @@ pub fn check(bootstrap: &str, topic: &str, acknowledged: &Places) {
 
 /// Members of one group that read and commit.
 pub struct Group {
-    read: Arc<Mutex<Places>>,
+    read: Arc<Mutex<RecordsByOffset>>,
     ends: Arc<AtomicBool>,
     threads: Vec<JoinHandle<()>>,
 }
 
 impl Group {
     pub fn start(bootstrap: &str, topic: &str, group: &str, members: usize) -> Group {
-        let (read, ends) = (Arc::new(Mutex::new(Places::new())), Arc::new(AtomicBool::new(false)));
+        let (read, ends) = (Arc::new(Mutex::new(RecordsByOffset::new())), Arc::new(AtomicBool::new(false)));
         let member = |_| {
             let properties = [
                 ("bootstrap.servers", bootstrap),
@@ -299,7 +299,7 @@ impl Group {
         Group { read, ends, threads }
     }
     /// Waits until the group has read all of these.
-    pub fn reads(&self, all: &Places) {
+    pub fn reads(&self, all: &RecordsByOffset) {
         until("the group reads everything", || {
             let read = self.read.lock();
             (read.len() >= all.len()
