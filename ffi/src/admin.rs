@@ -24,8 +24,9 @@ pub unsafe extern "C" fn wh_admin_new(
 ) -> i32 {
     ffi_call(err, || {
         // SAFETY: the caller's promise (tested: table.c).
-        let (props, out) =
-            unsafe { (properties(properties_ptr, property_count)?, OutParam::new(admin, "the admin")?) };
+        let (props, out) = unsafe {
+            (properties(properties_ptr, property_count)?, OutParam::new(admin, "the admin")?)
+        };
         log::init();
         out.put(handle::insert(Object::Admin(Admin::new(props)?))?);
         Ok(())

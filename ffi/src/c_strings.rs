@@ -18,7 +18,10 @@ fn codes() -> &'static [(i16, CString, CString)] {
     static CODES: OnceLock<Vec<(i16, CString, CString)>> = OnceLock::new();
     let c_string = |text: &str| CString::new(text).unwrap_or_default();
     CODES.get_or_init(|| {
-        Code::ALL.iter().map(|&(code, name, text, _)| (code, c_string(name), c_string(text))).collect()
+        Code::ALL
+            .iter()
+            .map(|&(code, name, text, _)| (code, c_string(name), c_string(text)))
+            .collect()
     })
 }
 

@@ -190,7 +190,11 @@ impl Function {
     }
 
     /// What the function filled in; None where it left it released.
-    fn import_output(&self, array: FFI_ArrowArray, schema: FFI_ArrowSchema) -> Result<Option<RecordBatch>> {
+    fn import_output(
+        &self,
+        array: FFI_ArrowArray,
+        schema: FFI_ArrowSchema,
+    ) -> Result<Option<RecordBatch>> {
         if array.is_released() || schema.release().is_none() {
             return Ok(None);
         }

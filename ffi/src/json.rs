@@ -46,7 +46,8 @@ impl<'a> RequestField<'a> {
         }
     }
     fn int32(&self, default: i32) -> Result<i32> {
-        i32::try_from(self.int(i64::from(default))?).map_err(|_| self.type_error("a number of 32 bits"))
+        i32::try_from(self.int(i64::from(default))?)
+            .map_err(|_| self.type_error("a number of 32 bits"))
     }
     fn flag(&self) -> Result<bool> {
         if self.is_null() {

@@ -15,19 +15,19 @@
 
 pub mod admin;
 pub mod batch;
+pub mod borrow;
 pub mod boundary;
 pub mod broker;
+pub mod c_strings;
 pub mod consumer;
-mod driver_handle;
+pub mod credentials;
 pub mod driver;
+mod driver_handle;
 pub mod functions;
 pub mod handle;
 pub mod json;
-pub mod borrow;
 pub mod lists;
 pub mod log;
-pub mod credentials;
-pub mod c_strings;
 pub mod producer;
 pub mod stats;
 pub mod streams;

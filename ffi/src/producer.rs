@@ -2,7 +2,9 @@
 #![allow(unsafe_code)]
 
 use crate::batch::{Batch, wh_view};
-use crate::boundary::{OutParam, array, array_mut, ffi_call, flags, nullable_len, timeout, wh_error};
+use crate::boundary::{
+    OutParam, array, array_mut, ffi_call, flags, nullable_len, timeout, wh_error,
+};
 use crate::handle::{self, Object};
 use crate::lists::{BatchOut, properties, range, range_text, wh_property};
 use crate::log;

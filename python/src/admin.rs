@@ -24,7 +24,8 @@ use wellhead_base::{Error, Result};
 type ItemResult<T> = (String, Option<Py<KafkaError>>, Option<T>);
 type NodeTuple = (i32, String, i32, Option<String>);
 type ResourceTuple = (i8, String);
-type ConfigEntryTuple = (String, Option<String>, i8, bool, bool, bool, Vec<(String, Option<String>, i8)>);
+type ConfigEntryTuple =
+    (String, Option<String>, i8, bool, bool, bool, Vec<(String, Option<String>, i8)>);
 type MemberTuple = (String, Option<String>, String, String, Py<PyList>);
 type GroupTuple = (String, String, String, String, Vec<MemberTuple>, NodeTuple, i32);
 
@@ -166,13 +167,20 @@ impl Admin {
             });
             Mutex::new(rx)
         });
-        Ok(Self { engine: ForkGuard::new(engine), background_errors: troubles, closed: AtomicBool::new(false) })
+        Ok(Self {
+            engine: ForkGuard::new(engine),
+            background_errors: troubles,
+            closed: AtomicBool::new(false),
+        })
     }
     /// Waits a moment for what goes wrong beside the calls; None: the client is closed, or the
     /// interpreter is ending.
     fn next_troubles(&self, py: Python<'_>) -> PyResult<Option<Vec<Py<KafkaError>>>> {
         let Some(troubles) = &self.background_errors else { return Ok(None) };
-        if !self.engine.in_owning_process() || self.closed.load(Ordering::Relaxed) || exit::is_finalizing() {
+        if !self.engine.in_owning_process()
+            || self.closed.load(Ordering::Relaxed)
+            || exit::is_finalizing()
+        {
             return Ok(None);
         }
         let found: Vec<Error> = py.detach(|| {
@@ -246,7 +254,11 @@ impl Admin {
             })
             .collect();
         let timeout = wait::seconds(Some(timeout));
-        item_results(py, self.run(py, move |a| a.create_topics(&topics, timeout, validate_only))?, Ok)
+        item_results(
+            py,
+            self.run(py, move |a| a.create_topics(&topics, timeout, validate_only))?,
+            Ok,
+        )
     }
     fn delete_topics(
         &self,

@@ -196,7 +196,10 @@ fn arrow_error(e: &ArrowError) -> PyErr {
     errors::raise_code(Code::FAIL, &format!("cannot make Arrow columns: {e}"))
 }
 
-pub fn stream_capsule<'py>(py: Python<'py>, parts: &[RecordRange]) -> PyResult<Bound<'py, PyCapsule>> {
+pub fn stream_capsule<'py>(
+    py: Python<'py>,
+    parts: &[RecordRange],
+) -> PyResult<Bound<'py, PyCapsule>> {
     let schema = Arc::new(schema());
     let made = py.detach(|| chunks(parts, &schema)).map_err(|e| arrow_error(&e))?;
     let reader = RecordBatchIterator::new(made.into_iter().map(Ok), schema);

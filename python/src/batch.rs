@@ -33,7 +33,11 @@ impl Batch {
             let n = p.to - p.from;
             let (first, end) = (from.clamp(at, at + n) - at, to.clamp(at, at + n) - at);
             if first < end {
-                parts.push(RecordRange { set: p.set.clone(), from: p.from + first, to: p.from + end });
+                parts.push(RecordRange {
+                    set: p.set.clone(),
+                    from: p.from + first,
+                    to: p.from + end,
+                });
             }
             at += n;
         }
@@ -110,7 +114,11 @@ impl Batch {
     }
     /// The record at `index` as a Message (negative counts from the end), or the records of a slice
     /// as a Batch.
-    fn __getitem__<'py>(&self, py: Python<'py>, index: BatchIndex<'py>) -> PyResult<Bound<'py, PyAny>> {
+    fn __getitem__<'py>(
+        &self,
+        py: Python<'py>,
+        index: BatchIndex<'py>,
+    ) -> PyResult<Bound<'py, PyAny>> {
         let index = match index {
             BatchIndex::One(i) => i,
             BatchIndex::Slice(slice) => {

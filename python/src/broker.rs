@@ -24,7 +24,12 @@ impl Broker {
         let bootstrap = engine.bootstrap_servers();
         let addresses = engine.listen_addrs().iter().map(ToString::to_string).collect();
         let registry = engine.registry_url();
-        Ok(Self { engine: Mutex::new(Some(ForkGuard::new(engine))), bootstrap, addresses, registry })
+        Ok(Self {
+            engine: Mutex::new(Some(ForkGuard::new(engine))),
+            bootstrap,
+            addresses,
+            registry,
+        })
     }
     fn bootstrap_servers(&self) -> String {
         self.bootstrap.clone()

@@ -161,7 +161,10 @@ impl Consumer {
         *lock(&self.logger) = logger;
         let _ = self.client_log.set(log::ClientLog::register(engine.speaker()));
         let _ = self.stats.set(StatsCallback::new(stats_cb, stats_interval_ms));
-        let handle = Arc::new(ConsumerHandle { engine: ForkGuard::new(engine), closed: AtomicBool::new(false) });
+        let handle = Arc::new(ConsumerHandle {
+            engine: ForkGuard::new(engine),
+            closed: AtomicBool::new(false),
+        });
         self.handle
             .set(handle)
             .map_err(|_| PyRuntimeError::new_err("Consumer.__init__() was called twice"))
@@ -629,7 +632,9 @@ impl Consumer {
     }
     /// Outcomes of commits that came while it closed. Other news is nobody's any more.
     fn serve_final_commits(&self, slf: &Bound<'_, Self>) -> PyResult<()> {
-        let Some(handle) = self.handle.get().filter(|h| h.engine.in_owning_process()) else { return Ok(()) };
+        let Some(handle) = self.handle.get().filter(|h| h.engine.in_owning_process()) else {
+            return Ok(());
+        };
         for event in handle.engine.get().last_events() {
             if matches!(event, Event::Committed { .. }) {
                 self.handle_event(slf, event)?;

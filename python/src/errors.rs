@@ -25,8 +25,11 @@ pub fn raise(e: &Error) -> PyErr {
 /// As `raise`, with the operation before the text: `Failed to ...: Local: Timed out`.
 pub fn raise_with(e: &Error, context: &str) -> PyErr {
     Python::attach(|py| {
-        let text =
-            if context.is_empty() { reason(e) } else { Some(format!("{context}: {}", e.message())) };
+        let text = if context.is_empty() {
+            reason(e)
+        } else {
+            Some(format!("{context}: {}", e.message()))
+        };
         match new_kafka_error(py, e.code, text, e.fatal, e.retriable()) {
             Ok(error) => KafkaException::new_err((error,)),
             Err(err) => err,
@@ -88,7 +91,11 @@ pub fn to_kafka_error(py: Python<'_>, e: &Error) -> PyResult<Py<KafkaError>> {
 }
 
 /// An error object with another text.
-pub fn kafka_error_with_text(py: Python<'_>, code: Code, text: Option<String>) -> PyResult<Py<KafkaError>> {
+pub fn kafka_error_with_text(
+    py: Python<'_>,
+    code: Code,
+    text: Option<String>,
+) -> PyResult<Py<KafkaError>> {
     new_kafka_error(py, code, text, false, code.retriable())
 }
 

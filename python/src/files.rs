@@ -3,9 +3,9 @@
 //! Owns: that the files of a name are one stream, read anew each time. What a file is like is found
 //! out by `wellhead-files`.
 
+use crate::dropped_records::Told;
 use crate::errors;
 use crate::frame::Frame;
-use crate::dropped_records::Told;
 use crate::wait::lock;
 use arrow_array::ffi_stream::FFI_ArrowArrayStream;
 use arrow_array::{RecordBatch, RecordBatchReader};
@@ -59,7 +59,12 @@ impl Files {
         let places =
             columns.iter().map(|c| wellhead_files::column(names(), c)).collect::<Result<_>>();
         let places = places.map_err(|e| PyValueError::new_err(e.message().to_owned()))?;
-        Ok(Self::with_columns(self.table.clone(), Some(places), self.dropped.clone_ref(py), self.read.clone()))
+        Ok(Self::with_columns(
+            self.table.clone(),
+            Some(places),
+            self.dropped.clone_ref(py),
+            self.read.clone(),
+        ))
     }
     /// The columns' types, as the engine writes them.
     fn types(&self) -> Vec<String> {

@@ -177,7 +177,8 @@ impl Frame {
         Ok((self.__arrow_c_schema__(py)?, PyCapsule::new_with_value(py, array, c"arrow_array")?))
     }
     fn __arrow_c_schema__<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyCapsule>> {
-        let schema = FFI_ArrowSchema::try_from(&*self.batch.schema()).map_err(|e| arrow_error(&e))?;
+        let schema =
+            FFI_ArrowSchema::try_from(&*self.batch.schema()).map_err(|e| arrow_error(&e))?;
         PyCapsule::new_with_value(py, schema, c"arrow_schema")
     }
     /// A batch of what a function gave: another frame, a dict of columns, or what has an Arrow
@@ -205,7 +206,8 @@ impl Frame {
             let batch = if batches.len() == 1 {
                 batches.into_iter().next().expect("one")
             } else {
-                arrow_select::concat::concat_batches(&schema, &batches).map_err(|e| arrow_error(&e))?
+                arrow_select::concat::concat_batches(&schema, &batches)
+                    .map_err(|e| arrow_error(&e))?
             };
             return Ok(Frame::new(&batch));
         }

@@ -48,7 +48,9 @@ fn rewrite_expr(e: &mut Expr, top_level: bool, outer_tables: &[String]) {
                 || matches!(&**expr, Expr::Nested(n) if matches!(**n, Expr::InSubquery { .. }));
             rewrite_expr(expr, top_level && one, outer_tables);
         }
-        Expr::InSubquery { expr, subquery, negated } if !top_level && !is_correlated(subquery, outer_tables) => {
+        Expr::InSubquery { expr, subquery, negated }
+            if !top_level && !is_correlated(subquery, outer_tables) =>
+        {
             let not = if *negated { "NOT " } else { "" };
             let text = format!(
                 "({not}CASE WHEN (SELECT count(*) FROM ({subquery}) AS wellhead_rows) = 0 THEN \

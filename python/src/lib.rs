@@ -8,8 +8,6 @@
 #![allow(clippy::unused_self, clippy::type_complexity)]
 
 mod admin;
-#[cfg(feature = "full")]
-mod query_engine;
 mod arrow;
 mod batch;
 mod broker;
@@ -18,27 +16,29 @@ mod command;
 mod consumer;
 #[cfg(feature = "full")]
 mod copy;
-mod shutdown;
+mod dropped_records;
 mod errors;
 mod exit;
 #[cfg(feature = "full")]
 mod files;
-mod push_query;
 mod frame;
 mod handle;
+#[cfg(feature = "full")]
+mod in_subquery;
 #[cfg(feature = "full")]
 mod load;
 mod log;
 mod message;
-#[cfg(feature = "full")]
-mod in_subquery;
 mod producer;
+mod push_query;
+#[cfg(feature = "full")]
+mod query_engine;
+mod shutdown;
 #[cfg(feature = "full")]
 mod sql;
 mod stats;
 mod streams;
 mod table;
-mod dropped_records;
 mod types;
 mod wait;
 
@@ -61,14 +61,12 @@ mod _wellhead {
     #[pymodule_export]
     use super::consumer::Consumer;
     #[pymodule_export]
-    use super::shutdown::_end_clients;
+    use super::dropped_records::Told;
     #[pymodule_export]
     use super::exit::_leaving;
     #[cfg(feature = "full")]
     #[pymodule_export]
     use super::files::Files;
-    #[pymodule_export]
-    use super::push_query::Following;
     #[pymodule_export]
     use super::frame::Frame;
     #[cfg(feature = "full")]
@@ -80,6 +78,10 @@ mod _wellhead {
     use super::message::Message;
     #[pymodule_export]
     use super::producer::Producer;
+    #[pymodule_export]
+    use super::push_query::Following;
+    #[pymodule_export]
+    use super::shutdown::_end_clients;
     #[cfg(feature = "full")]
     #[pymodule_export]
     use super::sql::{_compute, _panes, _sql_limits, _sql_names, _sql_ready};
@@ -90,8 +92,6 @@ mod _wellhead {
     };
     #[pymodule_export]
     use super::table::Table;
-    #[pymodule_export]
-    use super::dropped_records::Told;
     #[pymodule_export]
     use super::types::TopicPartition;
     #[pymodule_export]

@@ -32,8 +32,10 @@ struct PyFileReader {
 impl io::Read for PyFileReader {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         if self.position == self.buffer.len() {
-            (self.buffer, self.position) =
-                (Python::attach(|py| read_chunk(self.file.bind(py))).map_err(io::Error::other)?, 0);
+            (self.buffer, self.position) = (
+                Python::attach(|py| read_chunk(self.file.bind(py))).map_err(io::Error::other)?,
+                0,
+            );
         }
         let n = out.len().min(self.buffer.len() - self.position);
         out[..n].copy_from_slice(&self.buffer[self.position..self.position + n]);
@@ -153,8 +155,12 @@ pub fn _load<'py>(
         all.extend(inputs(name, source, &settings)?);
     }
     let out = PyDict::new(py);
-    let mut listener =
-        ProgressListener { progress, inferred: Vec::new(), last_check: Instant::now(), raised: None };
+    let mut listener = ProgressListener {
+        progress,
+        inferred: Vec::new(),
+        last_check: Instant::now(),
+        raised: None,
+    };
     let Some(topic) = topic else {
         out.set_item("files", dry_run(py, all, &settings, &mut listener)?)?;
         out.set_item("understood", listener.inferred)?;

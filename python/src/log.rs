@@ -18,8 +18,8 @@ use std::sync::{Arc, Mutex, Once};
 use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};
-use wellhead_base::process::PerProcess;
 use wellhead_base::log_context::Speaker;
+use wellhead_base::process::PerProcess;
 
 const QUEUED_LINES_MAX: usize = 100;
 
@@ -130,7 +130,9 @@ fn forward_shared() {
         }
         heard.forwarder_running.store(false, Ordering::SeqCst);
         // What came since has seen this thread awake.
-        if !heard.shared.non_empty.load(Ordering::Acquire) || heard.forwarder_running.swap(true, Ordering::SeqCst) {
+        if !heard.shared.non_empty.load(Ordering::Acquire)
+            || heard.forwarder_running.swap(true, Ordering::SeqCst)
+        {
             return;
         }
     }

@@ -435,7 +435,9 @@ pub fn bytes_arg<'py>(o: Option<&Bound<'py, PyAny>>) -> PyResult<Option<BytesArg
 }
 
 /// Headers of the caller: a dict or another mapping, or a list or tuple of (name, value).
-pub fn headers<'py>(o: Option<&Bound<'py, PyAny>>) -> PyResult<Vec<(String, Option<BytesArg<'py>>)>> {
+pub fn headers<'py>(
+    o: Option<&Bound<'py, PyAny>>,
+) -> PyResult<Vec<(String, Option<BytesArg<'py>>)>> {
     let Some(o) = o else { return Ok(Vec::new()) };
     let mut out = Vec::new();
     if let Ok(d) = o.cast::<PyDict>() {

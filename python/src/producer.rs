@@ -176,7 +176,8 @@ impl Producer {
         let mut raised = Ok(errors.len());
         for e in &errors {
             if raised.is_ok() {
-                raised = callback.call1(py, (errors::to_kafka_error(py, e)?,)).map(|_| errors.len());
+                raised =
+                    callback.call1(py, (errors::to_kafka_error(py, e)?,)).map(|_| errors.len());
             } else {
                 let logger = lock(&self.logger).as_ref().map(|l| l.clone_ref(py));
                 log::warn(py, logger.as_ref(), e.message())?;
@@ -204,8 +205,10 @@ impl Producer {
         let value_bytes = message::bytes_of(value, &mut value_data)?;
         let key_bytes = message::bytes_of(key, &mut key_data)?;
         let header_data = message::headers(headers)?;
-        let borrowed: Vec<(&str, Option<&[u8]>)> =
-            header_data.iter().map(|(n, v)| (n.as_str(), v.as_ref().map(BytesArg::as_slice))).collect();
+        let borrowed: Vec<(&str, Option<&[u8]>)> = header_data
+            .iter()
+            .map(|(n, v)| (n.as_str(), v.as_ref().map(BytesArg::as_slice)))
+            .collect();
         let callback = match callback {
             Some(c) => Some(c.clone().unbind()),
             None if !inner.reports.load(Ordering::Relaxed) => None,
@@ -500,8 +503,10 @@ impl Producer {
     /// on, and is given up when nothing was delivered for `patience` seconds, so that the exception
     /// is seen although the cluster is away.
     fn _leave(&self, py: Python<'_>, patience: f64) -> PyResult<()> {
-        let Some(inner) =
-            self.inner.get().filter(|i| i.engine.in_owning_process() && !self.closed.load(Ordering::Relaxed))
+        let Some(inner) = self
+            .inner
+            .get()
+            .filter(|i| i.engine.in_owning_process() && !self.closed.load(Ordering::Relaxed))
         else {
             return Ok(());
         };

@@ -39,7 +39,13 @@ pub fn _end_clients(
         std::thread::scope(|s| {
             for c in &consumers {
                 // Where no thread can be started it is closed here, one after the other.
-                let close = || drop(if failed { c.give_up(CONSUMER_CLOSE_TIMEOUT) } else { c.close(CONSUMER_CLOSE_TIMEOUT) });
+                let close = || {
+                    drop(if failed {
+                        c.give_up(CONSUMER_CLOSE_TIMEOUT)
+                    } else {
+                        c.close(CONSUMER_CLOSE_TIMEOUT)
+                    })
+                };
                 if std::thread::Builder::new()
                     .stack_size(128 * 1024)
                     .spawn_scoped(s, close)

@@ -226,12 +226,19 @@ pub fn _sql_ready(
         writer.udfs,
         pseudo,
         in_order,
-        windows.into_iter().map(|(name, pane)| (name, needs_whole_group(pane), lengths(pane))).collect(),
+        windows
+            .into_iter()
+            .map(|(name, pane)| (name, needs_whole_group(pane), lengths(pane)))
+            .collect(),
     ))
 }
 
 /// A name without quotes may be written in any case where that leaves no choice.
-fn resolve_column_case(statement: &mut Statement, names: &StatementNames, tables: &HashMap<String, Columns>) {
+fn resolve_column_case(
+    statement: &mut Statement,
+    names: &StatementNames,
+    tables: &HashMap<String, Columns>,
+) {
     let columns: Vec<&str> = names
         .tables
         .iter()
@@ -382,8 +389,9 @@ pub fn _compute(expression: &str, columns: Columns, given: &Frame) -> PyResult<F
     let schema = schema(&columns)?;
     let ready = Bound::new(&e, &schema).map_err(|e| raise(&e))?;
     let rows = given.batch();
-    let own =
-        |(c, f): (&ArrayRef, &Field)| arrow_cast::cast(c, &f.ty.arrow()).map_err(|e| value_error(&e));
+    let own = |(c, f): (&ArrayRef, &Field)| {
+        arrow_cast::cast(c, &f.ty.arrow()).map_err(|e| value_error(&e))
+    };
     let own = rows.columns().iter().zip(schema.fields()).map(own).collect::<PyResult<Vec<_>>>()?;
     let value =
         ready.eval(&Chunk::new(schema, own, vec![0; rows.num_rows()])).map_err(|e| raise(&e))?;
@@ -556,8 +564,9 @@ impl ExprRewriter {
                 name
             }
         };
-        let reference =
-            |(c, _): &(String, String)| self.known.get(c)?.as_ref().map(|(_, reference)| reference.clone());
+        let reference = |(c, _): &(String, String)| {
+            self.known.get(c)?.as_ref().map(|(_, reference)| reference.clone())
+        };
         Some((ready.ty().clone(), call(&name, columns.iter().filter_map(reference).collect())))
     }
     fn groups(&mut self, by: &ast::GroupByExpr) {

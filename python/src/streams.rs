@@ -38,7 +38,11 @@ pub fn raise(e: &Error) -> PyErr {
 type CallbackException = Arc<Mutex<Option<PyErr>>>;
 
 /// Calls Python from the engine. The error's text is the traceback.
-fn call<T>(name: &str, raised: &CallbackException, work: impl FnOnce(Python<'_>) -> PyResult<T>) -> Result<T> {
+fn call<T>(
+    name: &str,
+    raised: &CallbackException,
+    work: impl FnOnce(Python<'_>) -> PyResult<T>,
+) -> Result<T> {
     let over = || Error::new(Code::DESTROY, "the interpreter is ending");
     if exit::is_finalizing() {
         return Err(over());
@@ -65,7 +69,12 @@ fn traceback(py: Python<'_>, e: &PyErr) -> String {
 
 type PyFunctions = HashMap<String, Py<PyAny>>;
 
-fn functions(map: PyFunctions, foreach: PyFunctions, process: PyFunctions, raised: &CallbackException) -> Functions {
+fn functions(
+    map: PyFunctions,
+    foreach: PyFunctions,
+    process: PyFunctions,
+    raised: &CallbackException,
+) -> Functions {
     let mut f = Functions::default();
     for (name, function) in map {
         let (raised, name_of) = (raised.clone(), name.clone());
@@ -94,7 +103,8 @@ fn functions(map: PyFunctions, foreach: PyFunctions, process: PyFunctions, raise
         let (raised, name_of) = (raised.clone(), name.clone());
         let called: BatchedFn = Arc::new(move |why, event_time, batch: &RecordBatch| {
             call(&name_of, &raised, |py| {
-                let output = function.bind(py).call1((why as i32, event_time, Frame::new(batch)))?;
+                let output =
+                    function.bind(py).call1((why as i32, event_time, Frame::new(batch)))?;
                 let (rows, changes): (Option<Bound<'_, Frame>>, Option<Bound<'_, Frame>>) =
                     output.extract()?;
                 Ok(Gave {

@@ -4,11 +4,11 @@
 //! nothing of Python; nothing is read before the first batch is asked for, and letting go of the
 //! stream ends the reading. Does not own: what is a row, which is the streams engine's.
 
+use crate::dropped_records::Told;
 use crate::errors;
 use crate::exit;
 use crate::frame::Frame;
 use crate::streams::raise;
-use crate::dropped_records::Told;
 use crate::wait::{self, ForkGuard, lock};
 use arrow_array::ffi_stream::FFI_ArrowArrayStream;
 use arrow_array::{RecordBatch, RecordBatchOptions, RecordBatchReader};
@@ -101,7 +101,14 @@ impl Table {
             .collect::<Result<Vec<_>, _>>()
             .map_err(|e| wrong(&e))?;
         let schema = Arc::new(rows.project(&columns).map_err(|e| wrong(&e))?);
-        Ok(Self { plan, client, timeout: wait::seconds(Some(timeout)), columns, schema, dropped: told })
+        Ok(Self {
+            plan,
+            client,
+            timeout: wait::seconds(Some(timeout)),
+            columns,
+            schema,
+            dropped: told,
+        })
     }
     fn __arrow_c_schema__<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyCapsule>> {
         let schema = FFI_ArrowSchema::try_from(&*self.schema)
@@ -195,8 +202,9 @@ impl TopicBatchReader {
             let Some(chunks) = chunks else { break };
             for c in chunks.iter().filter(|c| !c.is_empty()) {
                 let rows = Frame::new(&c.to_record_batch()?);
-                self.ready
-                    .push_back(project_and_cast(rows.batch(), &self.columns, &self.schema).map_err(kernel)?);
+                self.ready.push_back(
+                    project_and_cast(rows.batch(), &self.columns, &self.schema).map_err(kernel)?,
+                );
             }
             if !self.ready.is_empty() {
                 return Ok(true);

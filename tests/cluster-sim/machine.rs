@@ -183,7 +183,8 @@ impl Machine {
                 Some(listening.map(|()| starting.start()).map_err(|e| e.to_string()));
         });
         drop(context);
-        self.incarnation = Some(Incarnation { node, name, server, shared, up: false, stopping: false, runtime });
+        self.incarnation =
+            Some(Incarnation { node, name, server, shared, up: false, stopping: false, runtime });
         Ok(())
     }
 
@@ -276,7 +277,8 @@ impl Machine {
         self.incarnation.is_some()
     }
     pub fn runs(&self, now_ms: i64) -> bool {
-        self.incarnation.as_ref().is_some_and(|l| l.up && !l.stopping) && now_ms >= self.paused_until
+        self.incarnation.as_ref().is_some_and(|l| l.up && !l.stopping)
+            && now_ms >= self.paused_until
     }
     /// A connection with the node's server; None where nobody listens.
     pub fn connect(&self) -> Option<ClientEnd> {

@@ -3,8 +3,8 @@
 //! found. Each seed is one thread's work and repeats.
 
 mod admin;
-mod history;
 mod connection;
+mod history;
 mod machine;
 mod net;
 mod node_log;

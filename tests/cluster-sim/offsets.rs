@@ -34,7 +34,13 @@ pub struct Offsets {
 
 impl Offsets {
     pub fn new() -> Self {
-        Self { line: None, pending: PendingRequest::Nothing, coordinator: None, tried: 0, acknowledged: -1 }
+        Self {
+            line: None,
+            pending: PendingRequest::Nothing,
+            coordinator: None,
+            tried: 0,
+            acknowledged: -1,
+        }
     }
     fn again(&mut self) {
         (self.line, self.pending, self.coordinator) = (None, PendingRequest::Nothing, None);

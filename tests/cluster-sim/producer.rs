@@ -1,8 +1,8 @@
 //! An idempotent producer that writes to one partition with acks=all and never gives up: each batch
 //! goes out again until it is acknowledged, in order.
 
-use crate::history::Sent;
 use crate::connection::{ClientConnection, Received, decode};
+use crate::history::Sent;
 use crate::world::World;
 use std::collections::VecDeque;
 use wellhead_base::{Code, TopicId};

@@ -1,8 +1,8 @@
 //! A reader of one partition: it fetches from whoever leads, record after record. What it has read
 //! must never be out of range anywhere.
 
-use crate::history::read;
 use crate::connection::{ClientConnection, Received, decode};
+use crate::history::read;
 use crate::world::World;
 use wellhead_base::Code;
 use wellhead_wire::messages::FetchRequest;

@@ -5,8 +5,8 @@ mod disk_faults;
 mod scenarios;
 
 use crate::admin::{Admin, TOPICS};
-use crate::history::{Part, Sent, read};
 use crate::connection::ClientConnection;
+use crate::history::{Part, Sent, read};
 use crate::machine::{Machine, WALL_MS};
 use crate::net::{Dialing, Net, host, refused};
 use crate::offsets::Offsets;
@@ -21,7 +21,7 @@ use wellhead_base::env::Rng;
 use wellhead_log::ReadUpTo;
 use wellhead_net::Address;
 use wellhead_record::Batches;
-use wellhead_state::image::{MetadataImage, METADATA_TOPIC, Record};
+use wellhead_state::image::{METADATA_TOPIC, MetadataImage, Record};
 
 /// The quorum's own log.
 const QUORUM_TOPIC: &str = "__cluster_quorum";

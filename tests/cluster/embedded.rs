@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 use wellhead_broker::Broker;
 use wellhead_client::admin::{AlterOp, ConfigChange, ConfigResource, NewTopic, ResourceType};
-use wellhead_cluster_tests::nodes::{RunningNode, NODES, Nodes};
+use wellhead_cluster_tests::nodes::{NODES, Nodes, RunningNode};
 use wellhead_cluster_tests::workload::{self, Group, Writer};
 use wellhead_cluster_tests::{STUCK, until};
 use wellhead_wire::messages::{DescribeTopicPartitionsRequest, MetadataRequest, MetadataResponse};

@@ -7,7 +7,7 @@ use std::time::Instant;
 use wellhead_base::env::Rng;
 use wellhead_client::Admin;
 use wellhead_cluster_tests::net::{self, CLIENTS, Isolated, Net, SMALL_DISK};
-use wellhead_cluster_tests::nodes::{RunningNode, NODES, Nodes};
+use wellhead_cluster_tests::nodes::{NODES, Nodes, RunningNode};
 use wellhead_cluster_tests::workload::{self, Group, Writer};
 use wellhead_cluster_tests::{STUCK, isolation, until};
 

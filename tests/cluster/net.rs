@@ -9,7 +9,7 @@
 //! bridge. A way is cut by a wrong hardware address of the other side: packets leave and reach
 //! nobody, as with a broken switch, and both ends keep their connections until they miss the other.
 
-use crate::nodes::{Command, RunningNode, Process, secret_of};
+use crate::nodes::{Command, Process, RunningNode, secret_of};
 use crate::until;
 use std::io::Write;
 use std::path::Path;

@@ -3,7 +3,7 @@
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use wellhead_cluster_tests::nodes::{RunningNode, NODES, Nodes, Process};
+use wellhead_cluster_tests::nodes::{NODES, Nodes, Process, RunningNode};
 use wellhead_cluster_tests::workload::{self, Group, Writer};
 use wellhead_cluster_tests::{schemas, until};
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use wellhead_broker::Broker;
 use wellhead_client::admin::NewTopic;
 use wellhead_client::{Admin, Consumer, Event, Producer, ProducerRecord, TopicPartition};
-use wellhead_cluster_tests::nodes::{RunningNode, NODES, Nodes};
+use wellhead_cluster_tests::nodes::{NODES, Nodes, RunningNode};
 use wellhead_cluster_tests::{STUCK, until, workload};
 
 /// A node in a rack of its own, `r1` to `r3`.

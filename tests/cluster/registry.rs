@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use wellhead_broker::Broker;
-use wellhead_cluster_tests::nodes::{RunningNode, NODES, Nodes};
+use wellhead_cluster_tests::nodes::{NODES, Nodes, RunningNode};
 use wellhead_cluster_tests::schemas::{ask, in_sync, knows, register};
 use wellhead_cluster_tests::{until, workload};
 

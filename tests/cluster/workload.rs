@@ -4,7 +4,7 @@
 //! partition must have ascending numbers, each once, and every one that was acknowledged where it
 //! was said to be.
 
-use crate::nodes::{RunningNode, NODES, Nodes};
+use crate::nodes::{NODES, Nodes, RunningNode};
 use crate::{STUCK, until};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -272,7 +272,8 @@ pub struct Group {
 
 impl Group {
     pub fn start(bootstrap: &str, topic: &str, group: &str, members: usize) -> Group {
-        let (read, ends) = (Arc::new(Mutex::new(RecordsByOffset::new())), Arc::new(AtomicBool::new(false)));
+        let (read, ends) =
+            (Arc::new(Mutex::new(RecordsByOffset::new())), Arc::new(AtomicBool::new(false)));
         let member = |_| {
             let properties = [
                 ("bootstrap.servers", bootstrap),

@@ -2,7 +2,7 @@
 //! it claims and what it yields are both bounded, whatever the codec.
 
 use crate::MEMORY;
-use crate::memory::{run_exclusively, directory};
+use crate::memory::{directory, run_exclusively};
 use std::time::{Duration, Instant};
 use wellhead_base::limits::{DECOMPRESSED_BATCH_BYTES_MAX, produced_batch_bytes_max};
 use wellhead_broker::Broker;

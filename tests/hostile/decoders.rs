@@ -2,7 +2,7 @@
 
 use crate::convert::{FromJson, Run};
 use crate::json::with_message;
-use crate::memory::{allowed, run_exclusively, peak};
+use crate::memory::{allowed, peak, run_exclusively};
 use crate::schema::Type;
 use crate::walk::{Content, build, definitions, lies, marks};
 use bytes::Bytes;

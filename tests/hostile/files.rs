@@ -2,7 +2,7 @@
 //! and gives out what was written and nothing else, or says what is wrong and with which file. Nothing outside is touched.
 
 use crate::MEMORY;
-use crate::memory::{run_exclusively, directory};
+use crate::memory::{directory, run_exclusively};
 use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};

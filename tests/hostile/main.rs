@@ -15,7 +15,6 @@ mod json;
 #[path = "../../core/wire/generator/schema.rs"]
 mod schema;
 
-mod responses;
 mod bombs;
 mod brokers;
 mod decoders;
@@ -23,6 +22,7 @@ mod files;
 mod log;
 mod memory;
 mod proxy;
+mod responses;
 mod server;
 mod walk;
 

@@ -233,7 +233,9 @@ fn changed(
         ResponseFault::Twice => {
             ("twice".into(), [with_length(answer.to_vec()), with_length(answer.to_vec())].concat())
         }
-        ResponseFault::Longer => ("bytes behind it".into(), with_length([answer, &[0xff; 64]].concat())),
+        ResponseFault::Longer => {
+            ("bytes behind it".into(), with_length([answer, &[0xff; 64]].concat()))
+        }
         ResponseFault::Hangup => ("the connection ends".into(), Vec::new()),
     };
     s.injected += 1;

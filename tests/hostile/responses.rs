@@ -249,7 +249,12 @@ fn cases(proxy: &Proxy, all: &[Message]) -> Vec<Case> {
             for n in [i32::MAX, i32::MIN, -1, 0, 1, 3, 9_999_999, 10_000_001] {
                 add(ResponseFault::Length(n));
             }
-            for wrong in [ResponseFault::Correlation, ResponseFault::Twice, ResponseFault::Longer, ResponseFault::Hangup] {
+            for wrong in [
+                ResponseFault::Correlation,
+                ResponseFault::Twice,
+                ResponseFault::Longer,
+                ResponseFault::Hangup,
+            ] {
                 add(wrong);
             }
         }

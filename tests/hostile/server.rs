@@ -1,7 +1,7 @@
 //! The same lies through the server's real path: frames to an open broker, in process and over TCP. Every frame is answered or ends
 //! its connection with a log line that names the peer, the broker goes on, and what a frame costs stays in proportion to it.
 
-use crate::memory::{allowed, run_exclusively, directory};
+use crate::memory::{allowed, directory, run_exclusively};
 use crate::schema::{Field, Message, Type};
 use crate::walk::{Content, Kind, build, definitions, lies, marks};
 use crate::{MEMORY, log};

@@ -72,7 +72,11 @@ struct Member {
 }
 
 impl Member {
-    fn start(name: &'static str, board: &Arc<SharedProgress>, pairs: Vec<(&'static str, String)>) -> Self {
+    fn start(
+        name: &'static str,
+        board: &Arc<SharedProgress>,
+        pairs: Vec<(&'static str, String)>,
+    ) -> Self {
         let (board, leave) = (board.clone(), Arc::new(AtomicBool::new(false)));
         let told = leave.clone();
         let thread = std::thread::spawn(move || {

@@ -73,8 +73,12 @@ mod tests {
 
     /// Three stopped voters: 0 has everything, 1 lags, and 2 has everything and an old backup.
     fn stopped_voters(seed: u64) -> (World, Backup) {
-        let plan =
-            Plan { propose_ms: 400, step_ms: 10, sync_ms: 10, ..Plan::calm(QuorumTiming::default(), 3) };
+        let plan = Plan {
+            propose_ms: 400,
+            step_ms: 10,
+            sync_ms: 10,
+            ..Plan::calm(QuorumTiming::default(), 3)
+        };
         let mut world = World::new(seed, plan, Trace::new(false));
         (0..3).for_each(|slot| world.start(slot, slot == 0).unwrap());
         run(&mut world, 3_000);

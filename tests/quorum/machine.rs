@@ -13,9 +13,10 @@ use wellhead_base::TopicId;
 use wellhead_base::env::{Clock, ManualClock, Rng};
 use wellhead_log::sim::SimDisk;
 use wellhead_log::{
-    AppendInfo, CleanupPolicy, CommitMode, LogConfig, LogDir, LogDirOptions, AppendOrigin, PartitionLog,
+    AppendInfo, AppendOrigin, CleanupPolicy, CommitMode, LogConfig, LogDir, LogDirOptions,
+    PartitionLog,
 };
-use wellhead_quorum::{Address, Blocking, Member, QuorumOptions, Quorum};
+use wellhead_quorum::{Address, Blocking, Member, Quorum, QuorumOptions};
 use wellhead_record::{BatchBuilder, BatchRef, BuilderOptions, NO_HEADERS};
 
 pub struct Machine {
@@ -147,7 +148,8 @@ impl Machine {
             if !self.damaged {
                 return Err(format!("nobody damaged its files, but {damage}"));
             }
-            Quorum::quarantine(&self.disk.disk(), &dir, &*open()?, &damage).map_err(|e| text(&e))?;
+            Quorum::quarantine(&self.disk.disk(), &dir, &*open()?, &damage)
+                .map_err(|e| text(&e))?;
             lock(history).repairs += 1;
         }
         let metadata = open()?;
@@ -210,7 +212,9 @@ impl Machine {
 
     /// The process is gone, and with the power what was not synced.
     pub fn end(&mut self, power: Option<u64>) {
-        if let Some(Incarnation { quorum, image, dir, metadata, runtime, .. }) = self.incarnation.take() {
+        if let Some(Incarnation { quorum, image, dir, metadata, runtime, .. }) =
+            self.incarnation.take()
+        {
             // What waits for a sync holds the directory. Nothing of it may reach the disk any more.
             self.disk.power_off_at(self.disk.changes());
             drop(dir.commit_now());

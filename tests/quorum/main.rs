@@ -97,8 +97,11 @@ mod tests {
     /// Its heartbeats need no disk, so that the others would follow it for ever.
     #[test]
     fn a_leader_whose_disk_is_stuck_hands_over() {
-        let mut world =
-            World::new(1, Plan::calm(wellhead_quorum::QuorumTiming::default(), 3), Trace::new(false));
+        let mut world = World::new(
+            1,
+            Plan::calm(wellhead_quorum::QuorumTiming::default(), 3),
+            Trace::new(false),
+        );
         for slot in 0..3 {
             world.start(slot, slot == 0).unwrap();
         }

@@ -3,7 +3,7 @@
 use crate::damage::{self, Backup};
 use crate::history::{Shared, figure, lock};
 use crate::machine::{Machine, batch};
-use crate::net::{Packet, Net, Payload};
+use crate::net::{Net, Packet, Payload};
 use crate::plan::Plan;
 use crate::trace::Trace;
 use std::io;
@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use wellhead_base::env::Rng;
 use wellhead_log::ReadUpTo;
-use wellhead_quorum::{MetadataBatch, CommittedBatch, Member, Propose, QuorumError};
+use wellhead_quorum::{CommittedBatch, Member, MetadataBatch, Propose, QuorumError};
 use wellhead_record::Batches;
 
 /// After the faults the voters must be whole again within this time.
@@ -167,7 +167,8 @@ impl World {
             Payload::Response(b) => format!("{now} {from}>{to} answers {id:x} {:x}", figure(0, b)),
             Payload::Refused => format!("{now} {from}>{to} refuses {id:x}"),
         });
-        let moved = matches!(&payload, Payload::Request(_, host) if host != self.machines[to].host());
+        let moved =
+            matches!(&payload, Payload::Request(_, host) if host != self.machines[to].host());
         let Some(life) = self.machines[to].incarnation.as_ref().filter(|_| !moved) else {
             if self.plan.refuses && matches!(payload, Payload::Request(..)) {
                 let back = Packet { from: to, to: from, id, payload: Payload::Refused };
@@ -183,7 +184,9 @@ impl World {
                 }
                 life.wire.answered(id, Ok(bytes));
             }
-            Payload::Refused => life.wire.answered(id, Err(io::ErrorKind::ConnectionRefused.into())),
+            Payload::Refused => {
+                life.wire.answered(id, Err(io::ErrorKind::ConnectionRefused.into()))
+            }
             Payload::Request(bytes, _) => {
                 let (quorum, wire) = (life.quorum.clone(), life.wire.clone());
                 life.runtime.spawn(async move {
@@ -226,14 +229,19 @@ impl World {
     /// The machine whose voter leads, of several the one of the latest term.
     pub fn leader(&self) -> Option<usize> {
         let leads = |m: &Machine| {
-            m.incarnation.as_ref().map(|l| l.quorum.status()).filter(|s| s.is_leader).map(|s| (s.term, m.slot))
+            m.incarnation
+                .as_ref()
+                .map(|l| l.quorum.status())
+                .filter(|s| s.is_leader)
+                .map(|s| (s.term, m.slot))
         };
         self.machines.iter().filter(|m| m.runs(self.now_ms)).filter_map(leads).max().map(|l| l.1)
     }
 
     /// All others hear that this machine's process has ended.
     pub fn gone(&self, slot: usize) {
-        for life in self.machines.iter().filter(|m| m.slot != slot).filter_map(|m| m.incarnation.as_ref())
+        for life in
+            self.machines.iter().filter(|m| m.slot != slot).filter_map(|m| m.incarnation.as_ref())
         {
             let (quorum, member) = (life.quorum.clone(), self.machines[slot].member.clone());
             life.runtime.spawn(async move { drop(quorum.on_leader_exit(&member).await) });
@@ -259,8 +267,9 @@ impl World {
             let (quorum, said, now, decides) =
                 (life.quorum.clone(), self.task_events.clone(), self.now_ms, self.plan.decides);
             let (image, turn) = (life.image.clone(), life.turn.clone());
-            let new =
-                move |at| MetadataBatch::new(batch(value, at, records, now).into()).expect("it is a batch");
+            let new = move |at| {
+                MetadataBatch::new(batch(value, at, records, now).into()).expect("it is a batch")
+            };
             life.runtime.spawn(async move {
                 let done = if decides {
                     let _turn = turn.lock().await;
@@ -307,8 +316,10 @@ impl World {
     /// Whether the leader's voters are those that should vote, on the disks and at the addresses
     /// that they have now, and all others learn.
     fn members_are_right(&self) -> bool {
-        let Some(status) =
-            self.leader().and_then(|l| self.machines[l].incarnation.as_ref()).map(|l| l.quorum.status())
+        let Some(status) = self
+            .leader()
+            .and_then(|l| self.machines[l].incarnation.as_ref())
+            .map(|l| l.quorum.status())
         else {
             return false;
         };
@@ -481,7 +492,9 @@ impl World {
 
     /// Has the leader remove a machine from the cluster; it is added again as a learner.
     fn leave(&mut self, slot: usize) {
-        let Some(life) = self.leader().and_then(|l| self.machines[l].incarnation.as_ref()) else { return };
+        let Some(life) = self.leader().and_then(|l| self.machines[l].incarnation.as_ref()) else {
+            return;
+        };
         let (quorum, said, member) =
             (life.quorum.clone(), self.task_events.clone(), self.machines[slot].member.clone());
         life.runtime.spawn(async move {
@@ -529,8 +542,11 @@ impl World {
             }
         }
         let at: Vec<i64> = self.machines.iter().map(Machine::image_at).collect();
-        let status: Vec<_> =
-            self.machines.iter().filter_map(|m| Some(m.incarnation.as_ref()?.quorum.status())).collect();
+        let status: Vec<_> = self
+            .machines
+            .iter()
+            .filter_map(|m| Some(m.incarnation.as_ref()?.quorum.status()))
+            .collect();
         let end = lock(&self.history).end;
         Err(format!(
             "the voters are not whole again after {QUIET_MS} ms: the log ends at {end}, images at {at:?}; {status:?}"

@@ -9,7 +9,7 @@ mod readers;
 
 use crate::admin::Admin;
 use crate::groups::GroupsClient;
-use crate::oracle::{StateBeforeFetch, Checked, Part, Sent};
+use crate::oracle::{Checked, Part, Sent, StateBeforeFetch};
 use crate::plan::Plan;
 use crate::trace::Trace;
 use crate::world::{Step, Stop, World, broken};

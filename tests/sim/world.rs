@@ -23,7 +23,7 @@ use wellhead_broker::node::NodeService;
 use wellhead_broker::{Blocking, Env, Node};
 use wellhead_log::CommitMode;
 use wellhead_log::sim::{Chaos, SimDisk};
-use wellhead_net::{ServiceReply, Endpoint, Peer, Service};
+use wellhead_net::{Endpoint, Peer, Service, ServiceReply};
 use wellhead_record::Batches;
 use wellhead_wire::Request;
 use wellhead_wire::headers::{decode_response, encode_request};
@@ -192,7 +192,8 @@ impl World {
         };
         let tasks = node.start();
         drop(context);
-        self.incarnation = Some(Incarnation { node, tasks, connections: Vec::new(), clock, runtime });
+        self.incarnation =
+            Some(Incarnation { node, tasks, connections: Vec::new(), clock, runtime });
         for n in 0..self.plan.connections {
             self.connect(n);
         }
@@ -212,11 +213,15 @@ impl World {
             while let Some((tag, mut answer)) = waiting.recv().await {
                 let outcome = loop {
                     match answer {
-                        ServiceReply::Now(frame) | ServiceReply::Last(frame, _) => match frame.into_bytes() {
-                            Ok(bytes) => break Some(Outcome::Answer(bytes)),
-                            Err(e) => break Some(Outcome::Closed(e.to_string())),
-                        },
-                        ServiceReply::Later(later) | ServiceReply::Exclusive(later) => answer = later.await,
+                        ServiceReply::Now(frame) | ServiceReply::Last(frame, _) => {
+                            match frame.into_bytes() {
+                                Ok(bytes) => break Some(Outcome::Answer(bytes)),
+                                Err(e) => break Some(Outcome::Closed(e.to_string())),
+                            }
+                        }
+                        ServiceReply::Later(later) | ServiceReply::Exclusive(later) => {
+                            answer = later.await
+                        }
                         ServiceReply::NoResponse => break None,
                         ServiceReply::Close(why) => break Some(Outcome::Closed(why.into_owned())),
                     }
@@ -238,7 +243,9 @@ impl World {
     fn die(&mut self) {
         self.now_ms = self.now_ms();
         self.requests_during_commit.lock().expect("one thread").clear();
-        if let Some(Incarnation { node, tasks, connections, clock, runtime }) = self.incarnation.take() {
+        if let Some(Incarnation { node, tasks, connections, clock, runtime }) =
+            self.incarnation.take()
+        {
             let context = runtime.enter();
             drop((connections, tasks));
             drop(context);
@@ -423,10 +430,18 @@ impl World {
         self.next_tag += 1;
         let frame = encode_request(request, version, tag as i32, Some("sim"))
             .map_err(|e| Stop::Broken(format!("a request: {e}")))?;
-        let behind = self.requests_during_commit.lock().expect("one thread").iter().any(|m| m.1 == connection);
+        let behind = self
+            .requests_during_commit
+            .lock()
+            .expect("one thread")
+            .iter()
+            .any(|m| m.1 == connection);
         if behind || (self.plan.meanwhile && self.chance(30)) {
             // It comes while a commit waits for the disk, or a moment later.
-            self.requests_during_commit.lock().expect("one thread").push_back((tag, connection, frame));
+            self.requests_during_commit
+                .lock()
+                .expect("one thread")
+                .push_back((tag, connection, frame));
             return Ok(tag);
         }
         let life = self.incarnation();
@@ -447,7 +462,8 @@ impl World {
             self.commit();
         }
         // What came for the disk's sake and found none.
-        let late: Vec<_> = self.requests_during_commit.lock().expect("one thread").drain(..).collect();
+        let late: Vec<_> =
+            self.requests_during_commit.lock().expect("one thread").drain(..).collect();
         let life = self.incarnation();
         {
             let _context = life.runtime.enter();

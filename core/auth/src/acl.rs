@@ -199,7 +199,10 @@ mod tests {
             !all.authorize(&bob, "h", Read, Kind::Group, "g", false)
                 && all.authorize(&bob, "h", Read, Kind::Group, "g", true)
         );
-        assert!(!all.authorize(&bob, "h", Read, Kind::Topic, "orders", true), "somebody speaks of it");
+        assert!(
+            !all.authorize(&bob, "h", Read, Kind::Topic, "orders", true),
+            "somebody speaks of it"
+        );
     }
 
     #[test]

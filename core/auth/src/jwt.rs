@@ -94,7 +94,12 @@ fn check_audience(claim: &Value, expected: &[String]) -> Result<(), String> {
 }
 
 /// Validates a token. The error is for the operator's log and quotes only verified claims.
-pub fn check(token: &Secret, keys: &Jwks, rules: &ValidationRules, now_s: i64) -> Result<ValidatedToken, String> {
+pub fn check(
+    token: &Secret,
+    keys: &Jwks,
+    rules: &ValidationRules,
+    now_s: i64,
+) -> Result<ValidatedToken, String> {
     let TokenData { header, claims } = parse_token(&token.0)?;
     keys.verify(&token.0, &header)?;
     let number = |name: &str| claims.get(name).and_then(|v| v.as_f64()).map(|n| n as i64);
@@ -203,7 +208,12 @@ mod tests {
             let claims = json!({ "sub": "ann", "exp": 1000 });
             let message = format!("{}.{}", encoded(&header), encoded(&claims));
             let signature = data_encoding::BASE64URL.encode(pair.sign(message.as_bytes()).as_ref());
-            check(&Secret(format!("{message}.{signature}")), &keys, &ValidationRules::default(), 950)
+            check(
+                &Secret(format!("{message}.{signature}")),
+                &keys,
+                &ValidationRules::default(),
+                950,
+            )
         };
         verdict(json!({ "alg": "EdDSA", "kid": "ed", "ver": 1 })).unwrap();
         for (header, expected) in [

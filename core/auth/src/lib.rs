@@ -10,6 +10,7 @@
 pub mod acl;
 pub mod basic;
 pub mod bearer;
+mod constant_time;
 pub mod host;
 pub mod jaas;
 #[cfg(feature = "jwt")]
@@ -18,10 +19,9 @@ pub mod plain;
 mod principal;
 pub mod principal_mapping;
 pub mod scram;
-mod constant_time;
 
-pub use principal::Principal;
 pub use constant_time::constant_time_eq;
+pub use principal::Principal;
 
 /// A text that is shown to nobody.
 #[derive(Clone, PartialEq, Eq, Default)]

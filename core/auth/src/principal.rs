@@ -22,7 +22,11 @@ impl Principal {
         Principal::of("User", name)
     }
     pub fn of(kind: &str, name: &str) -> Principal {
-        Principal { text: format!("{kind}:{name}").into(), colon: kind.len(), token_authenticated: false }
+        Principal {
+            text: format!("{kind}:{name}").into(),
+            colon: kind.len(),
+            token_authenticated: false,
+        }
     }
     /// Reads `TYPE:NAME`; the name may have further colons.
     pub fn parse(text: &str) -> Option<Principal> {

@@ -116,7 +116,10 @@ mod tests {
         }
         assert_eq!(PrincipalMapper::default().apply("CN=a").unwrap(), "CN=a");
         assert_eq!(PrincipalMapper::parse("").unwrap().apply("CN=a").unwrap(), "CN=a");
-        assert_eq!(PrincipalMapper::parse("RULE:CN=(.*),OU=x/$1/").unwrap().apply("CN=a,OU=y"), None);
+        assert_eq!(
+            PrincipalMapper::parse("RULE:CN=(.*),OU=x/$1/").unwrap().apply("CN=a,OU=y"),
+            None
+        );
         for bad in ["CN=a", "RULE:a", "RULE:a/b", "RULE:(/b/", "DEFAULT DEFAULT"] {
             assert!(PrincipalMapper::parse(bad).is_err(), "{bad}");
         }

@@ -114,8 +114,18 @@ impl fmt::Debug for Credential {
 
 impl Credential {
     /// Takes milliseconds.
-    pub fn from_password(mechanism: Mechanism, password: &str, salt: &[u8], iterations: u32) -> Credential {
-        Self::from_salted_password(mechanism, &mechanism.salted(password, salt, iterations), salt, iterations)
+    pub fn from_password(
+        mechanism: Mechanism,
+        password: &str,
+        salt: &[u8],
+        iterations: u32,
+    ) -> Credential {
+        Self::from_salted_password(
+            mechanism,
+            &mechanism.salted(password, salt, iterations),
+            salt,
+            iterations,
+        )
     }
     /// From what a client made of the password.
     pub fn from_salted_password(
@@ -380,8 +390,10 @@ impl Client {
         let signature = self.mechanism.hmac(&self.mechanism.hash(&key), auth_message.as_bytes());
         let proof: Vec<u8> = key.iter().zip(&signature).map(|(a, b)| a ^ b).collect();
         let server_key = self.mechanism.hmac(&salted, b"Server Key");
-        self.expected =
-            Some(format!("v={}", BASE64.encode(&self.mechanism.hmac(&server_key, auth_message.as_bytes()))));
+        self.expected = Some(format!(
+            "v={}",
+            BASE64.encode(&self.mechanism.hmac(&server_key, auth_message.as_bytes()))
+        ));
         Ok(format!("{without_proof},p={}", BASE64.encode(&proof)).into_bytes())
     }
 
@@ -396,7 +408,9 @@ impl Client {
         }
         let server_message = text.split(',').next().unwrap_or_default();
         match &self.expected {
-            Some(expected) if constant_time_eq(expected.as_bytes(), server_message.as_bytes()) => Ok(()),
+            Some(expected) if constant_time_eq(expected.as_bytes(), server_message.as_bytes()) => {
+                Ok(())
+            }
             _ => Err(
                 "the broker cannot prove that it knows this user: somebody else may listen there"
                     .into(),
@@ -459,7 +473,9 @@ mod tests {
             let credential = Credential::from_password(m, "pass,=word", b"salt", 4096);
             log_in(m, "a=n,n", "pass,=word", credential.clone()).unwrap();
             assert!(log_in(m, "a=n,n", "password", credential.clone()).is_err());
-            assert!(credential.verify_password(m, "pass,=word") && !credential.verify_password(m, "x"));
+            assert!(
+                credential.verify_password(m, "pass,=word") && !credential.verify_password(m, "x")
+            );
             let nobody = Credential::decoy(m, "bob", b"secret");
             assert_eq!(
                 nobody,
@@ -498,7 +514,10 @@ mod tests {
             ("r=", "r=x"),
             ("s=", "s=?"),
         ] {
-            assert!(client.prove(server_message.replacen(from, to, 1).as_bytes()).is_err(), "{from} {to}");
+            assert!(
+                client.prove(server_message.replacen(from, to, 1).as_bytes()).is_err(),
+                "{from} {to}"
+            );
         }
         for bad in [
             &b""[..],
@@ -512,6 +531,8 @@ mod tests {
             assert!(ClientFirst::read(bad).is_err(), "{bad:?}");
         }
         assert!(ClientFirst::read(b"n,,n=id,r=b,tokenauth=true").unwrap().by_token);
-        assert!(ClientFirst::read(&Client::begin_by_token(m, "id", "x", &[1; 24]).1).unwrap().by_token);
+        assert!(
+            ClientFirst::read(&Client::begin_by_token(m, "id", "x", &[1; 24]).1).unwrap().by_token
+        );
     }
 }

@@ -11,12 +11,12 @@ pub mod ids;
 mod kafka_codes;
 pub mod limits;
 pub mod lock;
+pub mod log_context;
 pub mod loggers;
 pub mod meter;
 pub mod process;
 pub mod properties;
 pub mod props;
-pub mod log_context;
 
 pub use codes::Code;
 pub use error::{Error, ErrorPlace, Result};

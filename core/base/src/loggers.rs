@@ -72,7 +72,9 @@ mod tests {
         install_level_setter(move |name, level| {
             log.lock().unwrap().push((name.to_owned(), level.map(str::to_owned)));
         });
-        assert!(response(set_level("kafka.server", Some("INFO"), false)).contains("wellhead_broker"));
+        assert!(
+            response(set_level("kafka.server", Some("INFO"), false)).contains("wellhead_broker")
+        );
         assert!(response(set_level("root", Some("LOUD"), false)).contains("TRACE"));
         assert!(response(set_level("root", None, false)).contains("not be removed"));
         assert_eq!(response(set_level("wellhead_log", Some("DEBUG"), true)), "");

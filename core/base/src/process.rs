@@ -149,7 +149,8 @@ mod tests {
         let before = ForkGeneration::current();
         assert!(THING.get().is_none());
         assert_eq!(THING.get_or_init(|| "parent's".into()), "parent's");
-        let (kept, closed) = (CloseOnFork::new(std::io::stdin()), CloseOnFork::new(std::io::stderr()));
+        let (kept, closed) =
+            (CloseOnFork::new(std::io::stdin()), CloseOnFork::new(std::io::stderr()));
         drop(closed);
         forked();
         assert!(!before.is_current() && ForkGeneration::current().is_current());

@@ -404,7 +404,8 @@ ran: a gzip level or a retention of 0 applies with a warning, and a wrong value 
     );
     names(&mut text, topic::TABLE.iter().filter(|p| !p.has_effect).map(|p| p.name));
     text.push_str("Broker:\n");
-    let all = || broker::TABLE.iter().chain(broker::UNUSED).filter(|p| !p.has_effect).map(|p| p.name);
+    let all =
+        || broker::TABLE.iter().chain(broker::UNUSED).filter(|p| !p.has_effect).map(|p| p.name);
     names(&mut text, all().filter(|n| !broker::security_relevant(n)));
     text.push_str(
         "## Refused

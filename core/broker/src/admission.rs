@@ -3,7 +3,7 @@
 //! member. Does not own: who votes (`cluster::voters`), authentication (`contact`).
 
 use crate::cluster::join::{
-    Applicant, JoinRequest, JoinResponse, AddressChanges, addresses, copy_refusal, find_running,
+    AddressChanges, Applicant, JoinRequest, JoinResponse, addresses, copy_refusal, find_running,
     inter_broker, member, shared_settings,
 };
 use crate::cluster::{Cluster, ca, check_supported, rotation, voters};
@@ -45,14 +45,20 @@ impl Node {
         })
     }
 
-    async fn handle_join(self: &Arc<Self>, peer: &Peer, request: JoinRequest) -> Result<JoinResponse> {
+    async fn handle_join(
+        self: &Arc<Self>,
+        peer: &Peer,
+        request: JoinRequest,
+    ) -> Result<JoinResponse> {
         let incarnation = self.incarnation.to_string();
         if rotation::is_revoked(self, peer) {
             return Ok(JoinResponse::wait(rotation::REVOKED));
         }
         match request {
             JoinRequest::Identify => Ok(JoinResponse::Running { incarnation }),
-            JoinRequest::GetCa { create } => self.blocking.in_place(|| ca::handle_get_ca(self, create)),
+            JoinRequest::GetCa { create } => {
+                self.blocking.in_place(|| ca::handle_get_ca(self, create))
+            }
             JoinRequest::RotationStatus => self.rotation_status().await,
             JoinRequest::Rotate { phase, secret } => {
                 self.blocking.in_place(|| rotation::apply(&self.membership, phase, &secret))?;
@@ -78,7 +84,8 @@ impl Node {
                 if let Some(redirect) = self.redirect(&cluster, peer) {
                     return Ok(redirect);
                 }
-                let applicant = member(-1, TopicId::ZERO, &resolve_wildcards(&endpoints, &peer.remote));
+                let applicant =
+                    member(-1, TopicId::ZERO, &resolve_wildcards(&endpoints, &peer.remote));
                 let node = self.assign_id(&cluster, node, preferred, &applicant).await?;
                 Ok(JoinResponse::Assigned { cluster: self.dirs.cluster_id().to_owned(), node })
             }
@@ -87,7 +94,10 @@ impl Node {
 
     async fn rotation_status(self: &Arc<Self>) -> Result<JoinResponse> {
         let entry = |m: &Member| {
-            (m.node_id, NodeAddress::of_member(m).addresses.iter().filter_map(endpoint_of).collect())
+            (
+                m.node_id,
+                NodeAddress::of_member(m).addresses.iter().filter_map(endpoint_of).collect(),
+            )
         };
         let members = match self.cluster() {
             _ if self.membership.starting() => {
@@ -116,11 +126,16 @@ impl Node {
             return None;
         }
         let endpoints = resolve_wildcards(&self.endpoints(), &peer.local);
-        let moved = cluster
-            .address_changes(inter_broker(&endpoints, self.config.inter_broker_listener.as_deref()).to_vec());
+        let moved = cluster.address_changes(
+            inter_broker(&endpoints, self.config.inter_broker_listener.as_deref()).to_vec(),
+        );
         Some(match cluster.quorum.leader().filter(|l| l.node_id != cluster.node_id) {
             Some(leader) => {
-                let endpoints = NodeAddress::of_member(&leader).addresses.iter().filter_map(endpoint_of).collect();
+                let endpoints = NodeAddress::of_member(&leader)
+                    .addresses
+                    .iter()
+                    .filter_map(endpoint_of)
+                    .collect();
                 JoinResponse::Redirect { spots: endpoints, moved }
             }
             None => JoinResponse::Wait {
@@ -142,16 +157,19 @@ impl Node {
             return Ok(cluster.clone());
         }
         let endpoints = resolve_wildcards(&self.endpoints(), &peer.local);
-        let inter_broker_endpoints = inter_broker(&endpoints, self.config.inter_broker_listener.as_deref());
+        let inter_broker_endpoints =
+            inter_broker(&endpoints, self.config.inter_broker_listener.as_deref());
         any_reachable(inter_broker_endpoints, &peer.remote)?;
         self.set_endpoints(endpoints.clone());
         // First of all: a crash from here on leaves a member, which begins where it stopped.
         self.blocking
             .in_place(|| self.dirs.mark_as_member())
             .map_err(|e| Error::new(e.code(), e.to_string()))?;
-        let cluster =
-            Cluster::open(&self.membership, member(self.node_id(), self.directory_id, inter_broker_endpoints))
-                .await?;
+        let cluster = Cluster::open(
+            &self.membership,
+            member(self.node_id(), self.directory_id, inter_broker_endpoints),
+        )
+        .await?;
         drop(guard);
         tracing::info!("this node is the first of cluster {}", self.dirs.cluster_id());
         cluster.start();
@@ -231,7 +249,8 @@ impl Node {
         let directory = TopicId::parse(&applicant.directory)
             .ok_or_else(|| Error::invalid_arg("the node's directory has no id"))?;
         let (id, endpoints) = (applicant.node, resolve_wildcards(&applicant.spots, &peer.remote));
-        let inter_broker_endpoints = inter_broker(&endpoints, applicant.inter_broker_listener.as_deref());
+        let inter_broker_endpoints =
+            inter_broker(&endpoints, applicant.inter_broker_listener.as_deref());
         let new = member(id, directory, inter_broker_endpoints);
         let status = cluster.quorum.status();
         let recorded = status.members().find(|m| m.directory_id == directory);
@@ -248,7 +267,10 @@ impl Node {
             return fatal(copy_refusal(id, &original));
         }
         if let Some(redirect) = self.redirect(cluster, peer) {
-            cluster.record_address_changes(AddressChanges::from([(applicant.directory.clone(), inter_broker_endpoints.to_vec())]));
+            cluster.record_address_changes(AddressChanges::from([(
+                applicant.directory.clone(),
+                inter_broker_endpoints.to_vec(),
+            )]));
             return Ok(redirect);
         }
         let replaced = status.members().find(|m| m.node_id == id && m.directory_id != directory);
@@ -311,7 +333,8 @@ impl Node {
                 ));
             }
         }
-        let missing = |ours: &AdvertisedEndpoint| applicant.spots.iter().all(|s| s.listener != ours.listener);
+        let missing =
+            |ours: &AdvertisedEndpoint| applicant.spots.iter().all(|s| s.listener != ours.listener);
         warnings.extend(self.endpoints().into_iter().find(missing).map(|ours| {
             format!(
                 "clients that come by the listener {} of the other nodes do not see this one, \
@@ -416,8 +439,12 @@ fn resolve_wildcards(endpoints: &[AdvertisedEndpoint], end: &Endpoint) -> Vec<Ad
         Endpoint::Tcp(a) => Some(a.ip().to_canonical().to_string()),
         Endpoint::Embedded(_) => None,
     };
-    let fill =
-        |s: &AdvertisedEndpoint| Some(AdvertisedEndpoint { host: Some(s.host.clone().or_else(|| host.clone())?), ..s.clone() });
+    let fill = |s: &AdvertisedEndpoint| {
+        Some(AdvertisedEndpoint {
+            host: Some(s.host.clone().or_else(|| host.clone())?),
+            ..s.clone()
+        })
+    };
     endpoints.iter().filter_map(fill).collect()
 }
 

@@ -3,9 +3,9 @@
 //! itself runs on a thread that may block, one partition after the other, so that it never takes
 //! more than one core from the clients.
 
-use crate::cluster::quorum::MetadataQuorum;
-use crate::config::{dynamic_int, log_config, dynamic_millis, dynamic_text};
 use crate::authentication::owner;
+use crate::cluster::quorum::MetadataQuorum;
+use crate::config::{dynamic_int, dynamic_millis, dynamic_text, log_config};
 use crate::node::Node;
 use crate::security::ListenerSecurity;
 use std::collections::HashSet;
@@ -41,8 +41,10 @@ pub fn start(node: &Arc<Node>) -> Vec<JoinHandle<()>> {
             }
         })
     };
-    let mut tasks =
-        vec![every(retention_period, apply_retention), node.runtime.spawn(reload_keys(Arc::downgrade(node)))];
+    let mut tasks = vec![
+        every(retention_period, apply_retention),
+        node.runtime.spawn(reload_keys(Arc::downgrade(node))),
+    ];
     if node.config.bool("log.cleaner.enable") {
         tasks.push(node.runtime.spawn(run_log_cleaner(node.clone())));
     }
@@ -320,7 +322,9 @@ async fn reload_keys(node: Weak<Node>) {
                 }
                 looking.config.renew_certificates(&looking.metadata.image());
                 owner::publish(dir, &looking);
-                for (security, listener) in looking.config.listener_security.iter().zip(&looking.config.listeners) {
+                for (security, listener) in
+                    looking.config.listener_security.iter().zip(&looking.config.listeners)
+                {
                     if let Some(b) = &security.bearer {
                         b.refresh(&listener.text);
                     }

@@ -5,19 +5,19 @@
 mod exposure;
 
 use crate::admin;
+use crate::authentication::owner::{self, Access};
 use crate::blocking::Blocking;
 use crate::cluster::certificate::{self, Ca, Certificate};
 use crate::cluster::join::{self, block_on};
 use crate::cluster::rotation;
 use crate::config::Config;
+use crate::dial::TcpDialer;
 use crate::inter_broker::address_file;
 use crate::inter_broker::handshake::NodeCredentials;
-use crate::dial::TcpDialer;
+use crate::lifecycle::Env;
 use crate::listeners::AdvertisedEndpoint;
 use crate::listeners::bind::{listen, listen_error};
-use crate::authentication::owner::{self, Access};
 use crate::node::{Node, NodeService};
-use crate::lifecycle::Env;
 use crate::registry;
 use parking_lot::Mutex;
 use std::collections::HashSet;
@@ -197,9 +197,21 @@ impl Broker {
         let running = Arc::new(Mutex::new(Some(Running { server, controller_server, tasks })));
         // It ends with the node, which it does not own.
         let (sender, failed) = watch::channel(None);
-        runtime.spawn(shut_down_on_failure(Arc::downgrade(&node), Arc::downgrade(&running), sender));
-        let broker =
-            Broker { node, name, listening, admin, registry, running, failed, born: ForkGeneration::current() };
+        runtime.spawn(shut_down_on_failure(
+            Arc::downgrade(&node),
+            Arc::downgrade(&running),
+            sender,
+        ));
+        let broker = Broker {
+            node,
+            name,
+            listening,
+            admin,
+            registry,
+            running,
+            failed,
+            born: ForkGeneration::current(),
+        };
         if broker.node.config.joining_cluster_id.is_some() {
             broker.join(&runtime);
             // It has a new certificate now.
@@ -219,8 +231,7 @@ impl Broker {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
         };
-        let _ =
-            block_on(runtime, async move { Ok(tokio::time::timeout(JOIN_WAIT, joined).await) });
+        let _ = block_on(runtime, async move { Ok(tokio::time::timeout(JOIN_WAIT, joined).await) });
     }
 
     /// Looks at data directories and leaves them as they are: the error with which [`Self::open`]
@@ -247,7 +258,8 @@ impl Broker {
 
     /// `HOST:PORT` of the first listener that the node in `dir` last advertised.
     pub fn last_address(dir: &Path) -> Option<String> {
-        let AdvertisedEndpoint { host, port, .. } = address_file::read(&*real_disk(), dir).into_iter().next()?;
+        let AdvertisedEndpoint { host, port, .. } =
+            address_file::read(&*real_disk(), dir).into_iter().next()?;
         let host = host.unwrap_or_else(|| "localhost".to_owned());
         Some(wellhead_net::Address::Tcp { host, port }.to_string())
     }

@@ -11,14 +11,14 @@ pub use recovery::{RecoveryOptions, RecoveryReport, recover, rejoin};
 pub use shrink::Outcome;
 
 use crate::config::Config;
-use crate::log_dirs::LogDirPaths;
 use crate::identity::{MEMBER_FORMAT, backup, data_format};
+use crate::log_dirs::LogDirPaths;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use wellhead_base::env::SystemClock;
 use wellhead_base::{Error, Result};
 pub use wellhead_log::{Finding, Passed, Severity};
-use wellhead_log::{skip_corrupt_dry_run, skip_corrupt, inspect, real_disk};
+use wellhead_log::{inspect, real_disk, skip_corrupt, skip_corrupt_dry_run};
 use wellhead_quorum::QUORUM_TOPIC;
 use wellhead_state::image::METADATA_TOPIC;
 

@@ -60,7 +60,8 @@ mod tests {
     #[test]
     fn a_session_hears_of_its_own_partitions_once() {
         let (a, b) = (FollowerSessions::default(), FollowerSessions::default());
-        let (one, two) = (Arc::new(ChangedPartitions::default()), Arc::new(ChangedPartitions::default()));
+        let (one, two) =
+            (Arc::new(ChangedPartitions::default()), Arc::new(ChangedPartitions::default()));
         a.add(&one, 3);
         a.add(&one, 3);
         b.add(&one, 4);

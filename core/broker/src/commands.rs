@@ -11,7 +11,9 @@ use std::sync::Arc;
 use tokio::task::JoinHandle;
 use wellhead_base::env::Rng;
 use wellhead_base::{Code, Error, Result, TopicId};
-use wellhead_state::image::{self, CreateTopics, CreatedTopic, Decision, MetadataImage, NewTopic, Record};
+use wellhead_state::image::{
+    self, CreateTopics, CreatedTopic, Decision, MetadataImage, NewTopic, Record,
+};
 
 /// Runs a command on the metadata, durably, and what follows from it: configs of open logs, files
 /// of deleted topics. Goes on when the caller goes away.
@@ -27,7 +29,11 @@ pub(crate) async fn run<R: Send + 'static>(
         }
         let metadata = &membership.local.metadata;
         // It may become a member while others have their turn.
-        let guard = if membership.cluster().is_none() { Some(metadata.lock_commands().await) } else { None };
+        let guard = if membership.cluster().is_none() {
+            Some(metadata.lock_commands().await)
+        } else {
+            None
+        };
         if let Some(cluster) = membership.cluster() {
             drop(guard);
             return cluster.decide(|_, _, image, rng| decide(image, rng)).await;
@@ -52,14 +58,19 @@ pub(crate) async fn run<R: Send + 'static>(
 /// deletion left that a power cut interrupted. It may have lost its topic id, and then it would
 /// pass for the new topic's own once the topic exists. Where there are several directories each
 /// new partition gets one.
-fn prepare_directories(local: &LocalNode, image: &MetadataImage, records: &mut [Record]) -> Result<()> {
+fn prepare_directories(
+    local: &LocalNode,
+    image: &MetadataImage,
+    records: &mut [Record],
+) -> Result<()> {
     let mut names: HashMap<TopicId, String> = HashMap::new();
     let mut new: Vec<(String, i32)> = Vec::new();
     let mut directories = Vec::new();
     if local.dirs.is_jbod() {
-        directories = local
-            .dirs
-            .assign_new(image, records.iter().filter(|r| matches!(r, Record::Partition { .. })).count());
+        directories = local.dirs.assign_new(
+            image,
+            records.iter().filter(|r| matches!(r, Record::Partition { .. })).count(),
+        );
     }
     let mut directories = directories.into_iter();
     for r in records {
@@ -136,7 +147,8 @@ fn new_topic(local: &LocalNode, name: String) -> NewTopic {
         ),
         wellhead_registry::TOPIC => {
             // It gets the rest when their nodes come (`cluster::internal`).
-            let staying = |image: &MetadataImage| image.nodes().len() - image.decommissioning_nodes().len();
+            let staying =
+                |image: &MetadataImage| image.nodes().len() - image.decommissioning_nodes().len();
             let nodes = staying(&local.metadata.image());
             let nodes = i16::try_from(nodes).unwrap_or(i16::MAX);
             (1, factor().min(nodes).max(1), vec![compact()])

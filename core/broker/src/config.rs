@@ -7,12 +7,12 @@ mod resolve;
 pub(crate) mod seeds;
 
 pub use crate::listeners::Listener;
-use crate::listeners::{self, SecurityProtocol, ListenerProperties};
+use crate::listeners::{self, ListenerProperties, SecurityProtocol};
 use crate::security::audit::{self, AuditLog};
-use crate::security::kafka_nodes::{self, KafkaNodes};
 use crate::security::authorizer::Authorizer;
+use crate::security::kafka_nodes::{self, KafkaNodes};
 use crate::security::{self, ListenerSecurity};
-use crate::throttle::{ThrottleSide, ReplicationThrottles};
+use crate::throttle::{ReplicationThrottles, ThrottleSide};
 use parking_lot::RwLock;
 pub use resolve::*;
 use std::net::{IpAddr, ToSocketAddrs};
@@ -168,7 +168,9 @@ impl Config {
                 .filter(|l| !l.is_empty())
                 .map(|l| Listener::of_http(name, l, usual))
                 .collect::<Result<_>>()?;
-            if all.iter().any(|l| l.protocol.tls) && listener_security.iter().all(|d| d.tls().is_none()) {
+            if all.iter().any(|l| l.protocol.tls)
+                && listener_security.iter().all(|d| d.tls().is_none())
+            {
                 let reason = format!(
                     "{name}={text}: https shows the certificate of a listener with TLS, and there \
                      is none (wellhead serve --tls)"
@@ -263,7 +265,11 @@ impl Config {
     }
     /// Takes on keys and certificates whose files have changed, and others that the metadata name.
     pub(crate) fn renew_certificates(&self, image: &MetadataImage) {
-        security::reload_certificates(&self.listener_security, &self.listeners, image.broker_configs(Some(self.node_id)));
+        security::reload_certificates(
+            &self.listener_security,
+            &self.listeners,
+            image.broker_configs(Some(self.node_id)),
+        );
     }
 
     /// The value of a whole-number property; -1 where it has none. `name` must be in the table.
@@ -381,7 +387,7 @@ mod tests {
     use super::*;
     use wellhead_base::props::{self, topic};
     use wellhead_log::LogConfig;
-    use wellhead_state::image::{AlterConfig, AlterOp, AlterResource, Resource, ImageSettings};
+    use wellhead_state::image::{AlterConfig, AlterOp, AlterResource, ImageSettings, Resource};
 
     fn image() -> MetadataImage {
         MetadataImage::new(ImageSettings {

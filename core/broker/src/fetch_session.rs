@@ -187,7 +187,11 @@ impl FetchSession {
     /// The places of those that a follower may have to be told of.
     pub fn pending(&mut self) -> Vec<u64> {
         self.pending.append(&mut self.changes.take());
-        self.pending.range(self.resume_slot..).chain(self.pending.range(..self.resume_slot)).copied().collect()
+        self.pending
+            .range(self.resume_slot..)
+            .chain(self.pending.range(..self.resume_slot))
+            .copied()
+            .collect()
     }
     pub fn mark_pending(&mut self, slot: u64) {
         self.pending.insert(slot);
@@ -273,18 +277,28 @@ impl FetchSessionCache {
     }
 
     /// Finds, makes, changes or ends a session as the request asks.
-    pub fn request(&mut self, requested: SessionRequest, now_ms: i64, rng: &mut Rng) -> Result<FetchContext, Code> {
+    pub fn request(
+        &mut self,
+        requested: SessionRequest,
+        now_ms: i64,
+        rng: &mut Rng,
+    ) -> Result<FetchContext, Code> {
         if requested.epoch == EPOCH_INITIAL || requested.epoch == EPOCH_FINAL {
             if let Some(old) = self.cached.remove(&requested.session_id) {
                 let mut old = old.session.lock();
                 old.epoch = EPOCH_FINAL;
                 old.changes.waiters.wake();
             }
-            let mut session = FetchSession { by_id: requested.by_id, epoch: 1, ..FetchSession::default() };
+            let mut session =
+                FetchSession { by_id: requested.by_id, epoch: 1, ..FetchSession::default() };
             session.add_all(requested.entries, requested.from_follower);
             let wanted = requested.epoch == EPOCH_INITIAL && !session.is_empty();
             let session = Arc::new(Mutex::new(session));
-            let id = if wanted { self.insert(&session, requested.from_follower, now_ms, rng) } else { 0 };
+            let id = if wanted {
+                self.insert(&session, requested.from_follower, now_ms, rng)
+            } else {
+                0
+            };
             return Ok(FetchContext { session, id, epoch: 1, incremental: false });
         }
         let Some(cached) = self.cached.get_mut(&requested.session_id) else {
@@ -316,7 +330,13 @@ impl FetchSessionCache {
     }
 
     /// Gives the session a place and an id; 0 when there is no room.
-    fn insert(&mut self, session: &SharedSession, from_follower: bool, now_ms: i64, rng: &mut Rng) -> i32 {
+    fn insert(
+        &mut self,
+        session: &SharedSession,
+        from_follower: bool,
+        now_ms: i64,
+        rng: &mut Rng,
+    ) -> i32 {
         if self.cached.len() >= self.max {
             let oldest = self
                 .cached
@@ -338,7 +358,8 @@ impl FetchSessionCache {
                 break id;
             }
         };
-        self.cached.insert(id, CachedSession { session: session.clone(), used_ms: now_ms, from_follower });
+        self.cached
+            .insert(id, CachedSession { session: session.clone(), used_ms: now_ms, from_follower });
         id
     }
 }
@@ -361,7 +382,10 @@ mod tests {
             epoch,
             by_id: false,
             from_follower: false,
-            entries: entries.iter().map(|(t, p)| CachedPartition::new(key(t), *p, 0, 1000, -1)).collect(),
+            entries: entries
+                .iter()
+                .map(|(t, p)| CachedPartition::new(key(t), *p, 0, 1000, -1))
+                .collect(),
             forgotten: forgotten.iter().map(|(t, p)| (key(t), *p)).collect(),
         }
     }
@@ -388,7 +412,8 @@ mod tests {
             Some(Code::FETCH_SESSION_ID_NOT_FOUND)
         );
         assert_eq!(
-            s.request(SessionRequest { by_id: true, ..ask(full.id, 2, &[], &[]) }, 0, &mut rng).err(),
+            s.request(SessionRequest { by_id: true, ..ask(full.id, 2, &[], &[]) }, 0, &mut rng)
+                .err(),
             Some(Code::FETCH_SESSION_TOPIC_ID_ERROR)
         );
         assert!(
@@ -426,7 +451,8 @@ mod tests {
     fn a_followers_session_looks_at_what_it_was_not_told() {
         let (mut s, mut rng) = (FetchSessionCache::new(1), Rng::seeded(4));
         assert!(s.request(ask(0, 0, &[("a", 0)], &[]), 0, &mut rng).unwrap().id > 0);
-        let from_follower = |requested: SessionRequest| SessionRequest { from_follower: true, ..requested };
+        let from_follower =
+            |requested: SessionRequest| SessionRequest { from_follower: true, ..requested };
         let full = s
             .request(from_follower(ask(0, 0, &[("a", 0), ("a", 1), ("b", 0)], &[])), 0, &mut rng)
             .unwrap();
@@ -450,8 +476,9 @@ mod tests {
             assert_eq!(session.pending(), [1, 2, 0]);
             (0..3).for_each(|slot| session.clear_pending(slot));
         }
-        let next =
-            s.request(from_follower(ask(full.id, 1, &[("a", 1)], &[("b", 0)])), 600, &mut rng).unwrap();
+        let next = s
+            .request(from_follower(ask(full.id, 1, &[("a", 1)], &[("b", 0)])), 600, &mut rng)
+            .unwrap();
         let mut session = next.session.lock();
         assert_eq!((session.pending(), session.slots_to_update(4_001, 4_000)), (vec![1], vec![1]));
         assert!(

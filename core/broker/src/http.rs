@@ -135,7 +135,12 @@ fn refuse(stream: TcpStream, reason: &str) {
 trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Socket for S {}
 
-async fn handshake(http: &Arc<HttpService>, stream: TcpStream, from: SocketAddr, activity: Activity) {
+async fn handshake(
+    http: &Arc<HttpService>,
+    stream: TcpStream,
+    from: SocketAddr,
+    activity: Activity,
+) {
     let on_loopback = stream.local_addr().is_ok_and(|a| a.ip().is_loopback());
     let client = |subject| HttpClient { address: from.ip(), subject };
     let Some(tls) = &http.tls else {

@@ -11,11 +11,11 @@ use crate::background;
 use crate::cluster::Cluster;
 use crate::config::Config;
 use crate::dial::Dialer;
-use crate::log_dirs::{LogDirs, LogDirPaths};
 use crate::listeners::AdvertisedEndpoint;
-use crate::preflight::{metadata_log_limits, check, offline_warnings, quorum_error};
+use crate::log_dirs::{LogDirPaths, LogDirs};
 use crate::metadata::{MetadataStore, open_log};
 use crate::node::{Node, NodeParts};
+use crate::preflight::{check, metadata_log_limits, offline_warnings, quorum_error};
 use std::path::Path;
 use std::sync::Arc;
 use tokio::runtime::Handle;
@@ -83,8 +83,13 @@ impl Node {
             if let Some(damage) = &report.damage {
                 tracing::warn!("{damage}");
                 let (dir, _) = dirs.metadata();
-                Quorum::quarantine(&disk, dir, &*open_log(dir, metadata_log_limits(&config))?, damage)
-                    .map_err(|e| quorum_error(&e))?;
+                Quorum::quarantine(
+                    &disk,
+                    dir,
+                    &*open_log(dir, metadata_log_limits(&config))?,
+                    damage,
+                )
+                .map_err(|e| quorum_error(&e))?;
             }
             if dirs.is_member() {
                 // The image is empty, unless the first join was interrupted.
@@ -126,7 +131,16 @@ impl Node {
                 if let Some(warning) = report.lost_identity {
                     tracing::warn!("{warning}");
                 }
-                Ok(Node::new(NodeParts { config, clock, dirs, metadata, runtime, blocking, rng, dial }))
+                Ok(Node::new(NodeParts {
+                    config,
+                    clock,
+                    dirs,
+                    metadata,
+                    runtime,
+                    blocking,
+                    rng,
+                    dial,
+                }))
             }
             Err(e) => {
                 let _ = dirs.close();
@@ -156,7 +170,11 @@ impl Node {
 
     /// The node can be reached: in its own process by the name `home`, by others at `spots`. A
     /// member opens its part of the cluster now.
-    pub async fn listens(self: &Arc<Self>, home: &str, endpoints: Vec<AdvertisedEndpoint>) -> Result<()> {
+    pub async fn listens(
+        self: &Arc<Self>,
+        home: &str,
+        endpoints: Vec<AdvertisedEndpoint>,
+    ) -> Result<()> {
         self.set_addresses(home, endpoints);
         if self.member() { Cluster::resume(&self.membership).await } else { Ok(()) }
     }

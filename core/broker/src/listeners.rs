@@ -156,8 +156,13 @@ pub fn read(texts: &ListenerProperties) -> Result<Vec<Listener>> {
     if !listeners.is_empty() && listeners.iter().all(|l| l.name.is_some()) {
         let names: Vec<&str> = listeners.iter().filter_map(|l| l.name.as_deref()).collect();
         let known = |property: &str, text: &str, name: &str| {
-            let reason = || format!("there is no listener {name}; listeners has {}", names.join(", "));
-            if names.contains(&name) { Ok(()) } else { Err(invalid_value(property, text, &reason())) }
+            let reason =
+                || format!("there is no listener {name}; listeners has {}", names.join(", "));
+            if names.contains(&name) {
+                Ok(())
+            } else {
+                Err(invalid_value(property, text, &reason()))
+            }
         };
         for a in &advertised {
             a.name.as_deref().map_or(Ok(()), |n| known("advertised.listeners", &a.text, n))?;
@@ -221,14 +226,16 @@ fn protocols(map: &str, listeners: &[Entry]) -> Result<BTreeMap<String, Security
         SecurityProtocol::ALL.into_iter().map(|(name, p)| (name.to_owned(), p)).collect();
     for pair in items(map) {
         let upper = pair.to_ascii_uppercase();
-        let reason = match upper.rsplit_once(':').map(|(n, p)| (n.trim(), SecurityProtocol::find(p.trim()))) {
-            Some((name, Some(protocol))) => {
-                out.insert(name.to_owned(), protocol);
-                continue;
-            }
-            Some(_) => format!("expected one of {names} behind the colon"),
-            None => "expected NAME:PROTOCOL".to_owned(),
-        };
+        let reason =
+            match upper.rsplit_once(':').map(|(n, p)| (n.trim(), SecurityProtocol::find(p.trim())))
+            {
+                Some((name, Some(protocol))) => {
+                    out.insert(name.to_owned(), protocol);
+                    continue;
+                }
+                Some(_) => format!("expected one of {names} behind the colon"),
+                None => "expected NAME:PROTOCOL".to_owned(),
+            };
         let error = invalid_value("listener.security.protocol.map", pair, &reason);
         if listeners.iter().filter_map(|l| l.name.as_deref()).any(|name| upper.starts_with(name)) {
             return Err(error);
@@ -238,7 +245,10 @@ fn protocols(map: &str, listeners: &[Entry]) -> Result<BTreeMap<String, Security
     Ok(out)
 }
 
-fn protocol_of(l: &Entry, protocols: &BTreeMap<String, SecurityProtocol>) -> Result<SecurityProtocol> {
+fn protocol_of(
+    l: &Entry,
+    protocols: &BTreeMap<String, SecurityProtocol>,
+) -> Result<SecurityProtocol> {
     let Some(name) = l.name.as_deref() else { return Ok(SecurityProtocol::default()) };
     let reason = || {
         format!(
@@ -264,8 +274,9 @@ impl Entry {
             Some((name, rest)) => (Some(name.to_ascii_uppercase()), rest),
             None => (None, text),
         };
-        let (host, port) =
-            rest.rsplit_once(':').ok_or_else(|| invalid_value(property, text, "expected HOST:PORT"))?;
+        let (host, port) = rest
+            .rsplit_once(':')
+            .ok_or_else(|| invalid_value(property, text, "expected HOST:PORT"))?;
         let host = host.strip_prefix('[').and_then(|h| h.strip_suffix(']')).unwrap_or(host);
         let port = port
             .parse::<u16>()
@@ -446,8 +457,10 @@ mod tests {
             let message = read(&texts(listeners, advertised, map)).unwrap_err().to_string();
             assert!(message.contains(part), "{listeners}: {message}");
         }
-        let wrong =
-            ListenerProperties { inter_broker: "INTERNAL".into(), ..texts("PLAINTEXT://127.0.0.1:1", "", "") };
+        let wrong = ListenerProperties {
+            inter_broker: "INTERNAL".into(),
+            ..texts("PLAINTEXT://127.0.0.1:1", "", "")
+        };
         assert_eq!(read(&wrong).expect("release 0.1.0 started with it").len(), 1);
         let unused = texts("PLAINTEXT://127.0.0.1:1", "", "EXTERNAL:TLS,OTHER");
         assert_eq!(read(&unused).expect("release 0.1.0 started with it").len(), 1);

@@ -9,9 +9,9 @@
 use crate::blocking::Blocking;
 use crate::config::{Config, log_config};
 use crate::dial::Dialer;
-use crate::log_dirs::{LogDirs, ReplicaDir};
 use crate::identity::new_id;
 use crate::listeners::AdvertisedEndpoint;
+use crate::log_dirs::{LogDirs, ReplicaDir};
 use crate::metadata::MetadataStore;
 use crate::partitions::{Partition, Partitions};
 use crate::warnings::config_warnings;
@@ -131,7 +131,8 @@ impl LocalNode {
 
     /// The node cannot go on: who opened it is told and closes it. The first reason counts.
     pub(crate) fn fail(&self, reason: Error) {
-        let set_once = |now: &mut Option<Error>| now.is_none() && now.replace(reason.clone()).is_none();
+        let set_once =
+            |now: &mut Option<Error>| now.is_none() && now.replace(reason.clone()).is_none();
         if self.failure.send_if_modified(set_once) {
             tracing::error!("{reason}");
         }

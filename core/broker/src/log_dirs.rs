@@ -12,7 +12,7 @@
 //! where they are (`cluster::places`).
 
 use crate::config::Config;
-use crate::identity::{FORMAT_KEY, DirIdentity, MEMBER_FORMAT, backup, new_id};
+use crate::identity::{DirIdentity, FORMAT_KEY, MEMBER_FORMAT, backup, new_id};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use wellhead_base::env::{Clock, Disk, Rng};
 use wellhead_base::meter::HistogramSnapshot;
 use wellhead_base::{Code, Error, Result, TopicId};
 use wellhead_log::{LogConfig, LogDir, LogDirOptions, LogError, PartitionLog, preflight};
-use wellhead_state::image::{MetadataImage, METADATA_TOPIC, Partition, Topic};
+use wellhead_state::image::{METADATA_TOPIC, MetadataImage, Partition, Topic};
 
 /// The directories that a node is to open.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -233,7 +233,11 @@ impl LogDirs {
     /// Looks whether each partition is in one directory only. Gives those that lie beside the ones
     /// of the topics that there are: a deleted topic's, which a directory brought back that was
     /// away.
-    pub fn stray_duplicates(&self, disk: &dyn Disk, image: &MetadataImage) -> Result<Vec<(LogDir, String, i32)>> {
+    pub fn stray_duplicates(
+        &self,
+        disk: &dyn Disk,
+        image: &MetadataImage,
+    ) -> Result<Vec<(LogDir, String, i32)>> {
         let mut paths: BTreeMap<(String, i32), Vec<(&Path, &LogDir)>> = BTreeMap::new();
         if self.online().count() > 1 {
             for (path, log) in self.online() {
@@ -320,7 +324,12 @@ impl LogDirs {
     }
 
     /// The directory that has this partition, or is to have it.
-    pub fn dir_for(&self, topic: &str, partition: i32, assigned: ReplicaDir) -> Result<&DataDir, LogError> {
+    pub fn dir_for(
+        &self,
+        topic: &str,
+        partition: i32,
+        assigned: ReplicaDir,
+    ) -> Result<&DataDir, LogError> {
         let has = |d: &&DataDir| d.log.as_ref().is_ok_and(|l| l.has(topic, partition));
         // The one that is noted goes first: a disk that was away may bring an older copy back.
         if let Some(dir) = self
@@ -347,7 +356,9 @@ impl LogDirs {
             return self.round_robin(topic, partition, assigned.fresh);
         }
         if self.kafka_dirs_missing {
-            return offline("it lies in a directory of Kafka's that is not among log.dirs".to_owned());
+            return offline(
+                "it lies in a directory of Kafka's that is not among log.dirs".to_owned(),
+            );
         }
         match self.all.iter().find(|d| d.takes_partitions) {
             Some(DataDir { log: Err(e), path, .. }) => {
@@ -400,10 +411,14 @@ impl LogDirs {
     pub fn describe_offline(&self, image: &MetadataImage) -> Option<String> {
         let me = image.settings().node_id;
         let partitions = image.topics().flat_map(|t| {
-            t.partitions.iter().enumerate().map(move |(i, p)| (&t.name, i as i32, ReplicaDir::of(p, me)))
+            t.partitions
+                .iter()
+                .enumerate()
+                .map(move |(i, p)| (&t.name, i as i32, ReplicaDir::of(p, me)))
         });
-        let mut lost = partitions
-            .filter_map(|(topic, i, assigned)| Some((topic, i, self.dir_for(topic, i, assigned).err()?)));
+        let mut lost = partitions.filter_map(|(topic, i, assigned)| {
+            Some((topic, i, self.dir_for(topic, i, assigned).err()?))
+        });
         let (topic, i, reason) = lost.next()?;
         let more = lost.count();
         let reason = match reason {
@@ -412,7 +427,9 @@ impl LogDirs {
         };
         let others =
             if more == 0 { String::new() } else { format!(" and {more} more partition(s)") };
-        Some(format!("{topic}-{i}{others} are out of service until the directory is back: {reason}"))
+        Some(format!(
+            "{topic}-{i}{others} are out of service until the directory is back: {reason}"
+        ))
     }
 
     /// Where new partitions go, one after the other: each to the directory that has the fewest, as

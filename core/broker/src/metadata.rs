@@ -24,10 +24,10 @@ use wellhead_base::bugs::{self, Bug};
 use wellhead_base::env::{Clock, Disk, OpenMode, Rng};
 use wellhead_base::limits::METADATA_SNAPSHOT_BYTES_MAX;
 use wellhead_base::{Code, Error, Result, TopicId};
-use wellhead_log::{CleanupPolicy, LogConfig, LogDir, AppendOrigin, PartitionLog, ReadUpTo};
+use wellhead_log::{AppendOrigin, CleanupPolicy, LogConfig, LogDir, PartitionLog, ReadUpTo};
 use wellhead_record::{BatchBuilder, BatchRef, Batches, BuilderOptions, NO_HEADERS};
 use wellhead_state::image::{
-    Decision, MetadataImage, METADATA_TOPIC, Record, ImageLoader, ImageSettings, encode_records,
+    Decision, ImageLoader, ImageSettings, METADATA_TOPIC, MetadataImage, Record, encode_records,
 };
 
 /// A command that is not durable after this long is worth a log line.
@@ -97,7 +97,13 @@ pub struct ReplayedMetadata {
 impl ReplayedMetadata {
     /// Nothing was looked at: `image` is empty.
     pub fn unknown(image: MetadataImage) -> Self {
-        ReplayedMetadata { image, written_by_kafka: false, directories: BTreeSet::new(), span: (0, 0, 0), bytes: 0 }
+        ReplayedMetadata {
+            image,
+            written_by_kafka: false,
+            directories: BTreeSet::new(),
+            span: (0, 0, 0),
+            bytes: 0,
+        }
     }
     /// There is no record at all: a new cluster.
     pub fn is_empty(&self) -> bool {
@@ -368,7 +374,8 @@ impl MetadataStore {
             records.insert(0, first);
         }
         let mut batch = encode_batch(&records, 0, self.clock.wall_ms())?;
-        let appended = self.partition.append(&mut batch, AppendOrigin::Coordinator, &*self.clock)?;
+        let appended =
+            self.partition.append(&mut batch, AppendOrigin::Coordinator, &*self.clock)?;
         if !bugs::on(Bug::MetadataBeforeDurable) {
             self.wait_durable(appended.last_offset).await?;
         }

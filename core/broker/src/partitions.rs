@@ -9,7 +9,7 @@ pub use crate::waiters::{Wait, Waiters};
 
 use crate::blocking::Blocking;
 use crate::changes::FollowerSessions;
-use crate::replica_state::{ReplicaState, LeaderState};
+use crate::replica_state::{LeaderState, ReplicaState};
 use parking_lot::RwLock;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use wellhead_base::env::Clock;
 use wellhead_base::limits::DURABILITY_WAIT_MS_MAX;
 use wellhead_base::meter::Counter;
 use wellhead_base::{Code, TopicId};
-use wellhead_log::{AppendError, AppendInfo, AppendResult, LogError, AppendOrigin, PartitionLog};
+use wellhead_log::{AppendError, AppendInfo, AppendOrigin, AppendResult, LogError, PartitionLog};
 use wellhead_state::replica::Replica;
 
 /// One partition.
@@ -43,8 +43,10 @@ pub struct Partition {
 
 impl Partition {
     pub fn new(log: Arc<PartitionLog>, leader_epoch: i32) -> Partition {
-        let (waiters, followers) = (Arc::new(Waiters::default()), Arc::new(FollowerSessions::default()));
-        let replica_state = Arc::new(ReplicaState::new(leader_epoch, waiters.clone(), followers.clone()));
+        let (waiters, followers) =
+            (Arc::new(Waiters::default()), Arc::new(FollowerSessions::default()));
+        let replica_state =
+            Arc::new(ReplicaState::new(leader_epoch, waiters.clone(), followers.clone()));
         let (hook, weak) = (replica_state.clone(), Arc::downgrade(&log));
         log.set_on_advance(Arc::new(move || hook.on_log_advance(&weak)));
         Partition {
@@ -110,7 +112,12 @@ impl Partition {
         origin: AppendOrigin,
         clock: &dyn Clock,
     ) -> Result<AppendResult, AppendError> {
-        self.append_as(LeaderState::new(epoch, self.is_leader_in(epoch), true), batches, origin, clock)
+        self.append_as(
+            LeaderState::new(epoch, self.is_leader_in(epoch), true),
+            batches,
+            origin,
+            clock,
+        )
     }
     fn append_as(
         &self,
@@ -127,8 +134,11 @@ impl Partition {
                 record_errors: Vec::new(),
             });
         }
-        let info =
-            AppendInfo { leader_epoch: leader_state.leader_epoch(), origin, now_ms: clock.wall_ms() };
+        let info = AppendInfo {
+            leader_epoch: leader_state.leader_epoch(),
+            origin,
+            now_ms: clock.wall_ms(),
+        };
         let appended = self.log.append(batches, info).map_err(|e| {
             // Another replica leads in a moment (`cluster::room`): the producer is to ask again.
             let retriable = e.is_full() && self.others_in_sync();

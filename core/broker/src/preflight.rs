@@ -6,7 +6,7 @@
 //! by a byte.
 
 use crate::config::Config;
-use crate::log_dirs::{LogDirs, LogDirPaths, open_error};
+use crate::log_dirs::{LogDirPaths, LogDirs, open_error};
 use crate::metadata::{self, MetadataLogLimits, ReplayedMetadata, cannot_serve, salvage};
 use std::path::Path;
 use std::sync::Arc;
@@ -15,8 +15,8 @@ use wellhead_base::env::{Clock, Disk, Rng};
 use wellhead_base::{Code, Error, Result};
 use wellhead_log::preflight::{self, TransactionScan};
 use wellhead_log::{CommitMode, LogDir, LogDirOptions, LogError, OverlayDisk};
-use wellhead_quorum::{QuorumDamage, QUORUM_TOPIC, Quorum, is_initialized, under_repair};
-use wellhead_state::image::{MetadataImage, METADATA_TOPIC, ImageSettings};
+use wellhead_quorum::{QUORUM_TOPIC, Quorum, QuorumDamage, is_initialized, under_repair};
+use wellhead_state::image::{ImageSettings, METADATA_TOPIC, MetadataImage};
 
 /// What there is, and what an operator should know of it, each a sentence.
 pub struct PreflightReport {
@@ -76,7 +76,12 @@ pub fn check(
             }
             // What the metadata are the quorum says, once it is open.
             let metadata = ReplayedMetadata::unknown(MetadataImage::new(settings(config, &dirs)));
-            return Ok(PreflightReport { metadata, damage, offline: Vec::new(), lost_identity: None });
+            return Ok(PreflightReport {
+                metadata,
+                damage,
+                offline: Vec::new(),
+                lost_identity: None,
+            });
         }
         if !dirs.is_member() && is_initialized(&**disk, log_dir.path()) {
             return Err(cannot_serve(
@@ -87,8 +92,12 @@ pub fn check(
             ));
         }
         check_has_metadata(&dirs, &**disk)?;
-        let metadata =
-            metadata::replay(log_dir, &*shadow, settings(config, &dirs), metadata_log_limits(config))?;
+        let metadata = metadata::replay(
+            log_dir,
+            &*shadow,
+            settings(config, &dirs),
+            metadata_log_limits(config),
+        )?;
         if metadata.is_empty() {
             check_is_empty(&dirs, log_dir, &**disk)?;
         }
@@ -97,8 +106,10 @@ pub fn check(
         }
         dirs.stray_duplicates(&*shadow, &metadata.image)?;
         dirs.set_kafka_dirs(&metadata.directories);
-        let (offline, lost_identity) =
-            (offline_warnings(&dirs, &metadata.image), lost_identity_warning(paths, &dirs, &**disk));
+        let (offline, lost_identity) = (
+            offline_warnings(&dirs, &metadata.image),
+            lost_identity_warning(paths, &dirs, &**disk),
+        );
         Ok(PreflightReport { metadata, damage: None, offline, lost_identity })
     })
 }
@@ -232,8 +243,9 @@ fn check_no_transactions(dirs: &LogDirs, disk: &dyn Disk) -> Result<()> {
 /// A directory that was in use and has lost its `meta.properties`: what is in it is served, under a
 /// new id.
 fn lost_identity_warning(paths: &LogDirPaths, dirs: &LogDirs, disk: &dyn Disk) -> Option<String> {
-    let known =
-        |dir: &Path| preflight::meta_properties(disk, dir).is_ok_and(|m| m.contains_key("cluster.id"));
+    let known = |dir: &Path| {
+        preflight::meta_properties(disk, dir).is_ok_and(|m| m.contains_key("cluster.id"))
+    };
     if dirs.partitions_on_disk().is_empty()
         || paths.dirs.iter().chain([&paths.metadata]).any(|d| known(d))
     {

@@ -1,11 +1,11 @@
 //! The schema registry's door: HTTP, logins and rights, bounds on bodies and time. Does not own:
 //! connections (`http`), the answers and which node gives them (`schemas`).
 
+use crate::authentication::{AuthError, http_request};
 use crate::config::Listener;
 use crate::http::{self, HttpService, response};
-use crate::authentication::{AuthError, http_request};
 use crate::node::{Node, StaleMetadata};
-use crate::schema_registry::{RegistryRequest, interrupted, forbidden, error_response};
+use crate::schema_registry::{RegistryRequest, error_response, forbidden, interrupted};
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper::header::{ALLOW, CONTENT_TYPE, HeaderValue, WWW_AUTHENTICATE};
@@ -72,7 +72,9 @@ async fn handle(
 ) -> Response<Full<Bytes>> {
     let authorizer = match http_request::authenticate(&node, &request, requires_auth).await {
         Ok(authorizer) => authorizer,
-        Err(AuthError::Stale) => return to_http_response(error_response(503, StaleMetadata::MESSAGE)),
+        Err(AuthError::Stale) => {
+            return to_http_response(error_response(503, StaleMetadata::MESSAGE));
+        }
         Err(AuthError::Rejected { message, .. }) => {
             let mut response = to_http_response(error_response(401, message));
             response.headers_mut().insert(

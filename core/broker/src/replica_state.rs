@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, Weak};
 use wellhead_log::PartitionLog;
-use wellhead_state::replica::{ReplicaEnds, Replica};
+use wellhead_state::replica::{Replica, ReplicaEnds};
 
 /// What this node is to a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,7 +23,11 @@ impl LeaderState {
 
     pub(crate) fn new(epoch: i32, is_leader: bool, has_min_isr: bool) -> LeaderState {
         let flag = |yes: bool, bit: i64| if yes { bit } else { 0 };
-        LeaderState(i64::from(epoch) << 2 | flag(is_leader, Self::IS_LEADER) | flag(has_min_isr, Self::HAS_MIN_ISR))
+        LeaderState(
+            i64::from(epoch) << 2
+                | flag(is_leader, Self::IS_LEADER)
+                | flag(has_min_isr, Self::HAS_MIN_ISR),
+        )
     }
     /// Of one that nobody assigned: this node has the only replica.
     pub(crate) fn sole_replica(epoch: i32) -> LeaderState {
@@ -69,7 +73,11 @@ pub struct ReplicaState {
 }
 
 impl ReplicaState {
-    pub(crate) fn new(epoch: i32, waiters: Arc<Waiters>, followers: Arc<FollowerSessions>) -> ReplicaState {
+    pub(crate) fn new(
+        epoch: i32,
+        waiters: Arc<Waiters>,
+        followers: Arc<FollowerSessions>,
+    ) -> ReplicaState {
         ReplicaState {
             leader_state: AtomicI64::new(LeaderState::sole_replica(epoch).0),
             replicated: AtomicBool::new(false),
@@ -107,7 +115,8 @@ impl ReplicaState {
             Replica::Leader(leader) => {
                 // What a log that cannot be used says of its end is no news.
                 if let Ok(e) = log.ends() {
-                    leader.on_log_advanced(ReplicaEnds { appended: e.appended, durable: e.durable });
+                    leader
+                        .on_log_advanced(ReplicaEnds { appended: e.appended, durable: e.durable });
                 }
                 set_high_watermark(&log, leader.watermark())
             }
@@ -128,7 +137,10 @@ impl ReplicaState {
 /// How far the log is; nowhere while it cannot be used, which it says itself to whoever asks it for
 /// records.
 pub(crate) fn log_ends(log: &PartitionLog) -> ReplicaEnds {
-    log.ends().map_or(ReplicaEnds::default(), |e| ReplicaEnds { appended: e.appended, durable: e.durable })
+    log.ends().map_or(ReplicaEnds::default(), |e| ReplicaEnds {
+        appended: e.appended,
+        durable: e.durable,
+    })
 }
 
 /// Shows readers what the machine allows. True when the high watermark moved.

@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use wellhead_base::env::Clock;
-use wellhead_base::meter::{HistogramSnapshot, Histogram};
+use wellhead_base::meter::{Histogram, HistogramSnapshot};
 use wellhead_net::ServiceReply;
 use wellhead_wire::ApiKey;
 
@@ -53,7 +53,12 @@ pub(crate) trait Metered: Send + Sync + 'static {
 }
 
 /// `answer`, which notes its time when it is ready.
-pub(crate) fn metered<M: Metered>(owner: &Arc<M>, key: i16, start_us: i64, response: ServiceReply) -> ServiceReply {
+pub(crate) fn metered<M: Metered>(
+    owner: &Arc<M>,
+    key: i16,
+    start_us: i64,
+    response: ServiceReply,
+) -> ServiceReply {
     let timed = |mut waiting: Pin<Box<dyn Future<Output = ServiceReply> + Send>>| {
         let owner = owner.clone();
         Box::pin(async move {

@@ -88,7 +88,10 @@ pub struct ReplicationThrottles {
 
 impl Default for ReplicationThrottles {
     fn default() -> ReplicationThrottles {
-        ReplicationThrottles { leader: Mutex::new(TokenBucket::new()), follower: Mutex::new(TokenBucket::new()) }
+        ReplicationThrottles {
+            leader: Mutex::new(TokenBucket::new()),
+            follower: Mutex::new(TokenBucket::new()),
+        }
     }
 }
 
@@ -109,7 +112,10 @@ impl ReplicationThrottles {
     }
     /// Bytes that may pass now, or how long nothing may.
     pub fn available(&self, side: ThrottleSide, now_ms: i64) -> Result<i64, Duration> {
-        self.quota(side).lock().available(now_ms).map_err(|ms| Duration::from_millis(ms.max(1) as u64))
+        self.quota(side)
+            .lock()
+            .available(now_ms)
+            .map_err(|ms| Duration::from_millis(ms.max(1) as u64))
     }
     pub fn record(&self, side: ThrottleSide, bytes: usize) {
         self.quota(side).lock().record(bytes);
@@ -169,7 +175,10 @@ mod tests {
         q.record(usize::MAX);
         assert_eq!(q.available(5), Ok(UNLIMITED));
         q.set(0);
-        assert_eq!((q.available(1_000_000), q.available(2_000_000)), (Err(RECHECK_MS), Err(RECHECK_MS)));
+        assert_eq!(
+            (q.available(1_000_000), q.available(2_000_000)),
+            (Err(RECHECK_MS), Err(RECHECK_MS))
+        );
         // The debt of a rate that was too low is forgotten with it.
         q.set(10);
         q.record(1_000_000);

@@ -7,9 +7,9 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 use wellhead_base::{Code, TopicId};
 use wellhead_broker::Broker;
-use wellhead_broker::api::{Route, TABLE, Audience};
+use wellhead_broker::api::{Audience, Route, TABLE};
 use wellhead_broker::cluster::handshake::{MECHANISM, NodeCredentials};
-use wellhead_broker::cluster::links::{Lane, LinkError, ConnectionPool, NodeAddress};
+use wellhead_broker::cluster::links::{ConnectionPool, Lane, LinkError, NodeAddress};
 use wellhead_broker::cluster::secret::{self, Secret, Token};
 use wellhead_net::{Address, ConnectOptions, Connection, runtime};
 use wellhead_wire::headers::{decode_response, encode_request, encode_request_header};
@@ -45,7 +45,11 @@ fn place(at: SocketAddr) -> NodeAddress {
     NodeAddress { node: 5, addresses: vec![tcp(at)] }
 }
 
-async fn topics(links: &ConnectionPool, to: &NodeAddress, within: Duration) -> Result<usize, LinkError> {
+async fn topics(
+    links: &ConnectionPool,
+    to: &NodeAddress,
+    within: Duration,
+) -> Result<usize, LinkError> {
     links
         .request(to, Lane::Control, &MetadataRequest::default(), 12, within)
         .await
@@ -121,8 +125,10 @@ fn who_is_silent_is_lost_and_not_refused() {
         assert!(matches!(&e, LinkError::Lost(reason) if reason.contains("50 ms")), "{e:?}");
         // One of its addresses refuses, the other one is silent: nobody has proven to be dead.
         let refusing = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-        let both =
-            NodeAddress { node: 6, addresses: vec![tcp(refusing), tcp(silent.local_addr().unwrap())] };
+        let both = NodeAddress {
+            node: 6,
+            addresses: vec![tcp(refusing), tcp(silent.local_addr().unwrap())],
+        };
         assert!(matches!(topics(&links, &both, SOON).await, Err(LinkError::Lost(_))));
         assert!(matches!(
             topics(&links, &NodeAddress { node: 8, addresses: vec![tcp(refusing)] }, SOON).await,
@@ -147,7 +153,10 @@ fn each_stranger_gets_a_sentence_that_says_what_to_do() {
             (&me, place(alone.listen_addrs()[0]), "wellhead cluster token"),
         ] {
             let e = topics(&ConnectionPool::of(me.clone()), &to, SOON).await.unwrap_err();
-            assert!(matches!(&e, LinkError::Authentication(reason) if reason.contains(want)), "{want}: {e:?}");
+            assert!(
+                matches!(&e, LinkError::Authentication(reason) if reason.contains(want)),
+                "{want}: {e:?}"
+            );
         }
         assert_eq!(
             topics(&ConnectionPool::of(me), &place(at), SOON).await,
@@ -203,7 +212,10 @@ fn no_stranger_can_use_what_is_between_nodes() {
             // Whatever its fields are, the API is not asked.
             w.raw(&[0; 200]);
             let response = client.call(vec![w.into_bytes()]).await;
-            assert!(response.is_err(), "API {key} version {version} answers a stranger: {response:?}");
+            assert!(
+                response.is_err(),
+                "API {key} version {version} answers a stranger: {response:?}"
+            );
         }
         // A replica's fetch is a client's API with a field that only nodes may set.
         let client = as_client(at).await;

@@ -1,7 +1,7 @@
 //! What is served to whom: every API that is there is looked at, so that a new one has to say it.
 
 use wellhead_broker::Broker;
-use wellhead_broker::api::{TABLE, Audience};
+use wellhead_broker::api::{Audience, TABLE};
 use wellhead_net::{Address, ConnectOptions, Connection, NetError, runtime};
 use wellhead_wire::headers::{decode_response, encode_request, encode_request_header};
 use wellhead_wire::messages::{
@@ -19,11 +19,14 @@ const NO_RIGHT: [ApiKey; 3] =
 
 #[test]
 fn what_needs_no_right_stands_here() {
-    let free: Vec<ApiKey> = TABLE.iter().filter(|r| r.permissions.is_empty()).map(|r| r.key).collect();
+    let free: Vec<ApiKey> =
+        TABLE.iter().filter(|r| r.permissions.is_empty()).map(|r| r.key).collect();
     let mut want = [&BEFORE_LOGIN[..], &NO_RIGHT].concat();
     want.sort_by_key(|k| *k as i16);
     assert_eq!(free, want);
-    assert!(TABLE.iter().filter(|r| r.audience == Audience::Nodes).all(|r| !r.permissions.is_empty()));
+    assert!(
+        TABLE.iter().filter(|r| r.audience == Audience::Nodes).all(|r| !r.permissions.is_empty())
+    );
 }
 
 #[test]

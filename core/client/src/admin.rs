@@ -14,8 +14,8 @@ mod call;
 mod configs;
 mod groups;
 mod members;
-mod reassignments;
 mod quotas;
+mod reassignments;
 mod scaling;
 mod security;
 mod topics;
@@ -26,8 +26,8 @@ use crate::security::Token;
 use crate::stats::{Stats, Throttled};
 use crate::types::{BrokerMetadata, Metadata, TopicMetadata, TopicPartition, TopicPartitionOffset};
 use call::AdminCall;
-pub use reassignments::Moving;
 pub use quotas::Quota;
+pub use reassignments::Moving;
 pub use scaling::WantedState;
 pub use security::{Acl, AclFilter, DeletedAcls, ScramChange, ScramCredential};
 use std::collections::HashSet;
@@ -295,7 +295,8 @@ impl Admin {
     /// As `metadata`, but a topic that does not exist is made where the broker allows that, unless
     /// allow.auto.create.topics is false: what librdkafka's question does.
     pub fn list_topics(&self, topic: Option<&str>, timeout: Duration) -> Result<Metadata> {
-        let response = self.fetch_metadata(topic, timeout, self.inner.cluster.cfg.auto_create_topics);
+        let response =
+            self.fetch_metadata(topic, timeout, self.inner.cluster.cfg.auto_create_topics);
         response.map_err(|e| self.inner.cluster.map_unreachable(e))
     }
     fn fetch_metadata(
@@ -516,7 +517,10 @@ impl Admin {
 }
 
 /// Nothing may be named twice: its outcome would be told by name.
-fn reject_duplicates<T: Eq + Hash + Display>(what: &str, names: impl IntoIterator<Item = T>) -> Result<()> {
+fn reject_duplicates<T: Eq + Hash + Display>(
+    what: &str,
+    names: impl IntoIterator<Item = T>,
+) -> Result<()> {
     let mut seen = HashSet::new();
     for n in names {
         if seen.contains(&n) {

@@ -124,7 +124,10 @@ impl AsyncProducer {
     /// As [`Producer::metadata`].
     pub async fn metadata(&self, topic: Option<&str>, timeout: Duration) -> Result<Metadata> {
         let (producer, topic) = (self.producer.clone(), topic.map(str::to_owned));
-        self.producer.cluster().spawn_blocking(move || producer.metadata(topic.as_deref(), timeout)).await?
+        self.producer
+            .cluster()
+            .spawn_blocking(move || producer.metadata(topic.as_deref(), timeout))
+            .await?
     }
     /// Delivers what was sent, for `timeout` at most, and ends the producer.
     pub async fn close(&self, timeout: Duration) -> Result<()> {
@@ -187,7 +190,11 @@ impl AsyncConsumer {
     pub fn new<K: AsRef<str>, V: AsRef<str>>(
         pairs: impl IntoIterator<Item = (K, V)>,
     ) -> Result<Self> {
-        Ok(Self { consumer: Consumer::new(pairs)?, batch: Arc::default(), rebalance_listener: Arc::default() })
+        Ok(Self {
+            consumer: Consumer::new(pairs)?,
+            batch: Arc::default(),
+            rebalance_listener: Arc::default(),
+        })
     }
     /// As `Consumer::subscribe`. Does not wait.
     pub fn subscribe(&self, topics: &[&str]) -> Result<()> {

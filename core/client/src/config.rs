@@ -1,8 +1,8 @@
 //! Typed configuration, read once from the property table; conflicts are explained here.
 
 use crate::assignor::Assignor;
-use crate::security::{self, SaslAuthenticator, PropertySource};
 use crate::partitioner::Partitioner;
+use crate::security::{self, PropertySource, SaslAuthenticator};
 use crate::stats::ClientInstance;
 use std::sync::Arc;
 use std::time::Duration;

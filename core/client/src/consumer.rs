@@ -8,25 +8,25 @@
 //! find, automatic commits). They share `Inner`; its state mutex is held for moments and never
 //! across an await.
 
+mod background;
+mod borrowed_batch;
 mod commit_queue;
 mod cursor;
+mod encode;
+mod epoch_history;
 mod fetch;
 mod group;
 mod inner;
-mod borrowed_batch;
+mod legacy;
 mod membership;
 mod missing;
 mod offsets;
-mod legacy;
-mod encode;
-mod queue;
 mod poll;
+mod queue;
 mod records;
 mod session;
 mod state;
 mod subscription;
-mod epoch_history;
-mod background;
 
 pub use borrowed_batch::Loan;
 pub use records::{RecordRef, RecordSet};
@@ -111,7 +111,11 @@ impl Drop for Handle {
         let last = inner.clone();
         inner.cluster.spawn(async move {
             // Who is out of reach learns by the session's end.
-            let _ = tokio::time::timeout(DROP_LEAVE_TIMEOUT, commit_and_leave(&last, false, DROP_LEAVE_TIMEOUT)).await;
+            let _ = tokio::time::timeout(
+                DROP_LEAVE_TIMEOUT,
+                commit_and_leave(&last, false, DROP_LEAVE_TIMEOUT),
+            )
+            .await;
             stop(&last);
         });
     }

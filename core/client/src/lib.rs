@@ -8,22 +8,22 @@ pub mod assignor;
 mod cluster;
 mod config;
 pub mod consumer;
-mod security;
+#[cfg(test)]
+mod failover_tests;
 pub mod offset;
 mod offset_requests;
 pub mod producer;
 pub mod registry_auth;
-#[cfg(test)]
-mod failover_tests;
+mod security;
 pub mod stats;
 pub mod types;
 
 pub use admin::Admin;
 pub use config::check_properties;
 pub use consumer::{Consumer, Done, Event, GroupMetadata, Loan, Ready, RecordRef, RecordSet};
-pub use security::Token;
 pub use offset::Offset;
 pub use producer::{DeliveryReport, Mark, Persisted, Producer, ProducerRecord};
+pub use security::Token;
 pub use types::{
     BrokerMetadata, Metadata, OFFSET_BEGINNING, OFFSET_END, OFFSET_INVALID, OFFSET_STORED,
     OFFSET_TAIL_BASE, PARTITION_ANY, PartitionMetadata, TimestampType, TopicMetadata,

@@ -4,7 +4,7 @@
 //! Each function makes the requests that are needed, one per broker, and gives every partition its
 //! own outcome. Retries are the caller's, except that a commit follows its coordinator.
 
-use crate::cluster::{RequestClass, Cluster, Target};
+use crate::cluster::{Cluster, RequestClass, Target};
 use crate::types::{OFFSET_INVALID, TopicPartition, TopicPartitionOffset};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -331,7 +331,13 @@ async fn fetch_chunk(
         .while_coordinator(
             group,
             node,
-            cluster.call_with(Target::Node(node), RequestClass::Group, timeout, NAMED_VERSION_MAX, make),
+            cluster.call_with(
+                Target::Node(node),
+                RequestClass::Group,
+                timeout,
+                NAMED_VERSION_MAX,
+                make,
+            ),
         )
         .await?;
     committed(r)
@@ -412,15 +418,15 @@ pub(crate) async fn commit(
 ) -> Result<Vec<TopicPartitionOffset>> {
     let mut out = Vec::with_capacity(offsets.len());
     // At least one request, which tells whether the group would take any.
-    for chunk in offsets.chunks(CLIENT_REQUEST_ELEMENTS_MAX).chain(offsets.is_empty().then_some(offsets)) {
+    for chunk in
+        offsets.chunks(CLIENT_REQUEST_ELEMENTS_MAX).chain(offsets.is_empty().then_some(offsets))
+    {
         match commit_chunk(cluster, committer, chunk, timeout).await {
             Ok(rows) => out.extend(rows),
             Err(e) if out.is_empty() => return Err(e),
             // What went before it is committed.
             Err(e) => out.extend(
-                chunk
-                    .iter()
-                    .map(|o| TopicPartitionOffset { error: Some(e.clone()), ..o.clone() }),
+                chunk.iter().map(|o| TopicPartitionOffset { error: Some(e.clone()), ..o.clone() }),
             ),
         }
     }
@@ -460,9 +466,13 @@ async fn commit_chunk(
         .while_coordinator(
             &committer.group,
             node,
-            cluster.call_with(Target::Node(node), RequestClass::Group, timeout, NAMED_VERSION_MAX, |_| {
-                request
-            }),
+            cluster.call_with(
+                Target::Node(node),
+                RequestClass::Group,
+                timeout,
+                NAMED_VERSION_MAX,
+                |_| request,
+            ),
         )
         .await?;
     let mut codes: HashMap<(String, i32), Code> = HashMap::new();

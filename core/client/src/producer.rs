@@ -27,8 +27,8 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 use topic::{AppendOutcome, Topic, Topics};
-use wellhead_base::process::PerProcess;
 use wellhead_base::log_context::Speaker;
+use wellhead_base::process::PerProcess;
 use wellhead_base::{Code, Error, Result};
 
 /// What `send` takes; everything is borrowed and encoded before it returns.
@@ -154,7 +154,8 @@ impl Drop for Handle {
             }
             let lost = core.reports.outstanding();
             if lost > 0 && !core.closing.load(Ordering::Acquire) {
-                let (client, after) = (core.cluster.cfg.client_id.as_str(), DROP_FLUSH_TIMEOUT.as_secs());
+                let (client, after) =
+                    (core.cluster.cfg.client_id.as_str(), DROP_FLUSH_TIMEOUT.as_secs());
                 tracing::warn!(
                     "a producer ({client}) was dropped without flush() or close(), and {lost} of \
                      its records could not be delivered within {after} s"
@@ -283,7 +284,9 @@ impl Producer {
         let timestamp_ms =
             if record.timestamp_ms == 0 { wall.unwrap_or_default() } else { record.timestamp_ms };
         let wall_ms = || wall.unwrap_or_else(|| clock.wall_ms());
-        match topic.send(&core.partitioning(), record, size, timestamp_ms, wall_ms, || clock.mono_us()) {
+        match topic
+            .send(&core.partitioning(), record, size, timestamp_ms, wall_ms, || clock.mono_us())
+        {
             Ok(AppendOutcome::Appended | AppendOutcome::AwaitingMetadata) => Ok(()),
             Ok(AppendOutcome::NeedsMetadata) => {
                 core.mailbox.lock().new_topics.push(topic.clone());

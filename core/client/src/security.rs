@@ -3,14 +3,14 @@
 //! `encryption`, those of an identity provider in `oidc`), and the conversation on a new
 //! connection. Does not own: the words of the mechanisms (`auth`), TLS itself (`net`).
 
-mod tls_config;
 #[cfg(feature = "tls")]
 mod oidc;
 mod property_source;
+mod tls_config;
 mod token;
 
-pub(crate) use tls_config::tls_client;
 pub(crate) use property_source::PropertySource;
+pub(crate) use tls_config::tls_client;
 pub use token::Token;
 
 #[cfg(feature = "tls")]
@@ -102,8 +102,9 @@ impl SaslAuthenticator {
                 Some(m) => Mechanism::Scram(m),
                 None => {
                     let known = wellhead_auth::MECHANISMS.join(", ");
-                    let reason =
-                        format!("sasl.mechanism={requested} is not spoken here: set one of {known}");
+                    let reason = format!(
+                        "sasl.mechanism={requested} is not spoken here: set one of {known}"
+                    );
                     return Err(Error::new(Code::UNSUPPORTED_FEATURE, reason));
                 }
             },
@@ -179,7 +180,8 @@ impl SaslAuthenticator {
             return provider.token().await.map_err(NetError::Login);
         }
         let mut given = self.token.subscribe();
-        let found = tokio::time::timeout(FIRST_TOKEN_TIMEOUT, given.wait_for(Option::is_some)).await;
+        let found =
+            tokio::time::timeout(FIRST_TOKEN_TIMEOUT, given.wait_for(Option::is_some)).await;
         let found = found.ok().and_then(|f| f.ok()?.clone());
         found.ok_or_else(|| {
             NetError::Login("sasl.mechanism=OAUTHBEARER, and the program has set no token".into())
@@ -197,14 +199,20 @@ impl SaslAuthenticator {
         let name = self.mechanism.name();
         let token =
             if self.mechanism == Mechanism::Bearer { Some(self.token().await?) } else { None };
-        let handshake =
-            round_trip(connection, client_id, id(), &SaslHandshakeRequest { mechanism: name.into() }, 1)
-                .await?;
+        let handshake = round_trip(
+            connection,
+            client_id,
+            id(),
+            &SaslHandshakeRequest { mechanism: name.into() },
+            1,
+        )
+        .await?;
         check_handshake(name, &handshake)?;
         let (user, password) = self.user.read().clone();
         let last = match self.mechanism {
             Mechanism::Plain => {
-                sasl_authenticate(connection, client_id, id(), plain::write(&user, &password.0)).await?
+                sasl_authenticate(connection, client_id, id(), plain::write(&user, &password.0))
+                    .await?
             }
             Mechanism::Scram(m) => {
                 let mut random = [0; 24];
@@ -241,7 +249,13 @@ impl SaslAuthenticator {
                 .await?;
                 if !response.auth_bytes.is_empty() {
                     // The reason stands in the broker's log; the exchange has to be ended.
-                    let _ = sasl_authenticate(connection, client_id, id(), bearer::ERROR_ACKNOWLEDGEMENT.to_vec()).await?;
+                    let _ = sasl_authenticate(
+                        connection,
+                        client_id,
+                        id(),
+                        bearer::ERROR_ACKNOWLEDGEMENT.to_vec(),
+                    )
+                    .await?;
                     return Err(NetError::Login("the broker does not take the OAuth token".into()));
                 }
                 response
@@ -255,7 +269,10 @@ impl SaslAuthenticator {
 }
 
 /// Whether the broker takes the mechanism of this name.
-fn check_handshake(name: &str, handshake: &SaslHandshakeResponse) -> std::result::Result<(), NetError> {
+fn check_handshake(
+    name: &str,
+    handshake: &SaslHandshakeResponse,
+) -> std::result::Result<(), NetError> {
     let reason = match Code(handshake.error_code) {
         Code::NO_ERROR => return Ok(()),
         Code::UNSUPPORTED_SASL_MECHANISM => {
@@ -277,9 +294,14 @@ async fn sasl_authenticate(
     id: i32,
     auth_bytes: Vec<u8>,
 ) -> std::result::Result<SaslAuthenticateResponse, NetError> {
-    let answer =
-        round_trip(connection, client_id, id, &SaslAuthenticateRequest { auth_bytes: auth_bytes.into() }, 2)
-            .await?;
+    let answer = round_trip(
+        connection,
+        client_id,
+        id,
+        &SaslAuthenticateRequest { auth_bytes: auth_bytes.into() },
+        2,
+    )
+    .await?;
     if answer.error_code != 0 {
         let reason = answer.error_message.filter(|m| !m.is_empty());
         return Err(NetError::Login(sanitize(

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use wellhead_base::TopicId;
 use wellhead_base::env::SystemClock;
 use wellhead_log::{
-    AppendInfo, Durability, LogConfig, LogDir, LogDirOptions, AppendOrigin, ReadUpTo, real_disk,
+    AppendInfo, AppendOrigin, Durability, LogConfig, LogDir, LogDirOptions, ReadUpTo, real_disk,
 };
 use wellhead_record::{BatchBuilder, BuilderOptions, Codec, NO_HEADERS};
 
@@ -49,7 +49,8 @@ fn benches(c: &mut Criterion) {
         let bytes = batch(records, value, codec);
         group.throughput(Throughput::Elements(records as u64));
         // A coordinator's batch is not opened: the difference is what looking at the records costs.
-        for (who, origin) in [("", AppendOrigin::Client), (", unopened", AppendOrigin::Coordinator)] {
+        for (who, origin) in [("", AppendOrigin::Client), (", unopened", AppendOrigin::Coordinator)]
+        {
             let info = AppendInfo { origin, ..info };
             group.bench_function(format!("{name}{who}"), |b| {
                 b.iter_batched_ref(

@@ -12,8 +12,8 @@ use crate::error::{AppendError, RecordError};
 use wellhead_base::Code;
 use wellhead_base::limits::{DECOMPRESSED_BATCH_BYTES_MAX, produced_batch_bytes_max};
 use wellhead_record::{
-    BatchError, BatchRef, RecordViolation, BuilderOptions, Codec, LEVEL_DEFAULT, ValidatedBatch, ValidationRules,
-    TimestampType,
+    BatchError, BatchRef, BuilderOptions, Codec, LEVEL_DEFAULT, RecordViolation, TimestampType,
+    ValidatedBatch, ValidationRules,
 };
 use wellhead_record::{HEADER_LEN, set_base_offset, set_leader_epoch, set_max_timestamp};
 
@@ -114,7 +114,8 @@ pub(crate) fn prepare(
         }
     }
     let rewrite = spans.iter().any(|s| s.2 == BatchFixup::Rewrite);
-    let mut replaced = if rewrite { Some(rewrite_batches(bytes, &mut spans, config)?) } else { None };
+    let mut replaced =
+        if rewrite { Some(rewrite_batches(bytes, &mut spans, config)?) } else { None };
     let bytes: &mut [u8] = replaced.as_deref_mut().unwrap_or(bytes);
     if client && bytes.len() as u64 > config.segment_bytes {
         let message = format!(
@@ -291,12 +292,15 @@ fn check_size(has: &str, len: usize, config: &LogConfig) -> Result<(), AppendErr
 /// Kafka.
 #[cold]
 fn record_errors(validated: &ValidatedBatch, rules: &ValidationRules) -> AppendError {
-    let bad_timestamp = validated.violations.iter().any(|b| matches!(b.1, RecordViolation::Timestamp(_)));
+    let bad_timestamp =
+        validated.violations.iter().any(|b| matches!(b.1, RecordViolation::Timestamp(_)));
     let record_errors =
         validated.violations.iter().take(RECORD_ERRORS_MAX).map(|(index, what)| RecordError {
             batch_index: *index as i32,
             message: match what {
-                RecordViolation::NoKey => "Compacted topic cannot accept message without key".into(),
+                RecordViolation::NoKey => {
+                    "Compacted topic cannot accept message without key".into()
+                }
                 RecordViolation::Timestamp(t) => {
                     format!(
                         "Timestamp {t} is out of range: it should be within [{}, {}]",

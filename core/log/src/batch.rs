@@ -210,7 +210,10 @@ impl<'a> CrcScan<'a> {
         &self.buf[at..at + h.len as usize]
     }
     /// The next batch, which must not begin below `offset_min`.
-    pub(crate) fn next(&mut self, offset_min: i64) -> Result<Option<(u64, BatchHeader)>, ScanError> {
+    pub(crate) fn next(
+        &mut self,
+        offset_min: i64,
+    ) -> Result<Option<(u64, BatchHeader)>, ScanError> {
         if self.pos >= self.end {
             return Ok(None);
         }

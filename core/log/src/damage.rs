@@ -3,7 +3,7 @@
 //! Every batch's CRC is checked, and its records. Reads only; who goes past such a place is
 //! [`crate::past`].
 
-use crate::batch::{CrcScan, BatchHeader, ScanError, has_magic};
+use crate::batch::{BatchHeader, CrcScan, ScanError, has_magic};
 use crate::error::LogError;
 use crate::segment::Segment;
 use wellhead_base::env::DiskFile;
@@ -98,8 +98,11 @@ pub(crate) fn intact_prefix(
                 // No checksum covers offset and epoch, so either batch may be the wrong one.
                 Ok(Some((_, h))) if !order.admits(&h) => return Ok(previous),
                 Ok(Some((pos, h))) if h.next_offset() <= limit => {
-                    previous =
-                        prefix.replace(IntactPrefix { segment: i, bytes: pos + h.len, end: order.next });
+                    previous = prefix.replace(IntactPrefix {
+                        segment: i,
+                        bytes: pos + h.len,
+                        end: order.next,
+                    });
                 }
                 Ok(Some(_)) | Err(_) => return Ok(prefix),
             }

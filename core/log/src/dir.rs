@@ -11,12 +11,12 @@ use crate::config::{CommitMode, LogConfig, LogDirOptions};
 use crate::error::LogError;
 use crate::files::{read_derived, remove_if_exists};
 use crate::findings::Finding;
-use crate::partition_dir::PartitionDir;
 use crate::journal::Journal;
-use crate::remove::{RemovalMode, remove_partitions};
 use crate::naming::{is_deleted_name, parse_dir_name};
 use crate::partition::{Directory, PartitionLog};
+use crate::partition_dir::PartitionDir;
 use crate::queue::CommitQueue;
+use crate::remove::{RemovalMode, remove_partitions};
 use crate::replay::{self, ReplayedJournal};
 use crate::shared::DirShared;
 use crate::store::{OpenedDir, Store};
@@ -128,11 +128,14 @@ impl LogDir {
                 } else {
                     // Whose it is, and whether its records are still somewhere, is not for us to
                     // guess.
-                    replayed.damaged.insert(name.to_owned(), not_a_directory(&*disk, &path.join(name)));
+                    replayed
+                        .damaged
+                        .insert(name.to_owned(), not_a_directory(&*disk, &path.join(name)));
                 }
             } else if is_dir && is_deleted_name(name) {
                 unfinished.push(path.join(name));
-            } else if name.strip_suffix(".tmp").is_some_and(|n| files::DIRECTORY_FILES.contains(&n)) {
+            } else if name.strip_suffix(".tmp").is_some_and(|n| files::DIRECTORY_FILES.contains(&n))
+            {
                 remove_if_exists(&*disk, &path.join(name))?;
             }
         }

@@ -80,7 +80,8 @@ struct LockedRoot {
 
 impl LockedRoot {
     fn open(path: &Path) -> Self {
-        let folder = File::open(path).ok().filter(|_| syncfs_reports_errors()).map(CloseOnFork::new);
+        let folder =
+            File::open(path).ok().filter(|_| syncfs_reports_errors()).map(CloseOnFork::new);
         Self { path: path.to_owned(), folder: Mutex::new(folder) }
     }
 

@@ -33,7 +33,12 @@ pub(crate) struct FilePool {
 
 impl FilePool {
     pub(crate) fn new(disk: Arc<dyn Disk>, max: usize) -> Arc<Self> {
-        Arc::new(Self { disk, max: max.max(1), open: Mutex::default(), out_of_descriptors: false.into() })
+        Arc::new(Self {
+            disk,
+            max: max.max(1),
+            open: Mutex::default(),
+            out_of_descriptors: false.into(),
+        })
     }
 
     /// Notes that `file` was opened.

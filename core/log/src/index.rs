@@ -101,7 +101,12 @@ impl Index {
         }
     }
     /// The index of a segment found on disk; looked at on first use.
-    pub(crate) fn existing(kind: IndexKind, base: i64, pool: &Arc<FilePool>, path: PathBuf) -> Self {
+    pub(crate) fn existing(
+        kind: IndexKind,
+        base: i64,
+        pool: &Arc<FilePool>,
+        path: PathBuf,
+    ) -> Self {
         Self { kind, base, file: LogFile::existing(pool, path), inner: Mutex::default() }
     }
     pub(crate) fn file(&self) -> &Arc<LogFile> {
@@ -295,7 +300,10 @@ impl Index {
     /// All entries from the first on that rise and for which `keep` holds. Reads the file as far as
     /// they go: its length says nothing about how many there are, as Kafka preallocates indexes and
     /// a damaged one may be of any size.
-    pub(crate) fn prefix(&self, keep: impl Fn(&IndexEntry) -> bool) -> Result<Vec<IndexEntry>, LogError> {
+    pub(crate) fn prefix(
+        &self,
+        keep: impl Fn(&IndexEntry) -> bool,
+    ) -> Result<Vec<IndexEntry>, LogError> {
         let mut inner = self.inner.lock();
         self.ensure_open(&mut inner)?;
         let mut all: Vec<IndexEntry> = Vec::new();

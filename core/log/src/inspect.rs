@@ -31,8 +31,12 @@ pub fn inspect(path: &Path, disk: Arc<dyn Disk>, every_record: bool) -> Vec<Find
     }
     let options =
         LogDirOptions { commit: CommitMode::Manual, journal_key: 1, ..LogDirOptions::default() };
-    let dir = match LogDir::open(path, OverlayDisk::of(disk), Arc::new(ManualClock::default()), options)
-    {
+    let dir = match LogDir::open(
+        path,
+        OverlayDisk::of(disk),
+        Arc::new(ManualClock::default()),
+        options,
+    ) {
         Ok(dir) => dir,
         Err(e) => return vec![Finding::of_directory(path, &e)],
     };

@@ -17,7 +17,13 @@ pub(crate) fn parse_dir_name(name: &str) -> Option<(&str, i32)> {
 
 /// `topic-0.<id>-delete`, shortened to what a file system takes, as Kafka names folders that it is
 /// about to remove. `n` tells several of one name apart, from 1.
-pub(crate) fn suffixed_dir_name(topic: &str, partition: i32, id: TopicId, n: u32, suffix: &str) -> String {
+pub(crate) fn suffixed_dir_name(
+    topic: &str,
+    partition: i32,
+    id: TopicId,
+    n: u32,
+    suffix: &str,
+) -> String {
     let mut tail = format!("-{partition}.{:032x}", u128::from_be_bytes(id.0));
     if n > 1 {
         let _ = write!(tail, "_{n}");

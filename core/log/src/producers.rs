@@ -118,7 +118,8 @@ impl ProducerStateManager {
         let mut staged: Vec<(i64, ProducerEntry)> = Vec::new();
         for h in batches.filter(|h| h.producer_id >= 0) {
             if !staged.iter().any(|s| s.0 == h.producer_id) {
-                let entry = self.map.get(&h.producer_id).cloned().unwrap_or_else(|| ProducerEntry::new(-1));
+                let entry =
+                    self.map.get(&h.producer_id).cloned().unwrap_or_else(|| ProducerEntry::new(-1));
                 staged.push((h.producer_id, entry));
             }
             let entry =
@@ -135,7 +136,10 @@ impl ProducerStateManager {
     /// Takes note of a batch that is in the log.
     pub(crate) fn update(&mut self, h: &BatchHeader) {
         if h.producer_id >= 0 {
-            self.map.entry(h.producer_id).or_insert_with(|| ProducerEntry::new(h.producer_epoch)).update(h);
+            self.map
+                .entry(h.producer_id)
+                .or_insert_with(|| ProducerEntry::new(h.producer_epoch))
+                .update(h);
         }
     }
 
@@ -356,7 +360,8 @@ mod tests {
     #[test]
     fn sequences_follow_kafkas_rules() {
         let mut p = ProducerStateManager::default();
-        let judge = |p: &ProducerStateManager, h: BatchHeader| p.check_sequences(std::iter::once(&h));
+        let judge =
+            |p: &ProducerStateManager, h: BatchHeader| p.check_sequences(std::iter::once(&h));
         let code = |r: Result<SequenceCheck, SequenceError>| r.unwrap_err().code;
         // Not known: any sequence may begin.
         assert_eq!(judge(&p, batch(1, 0, 40, 2, 0)), Ok(SequenceCheck::Append));

@@ -36,7 +36,11 @@ pub(crate) enum WakeReason {
 impl<T> CommitQueue<T> {
     pub(crate) fn new() -> Self {
         let waiting = QueueState { partitions: Vec::new(), notify_offline: false, stop: false };
-        Self { waiting: Mutex::new(waiting), wake: Condvar::new(), checkpoint_needed: AtomicBool::new(false) }
+        Self {
+            waiting: Mutex::new(waiting),
+            wake: Condvar::new(),
+            checkpoint_needed: AtomicBool::new(false),
+        }
     }
 
     /// Queues a partition; the caller has set its queued flag.
@@ -53,7 +57,9 @@ impl<T> CommitQueue<T> {
     /// Something was appended that the commit thread has nothing to do for but a checkpoint in its
     /// time.
     pub(crate) fn request_checkpoint(&self) {
-        if !self.checkpoint_needed.load(Ordering::Relaxed) && !self.checkpoint_needed.swap(true, Ordering::AcqRel) {
+        if !self.checkpoint_needed.load(Ordering::Relaxed)
+            && !self.checkpoint_needed.swap(true, Ordering::AcqRel)
+        {
             // It looks under this lock before it sleeps.
             drop(self.waiting.lock());
             self.wake.notify_one();
@@ -90,7 +96,11 @@ impl<T> CommitQueue<T> {
     /// Sleeps while there is nothing to take, up to the time that `until` names (monotonic
     /// milliseconds; None: for ever). That is asked under the lock before each sleep, so that it
     /// misses no [`Self::moved`].
-    pub(crate) fn wait(&self, clock: &dyn Clock, mut until: impl FnMut() -> Option<i64>) -> WakeReason {
+    pub(crate) fn wait(
+        &self,
+        clock: &dyn Clock,
+        mut until: impl FnMut() -> Option<i64>,
+    ) -> WakeReason {
         let mut queue = self.waiting.lock();
         while queue.partitions.is_empty() && !queue.notify_offline && !queue.stop {
             let Some(until) = until() else {

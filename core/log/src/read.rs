@@ -236,7 +236,11 @@ impl LogReader {
 
     /// Whether `next` begins where the sealed `segment` ends. Compaction leaves gaps; without it
     /// records are missing, and reading on behind them would not tell anybody.
-    pub(crate) fn check_contiguous(&self, segment: &Segment, next: &Segment) -> Result<(), LogError> {
+    pub(crate) fn check_contiguous(
+        &self,
+        segment: &Segment,
+        next: &Segment,
+    ) -> Result<(), LogError> {
         let end = segment.ends_at()?;
         if end == next.base
             || self.folder.config().cleanup.compact
@@ -274,7 +278,11 @@ impl LogReader {
     }
 
     /// The first visible record whose timestamp is at least `timestamp_ms`.
-    pub(crate) fn at_time(&self, view: &LogView, timestamp_ms: i64) -> Result<TimestampMatch, LogError> {
+    pub(crate) fn at_time(
+        &self,
+        view: &LogView,
+        timestamp_ms: i64,
+    ) -> Result<TimestampMatch, LogError> {
         let (disk, interval) =
             (&*self.folder.store.disk, self.folder.config().index_interval_bytes);
         for (i, segment) in view.segments.iter().enumerate() {
@@ -404,7 +412,8 @@ fn take_batches(
             .map_err(|e| segment.scan_error(e))?;
         take = first.map_or(0, |(_, h)| h.len);
     }
-    let valid_end = segment.verified.check(&*file, pos..pos + take).map_err(|e| segment.scan_error(e))?;
+    let valid_end =
+        segment.verified.check(&*file, pos..pos + take).map_err(|e| segment.scan_error(e))?;
     if valid_end < pos + take {
         if valid_end > pos {
             slice.parts.push(FileRange { file, position: pos, len: valid_end - pos });

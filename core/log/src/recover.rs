@@ -10,11 +10,11 @@
 //! an error too, not a truncation. Under class `page-cache` nothing was promised, and the log is
 //! cut as Kafka does.
 
-use crate::batch::{CrcScan, BatchHeader, HeaderScan, ScanError};
+use crate::batch::{BatchHeader, CrcScan, HeaderScan, ScanError};
 use crate::config::{Durability, LogConfig};
 use crate::error::LogError;
-use crate::partition_dir::PartitionDir;
 use crate::gap::keep_copy;
+use crate::partition_dir::PartitionDir;
 use crate::segment::{IndexEntries, Segment};
 use crate::torn::damaged_not_torn;
 use std::sync::Arc;

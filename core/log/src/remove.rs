@@ -8,8 +8,8 @@
 
 use crate::checkpoint as names;
 use crate::error::LogError;
-use crate::partition_dir::PartitionDir;
 use crate::partition::PartitionLog;
+use crate::partition_dir::PartitionDir;
 use crate::shared::DirShared;
 use crate::store::Store;
 use std::io;
@@ -58,7 +58,8 @@ pub(crate) fn remove_partitions(
     // First what the checkpoints say: the void leaves a folder without its last bytes, should it
     // come back after a power cut. On a full disk they stay until the files are gone.
     let forgotten = store.checkpoints.forget(&keys);
-    let mut done = shared.invalidate_journal(removing.iter().map(|p| p.syncer()), forgotten.is_err());
+    let mut done =
+        shared.invalidate_journal(removing.iter().map(|p| p.syncer()), forgotten.is_err());
     let mut gone = Vec::new();
     if done.is_ok() {
         for p in removing.iter().zip(&have_files).filter(|p| *p.1).map(|p| p.0) {
@@ -96,7 +97,11 @@ pub(crate) fn remove_partitions(
 
 /// Gives the folder of a partition another name, not durably yet. Gives that name if it is to be
 /// removed.
-fn rename_away(store: &Store, p: &PartitionDir, mode: RemovalMode) -> Result<Option<PathBuf>, LogError> {
+fn rename_away(
+    store: &Store,
+    p: &PartitionDir,
+    mode: RemovalMode,
+) -> Result<Option<PathBuf>, LogError> {
     // It may have been opened by its name alone, and never been read.
     let known =
         names::read_partition_metadata(&*store.disk, &p.path().join(names::PARTITION_METADATA))
@@ -112,7 +117,12 @@ fn rename_away(store: &Store, p: &PartitionDir, mode: RemovalMode) -> Result<Opt
         return Ok(None);
     }
     if !p.topic_id().is_zero() && id != p.topic_id() {
-        store.rename_stray(p.topic(), p.partition(), id, "it is not of the topic that is deleted")?;
+        store.rename_stray(
+            p.topic(),
+            p.partition(),
+            id,
+            "it is not of the topic that is deleted",
+        )?;
         return Ok(None);
     }
     let new_path = store.free_name(p.topic(), p.partition(), id, "delete");

@@ -201,11 +201,17 @@ fn find_chain(
     let mut buf = Vec::new();
     let mut chain = Chain { groups: Vec::new(), end: PAGE as u64 };
     while let Some((seq, entries)) = read_group(f, path, chain.end, len, header.key, &mut buf)? {
-        let expected = chain.groups.last().map_or(seq.max(header.seq), |g: &GroupLocation| g.seq + 1);
+        let expected =
+            chain.groups.last().map_or(seq.max(header.seq), |g: &GroupLocation| g.seq + 1);
         if seq != expected {
             break;
         }
-        chain.groups.push(GroupLocation { file, at: chain.end + GROUP_HEADER as u64, len: entries, seq });
+        chain.groups.push(GroupLocation {
+            file,
+            at: chain.end + GROUP_HEADER as u64,
+            len: entries,
+            seq,
+        });
         chain.end += (GROUP_HEADER + entries).next_multiple_of(PAGE) as u64;
     }
     if chain.end + PAGE as u64 <= len
@@ -362,7 +368,10 @@ fn parse_entry(b: &[u8]) -> Option<(JournalEntry<'_>, &[u8])> {
     // It becomes a path below the data directory.
     parse_dir_name(name)?;
     let bytes = b.get(header + name_len..)?.get(..len)?;
-    Some((JournalEntry { void: kind == VOID, name, id, base, pos, bytes }, &b[header + name_len + len..]))
+    Some((
+        JournalEntry { void: kind == VOID, name, id, base, pos, bytes },
+        &b[header + name_len + len..],
+    ))
 }
 
 fn u32_at(b: &[u8], at: usize) -> u32 {

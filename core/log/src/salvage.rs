@@ -2,7 +2,7 @@
 //!
 //! Owns: what is given up by it, and that a copy of it stays. Nothing here happens by itself.
 
-use crate::batch::{CrcScan, BatchHeader};
+use crate::batch::{BatchHeader, CrcScan};
 use crate::config::{CommitMode, LogConfig, LogDirOptions};
 use crate::damage::{CorruptRange, corrupt_ranges, intact_prefix};
 use crate::dir::LogDir;
@@ -130,8 +130,10 @@ impl PartitionSalvage<'_> {
             )?;
             self.dir.shared().remove(&format!("{}-{}", self.topic, self.partition));
         }
-        let durable =
-            store.checkpoints.recovery_point(&key.0, key.1).max(store.checkpoints.log_start(&key.0, key.1));
+        let durable = store
+            .checkpoints
+            .recovery_point(&key.0, key.1)
+            .max(store.checkpoints.log_start(&key.0, key.1));
         let bases = match disk.read_dir(&self.path) {
             Ok(names) => {
                 let mut bases: Vec<i64> =
@@ -168,7 +170,8 @@ impl PartitionSalvage<'_> {
             let compacted = s.base < store.checkpoints.cleaner_offset(&key.0, key.1);
             let (found, _) = corrupt_ranges(s, segments.get(i + 1).map(|n| n.base), compacted)?;
             if !self.apply {
-                let kept = |d: &CorruptRange| (d.to > d.from).then(|| copy_path(&s.log, s.base, d.from));
+                let kept =
+                    |d: &CorruptRange| (d.to > d.from).then(|| copy_path(&s.log, s.base, d.from));
                 skipped.extend(found.iter().map(|d| Passed {
                     first: d.first,
                     next: d.next,
@@ -212,7 +215,11 @@ impl PartitionSalvage<'_> {
 
     /// Puts a file in the place of a segment's that has an empty batch where it is damaged. The old
     /// one's bytes there are kept first.
-    fn rewrite_segment(&self, s: &Segment, found: &[CorruptRange]) -> Result<Vec<Passed>, LogError> {
+    fn rewrite_segment(
+        &self,
+        s: &Segment,
+        found: &[CorruptRange],
+    ) -> Result<Vec<Passed>, LogError> {
         let disk = &*self.dir.store().disk;
         let input = s.log.open()?;
         let path = self.path.join(file_name(s.base, "log.tmp"));

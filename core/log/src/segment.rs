@@ -6,7 +6,7 @@
 use crate::batch::{BatchHeader, HeaderScan, ScanError};
 use crate::error::LogError;
 use crate::files::{FilePool, LogFile, remove_if_exists};
-use crate::index::{IndexEntry, Index, IndexKind};
+use crate::index::{Index, IndexEntry, IndexKind};
 use crate::verified::VerifiedRanges;
 use parking_lot::Mutex;
 use std::io;
@@ -59,7 +59,13 @@ pub(crate) struct IndexEntries {
 }
 impl IndexEntries {
     pub(crate) fn new(interval: u64) -> Self {
-        Self { interval, since: 0, offsets: Vec::new(), times: Vec::new(), seen: SegmentTimestamps::NONE }
+        Self {
+            interval,
+            since: 0,
+            offsets: Vec::new(),
+            times: Vec::new(),
+            seen: SegmentTimestamps::NONE,
+        }
     }
     /// Goes on from entries that are known already.
     pub(crate) fn keep(&mut self, offsets: Vec<IndexEntry>, times: Vec<IndexEntry>) {
@@ -158,8 +164,18 @@ impl Segment {
             id: NEXT_ID.fetch_add(1, Ordering::Relaxed),
             base,
             log,
-            index: Index::existing(IndexKind::Offset, base, pool, dir.join(file_name(base, "index"))),
-            time: Index::existing(IndexKind::Time, base, pool, dir.join(file_name(base, "timeindex"))),
+            index: Index::existing(
+                IndexKind::Offset,
+                base,
+                pool,
+                dir.join(file_name(base, "index")),
+            ),
+            time: Index::existing(
+                IndexKind::Time,
+                base,
+                pool,
+                dir.join(file_name(base, "timeindex")),
+            ),
             size: size.into(),
             since_index: 0.into(),
             ends_at: (-1).into(),
@@ -315,7 +331,11 @@ impl Segment {
         Ok(0)
     }
 
-    pub(crate) fn entry_is_valid(&self, file: &dyn DiskFile, e: IndexEntry) -> Result<bool, LogError> {
+    pub(crate) fn entry_is_valid(
+        &self,
+        file: &dyn DiskFile,
+        e: IndexEntry,
+    ) -> Result<bool, LogError> {
         if e.1 < 0 || e.1 as u64 >= self.size() {
             return Ok(false);
         }

@@ -31,7 +31,11 @@ pub(crate) struct DirShared {
 }
 
 impl DirShared {
-    pub(crate) fn new(store: Arc<Store>, queue: Arc<CommitQueue<Arc<Syncer>>>, journal: Journal) -> Self {
+    pub(crate) fn new(
+        store: Arc<Store>,
+        queue: Arc<CommitQueue<Arc<Syncer>>>,
+        journal: Journal,
+    ) -> Self {
         Self {
             trash: Arc::new(Trash::new(store.clone())),
             store,

@@ -8,12 +8,12 @@
 
 use crate::checkpoint as files;
 use crate::config::LogDirOptions;
+use crate::disk_full::DiskSpace;
 use crate::error::LogError;
 use crate::files::FilePool;
 use crate::findings::{Finding, Findings, Severity};
-use crate::naming::{suffixed_dir_name, parse_dir_name};
+use crate::naming::{parse_dir_name, suffixed_dir_name};
 use crate::offset_checkpoints::OffsetCheckpoints;
-use crate::disk_full::DiskSpace;
 use std::collections::{HashMap, HashSet};
 use std::io;
 use std::path::{Path, PathBuf};

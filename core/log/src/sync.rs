@@ -15,12 +15,12 @@
 use crate::append::PreparedBatch;
 use crate::config::{CommitMode, Durability, LogConfig};
 use crate::error::LogError;
-use crate::partition_dir::PartitionDir;
-use crate::job::{DirtySegment, SyncCost, RecentWrites, SyncJob};
+use crate::job::{DirtySegment, RecentWrites, SyncCost, SyncJob};
 use crate::offset_checkpoints::CheckpointEntry;
+use crate::partition_dir::PartitionDir;
 use crate::queue::CommitQueue;
 use crate::segment::Segment;
-use crate::view::{LogPos, BatchEnds, LogView, visible_end};
+use crate::view::{BatchEnds, LogPos, LogView, visible_end};
 use parking_lot::{RwLock, RwLockReadGuard};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -213,7 +213,11 @@ impl Syncer {
             let mut pos = at;
             for b in batches {
                 pos += b.header.len;
-                batch_ends.push(LogPos { offset: b.header.next_offset(), segment: segment.base, pos });
+                batch_ends.push(LogPos {
+                    offset: b.header.next_offset(),
+                    segment: segment.base,
+                    pos,
+                });
             }
         }
         sync.mark_dirty(segment, at);

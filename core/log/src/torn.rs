@@ -2,7 +2,7 @@
 //!
 //! Reads only. What follows from the answer is [`crate::recover`]'s.
 
-use crate::batch::{CrcScan, BatchHeader, crcs, has_magic};
+use crate::batch::{BatchHeader, CrcScan, crcs, has_magic};
 use crate::error::LogError;
 use crate::segment::Segment;
 use std::io;

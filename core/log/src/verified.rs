@@ -90,7 +90,8 @@ impl VerifiedRanges {
         {
             checked.remove(i);
         }
-        if checked[0].start == 0 && checked[0].end >= self.preexisting_bytes.load(Ordering::Relaxed) {
+        if checked[0].start == 0 && checked[0].end >= self.preexisting_bytes.load(Ordering::Relaxed)
+        {
             self.preexisting_bytes.store(0, Ordering::Relaxed);
             checked.clear();
         }

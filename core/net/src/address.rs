@@ -61,7 +61,8 @@ impl Address {
     /// Reads `host:port`, `host`, `[v6]:port`, `embedded:NAME`, and a protocol of Kafka's before
     /// them: `SASL_SSL://host:port`.
     pub fn parse(text: &str) -> Result<Address> {
-        let bad = |reason: &str| Err(Error::invalid_arg(format!("bad address \"{text}\": {reason}")));
+        let bad =
+            |reason: &str| Err(Error::invalid_arg(format!("bad address \"{text}\": {reason}")));
         let t = text.trim();
         if let Some(name) = t.strip_prefix("embedded:") {
             return if name.is_empty() {

@@ -506,7 +506,8 @@ async fn encrypt(
         tokio_rustls::rustls::pki_types::ServerName::try_from(tls.name.unwrap_or(host).to_owned());
     let name = name
         .map_err(|_| NetError::Tls(format!("TLS: no certificate could be for the name {host}")))?;
-    let socket = Guarded::new((CloseOnForkGuard::new(&stream), LocalAddressGuard::new(&stream)), stream);
+    let socket =
+        Guarded::new((CloseOnForkGuard::new(&stream), LocalAddressGuard::new(&stream)), stream);
     tokio_rustls::TlsConnector::from(tls.config.clone())
         .connect(name, socket)
         .await

@@ -74,7 +74,7 @@ mod tests {
     use crate::runtime;
     use std::net::TcpListener;
     use std::os::fd::AsRawFd;
-    use wellhead_base::process::{ForkGeneration, CloseOnFork};
+    use wellhead_base::process::{CloseOnFork, ForkGeneration};
 
     #[test]
     fn a_child_keeps_nothing_of_its_parent() {
@@ -106,7 +106,8 @@ mod tests {
         .unwrap();
         assert_eq!(ended.and_then(|(_, status)| status.exit_status()), Some(0));
         assert!(
-            birth.is_current() && leads_to(ours.io.as_raw_fd()).to_string_lossy().starts_with("socket:")
+            birth.is_current()
+                && leads_to(ours.io.as_raw_fd()).to_string_lossy().starts_with("socket:")
         );
     }
 }

@@ -10,12 +10,12 @@ pub mod frame;
 mod guarded;
 #[cfg(feature = "http")]
 pub mod http;
-mod sigpipe;
 pub mod in_process;
 mod oversize;
 pub mod runtime;
 mod sendfile;
 pub mod server;
+mod sigpipe;
 pub mod tls;
 pub mod wake;
 
@@ -24,5 +24,7 @@ pub use connection::{ConnectOptions, Connection, Family, Response};
 pub use error::NetError;
 pub use frame::{Frame, Part};
 pub use runtime::{aside, check_not_forked, pid_check, runtime};
-pub use server::{ConnectionQuotas, ServiceReply, Endpoint, Peer, Server, ServerOptions, Service, ClientSoftware};
+pub use server::{
+    ClientSoftware, ConnectionQuotas, Endpoint, Peer, Server, ServerOptions, Service, ServiceReply,
+};
 pub use wake::WakeFd;

@@ -10,20 +10,20 @@
 //! - A frame of a wrong size, a half frame that does not come, or a protocol error closes that
 //!   connection only, with a log line.
 
+mod connection_quotas;
 mod in_process;
 mod input;
 mod limits;
-mod connection_quotas;
 mod service;
 mod tcp;
 mod transport;
 
-pub use limits::ServerOptions;
 pub use connection_quotas::ConnectionQuotas;
-pub use service::{ServiceReply, Endpoint, Peer, Service, ClientSoftware};
+pub use limits::ServerOptions;
+pub use service::{ClientSoftware, Endpoint, Peer, Service, ServiceReply};
 
-use parking_lot::Mutex;
 use connection_quotas::AcceptRateLimiter;
+use parking_lot::Mutex;
 use std::borrow::Cow;
 use std::collections::{HashMap, VecDeque};
 use std::future::Future;

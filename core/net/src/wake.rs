@@ -15,7 +15,9 @@ pub struct WakeFd {
 
 impl WakeFd {
     pub fn new() -> io::Result<WakeFd> {
-        Ok(WakeFd { fd: CloseOnFork::new(eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?) })
+        Ok(WakeFd {
+            fd: CloseOnFork::new(eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?),
+        })
     }
     /// Makes the descriptor readable. Cheap to repeat; never blocks.
     pub fn raise(&self) {

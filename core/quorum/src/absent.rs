@@ -1,6 +1,9 @@
 //! In the place of the voter, in a program without the feature `cluster`.
 
-use crate::{MetadataBatch, Checkpoint, CommittedBatch, QuorumDamage, Member, QuorumOptions, QuorumError, QuorumStatus};
+use crate::{
+    Checkpoint, CommittedBatch, Member, MetadataBatch, QuorumDamage, QuorumError, QuorumOptions,
+    QuorumStatus,
+};
 use bytes::Bytes;
 use std::io;
 use std::sync::Arc;
@@ -80,7 +83,11 @@ impl Quorum {
     pub async fn leader_term_changed(&self, _: Option<u64>) -> Result<Option<u64>, QuorumError> {
         match *self {}
     }
-    pub async fn propose_in(&self, _: u64, _: MetadataBatch) -> Result<CommittedBatch, QuorumError> {
+    pub async fn propose_in(
+        &self,
+        _: u64,
+        _: MetadataBatch,
+    ) -> Result<CommittedBatch, QuorumError> {
         match *self {}
     }
     pub async fn newest_snapshot(&self) -> Result<Option<Checkpoint>, QuorumError> {

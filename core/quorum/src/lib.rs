@@ -25,7 +25,7 @@ mod voter;
 
 #[cfg(not(feature = "cluster"))]
 pub use absent::Quorum;
-pub use batch::{MetadataBatch, CommittedBatch};
+pub use batch::{CommittedBatch, MetadataBatch};
 pub use blocking::Blocking;
 pub use damage::{QuorumDamage, under_repair};
 pub use image::{Checkpoint, ReplicatedState};

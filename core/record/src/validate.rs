@@ -7,11 +7,11 @@
 
 use crate::codec::{self, Codec};
 use crate::layout::*;
-use crate::walk::{RecordSummary, StreamSource, SliceSource, Source, RecordWalker};
+use crate::walk::{RecordSummary, RecordWalker, SliceSource, Source, StreamSource};
 use crate::{BatchError, BatchMeta, BatchRef, Crc32c, TimestampType};
 use std::cell::RefCell;
 use wellhead_base::limits::{
-    DECOMPRESSED_BATCH_BYTES_MAX, BUFFERED_VALIDATION_BYTES_MAX, RECORDS_PER_BATCH_MAX,
+    BUFFERED_VALIDATION_BYTES_MAX, DECOMPRESSED_BATCH_BYTES_MAX, RECORDS_PER_BATCH_MAX,
 };
 
 /// What a topic asks of the records, beyond being well formed.
@@ -103,7 +103,8 @@ impl BatchRef<'_> {
         let mut each = |r: RecordSummary| {
             sum.max_timestamp = sum.max_timestamp.max(r.timestamp);
             sum.needs_rewrite |= r.needs_rewrite;
-            let bad_timestamp = (r.timestamp > rules.timestamp_max || r.timestamp < rules.timestamp_min)
+            let bad_timestamp = (r.timestamp > rules.timestamp_max
+                || r.timestamp < rules.timestamp_min)
                 && r.timestamp != NO_TIMESTAMP;
             if (r.keyless && rules.keys_required) || bad_timestamp {
                 add_violation(&mut sum.violations, r, rules.keys_required);
@@ -112,9 +113,9 @@ impl BatchRef<'_> {
         let mut walk = RecordWalker::new(&self.meta());
         let done = match self.codec() {
             Codec::None => self.validate_plain(&mut walk, &mut each),
-            codec => self
-                .verify_crc()
-                .and_then(|()| self.validate_compressed(codec, rules.bytes_max, &mut walk, &mut each)),
+            codec => self.verify_crc().and_then(|()| {
+                self.validate_compressed(codec, rules.bytes_max, &mut walk, &mut each)
+            }),
         };
         match done {
             Ok(plain_bytes) => {
@@ -168,7 +169,12 @@ impl BatchRef<'_> {
         if codec == Codec::Lz4 && !codec::lz4_ends(self.body()) {
             return Err(BatchError::BadCompression(codec.name()));
         }
-        match self.validate_buffered(codec, bytes_max.min(BUFFERED_VALIDATION_BYTES_MAX), walk, &mut each) {
+        match self.validate_buffered(
+            codec,
+            bytes_max.min(BUFFERED_VALIDATION_BYTES_MAX),
+            walk,
+            &mut each,
+        ) {
             Err(BatchError::TooLarge { .. }) if bytes_max > BUFFERED_VALIDATION_BYTES_MAX => {}
             done => return done,
         }
@@ -246,7 +252,11 @@ fn add_violation(list: &mut Vec<(u32, RecordViolation)>, r: RecordSummary, keys_
     if list.len() < VIOLATIONS_MAX {
         list.push((
             r.index,
-            if r.keyless && keys_required { RecordViolation::NoKey } else { RecordViolation::Timestamp(r.timestamp) },
+            if r.keyless && keys_required {
+                RecordViolation::NoKey
+            } else {
+                RecordViolation::Timestamp(r.timestamp)
+            },
         ));
     }
 }

@@ -2,15 +2,17 @@
 //! says it. Owns: what may be bound to what. Current clients ask for associations before their
 //! first record of a topic.
 
-use crate::response::RestResponse;
 use crate::association_record::{Association, AssociationKey, STRONG, WEAK};
-use crate::mutation::{Decision, RegisterOptions};
+use crate::error::{
+    RegistryResult, association_conflict, association_not_found, bad_request, invalid_association,
+};
 use crate::json::{Json, ObjectBuilder};
 use crate::lookup::requested_version;
 use crate::model::{guid_text, text_of};
+use crate::mutation::{Decision, RegisterOptions};
 use crate::query::Query;
 use crate::record::{Key, Record};
-use crate::error::{RegistryResult, invalid_association, association_conflict, bad_request, association_not_found};
+use crate::response::RestResponse;
 use crate::session::Session;
 use crate::subject;
 use md5::{Digest, Md5};
@@ -38,7 +40,8 @@ struct AssociationRequest {
 fn parse_request(request: &Json, info: &Json, id: &str) -> RegistryResult<AssociationRequest> {
     let text = |json: &Json, name| text_of(json, name).filter(|t| !t.is_empty());
     let need = |name| {
-        text(request, name).ok_or_else(|| invalid_association(format!("'{name}' cannot be null or empty")))
+        text(request, name)
+            .ok_or_else(|| invalid_association(format!("'{name}' cannot be null or empty")))
     };
     let association_type = text(info, "associationType").unwrap_or_else(|| "value".to_owned());
     if !["key", "value"].contains(&&*association_type) {
@@ -56,7 +59,9 @@ fn parse_request(request: &Json, info: &Json, id: &str) -> RegistryResult<Associ
     };
     let frozen = info.get("frozen").and_then(Json::as_bool).unwrap_or_default();
     if frozen && lifecycle != Some(true) {
-        return Err(invalid_association("'frozen' is for an association whose lifecycle is STRONG"));
+        return Err(invalid_association(
+            "'frozen' is for an association whose lifecycle is STRONG",
+        ));
     }
     let (name, namespace) = (need("resourceName")?, need("resourceNamespace")?);
     let own = || format!(":.{namespace}:{name}-{association_type}");
@@ -103,12 +108,19 @@ impl Session<'_> {
 
     /// Makes what a request asks for, all or nothing. `id` is the path's, which may also change
     /// what is there.
-    pub fn associate(&self, request: &Json, id: Option<&str>, dry_run: bool) -> RegistryResult<Decision> {
+    pub fn associate(
+        &self,
+        request: &Json,
+        id: Option<&str>,
+        dry_run: bool,
+    ) -> RegistryResult<Decision> {
         let given = text_of(request, "resourceId").filter(|i| !i.is_empty());
         if let (Some(path), Some(body)) = (id, &given)
             && path != body
         {
-            return Err(invalid_association("'resourceId' is another one in the path than in the body"));
+            return Err(invalid_association(
+                "'resourceId' is another one in the path than in the body",
+            ));
         }
         let resource = id.map(str::to_owned).or(given);
         if resource.is_none() && !dry_run {
@@ -131,7 +143,9 @@ impl Session<'_> {
         for (i, one) in all.iter().enumerate() {
             let part = &one.association.key.association_type;
             if all[..i].iter().any(|o| o.association.key.association_type == *part) {
-                return Err(invalid_association(format!("'associations' has two of the type '{part}'")));
+                return Err(invalid_association(format!(
+                    "'associations' has two of the type '{part}'"
+                )));
             }
             let mut new = Session { state: &after, ..*self }.plan_association(one, id.is_some())?;
             if let Some(created) = new.1.take() {
@@ -156,10 +170,16 @@ impl Session<'_> {
     }
 
     /// The records of one, and how the answer tells it.
-    fn plan_association(&self, request: &AssociationRequest, update: bool) -> RegistryResult<(Vec<Record>, Option<Json>)> {
+    fn plan_association(
+        &self,
+        request: &AssociationRequest,
+        update: bool,
+    ) -> RegistryResult<(Vec<Record>, Option<Json>)> {
         let Association { key, resource_id, .. } = &request.association;
         let subject = &key.subject;
-        let existing = self.associations().find(|a| a.resource_id == *resource_id && a.key.association_type == key.association_type);
+        let existing = self.associations().find(|a| {
+            a.resource_id == *resource_id && a.key.association_type == key.association_type
+        });
         let mut created = request.association.clone();
         if let Some(old) = existing {
             let strong = request.lifecycle.unwrap_or(old.strong);
@@ -178,7 +198,9 @@ impl Session<'_> {
             }
             created = Association { strong, ..old.clone() };
         }
-        let others = self.associations().filter(|a| a.key.subject == *subject && a.resource_id != *resource_id);
+        let others = self
+            .associations()
+            .filter(|a| a.key.subject == *subject && a.resource_id != *resource_id);
         for other in others {
             if other.strong {
                 let why = format!("A strong association already exists for subject '{subject}'");
@@ -216,7 +238,10 @@ impl Session<'_> {
         let parts: Vec<&str> = query.all("associationType").collect();
         let removed: Vec<&Association> = self
             .associations()
-            .filter(|a| a.resource_id == id && (parts.is_empty() || parts.contains(&&*a.key.association_type)))
+            .filter(|a| {
+                a.resource_id == id
+                    && (parts.is_empty() || parts.contains(&&*a.key.association_type))
+            })
             .collect();
         if removed.is_empty() {
             return Err(association_not_found(id));
@@ -336,7 +361,10 @@ mod tests {
             (r#"{"lifecycle":"WEAK","frozen":true}"#, "frozen"),
         ] {
             let (status, responses) = ask(s, "POST", "/associations", &body("t", associations));
-            assert!(status == 422 && responses.contains("42212") && responses.contains(says), "{responses}");
+            assert!(
+                status == 422 && responses.contains("42212") && responses.contains(says),
+                "{responses}"
+            );
         }
         assert!(ask(s, "POST", "/associations", &body("", "{}")).1.contains("resourceId"));
         assert!(ask(s, "PUT", "/associations/resources/x", &body("t", "{}")).1.contains("path"));

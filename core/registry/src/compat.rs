@@ -2,9 +2,9 @@
 //! Does not own: what a format finds (`format` and below it).
 
 use crate::budget::Budget;
+use crate::direction::{NEW_READS, OLD_READS};
 use crate::format::Schema;
 use crate::model::Fingerprint;
-use crate::direction::{NEW_READS, OLD_READS};
 use std::sync::Mutex;
 
 /// How a subject's schemas may change.
@@ -19,7 +19,12 @@ pub struct CompatibilityLevel {
     transitive: bool,
 }
 
-const fn level(name: &'static str, backward: bool, forward: bool, transitive: bool) -> CompatibilityLevel {
+const fn level(
+    name: &'static str,
+    backward: bool,
+    forward: bool,
+    transitive: bool,
+) -> CompatibilityLevel {
     CompatibilityLevel { name, backward, forward, transitive }
 }
 

@@ -2,9 +2,9 @@
 
 use crate::avro::Avro;
 use crate::budget::Budget;
+use crate::direction::Direction;
 use crate::json_schema::JsonSchema;
 use crate::protobuf::Proto;
-use crate::direction::Direction;
 
 pub const AVRO: &str = "AVRO";
 pub const JSON: &str = "JSON";
@@ -99,7 +99,9 @@ impl Schema {
     ) -> Vec<String> {
         match (self, writer) {
             (Schema::Avro(r), Schema::Avro(w)) => r.incompatibilities(w, direction, budget),
-            (Schema::Json(r), Schema::Json(w)) => r.incompatibilities(w, lenient, direction, budget),
+            (Schema::Json(r), Schema::Json(w)) => {
+                r.incompatibilities(w, lenient, direction, budget)
+            }
             (Schema::Protobuf(r), Schema::Protobuf(w)) => r.incompatibilities(w, direction, budget),
             _ => vec!["Incompatible because of different schema type".to_owned()],
         }

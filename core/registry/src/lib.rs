@@ -4,26 +4,26 @@
 //! Pure: no clock, no sockets, no threads. Whoever runs it gives an answer only when its records
 //! are durable, and reads them back before the next request (`wellhead-broker`).
 
-mod response;
 mod association;
-pub mod avro;
 mod association_record;
+pub mod avro;
 mod budget;
-mod mutation;
 mod compat;
+mod direction;
+mod error;
 mod format;
 mod json;
 mod json_schema;
 mod lookup;
 mod model;
+mod mutation;
 mod protobuf;
 mod query;
 mod record;
-mod error;
+mod response;
 mod rest;
 mod session;
 mod settings;
-mod direction;
 mod spellings;
 mod state;
 mod subject;
@@ -32,11 +32,11 @@ mod tests;
 #[cfg(test)]
 mod vectors;
 
-pub use response::RestResponse;
-pub use mutation::Decision;
-pub use json::Json;
-pub use record::Record;
 pub use error::{RegistryError, store_error, too_large};
+pub use json::Json;
+pub use mutation::Decision;
+pub use record::Record;
+pub use response::RestResponse;
 pub use rest::Request;
 pub use state::State;
 

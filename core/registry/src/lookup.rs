@@ -1,13 +1,13 @@
 //! Whether a schema is there already. Owns: how a request's schema becomes the one that is kept,
 //! and when two of them are the same.
 
+use crate::error::{RegistryResult, bad_request, invalid_schema};
 use crate::format::{AVRO, Schema, Validation};
 use crate::json::Json;
 use crate::model::{
     CONFLUENT_VERSION, Fingerprint, Metadata, Reference, RuleSet, fingerprint, int_of, text_of,
 };
 use crate::record::Version;
-use crate::error::{RegistryResult, bad_request, invalid_schema};
 use crate::session::Session;
 use crate::settings::Config;
 use crate::state::StoredVersion;
@@ -70,7 +70,8 @@ impl Session<'_> {
             }
             invalid_schema(format!("Invalid schema of type {}, details: {why}", requested.kind))
         };
-        let resolved = self.resolve(&requested.subject, &requested.references, !new).map_err(invalid)?;
+        let resolved =
+            self.resolve(&requested.subject, &requested.references, !new).map_err(invalid)?;
         let normalize = normalize && !imports;
         // Older versions of the original let loose Avro through, and so it is in use.
         let config = self.config_in_scope(&requested.subject);
@@ -97,7 +98,8 @@ impl Session<'_> {
         let schema = schema.map_err(invalid)?;
         let text = if normalize { schema.normalized(self.budget) } else { schema.canonical() }
             .map_err(invalid)?;
-        let mut lookup_fingerprints = vec![fingerprint([&*schema.lookup_text().map_err(invalid)?])];
+        let mut lookup_fingerprints =
+            vec![fingerprint([&*schema.lookup_text().map_err(invalid)?])];
         match schema {
             // A descriptor may have names and values that no file can.
             Schema::Protobuf(_) => {
@@ -138,8 +140,9 @@ impl Session<'_> {
         let same = self
             .known_id(requested)
             .and_then(|id| self.with_id(context, id).find(|s| s.subject == *subject));
-        same.filter(|s| visible(s) && s.same_schema(&requested.version))
-            .or_else(|| self.versions(subject).rev().filter(visible).find(|s| self.is_equivalent(requested, s)))
+        same.filter(|s| visible(s) && s.same_schema(&requested.version)).or_else(|| {
+            self.versions(subject).rev().filter(visible).find(|s| self.is_equivalent(requested, s))
+        })
     }
 
     /// The id that exactly this schema has in the subject's context.
@@ -159,7 +162,9 @@ impl Session<'_> {
             && (written_out || new.references == stored.references)
             && new.rules == stored.rules
             && metadata_matches(new.metadata.as_ref(), stored)
-            && self.lookup_fingerprint(stored).is_some_and(|l| requested.lookup_fingerprints.contains(&l))
+            && self
+                .lookup_fingerprint(stored)
+                .is_some_and(|l| requested.lookup_fingerprints.contains(&l))
     }
 
     /// The version that has the schema as it was asked about, or as it would be registered: with
@@ -180,7 +185,12 @@ impl Session<'_> {
         }
         let Some(latest) = self.version(&requested.subject, -1, false) else { return Ok(None) };
         let mut full = requested.clone();
-        apply_metadata_and_rules(&mut full, &self.config_in_scope(&requested.subject), Some(latest), None);
+        apply_metadata_and_rules(
+            &mut full,
+            &self.config_in_scope(&requested.subject),
+            Some(latest),
+            None,
+        );
         if full == *requested {
             return Ok(None);
         }

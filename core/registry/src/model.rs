@@ -34,7 +34,8 @@ pub struct Rule {
     disabled: bool,
 }
 
-const RULE_STRING_FIELDS: [&str; 8] = ["name", "doc", "kind", "mode", "type", "expr", "onSuccess", "onFailure"];
+const RULE_STRING_FIELDS: [&str; 8] =
+    ["name", "doc", "kind", "mode", "type", "expr", "onSuccess", "onFailure"];
 const KINDS: [&str; 2] = ["TRANSFORM", "CONDITION"];
 const MODES: [&str; 6] = ["UPGRADE", "DOWNGRADE", "UPDOWN", "WRITE", "READ", "WRITEREAD"];
 

@@ -2,15 +2,15 @@
 //! here changes the state: it decides, the records go to the topic, and the state changes when they
 //! come back.
 
-use crate::response::{self, RestResponse};
 use crate::compat::PreviousVersion;
+use crate::error::{self, RegistryResult, invalid_schema, not_permitted};
 use crate::json::{Json, ObjectBuilder};
 use crate::lookup::{ParsedSchema, apply_metadata_and_rules};
 use crate::model::guid_text;
 use crate::record::{Key, Record, Version, of_subject};
-use crate::error::{self, RegistryResult, invalid_schema, not_permitted};
+use crate::response::{self, RestResponse};
 use crate::session::Session;
-use crate::settings::{Config, Mode, ConfigError, config_error};
+use crate::settings::{Config, ConfigError, Mode, config_error};
 use crate::state::StoredVersion;
 use crate::subject::{self, DEFAULT, GLOBAL};
 use std::collections::BTreeSet;
@@ -61,10 +61,12 @@ impl Session<'_> {
     ) -> RegistryResult<Decision> {
         let subject = requested.subject.clone();
         let config = self.config_in_scope(&subject);
-        let options = RegisterOptions { normalize: options.normalize || config.is("normalize"), ..options };
+        let options =
+            RegisterOptions { normalize: options.normalize || config.is("normalize"), ..options };
         if !config.has_metadata_or_rules()
             && !requested.schema.trim().is_empty()
-            && let Some(found) = self.budget.scoped(|| self.find_registered(&requested, options.normalize))?
+            && let Some(found) =
+                self.budget.scoped(|| self.find_registered(&requested, options.normalize))?
         {
             return ok_decision(Vec::new(), &response::registered(found, &format_schema(found)?));
         }
@@ -108,7 +110,8 @@ impl Session<'_> {
             return ok_decision(Vec::new(), &response::registered(found, &format_schema(found)?));
         }
         if !mode.imports() && !options.force {
-            let incompatibilities = self.incompatibilities(&new, &config, self.versions(&subject).rev());
+            let incompatibilities =
+                self.incompatibilities(&new, &config, self.versions(&subject).rev());
             if !incompatibilities.is_empty() {
                 return Err(error::incompatible(&subject, &incompatibilities));
             }
@@ -120,7 +123,11 @@ impl Session<'_> {
         self.write(new.version, next, known, mode, format_schema)
     }
 
-    fn find_registered(&self, requested: &Version, normalize: bool) -> RegistryResult<Option<&Arc<StoredVersion>>> {
+    fn find_registered(
+        &self,
+        requested: &Version,
+        normalize: bool,
+    ) -> RegistryResult<Option<&Arc<StoredVersion>>> {
         let latest = requested.version == -1;
         let parsed = self.parse_requested(requested, false, normalize)?;
         let Some(found) = self.find(&parsed, false, latest) else { return Ok(None) };
@@ -218,7 +225,8 @@ impl Session<'_> {
         for old in earlier.take(level.versions()).filter(|s| !s.passed.contains(&check)) {
             let incompatibilities = self.budget.scoped(|| {
                 let schema = self.parse_stored(old);
-                let old = PreviousVersion { version: old.version.version, text: &old.schema, schema };
+                let old =
+                    PreviousVersion { version: old.version.version, text: &old.schema, schema };
                 level.incompatibilities(&new.schema, lenient, old, self.budget)
             });
             if !incompatibilities.is_empty() || self.budget.check().is_err() {
@@ -234,7 +242,12 @@ impl Session<'_> {
         all
     }
 
-    pub fn delete_version(&self, subject: &str, number: i32, permanent: bool) -> RegistryResult<Decision> {
+    pub fn delete_version(
+        &self,
+        subject: &str,
+        number: i32,
+        permanent: bool,
+    ) -> RegistryResult<Decision> {
         let Some(stored) = self.version(subject, number, true) else {
             return Err(if self.has(subject, true) {
                 error::version_not_found(number)
@@ -300,7 +313,10 @@ impl Session<'_> {
                     .with(of_subject(subject).int("version", last).build()),
             ]
         };
-        ok_decision(records, &Json::List(deleting.iter().map(|s| Json::int(s.version.version)).collect()))
+        ok_decision(
+            records,
+            &Json::List(deleting.iter().map(|s| Json::int(s.version.version)).collect()),
+        )
     }
 
     /// The empty subject stands for the settings of all.
@@ -332,7 +348,12 @@ impl Session<'_> {
     }
 
     /// `mode` None takes the subject's own away.
-    pub fn set_mode(&self, subject: &str, mode: Option<&str>, force: bool) -> RegistryResult<Decision> {
+    pub fn set_mode(
+        &self,
+        subject: &str,
+        mode: Option<&str>,
+        force: bool,
+    ) -> RegistryResult<Decision> {
         let known = "Invalid mode. Valid values are READWRITE, READONLY, IMPORT and FORWARD.";
         let new = match mode {
             None => None,
@@ -390,7 +411,8 @@ impl Session<'_> {
         }
         let context = subject::context_of(prefix);
         let known = context != DEFAULT && self.has_context(context);
-        let records = known.then(|| Key::Context(context.to_owned()).tombstone()).into_iter().collect();
+        let records =
+            known.then(|| Key::Context(context.to_owned()).tombstone()).into_iter().collect();
         Ok(Decision { records, response: RestResponse::empty() })
     }
 }
@@ -406,7 +428,10 @@ fn purge(versions: &[&Arc<StoredVersion>]) -> Vec<Record> {
 }
 
 /// Fields that the metadata reserve stay reserved, and no schema has them.
-fn reserved_field_violations(new: &ParsedSchema, latest: Option<&Arc<StoredVersion>>) -> Vec<String> {
+fn reserved_field_violations(
+    new: &ParsedSchema,
+    latest: Option<&Arc<StoredVersion>>,
+) -> Vec<String> {
     let reserved = |v: &Version| {
         let text =
             v.metadata.as_ref().and_then(|m| m.properties.get("confluent:reserved").cloned());

@@ -62,9 +62,10 @@ mod tests {
 
     #[test]
     fn addresses_are_taken_apart_before_they_are_decoded() {
-        let (parts, query) =
-            parse_target("/subjects/a%2Fb%20c+d/versions/?deleted=TRUE&key=a+b&key=%C3%A9&offset=1")
-                .unwrap();
+        let (parts, query) = parse_target(
+            "/subjects/a%2Fb%20c+d/versions/?deleted=TRUE&key=a+b&key=%C3%A9&offset=1",
+        )
+        .unwrap();
         assert_eq!(parts, ["subjects", "a/b c+d", "versions"]);
         assert!(query.is("deleted") && !query.is("force"));
         assert_eq!(query.all("key").collect::<Vec<_>>(), ["a b", "é"]);

@@ -75,7 +75,9 @@ impl Key {
             "DELETE_SUBJECT" => Key::DeleteSubject(subject),
             "CLEAR_SUBJECT" => Key::ClearSubject(subject),
             "CONTEXT" => Key::Context(text_of(&json, "context").unwrap_or_default()),
-            "ASSOC" if json.get("resourceName").is_some() => Key::Association(AssociationKey::read(&json)),
+            "ASSOC" if json.get("resourceName").is_some() => {
+                Key::Association(AssociationKey::read(&json))
+            }
             "NOOP" => int_of(&json, "reservedId")?.map_or(Key::Other, |id| Key::ReservedId {
                 context: text_of(&json, "context").unwrap_or_default(),
                 id,

@@ -1,8 +1,8 @@
 //! The forms of answers. Owns: which members stand in them, and in what order.
 
+use crate::error::RegistryError;
 use crate::json::{FloatFormat, Json, ObjectBuilder};
 use crate::model::{Metadata, Reference, RuleSet, guid_text};
-use crate::error::RegistryError;
 use crate::state::StoredVersion;
 
 /// What goes back to whoever asked.
@@ -27,7 +27,8 @@ impl RestResponse {
 
 impl From<RegistryError> for RestResponse {
     fn from(r: RegistryError) -> RestResponse {
-        let body = ObjectBuilder::default().int("error_code", r.code).text("message", &*r.message).build();
+        let body =
+            ObjectBuilder::default().int("error_code", r.code).text("message", &*r.message).build();
         RestResponse { status: r.status, body: body.to_text(FloatFormat::Exact) }
     }
 }
@@ -46,16 +47,26 @@ fn with_status_fields(before: ObjectBuilder, stored: &StoredVersion) -> Json {
     before.int("ts", stored.timestamp_ms).add("deleted", Json::Bool(stored.deleted)).build()
 }
 fn subject_and_version(stored: &StoredVersion) -> ObjectBuilder {
-    ObjectBuilder::default().text("subject", &*stored.subject).int("version", stored.version.version)
+    ObjectBuilder::default()
+        .text("subject", &*stored.subject)
+        .int("version", stored.version.version)
 }
 
 /// A version of a subject.
 pub fn version(stored: &StoredVersion, schema: &str) -> Json {
-    with_status_fields(schema_fields(subject_and_version(stored).int("id", stored.id), stored, schema), stored)
+    with_status_fields(
+        schema_fields(subject_and_version(stored).int("id", stored.id), stored, schema),
+        stored,
+    )
 }
 
 /// The schema of an id; with its subject if one was asked about.
-pub fn schema(stored: &StoredVersion, schema: &str, with_subject: bool, last_id: Option<i32>) -> Json {
+pub fn schema(
+    stored: &StoredVersion,
+    schema: &str,
+    with_subject: bool,
+    last_id: Option<i32>,
+) -> Json {
     let before = if with_subject { subject_and_version(stored) } else { ObjectBuilder::default() };
     let all = schema_fields(before, stored, schema);
     with_status_fields(all.add("maxId", last_id.map(Json::int)), stored)
@@ -63,6 +74,7 @@ pub fn schema(stored: &StoredVersion, schema: &str, with_subject: bool, last_id:
 
 /// What was registered, or was there.
 pub fn registered(stored: &StoredVersion, schema: &str) -> Json {
-    let before = ObjectBuilder::default().int("id", stored.id).int("version", stored.version.version);
+    let before =
+        ObjectBuilder::default().int("id", stored.id).int("version", stored.version.version);
     schema_fields(before, stored, schema).build()
 }

@@ -1,16 +1,18 @@
 //! The interface that Confluent's clients speak: which path asks for what. Owns: paths, parameters,
 //! bodies. Does not own: sockets (the broker's), what is decided (`change`, `lookup`).
 
-use crate::response::{self, RestResponse};
 use crate::budget::Budget;
-use crate::mutation::{Decision, RegisterOptions};
+use crate::error::{
+    self, RegistryResult, bad_request, invalid_schema, no_such_method, no_such_path,
+};
 use crate::format::{AVRO, JSON, PROTOBUF};
 use crate::json::{Json, ObjectBuilder};
 use crate::lookup::requested_version;
 use crate::model::{guid_text, read_guid};
+use crate::mutation::{Decision, RegisterOptions};
 use crate::protobuf::is_descriptor;
 use crate::query::{Query, parse_target};
-use crate::error::{self, RegistryResult, bad_request, invalid_schema, no_such_method, no_such_path};
+use crate::response::{self, RestResponse};
 use crate::session::Session;
 use crate::state::{State, StoredVersion};
 use crate::subject::{self, ANY, DEFAULT};
@@ -77,7 +79,8 @@ impl Session<'_> {
         let mut parts: Vec<&str> = parts.iter().map(|p| &**p).collect();
         let mut scope = String::new();
         if let ["contexts", context, _, ..] = parts[..] {
-            let invalid = || bad_request(format!("Context name '{context}' cannot contain a colon"));
+            let invalid =
+                || bad_request(format!("Context name '{context}' cannot contain a colon"));
             scope = subject::of_path(context).ok_or_else(invalid)?;
             parts.drain(..2);
         }
@@ -157,7 +160,10 @@ fn cluster_id(cluster: &str) -> Json {
         .text("kafka-cluster", cluster)
         .text("schema-registry-cluster", "schema-registry");
     ObjectBuilder::default()
-        .add("scope", ObjectBuilder::default().list("path", &[]).add("clusters", inner.build()).build())
+        .add(
+            "scope",
+            ObjectBuilder::default().list("path", &[]).add("clusters", inner.build()).build(),
+        )
         .build()
 }
 
@@ -228,7 +234,8 @@ impl RequestContext<'_> {
         let prefix = self.qualify(prefix);
         // A subject is deleted when all of it is.
         let subjects = self.state.subjects().filter(|(s, v)| {
-            subject::has_prefix(s, &prefix) && self.passes_deleted_filter(v.values().all(|v| v.deleted))
+            subject::has_prefix(s, &prefix)
+                && self.passes_deleted_filter(v.values().all(|v| v.deleted))
         });
         Ok(Json::texts(self.query.page(subjects.map(|(s, _)| s), usize::MAX)))
     }
@@ -255,12 +262,15 @@ impl RequestContext<'_> {
                     subject: subject::prefix(context) + subject,
                     ..requested.clone()
                 };
-                found =
-                    found.or_else(|| self.state.look_up(&qualified, normalize, deleted).ok().flatten());
+                found = found
+                    .or_else(|| self.state.look_up(&qualified, normalize, deleted).ok().flatten());
             }
         }
         match found {
-            Some(stored) => Ok(RestResponse::ok(&response::version(stored, &self.format_schema(stored)?)).into()),
+            Some(stored) => {
+                Ok(RestResponse::ok(&response::version(stored, &self.format_schema(stored)?))
+                    .into())
+            }
             None if self.state.has(subject, deleted) => Err(error::schema_not_found("")),
             None => Err(error::subject_not_found(subject)),
         }
@@ -291,13 +301,16 @@ impl RequestContext<'_> {
                 {
                     return Err(error::subject_not_found(subject));
                 }
-                let versions =
-                    self.state.versions(subject).filter(|s| negative || self.passes_deleted_filter(s.deleted));
+                let versions = self
+                    .state
+                    .versions(subject)
+                    .filter(|s| negative || self.passes_deleted_filter(s.deleted));
                 let number = |s: &Arc<StoredVersion>| {
                     s.version.version * if negative && s.deleted { -1 } else { 1 }
                 };
                 let numbers = self.query.page(versions.map(number), usize::MAX);
-                Ok(RestResponse::ok(&Json::List(numbers.into_iter().map(Json::int).collect())).into())
+                Ok(RestResponse::ok(&Json::List(numbers.into_iter().map(Json::int).collect()))
+                    .into())
             }
             "POST" => {
                 if !subject::is_valid(subject, false) {
@@ -307,14 +320,18 @@ impl RequestContext<'_> {
                 if let Some(Err(why)) = requested.rules.as_ref().map(|r| r.check()) {
                     return Err(error::invalid_rules(why));
                 }
-                let options =
-                    RegisterOptions { normalize: self.query.is("normalize"), force: self.query.is("force") };
+                let options = RegisterOptions {
+                    normalize: self.query.is("normalize"),
+                    force: self.query.is("force"),
+                };
                 // The client remembers the answer's text as its own, and whoever sends descriptors
                 // cannot read another.
                 let omit_schema = requested.kind == PROTOBUF
                     && is_descriptor(&requested.schema)
                     && self.form().is_empty();
-                let format_schema = |s: &StoredVersion| if omit_schema { Ok(String::new()) } else { self.format_schema(s) };
+                let format_schema = |s: &StoredVersion| {
+                    if omit_schema { Ok(String::new()) } else { self.format_schema(s) }
+                };
                 self.state.register(requested, options, format_schema)
             }
             _ => Err(no_such_method()),
@@ -322,7 +339,12 @@ impl RequestContext<'_> {
     }
 
     /// A version, also of a subject of that name in another context.
-    fn find(&self, subject: &str, number: i32, deleted: bool) -> RegistryResult<&Arc<StoredVersion>> {
+    fn find(
+        &self,
+        subject: &str,
+        number: i32,
+        deleted: bool,
+    ) -> RegistryResult<&Arc<StoredVersion>> {
         let found = self.state.version(subject, number, deleted);
         let elsewhere = || {
             let contexts =
@@ -390,7 +412,9 @@ impl RequestContext<'_> {
         let one = match number {
             Some(-1) => state.version(subject, -1, false),
             Some(number) => Some(
-                state.version(subject, number, false).ok_or_else(|| error::version_not_found(number))?,
+                state
+                    .version(subject, number, false)
+                    .ok_or_else(|| error::version_not_found(number))?,
             ),
             None => None,
         };
@@ -472,7 +496,8 @@ impl RequestContext<'_> {
                 let found = self.state.by_id(id, &subject);
                 match what {
                     [] => self.get(|| {
-                        let stored = found.ok_or_else(|| error::schema_not_found(&id.to_string()))?;
+                        let stored =
+                            found.ok_or_else(|| error::schema_not_found(&id.to_string()))?;
                         let last = self
                             .query
                             .is("fetchMaxId")
@@ -487,14 +512,17 @@ impl RequestContext<'_> {
                     }),
                     ["schema"] if self.method != "GET" => Err(no_such_method()),
                     ["schema"] => {
-                        let stored = found.ok_or_else(|| error::schema_not_found(&id.to_string()))?;
+                        let stored =
+                            found.ok_or_else(|| error::schema_not_found(&id.to_string()))?;
                         Ok(RestResponse::text(self.format_schema(stored)?).into())
                     }
                     ["subjects" | "versions"] => self.get(|| {
                         let stored = found.ok_or_else(|| error::schema_not_found(""))?;
                         let all = self.state.with_id(subject::context_of(&stored.subject), id);
-                        let all =
-                            self.query.page(all.filter(|s| self.passes_deleted_filter(s.deleted)), usize::MAX);
+                        let all = self.query.page(
+                            all.filter(|s| self.passes_deleted_filter(s.deleted)),
+                            usize::MAX,
+                        );
                         let one = |s: &Arc<StoredVersion>| match what {
                             ["subjects"] => Json::text(&*s.subject),
                             _ => ObjectBuilder::default()
@@ -525,8 +553,10 @@ impl RequestContext<'_> {
             }),
             ["ids"] => self.get(|| {
                 Ok(Json::List(
-                    ids.map(|(c, id)| ObjectBuilder::default().text("context", c).int("id", id).build())
-                        .collect(),
+                    ids.map(|(c, id)| {
+                        ObjectBuilder::default().text("context", c).int("id", id).build()
+                    })
+                    .collect(),
                 ))
             }),
             _ => Err(no_such_path()),

@@ -1,9 +1,9 @@
 //! One request's view of the state, with its budget. Resolves references and parses stored schemas.
 
 use crate::budget::Budget;
+use crate::direction::NEW_READS;
 use crate::format::{References, Schema, Validation};
 use crate::model::{Fingerprint, Reference, fingerprint};
-use crate::direction::NEW_READS;
 use crate::state::{State, StoredVersion};
 use crate::subject;
 use std::collections::BTreeMap;

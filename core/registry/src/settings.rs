@@ -102,7 +102,10 @@ impl Config {
     /// As answers to changes have it.
     pub fn update_response(&self) -> Json {
         let name = |n: &'static str| if n == LEVEL { REQUEST_LEVEL } else { n };
-        self.0.iter().fold(ObjectBuilder::default(), |all, (n, v)| all.add(name(n), v.clone())).build()
+        self.0
+            .iter()
+            .fold(ObjectBuilder::default(), |all, (n, v)| all.add(name(n), v.clone()))
+            .build()
     }
     /// With the level that holds, whether or not it was set.
     pub fn with_level(self, level: CompatibilityLevel) -> Config {

@@ -219,7 +219,12 @@ impl State {
         self.versions.iter()
     }
     /// A version; -1 is the latest that is not deleted.
-    pub fn version(&self, subject: &str, version: i32, deleted: bool) -> Option<&Arc<StoredVersion>> {
+    pub fn version(
+        &self,
+        subject: &str,
+        version: i32,
+        deleted: bool,
+    ) -> Option<&Arc<StoredVersion>> {
         if version == -1 {
             return self.versions(subject).rev().find(|s| !s.deleted);
         }
@@ -275,7 +280,11 @@ impl State {
         under(context).or_else(elsewhere).or_else(|| self.schema_of(context, id))
     }
     /// The schemas with a guid in a context, newest first.
-    pub fn with_guid(&self, context: &str, guid: [u8; 16]) -> impl Iterator<Item = &Arc<StoredVersion>> {
+    pub fn with_guid(
+        &self,
+        context: &str,
+        guid: [u8; 16],
+    ) -> impl Iterator<Item = &Arc<StoredVersion>> {
         let ids = self.guids.get(&(context.to_owned(), guid)).into_iter().flatten().rev();
         ids.filter_map(move |id| self.schema_of(context, *id).filter(|s| s.guid == guid))
     }

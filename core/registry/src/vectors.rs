@@ -3,7 +3,7 @@
 //! a level; or that it is refused.
 
 use crate::budget::Budget;
-use crate::compat::{PreviousVersion, CompatibilityLevel};
+use crate::compat::{CompatibilityLevel, PreviousVersion};
 use crate::format::{References, Schema, Validation};
 use crate::json::Json;
 
@@ -79,8 +79,11 @@ fn differences(kind: &str, lines: &str) -> Vec<String> {
                 .collect();
             let texts: Vec<_> = read.iter().map(|o| o.canonical().unwrap()).collect();
             let earlier = read.into_iter().zip(&texts).rev();
-            let earlier =
-                earlier.map(|(schema, text)| PreviousVersion { version: 1, text, schema: Ok(schema) });
+            let earlier = earlier.map(|(schema, text)| PreviousVersion {
+                version: 1,
+                text,
+                schema: Ok(schema),
+            });
             let mut ours = earlier
                 .take(level.versions())
                 .map(|old| level.incompatibilities(&new, false, old, budget))

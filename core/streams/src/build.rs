@@ -420,7 +420,10 @@ pub fn bool_or(name: &str, of: impl IntoExpr) -> Column {
 }
 /// Texts joined with another one between them.
 pub fn string_agg(name: &str, of: impl IntoExpr, separator: &str) -> Column {
-    Column { reduce: Some(Ok(separator.into())), ..column(name, "string_agg", Some(of.into_expr())) }
+    Column {
+        reduce: Some(Ok(separator.into())),
+        ..column(name, "string_agg", Some(of.into_expr()))
+    }
 }
 /// Folds values by an expression over `acc` and `value`.
 pub fn reduce(name: &str, of: impl IntoExpr, by: impl IntoExpr) -> Column {

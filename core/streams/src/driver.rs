@@ -5,7 +5,7 @@
 //! is; nothing sleeps.
 
 use crate::chunk::Chunk;
-use crate::engine::{Engine, InputBatch, RepartitionMode, EngineOptions, TaskId};
+use crate::engine::{Engine, EngineOptions, InputBatch, RepartitionMode, TaskId};
 use crate::evolve::{self, StoreChange};
 use crate::headers::{Header, Headers};
 use crate::keys::Keys;
@@ -67,8 +67,13 @@ impl TestDriver {
             .sources()
             .map(|(_, s)| (s.topic.clone(), partitions.get(&s.topic).copied().unwrap_or(1)))
             .collect();
-        let mut engine =
-            Engine::new(checked, functions, EngineOptions::new("test"), &partition_counts, RepartitionMode::Local)?;
+        let mut engine = Engine::new(
+            checked,
+            functions,
+            EngineOptions::new("test"),
+            &partition_counts,
+            RepartitionMode::Local,
+        )?;
         engine.open_all()?;
         Ok(TestDriver {
             engine,
@@ -258,7 +263,8 @@ impl TestDriver {
         let mut next = TestDriver::open(plan, functions, &self.partition_counts)?;
         self.engine.drain(&mut |_, _, _, _| {});
         let changes = evolve::compare_plans(self.engine.plan(), next.engine.plan());
-        let continued = changes.iter().filter(|(_, c)| !matches!(c, StoreChange::Rebuild(_))).count();
+        let continued =
+            changes.iter().filter(|(_, c)| !matches!(c, StoreChange::Rebuild(_))).count();
         let stores = self.engine.plan().nodes.iter().filter(|n| n.store.is_some()).count();
         for (store, change) in &changes {
             let migration = match change {
@@ -289,7 +295,12 @@ impl TestDriver {
             }
             for (old, new) in old.into_iter().zip(new) {
                 if let Some(time) = self.engine.store_time(old, from) {
-                    next.engine.set_time(new, store, time, self.engine.store_retained_since(old, from))?;
+                    next.engine.set_time(
+                        new,
+                        store,
+                        time,
+                        self.engine.store_retained_since(old, from),
+                    )?;
                 }
                 let mut entries = Vec::new();
                 self.engine.scan(old, from, &mut |k, v| entries.push((k.to_vec(), v.to_vec())))?;

@@ -52,7 +52,9 @@ fn decode_headers(mut bytes: &[u8]) -> impl Iterator<Item = Header<'_>> {
 
 /// Whether these are headers to their last byte.
 pub(crate) fn is_well_formed(bytes: &[u8]) -> bool {
-    decode_headers(bytes).map(|(name, value)| 8 + name.len() + value.map_or(0, <[u8]>::len)).sum::<usize>()
+    decode_headers(bytes)
+        .map(|(name, value)| 8 + name.len() + value.map_or(0, <[u8]>::len))
+        .sum::<usize>()
         == bytes.len()
 }
 
@@ -108,7 +110,10 @@ impl Headers {
     }
     /// What a program made of them, in a column of that name: where it has an object, its members
     /// in place of the row's own.
-    pub(crate) fn with_overrides(own: Option<&Headers>, column: &StringArray) -> Result<Option<Headers>> {
+    pub(crate) fn with_overrides(
+        own: Option<&Headers>,
+        column: &StringArray,
+    ) -> Result<Option<Headers>> {
         let mut rows = Vec::with_capacity(column.len());
         for row in 0..column.len() {
             if column.is_null(row) {
@@ -199,7 +204,10 @@ mod tests {
             of(&h.take([Some(2), None, Some(0)]).unwrap()),
             [want[2].clone(), vec![], want[0].clone()]
         );
-        assert_eq!(of(&Headers::concat([(None, 1), (Some(&h), 4)].into_iter()).unwrap())[1..], want);
+        assert_eq!(
+            of(&Headers::concat([(None, 1), (Some(&h), 4)].into_iter()).unwrap())[1..],
+            want
+        );
         // Nothing is kept of rows without headers.
         assert!(
             h.slice(1, 1).is_none()
@@ -217,6 +225,9 @@ mod tests {
         for n in 0..bytes.len() {
             assert!(decode_headers(&bytes[..n]).count() < 2, "{n}");
         }
-        assert_eq!(decode_headers(&bytes).collect::<Vec<_>>(), [("k", Some(&b"v"[..])), ("l", None)]);
+        assert_eq!(
+            decode_headers(&bytes).collect::<Vec<_>>(),
+            [("k", Some(&b"v"[..])), ("l", None)]
+        );
     }
 }

@@ -32,11 +32,11 @@ pub mod headers;
 #[doc(hidden)]
 pub mod keys;
 pub mod limits;
-mod search_steps;
 pub mod ops;
 pub mod plan;
 pub mod registry;
 pub mod run;
+mod search_steps;
 pub mod sql;
 #[doc(hidden)]
 pub mod state;

@@ -2,7 +2,7 @@
 
 use crate::build::*;
 use crate::driver::{Record, TestDriver};
-use crate::engine::{Engine, InputBatch, RepartitionMode, EngineOptions, TaskId};
+use crate::engine::{Engine, EngineOptions, InputBatch, RepartitionMode, TaskId};
 use crate::ops::Functions;
 use crate::plan::{Emit, How, Plan};
 use crate::types::Type;
@@ -249,9 +249,14 @@ fn a_group_takes_back_only_what_went_out() {
             .to("out");
         let plan = Arc::new(b.plan().expect("a plan").check().expect("it is right"));
         let counts = BTreeMap::from([("clicks".to_owned(), 1)]);
-        let mut e =
-            Engine::new(plan, Functions::default(), EngineOptions::new("test"), &counts, RepartitionMode::Local)
-                .expect("an engine");
+        let mut e = Engine::new(
+            plan,
+            Functions::default(),
+            EngineOptions::new("test"),
+            &counts,
+            RepartitionMode::Local,
+        )
+        .expect("an engine");
         for subtopology in 0..e.partitions().len() {
             e.open(TaskId { subtopology, partition: 0 }).expect("a task");
         }
@@ -409,9 +414,14 @@ fn partitions_of_a_backlog_stay_together_in_event_time() {
             .to("out");
         let plan = Arc::new(b.plan().expect("a plan").check().expect("it is right"));
         let counts = BTreeMap::from([("clicks".to_owned(), 3)]);
-        let mut e =
-            Engine::new(plan, Functions::default(), EngineOptions::new("test"), &counts, RepartitionMode::Local)
-                .expect("an engine");
+        let mut e = Engine::new(
+            plan,
+            Functions::default(),
+            EngineOptions::new("test"),
+            &counts,
+            RepartitionMode::Local,
+        )
+        .expect("an engine");
         for subtopology in 0..e.partitions().len() {
             for partition in 0..3 {
                 e.open(TaskId { subtopology, partition }).expect("a task");

@@ -342,7 +342,8 @@ fn schemas_are_guarded_as_their_topic_is() {
         owner.create_acls(&[acl("ann", 4), acl("bob", 3)], SOON).unwrap().iter().all(Result::is_ok)
     );
     let url = broker.registry_url().unwrap();
-    let authorities = tls::read_ca_certificates(&std::fs::read(&made.authority).unwrap(), None).unwrap();
+    let authorities =
+        tls::read_ca_certificates(&std::fs::read(&made.authority).unwrap(), None).unwrap();
     let trusted = tls::Client::new(&tls::ClientSettings {
         ca_certificates: Some(authorities),
         ..Default::default()

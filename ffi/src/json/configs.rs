@@ -16,7 +16,11 @@ pub(super) fn describe_cluster(admin: &Admin, timeout: Duration) -> Result<Value
     }))
 }
 
-pub(super) fn describe_configs(admin: &Admin, r: &RequestField<'_>, timeout: Duration) -> Result<Value> {
+pub(super) fn describe_configs(
+    admin: &Admin,
+    r: &RequestField<'_>,
+    timeout: Duration,
+) -> Result<Value> {
     let found = admin.describe_configs(&r.get("resources").list(|x| x.resource())?, timeout)?;
     Ok(found
         .into_iter()
@@ -28,7 +32,11 @@ pub(super) fn describe_configs(admin: &Admin, r: &RequestField<'_>, timeout: Dur
         .collect())
 }
 
-pub(super) fn alter_configs(admin: &Admin, r: &RequestField<'_>, timeout: Duration) -> Result<Value> {
+pub(super) fn alter_configs(
+    admin: &Admin,
+    r: &RequestField<'_>,
+    timeout: Duration,
+) -> Result<Value> {
     let changes = r.get("resources").list(|x| {
         Ok((
             x.resource()?,

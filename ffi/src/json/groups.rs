@@ -20,15 +20,27 @@ pub(super) fn list_groups(admin: &Admin, r: &RequestField<'_>, timeout: Duration
     Ok(json!({"groups": groups, "errors": errors.iter().map(error).collect::<Vec<_>>()}))
 }
 
-pub(super) fn describe_groups(admin: &Admin, r: &RequestField<'_>, timeout: Duration) -> Result<Value> {
+pub(super) fn describe_groups(
+    admin: &Admin,
+    r: &RequestField<'_>,
+    timeout: Duration,
+) -> Result<Value> {
     Ok(outcomes(admin.describe_groups(&r.get("groups").texts()?, timeout)?, group))
 }
 
-pub(super) fn delete_groups(admin: &Admin, r: &RequestField<'_>, timeout: Duration) -> Result<Value> {
+pub(super) fn delete_groups(
+    admin: &Admin,
+    r: &RequestField<'_>,
+    timeout: Duration,
+) -> Result<Value> {
     Ok(outcomes(admin.delete_groups(&r.get("groups").texts()?, timeout)?, |()| Map::new()))
 }
 
-pub(super) fn list_group_offsets(admin: &Admin, r: &RequestField<'_>, timeout: Duration) -> Result<Value> {
+pub(super) fn list_group_offsets(
+    admin: &Admin,
+    r: &RequestField<'_>,
+    timeout: Duration,
+) -> Result<Value> {
     let wanted = r.get("partitions");
     let tps = wanted.list(|p| p.tp())?;
     let tps = (!wanted.is_null()).then_some(tps.as_slice());
@@ -40,7 +52,11 @@ pub(super) fn list_group_offsets(admin: &Admin, r: &RequestField<'_>, timeout: D
     )?))
 }
 
-pub(super) fn alter_group_offsets(admin: &Admin, r: &RequestField<'_>, timeout: Duration) -> Result<Value> {
+pub(super) fn alter_group_offsets(
+    admin: &Admin,
+    r: &RequestField<'_>,
+    timeout: Duration,
+) -> Result<Value> {
     Ok(partitions(&admin.alter_group_offsets(
         r.get("group").text()?,
         &r.get("partitions").list(|p| p.tpo())?,
@@ -48,7 +64,11 @@ pub(super) fn alter_group_offsets(admin: &Admin, r: &RequestField<'_>, timeout: 
     )?))
 }
 
-pub(super) fn delete_group_offsets(admin: &Admin, r: &RequestField<'_>, timeout: Duration) -> Result<Value> {
+pub(super) fn delete_group_offsets(
+    admin: &Admin,
+    r: &RequestField<'_>,
+    timeout: Duration,
+) -> Result<Value> {
     Ok(partitions(&admin.delete_group_offsets(
         r.get("group").text()?,
         &r.get("partitions").list(|p| p.tp())?,

@@ -9,7 +9,8 @@ use wellhead_base::{Code, Error, Result};
 
 impl RequestField<'_> {
     fn byte(&self, default: i8) -> Result<i8> {
-        i8::try_from(self.int(i64::from(default))?).map_err(|_| self.type_error("a number of 8 bits"))
+        i8::try_from(self.int(i64::from(default))?)
+            .map_err(|_| self.type_error("a number of 8 bits"))
     }
     fn string(&self) -> Result<String> {
         self.text().map(str::to_owned)
@@ -72,7 +73,12 @@ fn acls(all: &[Acl]) -> Value {
     all.iter().map(one).collect()
 }
 
-pub(super) fn call(admin: &Admin, op: &str, r: &RequestField<'_>, timeout: Duration) -> Result<Value> {
+pub(super) fn call(
+    admin: &Admin,
+    op: &str,
+    r: &RequestField<'_>,
+    timeout: Duration,
+) -> Result<Value> {
     Ok(match op {
         "create_acls" => {
             let done = admin.create_acls(&r.get("acls").list(|a| a.acl())?, timeout)?;

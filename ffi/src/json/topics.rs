@@ -7,7 +7,11 @@ use wellhead::Admin;
 use wellhead::admin::{NewTopic, OffsetSpec};
 use wellhead_base::{Error, Result};
 
-pub(super) fn create_topics(admin: &Admin, r: &RequestField<'_>, timeout: Duration) -> Result<Value> {
+pub(super) fn create_topics(
+    admin: &Admin,
+    r: &RequestField<'_>,
+    timeout: Duration,
+) -> Result<Value> {
     let topics = r.get("topics").list(|t| {
         Ok(NewTopic {
             name: t.get("name").text()?.to_owned(),
@@ -22,11 +26,19 @@ pub(super) fn create_topics(admin: &Admin, r: &RequestField<'_>, timeout: Durati
     }))
 }
 
-pub(super) fn delete_topics(admin: &Admin, r: &RequestField<'_>, timeout: Duration) -> Result<Value> {
+pub(super) fn delete_topics(
+    admin: &Admin,
+    r: &RequestField<'_>,
+    timeout: Duration,
+) -> Result<Value> {
     Ok(outcomes(admin.delete_topics(&r.get("topics").texts()?, timeout)?, |()| Map::new()))
 }
 
-pub(super) fn create_partitions(admin: &Admin, r: &RequestField<'_>, timeout: Duration) -> Result<Value> {
+pub(super) fn create_partitions(
+    admin: &Admin,
+    r: &RequestField<'_>,
+    timeout: Duration,
+) -> Result<Value> {
     let topics = r.get("topics").list(|t| {
         Ok((t.get("name").text()?, t.get("partitions").int32(-1)?, t.get("assignment").ids()?))
     })?;
@@ -35,7 +47,11 @@ pub(super) fn create_partitions(admin: &Admin, r: &RequestField<'_>, timeout: Du
     }))
 }
 
-pub(super) fn delete_records(admin: &Admin, r: &RequestField<'_>, timeout: Duration) -> Result<Value> {
+pub(super) fn delete_records(
+    admin: &Admin,
+    r: &RequestField<'_>,
+    timeout: Duration,
+) -> Result<Value> {
     Ok(partitions(&admin.delete_records(&r.get("partitions").list(|p| p.tpo())?, timeout)?))
 }
 
@@ -43,22 +59,35 @@ pub(super) fn metadata(admin: &Admin, r: &RequestField<'_>, timeout: Duration) -
     Ok(super::metadata(&admin.metadata(r.get("topic").text_or_none()?, timeout)?))
 }
 
-pub(super) fn describe_topics(admin: &Admin, r: &RequestField<'_>, timeout: Duration) -> Result<Value> {
+pub(super) fn describe_topics(
+    admin: &Admin,
+    r: &RequestField<'_>,
+    timeout: Duration,
+) -> Result<Value> {
     Ok(Value::Array(
         admin.describe_topics(&r.get("topics").texts()?, timeout)?.iter().map(topic).collect(),
     ))
 }
 
-pub(super) fn topic_operations(admin: &Admin, r: &RequestField<'_>, timeout: Duration) -> Result<Value> {
+pub(super) fn topic_operations(
+    admin: &Admin,
+    r: &RequestField<'_>,
+    timeout: Duration,
+) -> Result<Value> {
     let operations = admin.topic_operations(&r.get("topics").texts()?, timeout)?;
     Ok(Value::Array(
-        operations.iter()
+        operations
+            .iter()
             .map(|(name, bits)| json!({"name": name, "authorized_operations": bits}))
             .collect(),
     ))
 }
 
-pub(super) fn list_offsets(admin: &Admin, r: &RequestField<'_>, timeout: Duration) -> Result<Value> {
+pub(super) fn list_offsets(
+    admin: &Admin,
+    r: &RequestField<'_>,
+    timeout: Duration,
+) -> Result<Value> {
     let specs = r.get("partitions").list(|p| {
         let spec = match (p.get("spec").text_or_none()?, p.get("timestamp").int(-1)?) {
             (Some("earliest"), _) => OffsetSpec::Earliest,

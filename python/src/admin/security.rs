@@ -13,7 +13,9 @@ pub type AclFilterTuple = (i8, Option<String>, i8, Option<String>, Option<String
 /// (user, mechanism, (iterations, salt, salted password)); None takes the credential away.
 pub type ScramChangeTuple = (String, i8, Option<(i32, Vec<u8>, Vec<u8>)>);
 
-pub fn acl((resource_type, name, pattern, principal, host, operation, permission): AclBindingTuple) -> Acl {
+pub fn acl(
+    (resource_type, name, pattern, principal, host, operation, permission): AclBindingTuple,
+) -> Acl {
     Acl { resource_type, name, pattern, principal, host, operation, permission }
 }
 

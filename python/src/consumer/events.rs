@@ -115,18 +115,22 @@ impl Consumer {
             Event::Committed { error, offsets } => {
                 let callback = lock(&self.callbacks).on_commit.as_ref().map(|c| c.clone_ref(py));
                 if let Some(callback) = callback {
-                    let error = error.as_ref().map(|e| errors::to_kafka_error(py, e)).transpose()?;
+                    let error =
+                        error.as_ref().map(|e| errors::to_kafka_error(py, e)).transpose()?;
                     callback.call1(py, (error, types::list(py, &offsets)?))?;
                 }
                 Ok(None)
             }
             Event::Error(e)
-                if e.code == Code::INVALID_ARG && self.no_bootstrap_servers.load(Ordering::Relaxed) =>
+                if e.code == Code::INVALID_ARG
+                    && self.no_bootstrap_servers.load(Ordering::Relaxed) =>
             {
                 Ok(None)
             }
             Event::Error(e) if is_connection_error(&e) => self.report_error(py, &e).map(|()| None),
-            Event::Error(e) => Ok(Some(PolledMessage { message: error_message(py, &e)?, error: Some(e) })),
+            Event::Error(e) => {
+                Ok(Some(PolledMessage { message: error_message(py, &e)?, error: Some(e) }))
+            }
         }
     }
 

@@ -79,7 +79,11 @@ impl Consumer {
     }
 
     /// Looks until `records` are there, and runs the callbacks of what comes before them.
-    fn wait_for_records(slf: &Bound<'_, Self>, records: usize, wait: &WaitMode) -> PyResult<Readiness> {
+    fn wait_for_records(
+        slf: &Bound<'_, Self>,
+        records: usize,
+        wait: &WaitMode,
+    ) -> PyResult<Readiness> {
         let (me, py) = (slf.get(), slf.py());
         while me.can_deliver() {
             let ready = me.poll_engine(py, wait, |engine, slice| {

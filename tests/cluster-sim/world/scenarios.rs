@@ -35,7 +35,9 @@ impl World {
         batch.append(self.wall_ms(), None, Some(b"x"), NO_HEADERS).expect("it is small");
         let mut batch = batch.finish().expect("it has a record");
         let partition = node.partition(EARLY, 0).map_err(|e| e.to_string())?;
-        partition.append(&mut batch, AppendOrigin::Coordinator, &*node.clock).map_err(|e| e.message)?;
+        partition
+            .append(&mut batch, AppendOrigin::Coordinator, &*node.clock)
+            .map_err(|e| e.message)?;
         partition.log.flush().map_err(|e| e.to_string())?;
         let disk = &self.machines[0].disk;
         let ops = [Op::Create, Op::Write, Op::Sync, Op::SyncDir, Op::Rename];

@@ -1,7 +1,7 @@
 //! The readers of a seed: fetches in sequence, looks at one record, and the audit that reads everything and asks for times and offsets.
 
 use super::{FETCH, Pending, Sim};
-use crate::oracle::{StateBeforeFetch, FetchedRecord, Page, Part, read_batches};
+use crate::oracle::{FetchedRecord, Page, Part, StateBeforeFetch, read_batches};
 use crate::world::{Outcome, Step, Stop, broken, decode};
 use wellhead_base::Code;
 use wellhead_wire::messages::*;

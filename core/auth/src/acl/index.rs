@@ -1,6 +1,6 @@
 //! The set of ACLs, indexed by resource, principal and host.
 
-use super::{ANY, Acl, WILDCARD_PRINCIPAL, Kind, Operation, Pattern, Permission};
+use super::{ANY, Acl, Kind, Operation, Pattern, Permission, WILDCARD_PRINCIPAL};
 use crate::{Principal, host};
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -182,7 +182,8 @@ impl Entry {
 /// The ways in which an ACL can name this client.
 fn clients<'a>(principal: &'a Principal, host: &'a str) -> impl Iterator<Item = Client<'a>> {
     let principal = principal.as_str();
-    [(principal, host), (principal, ANY), (WILDCARD_PRINCIPAL, host), (WILDCARD_PRINCIPAL, ANY)].into_iter()
+    [(principal, host), (principal, ANY), (WILDCARD_PRINCIPAL, host), (WILDCARD_PRINCIPAL, ANY)]
+        .into_iter()
 }
 
 fn hash(key: Key<'_>) -> u64 {

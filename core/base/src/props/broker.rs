@@ -146,7 +146,8 @@ mod tests {
     #[test]
     fn a_listener_may_have_its_own() {
         let of = |name: &str| {
-            parse_listener_property(name).map(|(l, m, p)| format!("{l} {} {}", m.unwrap_or_default(), p.name))
+            parse_listener_property(name)
+                .map(|(l, m, p)| format!("{l} {} {}", m.unwrap_or_default(), p.name))
         };
         assert_eq!(
             of("listener.name.external.ssl.client.auth").as_deref(),
@@ -158,7 +159,8 @@ mod tests {
         );
         assert_eq!(of("listener.name.x.num.partitions"), None);
         let live = |name: &str| {
-            parse_dynamic_listener_property(name).map(|(listener, p)| format!("{listener} {}", p.name))
+            parse_dynamic_listener_property(name)
+                .map(|(listener, p)| format!("{listener} {}", p.name))
         };
         assert_eq!(
             live("listener.name.external.ssl.keystore.location").as_deref(),

@@ -79,7 +79,9 @@ pub(super) fn normalize<'v>(p: &Property, value: &'v str) -> Cow<'v, str> {
         v.parse::<f64>().ok().filter(|n| n.abs() < (1i64 << 53) as f64).map(|n| n as i64)
     };
     match p.kind {
-        Int(..) if is_client_property(p) => number().map_or(Cow::Borrowed(value), |n| n.to_string().into()),
+        Int(..) if is_client_property(p) => {
+            number().map_or(Cow::Borrowed(value), |n| n.to_string().into())
+        }
         Float(..) if is_client_property(p) && v.parse::<f64>().is_err() => {
             number().map_or(Cow::Borrowed(value), |n| n.to_string().into())
         }

@@ -1,7 +1,7 @@
 //! Consumer lag. A group's coordinator knows the committed offsets, and asks each partition's
 //! leader how far behind they are: one request per leader and scrape.
 
-use crate::inter_broker::links::{RpcKind, Lane};
+use crate::inter_broker::links::{Lane, RpcKind};
 use crate::node::Node;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -33,7 +33,10 @@ pub struct Lag {
 }
 
 /// The lag of each position for which a replica answers.
-pub async fn measure(node: &Arc<Node>, positions: BTreeSet<CommittedOffset>) -> BTreeMap<CommittedOffset, Lag> {
+pub async fn measure(
+    node: &Arc<Node>,
+    positions: BTreeSet<CommittedOffset>,
+) -> BTreeMap<CommittedOffset, Lag> {
     let mut by_source: BTreeMap<i32, Vec<CommittedOffset>> = BTreeMap::new();
     for position in positions {
         by_source.entry(source(node, &position)).or_default().push(position);
@@ -71,7 +74,8 @@ fn source(node: &Node, position: &CommittedOffset) -> i32 {
 
 fn supports_lag_requests(node: &Node, leader: i32) -> bool {
     let own_quorum = node.cluster().is_some_and(|cluster| !cluster.quorum.is_kafka());
-    own_quorum && node.metadata.image().node(leader).is_some_and(|b| b.supports("wellhead.version", 1))
+    own_quorum
+        && node.metadata.image().node(leader).is_some_and(|b| b.supports("wellhead.version", 1))
 }
 
 /// One entry per position, or None if the source did not answer.
@@ -97,8 +101,15 @@ async fn read_local(node: &Arc<Node>, positions: Vec<CommittedOffset>) -> Lags {
 
 async fn request_lag(node: &Node, leader: i32, positions: &[CommittedOffset]) -> Lags {
     let cluster = node.cluster()?;
-    let (address, request) = (cluster.address_of(leader)?, serde_json::to_vec(positions).ok()?.into());
-    let call = cluster.links.send_internal(RpcKind::ConsumerLag, &address, Lane::Metrics, request, LEADER_TIMEOUT);
+    let (address, request) =
+        (cluster.address_of(leader)?, serde_json::to_vec(positions).ok()?.into());
+    let call = cluster.links.send_internal(
+        RpcKind::ConsumerLag,
+        &address,
+        Lane::Metrics,
+        request,
+        LEADER_TIMEOUT,
+    );
     serde_json::from_slice(&call.await.ok()?).ok()
 }
 
@@ -119,8 +130,13 @@ async fn request_end_offsets(node: &Node, leader: i32, positions: &[CommittedOff
     };
     let topics = positions.chunk_by(|a, b| a.topic == b.topic).map(topic).collect();
     let request = ListOffsetsRequest { replica_id: -1, topics, ..ListOffsetsRequest::default() };
-    let call =
-        cluster.links.request(&address, Lane::Metrics, &request, LIST_OFFSETS_VERSION, LEADER_TIMEOUT);
+    let call = cluster.links.request(
+        &address,
+        Lane::Metrics,
+        &request,
+        LIST_OFFSETS_VERSION,
+        LEADER_TIMEOUT,
+    );
     let response = call.await.ok()?;
     let mut ends = BTreeMap::new();
     for topic in &response.topics {

@@ -8,8 +8,8 @@
 
 mod cluster;
 pub(crate) mod lag;
-mod snapshot;
 mod openmetrics;
+mod snapshot;
 
 use crate::config::Listener;
 use crate::http::{self, HttpService, response};

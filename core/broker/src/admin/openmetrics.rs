@@ -253,7 +253,10 @@ impl MetricsSnapshot {
                 .topics
                 .iter()
                 .map(|t| {
-                    (vec![("topic", &*t.name)], Value::Counter(t.partitions.iter().map(getter).sum()))
+                    (
+                        vec![("topic", &*t.name)],
+                        Value::Counter(t.partitions.iter().map(getter).sum()),
+                    )
                 })
                 .collect();
             MetricFamily { name, help, unit, rows }.write(encoder)?;

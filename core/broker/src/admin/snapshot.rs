@@ -2,7 +2,7 @@
 //! own: how it is written (`text`).
 
 use super::cluster::{self, Gauge};
-use super::lag::{self, Lag, CommittedOffset};
+use super::lag::{self, CommittedOffset, Lag};
 use crate::node::Node;
 use crate::partitions::Partition;
 use std::sync::Arc;
@@ -94,7 +94,10 @@ pub async fn gather(node: &Arc<Node>, connections: usize, by_topic: bool) -> Met
     MetricsSnapshot {
         uptime_seconds: node.clock.mono_ms().saturating_sub(node.started_ms).max(0) as f64 / 1000.0,
         connections,
-        failed_authentications: node.meters.failed_authentications.load(std::sync::atomic::Ordering::Relaxed),
+        failed_authentications: node
+            .meters
+            .failed_authentications
+            .load(std::sync::atomic::Ordering::Relaxed),
         requests: node.meters.read(),
         commits: node.dirs.commits(),
         online: node.dirs.offline().is_none(),

@@ -2,7 +2,7 @@
 //! mean nothing: then this node says that it has no authorizer, as a Kafka without one does.
 
 use super::audited;
-use super::codes::{code_and_message, wire_code, default_message};
+use super::codes::{code_and_message, default_message, wire_code};
 use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
 use crate::security::audit::clip;
@@ -36,7 +36,10 @@ fn authorize(node: &Node, context: &RequestContext, operation: Operation) -> Res
                    or certificates (SASL_SSL), or authorizer.class.name, changes that.";
         return Err(Error::new(Code::SECURITY_DISABLED, reason));
     }
-    context.authorizer(node).cluster(operation).map_err(|code| Error::new(code, default_message(code)))
+    context
+        .authorizer(node)
+        .cluster(operation)
+        .map_err(|code| Error::new(code, default_message(code)))
 }
 
 /// A filter's numbers: any, or one that is known. Err: a later Kafka's, which matches nothing here.
@@ -61,7 +64,8 @@ fn filter(
 ) -> Result<Filter, Error> {
     let patterns = match pattern {
         MATCH => PatternFilter::Match,
-        id => filter_field(id, Pattern::of_id, "pattern type")?.map_or(PatternFilter::Any, PatternFilter::Only),
+        id => filter_field(id, Pattern::of_id, "pattern type")?
+            .map_or(PatternFilter::Any, PatternFilter::Only),
     };
     Ok(Filter {
         kind: filter_field(kind, Kind::of_id, "resource type")?,
@@ -165,13 +169,14 @@ pub(super) fn create(
     requested.iter().flatten().for_each(|acl| warn_if_unmatchable(&node, acl));
     let peer = context.peer.clone();
     Ok(context.respond_exclusive(async move {
-        let results =
-            match audited::command(&node, &peer, move |image, rng| image.create_acls(requested, rng))
-                .await
-            {
-                Ok(results) => results.iter().map(result).collect(),
-                Err(e) => all(&e),
-            };
+        let results = match audited::command(&node, &peer, move |image, rng| {
+            image.create_acls(requested, rng)
+        })
+        .await
+        {
+            Ok(results) => results.iter().map(result).collect(),
+            Err(e) => all(&e),
+        };
         CreateAclsResponse { throttle_time_ms: 0, results }
     }))
 }
@@ -226,7 +231,8 @@ pub(super) fn delete(
     let peer = context.peer.clone();
     Ok(context.respond_exclusive(async move {
         let known: Vec<Filter> = filters.iter().filter_map(|f| f.clone().ok()).collect();
-        let deleted_acls = audited::command(&node, &peer, move |image, _| image.delete_acls(&known)).await;
+        let deleted_acls =
+            audited::command(&node, &peer, move |image, _| image.delete_acls(&known)).await;
         let mut deleted_acls = deleted_acls.and_then(|deleted| deleted).map(Vec::into_iter);
         let filter_results = filters
             .iter()
@@ -235,7 +241,12 @@ pub(super) fn delete(
                 (_, Err(e)) => refused(e),
                 (Ok(_), Ok(deleted_acls)) => DeleteAclsFilterResult {
                     error_message: None,
-                    matching_acls: deleted_acls.next().unwrap_or_default().into_iter().map(matching_acl).collect(),
+                    matching_acls: deleted_acls
+                        .next()
+                        .unwrap_or_default()
+                        .into_iter()
+                        .map(matching_acl)
+                        .collect(),
                     ..DeleteAclsFilterResult::default()
                 },
             })

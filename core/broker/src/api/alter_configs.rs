@@ -41,31 +41,27 @@ pub(super) fn handle(
         .collect();
     let (node, validate_only) = (node.clone(), request.validate_only);
     Ok(context.respond_exclusive(async move {
-        let responses =
-            apply_changes(&node, requested, move |image| image.alter_configs(&resources, validate_only))
-                .await
-                .into_iter()
-                .chain(
-                    refused
-                        .into_iter()
-                        .map(|(result, r)| (r.resource_type, r.resource_name, result)),
-                )
-                .map(|(resource_type, resource_name, result)| {
-                    let (error_code, error_message) = code_and_message(&result);
-                    AlterConfigsResourceResponse {
-                        error_code,
-                        error_message,
-                        resource_type,
-                        resource_name,
-                    }
-                })
-                .collect();
+        let responses = apply_changes(&node, requested, move |image| {
+            image.alter_configs(&resources, validate_only)
+        })
+        .await
+        .into_iter()
+        .chain(refused.into_iter().map(|(result, r)| (r.resource_type, r.resource_name, result)))
+        .map(|(resource_type, resource_name, result)| {
+            let (error_code, error_message) = code_and_message(&result);
+            AlterConfigsResourceResponse { error_code, error_message, resource_type, resource_name }
+        })
+        .collect();
         AlterConfigsResponse { throttle_time_ms: 0, responses }
     }))
 }
 
 /// Whether a client may change the settings of this resource.
-pub(super) fn authorize_alter(authorizer: &RequestAuthorizer, resource_type: i8, name: &str) -> Result<(), Error> {
+pub(super) fn authorize_alter(
+    authorizer: &RequestAuthorizer,
+    resource_type: i8,
+    name: &str,
+) -> Result<(), Error> {
     const TOPIC: i8 = 2;
     const GROUP: i8 = 32;
     let allowed = match resource_type {

@@ -67,7 +67,10 @@ fn to_command(topic: TopicId, p: &Asked, with_epochs: bool) -> AlterPartition {
 }
 
 /// `results` are those of the request's partitions, in order.
-fn response(topics: &[AskedTopic], results: Vec<Result<AlteredPartition, Error>>) -> AlterPartitionResponse {
+fn response(
+    topics: &[AskedTopic],
+    results: Vec<Result<AlteredPartition, Error>>,
+) -> AlterPartitionResponse {
     let mut results = results.into_iter();
     let of = |t: &AskedTopic| {
         let partitions = t
@@ -89,7 +92,10 @@ fn error_response(e: &Error) -> AlterPartitionResponse {
     AlterPartitionResponse { error_code: wire_code(e).get(), ..AlterPartitionResponse::default() }
 }
 
-fn partition_response(partition_index: i32, result: Result<AlteredPartition, Error>) -> PartitionData {
+fn partition_response(
+    partition_index: i32,
+    result: Result<AlteredPartition, Error>,
+) -> PartitionData {
     match result {
         Ok(a) => PartitionData {
             partition_index,

@@ -1,7 +1,7 @@
 //! AlterPartitionReassignments: partitions get other replicas. With one node a partition can only
 //! be assigned to what holds it; in a cluster the controller begins the move.
 
-use super::codes::{code_and_message, wire_code, default_message};
+use super::codes::{code_and_message, default_message, wire_code};
 use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
 use std::sync::Arc;

@@ -2,11 +2,11 @@
 //! here; it is answered in the oldest form then, which every client reads.
 
 use super::request::{RequestBody, RequestContext};
-use super::{TABLE, Audience};
+use super::{Audience, TABLE};
 use crate::node::Node;
 use std::sync::Arc;
 use wellhead_base::Code;
-use wellhead_net::{ServiceReply, Frame, ClientSoftware};
+use wellhead_net::{ClientSoftware, Frame, ServiceReply};
 use wellhead_wire::DecodeError;
 use wellhead_wire::headers::encode_response;
 use wellhead_wire::messages::api_versions_response::{

@@ -7,7 +7,7 @@
 
 use crate::node::Node;
 use wellhead_base::Code;
-use wellhead_net::{Address, Endpoint, Peer, ClientSoftware};
+use wellhead_net::{Address, ClientSoftware, Endpoint, Peer};
 use wellhead_state::image::{self, MetadataImage, Partition};
 
 /// The name under which a listener without one is registered.
@@ -54,13 +54,18 @@ impl BrokerView {
                 fenced: false,
                 recently_fenced: false,
             };
-            return BrokerView { with_listener: vec![myself], without_listener: Vec::new(), controller: me };
+            return BrokerView {
+                with_listener: vec![myself],
+                without_listener: Vec::new(),
+                controller: me,
+            };
         }
         let listener = node.config.listeners.get(peer.listener).map(|l| &*l.text);
         let listener = listener
             .and_then(|text| text.split_once("://"))
             .map(|(name, _)| name.to_ascii_uppercase());
-        let mut view = BrokerView { with_listener: Vec::new(), without_listener: Vec::new(), controller: -1 };
+        let mut view =
+            BrokerView { with_listener: Vec::new(), without_listener: Vec::new(), controller: -1 };
         let software = peer.software.get().copied();
         let left = node
             .cluster()
@@ -91,7 +96,8 @@ impl BrokerView {
         });
         if leads.is_some() || software != Some(ClientSoftware::Wellhead) {
             let all = || view.with_listener.iter().map(|b| b.id).collect();
-            let successors = node.cluster().map(|c| c.possible_successors(|_| all())).unwrap_or_default();
+            let successors =
+                node.cluster().map(|c| c.possible_successors(|_| all())).unwrap_or_default();
             view.controller = view.first_active(leads.into_iter().chain(successors).chain([me]));
         }
         view
@@ -152,7 +158,7 @@ fn endpoint(broker: &image::Broker, listener: Option<&str>) -> Option<(String, i
 mod tests {
     use super::*;
     use wellhead_base::TopicId;
-    use wellhead_state::image::{Record, ImageSettings};
+    use wellhead_state::image::{ImageSettings, Record};
 
     fn broker(id: i32, listeners: &[(&str, u16)], fenced: bool) -> Record {
         let endpoint = |(name, port): &(&str, u16)| image::Endpoint {

@@ -79,7 +79,8 @@ fn matches(entity: &QuotaEntity, requested: &DescribeClientQuotasRequest) -> boo
         (Some(name), DEFAULT) => name.is_none(),
         (Some(_), _) => true,
     };
-    requested.components.iter().all(one) && (!requested.strict || entity.len() == requested.components.len())
+    requested.components.iter().all(one)
+        && (!requested.strict || entity.len() == requested.components.len())
 }
 
 pub(super) fn alter(
@@ -113,7 +114,9 @@ pub(super) fn alter(
     };
     let count = request.entries.len();
     if let Err(code) = context.authorizer(node).cluster(Operation::AlterConfigs) {
-        return Ok(context.respond(&respond(vec![Err(Error::new(code, default_message(code))); count])));
+        return Ok(
+            context.respond(&respond(vec![Err(Error::new(code, default_message(code))); count]))
+        );
     }
     let change = |o: &wellhead_wire::messages::alter_client_quotas_request::OpData| AlterQuota {
         key: o.key.clone(),

@@ -1,6 +1,6 @@
 //! CreatePartitions: more partitions for topics that exist.
 
-use super::codes::{code_and_message, wire_code, default_message};
+use super::codes::{code_and_message, default_message, wire_code};
 use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
 use crate::security::quotas::QuotaType;
@@ -21,8 +21,10 @@ pub(super) fn handle(
 ) -> Result<ServiceReply, DecodeError> {
     let request: CreatePartitionsRequest = body.decode(&context)?;
     let authorizer = context.authorizer(node);
-    let (requested, refused): (Vec<_>, Vec<_>) =
-        request.topics.into_iter().partition(|t| authorizer.topic(Operation::Alter, &t.name).is_ok());
+    let (requested, refused): (Vec<_>, Vec<_>) = request
+        .topics
+        .into_iter()
+        .partition(|t| authorizer.topic(Operation::Alter, &t.name).is_ok());
     let topics: Vec<GrowTopic> = requested
         .into_iter()
         .map(|t| GrowTopic {

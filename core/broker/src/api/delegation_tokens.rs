@@ -11,7 +11,7 @@ use wellhead_auth::Principal;
 use wellhead_auth::acl::{Kind, Operation};
 use wellhead_auth::scram::token_password;
 use wellhead_base::Code;
-use wellhead_net::{ServiceReply, Peer};
+use wellhead_net::{Peer, ServiceReply};
 use wellhead_state::image::{NewToken, TokenRequest};
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::describe_delegation_token_response::{
@@ -28,8 +28,13 @@ const RENEWERS_MAX: usize = 100;
 /// The principal, if it may use these APIs: a user, or the owner of a node that has users.
 fn token_principal(node: &Node, peer: &Peer) -> Result<Principal, Code> {
     let principal = peer.principal();
-    let known = principal.kind() == "User" && principal != Principal::anonymous() && !principal.token_authenticated;
-    let has_users = !node.config.authorizer.is_security_disabled(&node.metadata, &node.config.listener_security);
+    let known = principal.kind() == "User"
+        && principal != Principal::anonymous()
+        && !principal.token_authenticated;
+    let has_users = !node
+        .config
+        .authorizer
+        .is_security_disabled(&node.metadata, &node.config.listener_security);
     if known || is_operator(&principal) && has_users {
         Ok(principal)
     } else {
@@ -65,7 +70,9 @@ pub(super) fn create(
         if is_operator(&owner) {
             return Err(Code::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED);
         }
-        if owner != requester && !authorizer.authorize(Operation::CreateTokens, Kind::User, owner.as_str()) {
+        if owner != requester
+            && !authorizer.authorize(Operation::CreateTokens, Kind::User, owner.as_str())
+        {
             return Err(Code::DELEGATION_TOKEN_AUTHORIZATION_FAILED);
         }
         if owner.kind() != "User" || renewers.iter().any(|(kind, _)| *kind != "User") {
@@ -80,7 +87,8 @@ pub(super) fn create(
         lifetime_ms: request.max_lifetime_ms,
     };
     // From version 3 on the response tells owner and requester apart.
-    let requester_fields = if context.version() >= 3 { (requester.kind(), requester.name()) } else { ("", "") };
+    let requester_fields =
+        if context.version() >= 3 { (requester.kind(), requester.name()) } else { ("", "") };
     let empty = CreateDelegationTokenResponse {
         principal_type: owner.kind().to_owned(),
         principal_name: owner.name().to_owned(),
@@ -106,7 +114,8 @@ pub(super) fn create(
                     image.create_token(new, lifetimes, now_ms, rng)
                 })
                 .await;
-                created.map_err(|e| e.code)
+                created
+                    .map_err(|e| e.code)
                     .and_then(|r| r)
                     .map(|(id, token)| (token_password(&secret, &id), id, token))
             }
@@ -133,12 +142,18 @@ async fn renew_or_expire(
     period_ms: i64,
     renew: bool,
 ) -> Result<i64, Code> {
-    let principal = Some(token_principal(node, peer)?).filter(|principal| !is_operator(principal)).map(|principal| principal.to_string());
+    let principal = Some(token_principal(node, peer)?)
+        .filter(|principal| !is_operator(principal))
+        .map(|principal| principal.to_string());
     let secret = tokens::secret(node).await.ok_or(Code::DELEGATION_TOKEN_AUTH_DISABLED)?;
     let of = TokenRequest { secret, password, principal, period_ms };
     let (lifetimes, now_ms) = (tokens::lifetimes(node), node.clock.wall_ms());
     let done = audited::command(node, peer, move |image, _| {
-        if renew { image.renew_token(&of, lifetimes, now_ms) } else { image.expire_token(&of, now_ms) }
+        if renew {
+            image.renew_token(&of, lifetimes, now_ms)
+        } else {
+            image.expire_token(&of, now_ms)
+        }
     })
     .await;
     done.map_err(|e| e.code)?
@@ -156,8 +171,10 @@ pub(super) fn renew(
     let request: RenewDelegationTokenRequest = body.decode(&context)?;
     let (node, peer) = (node.clone(), context.peer.clone());
     Ok(context.respond_exclusive(async move {
-        let (error_code, expiry_timestamp_ms) =
-            outcome(renew_or_expire(&node, &peer, request.hmac.to_vec(), request.renew_period_ms, true).await);
+        let (error_code, expiry_timestamp_ms) = outcome(
+            renew_or_expire(&node, &peer, request.hmac.to_vec(), request.renew_period_ms, true)
+                .await,
+        );
         RenewDelegationTokenResponse { error_code, expiry_timestamp_ms, throttle_time_ms: 0 }
     }))
 }
@@ -171,7 +188,14 @@ pub(super) fn expire(
     let (node, peer) = (node.clone(), context.peer.clone());
     Ok(context.respond_exclusive(async move {
         let (error_code, expiry_timestamp_ms) = outcome(
-            renew_or_expire(&node, &peer, request.hmac.to_vec(), request.expiry_time_period_ms, false).await,
+            renew_or_expire(
+                &node,
+                &peer,
+                request.hmac.to_vec(),
+                request.expiry_time_period_ms,
+                false,
+            )
+            .await,
         );
         ExpireDelegationTokenResponse { error_code, expiry_timestamp_ms, throttle_time_ms: 0 }
     }))
@@ -183,8 +207,12 @@ pub(super) fn describe(
     body: RequestBody,
 ) -> Result<ServiceReply, DecodeError> {
     let request: DescribeDelegationTokenRequest = body.decode(&context)?;
-    let (node, principal, authorizer, has_requester_fields) =
-        (node.clone(), token_principal(node, &context.peer), context.authorizer(node), context.version() >= 3);
+    let (node, principal, authorizer, has_requester_fields) = (
+        node.clone(),
+        token_principal(node, &context.peer),
+        context.authorizer(node),
+        context.version() >= 3,
+    );
     Ok(context.respond_exclusive(async move {
         let refused = |code: Code| DescribeDelegationTokenResponse {
             error_code: code.get(),

@@ -1,6 +1,6 @@
 //! DeleteTopics, by name or by id.
 
-use super::codes::{code_and_message, wire_code, default_message};
+use super::codes::{code_and_message, default_message, wire_code};
 use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
 use crate::security::quotas::QuotaType;

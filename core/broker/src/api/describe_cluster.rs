@@ -1,6 +1,6 @@
 //! DescribeCluster: the nodes and the cluster's id.
 
-use super::broker_view::{BrokerView, BrokerInfo};
+use super::broker_view::{BrokerInfo, BrokerView};
 use super::operations;
 use super::request::{RequestBody, RequestContext};
 use crate::node::Node;

@@ -31,8 +31,10 @@ pub(super) fn handle(
     body: RequestBody,
 ) -> Result<ServiceReply, DecodeError> {
     let request: DescribeConfigsRequest = body.decode(&context)?;
-    let options =
-        DescribeOptions { synonyms: request.include_synonyms, documentation: request.include_documentation };
+    let options = DescribeOptions {
+        synonyms: request.include_synonyms,
+        documentation: request.include_documentation,
+    };
     let authorizer = context.authorizer(node);
     let results = request
         .resources
@@ -50,9 +52,9 @@ pub(super) fn handle(
                 _ => authorizer.cluster(Operation::DescribeConfigs),
             };
             let configs = match r.resource_type {
-                _ if allowed.is_err() => {
-                    allowed.map(|()| Vec::new()).map_err(|code| Error::new(code, default_message(code)))
-                }
+                _ if allowed.is_err() => allowed
+                    .map(|()| Vec::new())
+                    .map_err(|code| Error::new(code, default_message(code))),
                 TOPIC => describe_topic(node, &r.resource_name, wanted, options),
                 BROKER => describe_broker(node, &r.resource_name, wanted, options),
                 BROKER_LOGGER => describe_loggers(
@@ -94,7 +96,12 @@ struct DescribeOptions {
 
 type Described = Result<Vec<DescribeConfigsResourceResult>, Error>;
 
-fn describe_topic(node: &Node, name: &str, wanted: impl Fn(&str) -> bool, options: DescribeOptions) -> Described {
+fn describe_topic(
+    node: &Node,
+    name: &str,
+    wanted: impl Fn(&str) -> bool,
+    options: DescribeOptions,
+) -> Described {
     let image = node.metadata.image();
     let Some(topic) = image.topic(name) else {
         let code = if wellhead_base::ids::topic_name_valid(name) {
@@ -116,7 +123,12 @@ fn broker_properties() -> impl Iterator<Item = &'static Property> {
     broker::TABLE.iter().chain(broker::UNUSED)
 }
 
-fn describe_broker(node: &Node, name: &str, wanted: impl Fn(&str) -> bool, options: DescribeOptions) -> Described {
+fn describe_broker(
+    node: &Node,
+    name: &str,
+    wanted: impl Fn(&str) -> bool,
+    options: DescribeOptions,
+) -> Described {
     let image = node.metadata.image();
     if name.is_empty() {
         // The cluster-wide defaults: only what was set.
@@ -149,22 +161,23 @@ fn describe_broker(node: &Node, name: &str, wanted: impl Fn(&str) -> bool, optio
         config_entry(p, value, !p.dynamic, options)
     };
     // Keys and certificates of listeners that were set while the node runs.
-    let of_listeners =
-        image.broker_configs(Some(node.config.node_id)).into_iter().flatten().filter_map(
-            |(name, value)| {
-                let (_, p) = broker::parse_dynamic_listener_property(name).filter(|_| wanted(name))?;
-                let set = Synonym {
-                    name: p.name,
-                    text: value.clone(),
-                    source: Source::DynamicBroker,
-                    value: value.clone(),
-                };
-                Some(DescribeConfigsResourceResult {
-                    name: name.clone(),
-                    ..config_entry(p, vec![set], false, options)
-                })
-            },
-        );
+    let of_listeners = image
+        .broker_configs(Some(node.config.node_id))
+        .into_iter()
+        .flatten()
+        .filter_map(|(name, value)| {
+            let (_, p) = broker::parse_dynamic_listener_property(name).filter(|_| wanted(name))?;
+            let set = Synonym {
+                name: p.name,
+                text: value.clone(),
+                source: Source::DynamicBroker,
+                value: value.clone(),
+            };
+            Some(DescribeConfigsResourceResult {
+                name: name.clone(),
+                ..config_entry(p, vec![set], false, options)
+            })
+        });
     Ok(broker_properties().filter(|p| wanted(p.name)).map(describe).chain(of_listeners).collect())
 }
 

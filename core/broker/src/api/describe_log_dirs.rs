@@ -85,7 +85,11 @@ fn describe_one(
 }
 
 /// The partitions that were asked for and have a replica on this node.
-fn requested_partitions(image: &MetadataImage, me: i32, request: &DescribeLogDirsRequest) -> BTreeMap<String, Vec<i32>> {
+fn requested_partitions(
+    image: &MetadataImage,
+    me: i32,
+    request: &DescribeLogDirsRequest,
+) -> BTreeMap<String, Vec<i32>> {
     let here = |topic: &str, partition: i32| {
         image.partition(topic, partition).is_some_and(|p| p.replicas.contains(&me))
     };

@@ -54,7 +54,8 @@ pub(super) fn handle(
                                 .collect();
                         }
                         Err(code) => {
-                            (out.error_code, out.error_message) = (code.get(), Some(default_message(code)));
+                            (out.error_code, out.error_message) =
+                                (code.get(), Some(default_message(code)));
                         }
                     }
                     out

@@ -45,9 +45,10 @@ pub(super) fn handle(
     let now = node.clock.wall_ms();
     let (mut partition, mut nodes) = match node.cluster() {
         // One that is cut off still thinks that it leads.
-        Some(cluster) => {
-            describe_quorum(&QuorumStatus { is_leader: cluster.quorum.has_majority(), ..cluster.quorum.status() }, now)
-        }
+        Some(cluster) => describe_quorum(
+            &QuorumStatus { is_leader: cluster.quorum.has_majority(), ..cluster.quorum.status() },
+            now,
+        ),
         None => describe_standalone(node, &context, now),
     };
     if context.version() < VERSION_WITH_NODES {
@@ -64,7 +65,11 @@ pub(super) fn handle(
     }))
 }
 
-fn describe_standalone(node: &Node, context: &RequestContext, now: i64) -> (PartitionData, Vec<QuorumNode>) {
+fn describe_standalone(
+    node: &Node,
+    context: &RequestContext,
+    now: i64,
+) -> (PartitionData, Vec<QuorumNode>) {
     let mut partition = PartitionData {
         error_message: None,
         leader_id: node.node_id(),

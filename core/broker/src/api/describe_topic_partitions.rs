@@ -62,7 +62,8 @@ fn page(
     names.dedup();
     let all = request.topics.is_empty();
     let known: Box<dyn Iterator<Item = (&str, Option<&Arc<Topic>>)>> = if all {
-        let listed = |t: &&Arc<Topic>| authorizer.permits(Operation::Describe, Kind::Topic, &t.name);
+        let listed =
+            |t: &&Arc<Topic>| authorizer.permits(Operation::Describe, Kind::Topic, &t.name);
         Box::new(image.topics_from(first).filter(listed).map(|t| (&*t.name, Some(t))))
     } else {
         Box::new(names.into_iter().map(|n| (n, image.topic(n))))
@@ -113,7 +114,8 @@ fn page(
                 error_code: 0,
             })
             .collect();
-        out.topic_authorized_operations = authorizer.operations(Kind::Topic, name, operations::TOPIC);
+        out.topic_authorized_operations =
+            authorizer.operations(Kind::Topic, name, operations::TOPIC);
         response.topics.push(out);
         if end < topic.partitions.len() {
             response.next_cursor =

@@ -38,9 +38,11 @@ pub(super) fn handle(
             let cluster = cluster.clone();
             Ok(context.respond_exclusive(async move { elect(&cluster, request, election).await }))
         }
-        (election, _) => {
-            Ok(context.respond(&election_not_needed(&node.metadata.image(), request, election.is_some())))
-        }
+        (election, _) => Ok(context.respond(&election_not_needed(
+            &node.metadata.image(),
+            request,
+            election.is_some(),
+        ))),
     }
 }
 
@@ -103,7 +105,11 @@ fn partition_result(partition_id: i32, result: Result<(), Error>) -> PartitionRe
 }
 
 /// What a node that is alone says, and what is said to an election that is `known` to nobody.
-fn election_not_needed(image: &MetadataImage, request: ElectLeadersRequest, known: bool) -> ElectLeadersResponse {
+fn election_not_needed(
+    image: &MetadataImage,
+    request: ElectLeadersRequest,
+    known: bool,
+) -> ElectLeadersResponse {
     let replica_election_results = match request.topic_partitions {
         // All there are: what has its leader is left out, and all have.
         None if known => image
@@ -119,7 +125,10 @@ fn election_not_needed(image: &MetadataImage, request: ElectLeadersRequest, know
             .map(|t| {
                 let result = |partition: i32| {
                     if known {
-                        return partition_result(partition, Err(image.elect_leader(&t.topic, partition)));
+                        return partition_result(
+                            partition,
+                            Err(image.elect_leader(&t.topic, partition)),
+                        );
                     }
                     let reason = format!(
                         "There is no election of type {}: 0 is preferred, 1 is unclean.",

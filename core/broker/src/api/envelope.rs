@@ -12,7 +12,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use wellhead_auth::Principal;
 use wellhead_base::Code;
-use wellhead_net::{ServiceReply, Endpoint, Frame, Peer};
+use wellhead_net::{Endpoint, Frame, Peer, ServiceReply};
 use wellhead_wire::headers::{decode_response_header, encode_response_header};
 use wellhead_wire::messages::{DefaultPrincipalData, EnvelopeRequest};
 use wellhead_wire::{ApiKey, DecodeError, EncodeError, Reader, Writer};
@@ -88,7 +88,9 @@ pub(super) fn handle(
     let remote = ip.map_or_else(|| at.remote.clone(), |ip| Endpoint::Tcp(SocketAddr::new(ip, 0)));
     // Not a node's any more: the client asks.
     let client = Peer::new(at.id, remote, at.local.clone(), at.listener);
-    if let Some(principal) = decode_principal(request.request_principal.as_ref(), at.node.get().is_some()) {
+    if let Some(principal) =
+        decode_principal(request.request_principal.as_ref(), at.node.get().is_some())
+    {
         client.set_principal(principal);
     }
     let client = Arc::new(client);
@@ -96,7 +98,9 @@ pub(super) fn handle(
     // Several go on at once, and to their end, whatever becomes of the connection.
     let task = node.runtime.spawn(async move {
         match resolve(answered).await {
-            Ok(response) => ForwardResult::Response { response, decided: cluster.quorum.status().last },
+            Ok(response) => {
+                ForwardResult::Response { response, decided: cluster.quorum.status().last }
+            }
             Err(reason) => {
                 tracing::warn!("a request that another node passed on was refused: {reason}");
                 ForwardResult::Rejected(Code::INVALID_REQUEST)
@@ -124,7 +128,9 @@ async fn resolve(mut response: ServiceReply) -> Result<Bytes, String> {
 fn respond(id: i32, result: &ForwardResult) -> ServiceReply {
     match write(id, result) {
         Ok(bytes) => ServiceReply::Now(Frame::from(bytes)),
-        Err(e) => ServiceReply::Close(format!("the response of Envelope cannot be encoded: {e}").into()),
+        Err(e) => {
+            ServiceReply::Close(format!("the response of Envelope cannot be encoded: {e}").into())
+        }
     }
 }
 

@@ -17,12 +17,12 @@ use super::codes::check_leader_epoch;
 use super::metadata_log;
 use super::offset_for_leader_epoch::epoch_end;
 use super::request::{RequestBody, RequestContext};
+use crate::fetch_session::{CachedPartition, EPOCH_FINAL, FetchContext, SessionRequest, TopicKey};
 use crate::node::Node;
 use crate::partitions::Partition;
 use crate::replica::{LeaderHint, LeaderState};
-use crate::security::quotas::{Quota, QuotaType};
 use crate::security::authorizer::RequestAuthorizer;
-use crate::fetch_session::{SessionRequest, EPOCH_FINAL, CachedPartition, FetchContext, TopicKey};
+use crate::security::quotas::{Quota, QuotaType};
 use crate::throttle::{self, ThrottleSide};
 use crate::waiters::Wait;
 use bytes::{Bytes, BytesMut};
@@ -32,7 +32,7 @@ use tokio::time::Instant;
 use wellhead_auth::acl::Operation;
 use wellhead_base::{Code, TopicId};
 use wellhead_log::{LogError, ReadError, ReadSlice, ReadUpTo};
-use wellhead_net::{ServiceReply, Frame, Part};
+use wellhead_net::{Frame, Part, ServiceReply};
 use wellhead_state::replica;
 use wellhead_wire::messages::fetch_response::NodeEndpoint;
 use wellhead_wire::views::{FetchPartitionHeader, FetchRequestView, FetchResponseWriter};
@@ -148,7 +148,12 @@ impl PartitionHeader {
 
     /// Says where the log is: what a follower goes by where it gets no records, and who is sent to
     /// another replica.
-    fn with_offsets(e: &CachedPartition, code: Code, partition: &Partition, follower: bool) -> PartitionHeader {
+    fn with_offsets(
+        e: &CachedPartition,
+        code: Code,
+        partition: &Partition,
+        follower: bool,
+    ) -> PartitionHeader {
         let header = PartitionHeader::of(e, code);
         let offsets = partition.log.offsets().ok().filter(|_| follower || code.is_ok());
         offsets.map_or(header, |o| PartitionHeader {
@@ -179,19 +184,29 @@ impl PartitionRead {
         PartitionRead::empty(e, PartitionHeader::of(e, code))
     }
 
-    fn of(e: &CachedPartition, slice: ReadSlice, partition: Arc<Partition>, follower: bool) -> PartitionRead {
+    fn of(
+        e: &CachedPartition,
+        slice: ReadSlice,
+        partition: Arc<Partition>,
+        follower: bool,
+    ) -> PartitionRead {
         let (len, high_watermark, log_start) = (slice.len(), slice.high_watermark, slice.log_start);
         let ranges = slice.parts.into_iter();
         PartitionRead {
             topic: e.topic.clone(),
             slot: 0,
-            header: PartitionHeader { high_watermark, log_start, ..PartitionHeader::of(e, Code::NO_ERROR) },
+            header: PartitionHeader {
+                high_watermark,
+                log_start,
+                ..PartitionHeader::of(e, Code::NO_ERROR)
+            },
             records: ranges
                 .map(|r| Part::File { file: r.file, offset: r.position, len: r.len })
                 .collect(),
             len: len as usize,
             more: slice.more,
-            offsets_changed: follower && (high_watermark, log_start) != (e.high_watermark, e.log_start),
+            offsets_changed: follower
+                && (high_watermark, log_start) != (e.high_watermark, e.log_start),
             defer_error: false,
             partition: (len > 0).then_some(partition),
         }
@@ -225,7 +240,8 @@ pub(super) fn handle(
     let deadline = Instant::now() + Duration::from_millis(view.max_wait_ms.max(0) as u64);
     let immediate = view.max_wait_ms <= 0;
     drop(frame);
-    let fetch_context = node.sessions.lock().request(requested, node.clock.mono_ms(), &mut node.rng.lock());
+    let fetch_context =
+        node.sessions.lock().request(requested, node.clock.mono_ms(), &mut node.rng.lock());
     let fetch_context = match fetch_context {
         Ok(g) => g,
         Err(code) => return Ok(respond(node, &context, code, 0, &params, &[])),
@@ -238,7 +254,13 @@ pub(super) fn handle(
     if immediate || is_satisfied(&fetched, &params, fetch_context.session.lock().is_empty()) {
         return Ok(finish(node, &context, &fetch_context, &params, fetched, immediate));
     }
-    Ok(ServiceReply::Later(Box::pin(delayed_fetch(node.clone(), context, fetch_context, params, deadline))))
+    Ok(ServiceReply::Later(Box::pin(delayed_fetch(
+        node.clone(),
+        context,
+        fetch_context,
+        params,
+        deadline,
+    ))))
 }
 
 /// What the request says to its session.
@@ -299,7 +321,8 @@ async fn delayed_fetch(
     loop {
         // A follower has more to say than it waits for: its next request is there, and reads
         // what this one would have.
-        if params.follower.is_some() && fetch_context.session.lock().epoch() != fetch_context.epoch {
+        if params.follower.is_some() && fetch_context.session.lock().epoch() != fetch_context.epoch
+        {
             return respond(&node, &context, Code::NO_ERROR, fetch_context.id, &params, &[]);
         }
         params.reauthorize(&node, &context);
@@ -341,14 +364,21 @@ fn update_follower_state(node: &Node, fetch_context: &FetchContext, from: i32, b
         cluster.fetched_by(from, now_ms);
     }
     let mut session = fetch_context.session.lock();
-    for slot in
-        session.slots_to_update(now_ms, (node.config.int("replica.lag.time.max.ms") / FULL_UPDATES_PER_LAG_TIME).max(1))
-    {
+    for slot in session.slots_to_update(
+        now_ms,
+        (node.config.int("replica.lag.time.max.ms") / FULL_UPDATES_PER_LAG_TIME).max(1),
+    ) {
         let Some(e) = session.entry(slot) else { continue };
         let (leader_epoch, offset, last_epoch, log_start) =
             (e.current_leader_epoch, e.fetch_offset, e.last_epoch, e.follower_log_start);
-        let fetch =
-            replica::ReplicaFetch { from, broker_epoch, leader_epoch, offset, last_epoch, log_start };
+        let fetch = replica::ReplicaFetch {
+            from,
+            broker_epoch,
+            leader_epoch,
+            offset,
+            last_epoch,
+            log_start,
+        };
         let result = resolve_partition(node, e).and_then(|p| p.on_follower_fetch(now_ms, &fetch));
         if std::mem::replace(&mut e.follower_result, result) != result {
             session.mark_pending(slot);
@@ -356,7 +386,11 @@ fn update_follower_state(node: &Node, fetch_context: &FetchContext, from: i32, b
     }
 }
 
-fn read_session(node: &Node, fetch_context: &FetchContext, params: &FetchParams) -> Vec<PartitionRead> {
+fn read_session(
+    node: &Node,
+    fetch_context: &FetchContext,
+    params: &FetchParams,
+) -> Vec<PartitionRead> {
     if params.follower.is_some() {
         read_changed(node, fetch_context, params)
     } else {
@@ -365,7 +399,11 @@ fn read_session(node: &Node, fetch_context: &FetchContext, params: &FetchParams)
 }
 
 /// Reads those partitions of a follower's session that have something to say.
-fn read_changed(node: &Node, fetch_context: &FetchContext, params: &FetchParams) -> Vec<PartitionRead> {
+fn read_changed(
+    node: &Node,
+    fetch_context: &FetchContext,
+    params: &FetchParams,
+) -> Vec<PartitionRead> {
     let mut session = fetch_context.session.lock();
     let mut out = Vec::new();
     let mut left = params.max_bytes;
@@ -375,8 +413,13 @@ fn read_changed(node: &Node, fetch_context: &FetchContext, params: &FetchParams)
             continue;
         };
         let Some(allowance) = throttle_allowance(node, params, e) else { continue };
-        let f =
-            read_partition(node, e, params, left.min(allowance), left == params.max_bytes || allowance < i64::MAX);
+        let f = read_partition(
+            node,
+            e,
+            params,
+            left.min(allowance),
+            left == params.max_bytes || allowance < i64::MAX,
+        );
         if allowance < i64::MAX {
             node.config.throttles.record(ThrottleSide::Leader, f.len);
         }
@@ -467,7 +510,13 @@ fn resolve_partition(node: &Node, e: &mut CachedPartition) -> Result<Arc<Partiti
     }
 }
 
-fn read_partition(node: &Node, e: &mut CachedPartition, params: &FetchParams, left: i64, min_one: bool) -> PartitionRead {
+fn read_partition(
+    node: &Node,
+    e: &mut CachedPartition,
+    params: &FetchParams,
+    left: i64,
+    min_one: bool,
+) -> PartitionRead {
     let follower = params.follower.is_some();
     if !follower
         && !e.topic.name.is_empty()
@@ -520,7 +569,12 @@ fn read_partition(node: &Node, e: &mut CachedPartition, params: &FetchParams, le
             }
             Err(ReadError::Log(LogError::Gone)) if again => e.handle = Weak::new(),
             Err(ReadError::Log(LogError::Gone)) => break,
-            Err(error) => return PartitionRead::empty(e, read_error_header(node, &handle, e, follower, &error)),
+            Err(error) => {
+                return PartitionRead::empty(
+                    e,
+                    read_error_header(node, &handle, e, follower, &error),
+                );
+            }
         }
     }
     PartitionRead::failed(e, Code::UNKNOWN_TOPIC_OR_PART)
@@ -555,9 +609,13 @@ fn redirect_or_divergence(
     let with_offsets = |code: Code| PartitionHeader::with_offsets(e, code, partition, follower);
     if let Some(rack) = params.rack.as_deref().filter(|_| leader_state.is_leader() && !follower) {
         let slot = (&*e.topic.name, e.topic.id, e.partition);
-        let preferred = partition.preferred_read_replica(&node.metadata.image(), slot, rack, e.fetch_offset);
+        let preferred =
+            partition.preferred_read_replica(&node.metadata.image(), slot, rack, e.fetch_offset);
         if let Some(preferred) = preferred {
-            return Some(PartitionHeader { preferred_replica: preferred, ..with_offsets(Code::NO_ERROR) });
+            return Some(PartitionHeader {
+                preferred_replica: preferred,
+                ..with_offsets(Code::NO_ERROR)
+            });
         }
     }
     let diverging = match e.follower_result {
@@ -600,7 +658,12 @@ fn read_error_header(
     // Kafka's word for a damaged log: consumers tell their application, where they would wait out a
     // storage error.
     let damaged = matches!(error, ReadError::Log(LogError::Corrupt { .. }));
-    PartitionHeader::with_offsets(e, if damaged { Code::INVALID_MSG } else { error.code() }, partition, follower)
+    PartitionHeader::with_offsets(
+        e,
+        if damaged { Code::INVALID_MSG } else { error.code() },
+        partition,
+        follower,
+    )
 }
 
 /// Where the log parts from what a consumer has read, which may say the epoch of its last record as
@@ -652,7 +715,8 @@ fn finish(
             };
             at += 1;
             let h = &f.header;
-            let notable = h.code != Code::NO_ERROR || h.diverging.is_some() || h.preferred_replica >= 0;
+            let notable =
+                h.code != Code::NO_ERROR || h.diverging.is_some() || h.preferred_replica >= 0;
             let new = f.len > 0
                 || notable
                 || h.high_watermark != e.high_watermark

@@ -2,7 +2,7 @@
 //! made where it is not there. Where that is this node the answer waits until the partition is
 //! loaded, so that the requests that follow are served at once.
 
-use super::broker_view::{BrokerView, BrokerInfo};
+use super::broker_view::{BrokerInfo, BrokerView};
 use super::request::{RequestBody, RequestContext};
 use crate::coordinator::{CoordinatorResult, partition_of};
 use crate::node::Node;
@@ -32,7 +32,9 @@ pub fn handle(
     let ready: Vec<_> = match request.key_type {
         GROUP => keys
             .iter()
-            .map(|k| authorizer.group(Operation::Describe, k).ok().map(|()| node.coordinator.ready(k)))
+            .map(|k| {
+                authorizer.group(Operation::Describe, k).ok().map(|()| node.coordinator.ready(k))
+            })
             .collect(),
         _ => keys.iter().map(|_| None).collect(),
     };
@@ -69,9 +71,8 @@ pub fn handle(
         let found = |(key, ready): (String, Option<CoordinatorResult<()>>)| {
             let coordinator = match ready {
                 None => Err((refusal.0, refusal.1)),
-                Some(ready) => {
-                    coordinator_of(&image, &brokers, &key, ready).map_err(|code| (code, code.description()))
-                }
+                Some(ready) => coordinator_of(&image, &brokers, &key, ready)
+                    .map_err(|code| (code, code.description())),
             };
             match coordinator {
                 Ok(b) => Coordinator {

@@ -6,7 +6,7 @@
 //! ends before the answer: a topic that was just made exists already.
 
 use super::envelope::{self, ForwardResult};
-use super::request::{RequestBody, Handler, RequestContext};
+use super::request::{Handler, RequestBody, RequestContext};
 use super::throttling;
 use crate::cluster::Cluster;
 use crate::inter_broker::links::{Lane, NodeAddress};
@@ -15,7 +15,7 @@ use bytes::Bytes;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
-use wellhead_net::{ServiceReply, Frame};
+use wellhead_net::{Frame, ServiceReply};
 use wellhead_wire::ApiKey;
 use wellhead_wire::messages::*;
 
@@ -68,8 +68,11 @@ pub(super) fn to_controller(
                     }
                 }
             }
-            let own =
-                || request_timeout(&context, &frame, start).unwrap_or(CONTROLLER_WAIT).min(CONTROLLER_WAIT);
+            let own = || {
+                request_timeout(&context, &frame, start)
+                    .unwrap_or(CONTROLLER_WAIT)
+                    .min(CONTROLLER_WAIT)
+            };
             let (now, until) = (Instant::now(), *until.get_or_insert_with(|| began + own()));
             if now >= until {
                 break;
@@ -84,7 +87,9 @@ pub(super) fn to_controller(
         let name = ApiKey::from_i16(context.header.api_key).map_or("?", ApiKey::name);
         let version = context.version();
         handler(&node, context, RequestBody::of(frame, start)).unwrap_or_else(|e| {
-            ServiceReply::Close(format!("a request of {name} v{version} that cannot be read: {e}").into())
+            ServiceReply::Close(
+                format!("a request of {name} v{version} that cannot be read: {e}").into(),
+            )
         })
     }))
 }

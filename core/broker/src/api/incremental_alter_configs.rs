@@ -1,6 +1,6 @@
 //! IncrementalAlterConfigs: sets, deletes, appends to or subtracts from single configs.
 
-use super::alter_configs::{authorize_alter, apply_changes};
+use super::alter_configs::{apply_changes, authorize_alter};
 use super::codes::code_and_message;
 use super::describe_configs::check_broker;
 use super::request::{RequestBody, RequestContext};
@@ -34,7 +34,11 @@ pub(super) fn handle(
         .map(|r| (BROKER_LOGGER, alter_levels(node, &r, request.validate_only), r.resource_name))
         .collect();
     leveled.extend(forbidden.into_iter().map(|r| {
-        (r.resource_type, authorize_alter(&authorizer, r.resource_type, &r.resource_name), r.resource_name)
+        (
+            r.resource_type,
+            authorize_alter(&authorizer, r.resource_type, &r.resource_name),
+            r.resource_name,
+        )
     }));
     let requested: Vec<(i8, String)> =
         others.iter().map(|r| (r.resource_type, r.resource_name.clone())).collect();

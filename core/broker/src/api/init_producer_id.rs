@@ -30,7 +30,9 @@ pub(super) fn handle(
     }
     let authorizer = context.authorizer(node);
     // Who may write somewhere may do it in order.
-    if !authorizer.permits_any_topic(Operation::Write) && authorizer.cluster(Operation::IdempotentWrite).is_err() {
+    if !authorizer.permits_any_topic(Operation::Write)
+        && authorizer.cluster(Operation::IdempotentWrite).is_err()
+    {
         return Ok(context.respond(&error_response(Code::CLUSTER_AUTHORIZATION_FAILED)));
     }
     // A producer that lost its place asks with what it had; it gets a new id, as from Kafka without

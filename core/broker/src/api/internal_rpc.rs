@@ -10,13 +10,15 @@ use bytes::{Bytes, BytesMut};
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
-use wellhead_net::{ServiceReply, Frame, Part};
+use wellhead_net::{Frame, Part, ServiceReply};
 
 /// Answers it, or closes the connection of who may not ask.
 pub(super) fn handle(node: &Arc<Node>, context: RequestContext, message: Bytes) -> ServiceReply {
     let peer = &context.peer;
     let unauthenticated = || {
-        ServiceReply::Close("a message between nodes, of somebody who has not proven to be one".into())
+        ServiceReply::Close(
+            "a message between nodes, of somebody who has not proven to be one".into(),
+        )
     };
     if context.version() == RpcKind::Voter as i16 {
         if peer.node.get().is_none() && !Node::has_unknown_directory(peer) {
@@ -45,14 +47,20 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, message: Bytes) 
         return run_detached(node, &context, node.join(peer.clone(), message));
     }
     if context.version() == RpcKind::ReplicaReport as i16 {
-        let Some((from, cluster)) = peer.node.get().zip(node.cluster()) else { return unauthenticated() };
+        let Some((from, cluster)) = peer.node.get().zip(node.cluster()) else {
+            return unauthenticated();
+        };
         return run_detached(node, &context, cluster.clone().receive_report(*from, message));
     }
     if context.version() == RpcKind::ConsumerLag as i16 {
         if peer.node.get().is_none() {
             return unauthenticated();
         }
-        return run_detached(node, &context, crate::admin::lag::handle_request(node.clone(), message));
+        return run_detached(
+            node,
+            &context,
+            crate::admin::lag::handle_request(node.clone(), message),
+        );
     }
     if context.version() == RpcKind::Schemas as i16 {
         if peer.node.get().is_none() {

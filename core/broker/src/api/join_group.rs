@@ -8,7 +8,7 @@ use wellhead_auth::acl::Operation;
 use wellhead_base::Code;
 use wellhead_base::limits::GROUP_MEMBER_METADATA_BYTES_MAX;
 use wellhead_net::ServiceReply;
-use wellhead_state::group::{MemberClient, JoinContext, Reply};
+use wellhead_state::group::{JoinContext, MemberClient, Reply};
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::{JoinGroupRequest, JoinGroupResponse};
 

@@ -40,7 +40,9 @@ pub fn handle(
                 wanted(&request.states_filter, g.state.name())
                     && wanted(&request.types_filter, CLASSIC)
             })
-            .filter(|g| all_of_them || authorizer.permits(Operation::Describe, Kind::Group, &g.group))
+            .filter(|g| {
+                all_of_them || authorizer.permits(Operation::Describe, Kind::Group, &g.group)
+            })
             .map(|g| ListedGroup {
                 group_id: g.group.to_string(),
                 protocol_type: g.protocol_type,

@@ -81,7 +81,8 @@ fn respond(
                 .iter()
                 .filter(|p| answered.insert((t.name.as_str(), p.partition_index)))
                 .map(|p| {
-                    let allowed = authorizer.map_or(Ok(()), |r| r.topic(Operation::Describe, &t.name));
+                    let allowed =
+                        authorizer.map_or(Ok(()), |r| r.topic(Operation::Describe, &t.name));
                     let found = if let Err(code) = allowed {
                         Err(code)
                     } else if duplicates.contains(&(t.name.as_str(), p.partition_index)) {
@@ -95,10 +96,11 @@ fn respond(
                                 partition.leader_state().leader_epoch(),
                             )?;
                             partition.check_leader()?;
-                            let found = find(&partition, p.timestamp, from_replica).map_err(|e| {
-                                partition.log.report(&e);
-                                e.code()
-                            })?;
+                            let found =
+                                find(&partition, p.timestamp, from_replica).map_err(|e| {
+                                    partition.log.report(&e);
+                                    e.code()
+                                })?;
                             if !from_replica && (p.timestamp == LATEST || found.offset < 0) {
                                 // Up to version 4 clients know another word for it.
                                 let old = |code| code == Code::OFFSET_NOT_AVAILABLE && version < 5;
@@ -152,7 +154,11 @@ struct OffsetLookup {
     leader_epoch: i32,
 }
 
-fn find(partition: &Partition, timestamp: i64, from_replica: bool) -> Result<OffsetLookup, LogError> {
+fn find(
+    partition: &Partition,
+    timestamp: i64,
+    from_replica: bool,
+) -> Result<OffsetLookup, LogError> {
     let (log, leader_epoch) = (&partition.log, partition.leader_state().leader_epoch());
     let nothing = OffsetLookup { timestamp: -1, offset: -1, leader_epoch: -1 };
     let offsets = log.offsets()?;

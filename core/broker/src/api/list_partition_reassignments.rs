@@ -42,7 +42,10 @@ pub(super) fn handle(
 }
 
 /// The moves of all partitions, or of those asked for; what does not exist has none.
-fn ongoing(image: &MetadataImage, requested: Option<Vec<RequestedTopic>>) -> Vec<OngoingTopicReassignment> {
+fn ongoing(
+    image: &MetadataImage,
+    requested: Option<Vec<RequestedTopic>>,
+) -> Vec<OngoingTopicReassignment> {
     let moves = |topic: &Topic, partitions: &mut dyn Iterator<Item = usize>| {
         let one = |i: usize| {
             let p = topic
@@ -81,7 +84,7 @@ fn ongoing(image: &MetadataImage, requested: Option<Vec<RequestedTopic>>) -> Vec
 mod tests {
     use super::*;
     use wellhead_base::TopicId;
-    use wellhead_state::image::{Partition, Record, ImageSettings};
+    use wellhead_state::image::{ImageSettings, Partition, Record};
 
     #[test]
     fn only_moves_are_listed() {
@@ -126,7 +129,10 @@ mod tests {
         assert_eq!(indexes(Some(vec![ask("t", &[0])])), [0; 0]);
         let response = ongoing(&image, None);
         assert_eq!(
-            (&response[0].partitions[0].adding_replicas, &response[0].partitions[0].removing_replicas),
+            (
+                &response[0].partitions[0].adding_replicas,
+                &response[0].partitions[0].removing_replicas
+            ),
             (&vec![2], &vec![1])
         );
     }

@@ -5,7 +5,7 @@
 
 use super::alter_configs::authorize_alter;
 use super::request::{RequestBody, RequestContext};
-use super::{ApiHandler, route, handle};
+use super::{ApiHandler, handle, route};
 use crate::node::Node;
 use crate::security;
 use std::collections::BTreeMap;
@@ -30,7 +30,12 @@ pub(super) enum LocalChange {
 
 /// None: there is nothing of that kind in the request, or whoever sent it has no right to it, which
 /// its handler tells.
-pub(super) fn find(node: &Node, row: &ApiHandler, context: &RequestContext, body: &RequestBody) -> Option<LocalChange> {
+pub(super) fn find(
+    node: &Node,
+    row: &ApiHandler,
+    context: &RequestContext,
+    body: &RequestBody,
+) -> Option<LocalChange> {
     if row.key != ApiKey::IncrementalAlterConfigs {
         return None;
     }
@@ -84,14 +89,20 @@ impl LocalChange {
             let trying = node.clone();
             let tried = node
                 .spawn_blocking(move || {
-                    security::validate_certificates(&trying.config.listener_security, &trying.config.listeners, &settings)
+                    security::validate_certificates(
+                        &trying.config.listener_security,
+                        &trying.config.listeners,
+                        &settings,
+                    )
                 })
                 .await;
             let Err(reason) = tried.unwrap_or_else(|e| Err(e.to_string())) else {
                 return route(&node, row, context, body);
             };
-            let message =
-                format!("Nothing was changed, as broker {} cannot use it: {reason}", node.node_id());
+            let message = format!(
+                "Nothing was changed, as broker {} cannot use it: {reason}",
+                node.node_id()
+            );
             let refused = |(resource_type, resource_name)| AlterConfigsResourceResponse {
                 error_code: Code::INVALID_REQUEST.get(),
                 error_message: Some(message.clone()),

@@ -15,7 +15,7 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 use wellhead_base::{Code, TopicId};
 use wellhead_log::{LogError, ReadUpTo};
-use wellhead_net::{ServiceReply, Peer};
+use wellhead_net::{Peer, ServiceReply};
 use wellhead_quorum::{Member, QuorumStatus};
 use wellhead_record::Batches;
 use wellhead_state::image::METADATA_TOPIC;
@@ -37,7 +37,11 @@ const WAIT_MAX: Duration = Duration::from_secs(1);
 const BYTES_MAX: i32 = 8 * 1024 * 1024;
 
 /// Answers a Fetch of the metadata log. Who asks speaks for a broker.
-pub(super) fn fetch(node: &Arc<Node>, context: RequestContext, request: FetchRequest) -> ServiceReply {
+pub(super) fn fetch(
+    node: &Arc<Node>,
+    context: RequestContext,
+    request: FetchRequest,
+) -> ServiceReply {
     let (node, peer, version) = (node.clone(), context.peer.clone(), context.version());
     context.respond_later(async move {
         let failed =
@@ -115,7 +119,9 @@ async fn read(
     loop {
         let status = cluster.quorum.status();
         let mut found = match check_leadership(&cluster, &status, requested.current_leader_epoch)? {
-            Ok(()) => read_log(node, &cluster, requested, request.max_bytes.clamp(1, BYTES_MAX)).await?,
+            Ok(()) => {
+                read_log(node, &cluster, requested, request.max_bytes.clamp(1, BYTES_MAX)).await?
+            }
             Err(code) => Partition {
                 error_code: code.get(),
                 high_watermark: -1,
@@ -147,7 +153,11 @@ fn epoch(status: &QuorumStatus) -> i32 {
 
 /// Whether this node serves an observer that knows this epoch; the inner error is told with the
 /// leader. The outer one makes it try another node.
-fn check_leadership(cluster: &Cluster, status: &QuorumStatus, known: i32) -> Result<Result<(), Code>, Code> {
+fn check_leadership(
+    cluster: &Cluster,
+    status: &QuorumStatus,
+    known: i32,
+) -> Result<Result<(), Code>, Code> {
     let epoch = epoch(status);
     if known != epoch {
         return Ok(Err(if known < epoch {
@@ -278,8 +288,9 @@ async fn snapshot_chunk(
         tracing::warn!("the newest snapshot of the metadata cannot be read: {e}");
         Code::KAFKA_STORAGE_ERROR
     })?;
-    let newest = newest
-        .filter(|s| (s.offset, s.epoch) == (requested.snapshot_id.end_offset, requested.snapshot_id.epoch));
+    let newest = newest.filter(|s| {
+        (s.offset, s.epoch) == (requested.snapshot_id.end_offset, requested.snapshot_id.epoch)
+    });
     let Some(newest) = newest else {
         // A newer one has taken its place: the observer asks for that.
         out.error_code = Code::SNAPSHOT_NOT_FOUND.get();

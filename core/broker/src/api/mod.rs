@@ -47,6 +47,7 @@ mod forward;
 mod heartbeat;
 mod incremental_alter_configs;
 mod init_producer_id;
+mod internal_rpc;
 mod join_group;
 mod leave_group;
 mod limit_log;
@@ -54,15 +55,14 @@ mod list_config_resources;
 mod list_groups;
 mod list_offsets;
 mod list_partition_reassignments;
+mod local_configs;
 mod metadata;
 mod metadata_log;
-mod internal_rpc;
 mod offset_commit;
 mod offset_delete;
 mod offset_fetch;
 mod offset_for_leader_epoch;
 mod operations;
-mod local_configs;
 mod produce;
 mod request;
 mod sasl;
@@ -75,17 +75,17 @@ mod unregister_broker;
 mod update_features;
 
 pub use crate::security::authorizer::RequiredPermission;
-pub use request::{RequestBody, Handler, RequestContext};
+pub use request::{Handler, RequestBody, RequestContext};
 
 use crate::inter_broker::links;
 use crate::node::{Node, StaleMetadata};
-use crate::security::quotas::QuotaType;
 use crate::security::authorizer::RequestAuthorizer;
+use crate::security::quotas::QuotaType;
 use bytes::BytesMut;
 use std::sync::Arc;
 use std::time::Duration;
 use wellhead_auth::acl::{Kind, Operation};
-use wellhead_net::{ServiceReply, Peer};
+use wellhead_net::{Peer, ServiceReply};
 use wellhead_wire::{Api, ApiKey, Reader, RequestHeader};
 
 /// Who may ask.
@@ -117,14 +117,28 @@ pub struct ApiHandler {
     handler: Handler,
 }
 
-const fn any(key: ApiKey, permissions: &'static [RequiredPermission], handler: Handler) -> ApiHandler {
+const fn any(
+    key: ApiKey,
+    permissions: &'static [RequiredPermission],
+    handler: Handler,
+) -> ApiHandler {
     ApiHandler { key, audience: Audience::Clients, route: Route::Local, permissions, handler }
 }
-const fn controller(key: ApiKey, permissions: &'static [RequiredPermission], handler: Handler) -> ApiHandler {
+const fn controller(
+    key: ApiKey,
+    permissions: &'static [RequiredPermission],
+    handler: Handler,
+) -> ApiHandler {
     ApiHandler { key, audience: Audience::Clients, route: Route::Controller, permissions, handler }
 }
 const fn nodes(key: ApiKey, handler: Handler) -> ApiHandler {
-    ApiHandler { key, audience: Audience::Nodes, route: Route::Local, permissions: &[(ClusterAction, Cluster)], handler }
+    ApiHandler {
+        key,
+        audience: Audience::Nodes,
+        route: Route::Local,
+        permissions: &[(ClusterAction, Cluster)],
+        handler,
+    }
 }
 
 use Kind::{Cluster, DelegationToken, Group, Topic, TransactionalId, User};
@@ -244,8 +258,9 @@ fn find_handler(key: ApiKey) -> Option<&'static ApiHandler> {
 impl RequestContext {
     /// What this client may do, of what its API needs.
     pub fn authorizer(&self, node: &Node) -> RequestAuthorizer {
-        let needs =
-            ApiKey::from_i16(self.header.api_key).and_then(find_handler).map_or(NO_PERMISSIONS, |r| r.permissions);
+        let needs = ApiKey::from_i16(self.header.api_key)
+            .and_then(find_handler)
+            .map_or(NO_PERMISSIONS, |r| r.permissions);
         node.config.authorizer.for_peer(&node.metadata, &self.peer, needs)
     }
 }
@@ -268,7 +283,9 @@ pub fn dispatch(node: &Arc<Node>, peer: &Arc<Peer>, frame: BytesMut) -> ServiceR
     let (key, version) = (context.header.api_key, context.version());
     let Some(api) = Api::find(key) else {
         return match key {
-            links::INTERNAL_API_KEY => internal_rpc::handle(node, context, frame.freeze().slice(start..)),
+            links::INTERNAL_API_KEY => {
+                internal_rpc::handle(node, context, frame.freeze().slice(start..))
+            }
             _ => ServiceReply::Close(format!("a request of the unknown API {key}").into()),
         };
     };
@@ -278,7 +295,9 @@ pub fn dispatch(node: &Arc<Node>, peer: &Arc<Peer>, frame: BytesMut) -> ServiceR
         );
     };
     if Node::has_unknown_directory(peer) {
-        return ServiceReply::Close("a request of a node that is known by another data directory".into());
+        return ServiceReply::Close(
+            "a request of a node that is known by another data directory".into(),
+        );
     }
     if row.audience == Audience::Nodes && !node.is_cluster_peer(peer) {
         return ServiceReply::Close(
@@ -346,7 +365,12 @@ pub fn dispatch(node: &Arc<Node>, peer: &Arc<Peer>, frame: BytesMut) -> ServiceR
 }
 
 /// Has the controller answer what is his to decide, and this node's handlers the rest.
-fn route(node: &Arc<Node>, row: &'static ApiHandler, context: RequestContext, body: RequestBody) -> ServiceReply {
+fn route(
+    node: &Arc<Node>,
+    row: &'static ApiHandler,
+    context: RequestContext,
+    body: RequestBody,
+) -> ServiceReply {
     match node.cluster().filter(|_| row.route == Route::Controller) {
         Some(cluster) => forward::to_controller(node, cluster, context, body, row.handler),
         None => handle(node, row, context, body),
@@ -401,7 +425,9 @@ fn handle_forwarded(node: &Arc<Node>, client: &Arc<Peer>, frame: BytesMut) -> Se
     };
     let (key, version) = (context.header.api_key, context.version());
     match Api::find(key).filter(|api| api.serves(version)).and_then(|api| find_handler(api.key)) {
-        Some(row) if row.route == Route::Controller => handle(node, row, context, RequestBody { frame, start }),
+        Some(row) if row.route == Route::Controller => {
+            handle(node, row, context, RequestBody { frame, start })
+        }
         _ => ServiceReply::Close(
             format!("a request of the API {key} version {version}, which nobody passes on").into(),
         ),
@@ -409,21 +435,33 @@ fn handle_forwarded(node: &Arc<Node>, client: &Arc<Peer>, frame: BytesMut) -> Se
 }
 
 /// A request's header, and where its body begins.
-fn parse_header(peer: &Arc<Peer>, frame: &BytesMut) -> Result<(RequestContext, usize), ServiceReply> {
+fn parse_header(
+    peer: &Arc<Peer>,
+    frame: &BytesMut,
+) -> Result<(RequestContext, usize), ServiceReply> {
     let mut reader = Reader::from_slice(frame);
     match RequestHeader::decode(&mut reader) {
         Ok(header) => Ok((RequestContext { header, peer: peer.clone() }, reader.position())),
-        Err(e) => Err(ServiceReply::Close(format!("a request header that cannot be read: {e}").into())),
+        Err(e) => {
+            Err(ServiceReply::Close(format!("a request header that cannot be read: {e}").into()))
+        }
     }
 }
 
-fn handle(node: &Arc<Node>, row: &ApiHandler, context: RequestContext, body: RequestBody) -> ServiceReply {
+fn handle(
+    node: &Arc<Node>,
+    row: &ApiHandler,
+    context: RequestContext,
+    body: RequestBody,
+) -> ServiceReply {
     let version = context.version();
     let quota = context.quota(node, QuotaType::Request);
     let run = || {
         (row.handler)(node, context, body).unwrap_or_else(|e| {
             let api = row.key.name();
-            ServiceReply::Close(format!("a request of {api} v{version} that cannot be read: {e}").into())
+            ServiceReply::Close(
+                format!("a request of {api} v{version} that cannot be read: {e}").into(),
+            )
         })
     };
     match quota {

@@ -29,8 +29,13 @@ pub fn handle(
     let version = context.version();
     let authorizer = context.authorizer(node);
     let group = authorizer.group(Operation::Read, &request.group_id);
-    let ValidatedOffsets { mut response, offsets, response_indexes } =
-        validate(&node.metadata.image(), request.topics, version >= TOPIC_IDS_FROM, &authorizer, group);
+    let ValidatedOffsets { mut response, offsets, response_indexes } = validate(
+        &node.metadata.image(),
+        request.topics,
+        version >= TOPIC_IDS_FROM,
+        &authorizer,
+        group,
+    );
     if offsets.is_empty() {
         return Ok(context.respond(&response));
     }
@@ -94,8 +99,11 @@ fn validate(
     let (mut offsets, mut response_indexes) = (Vec::new(), Vec::new());
     let unknown = if by_id { Code::UNKNOWN_TOPIC_ID } else { Code::UNKNOWN_TOPIC_OR_PART };
     for requested in topics.into_iter().filter(|t| !t.partitions.is_empty()) {
-        let topic =
-            if by_id { image.topic_by_id(requested.topic_id) } else { image.topic(&requested.name) };
+        let topic = if by_id {
+            image.topic_by_id(requested.topic_id)
+        } else {
+            image.topic(&requested.name)
+        };
         // A name is refused whether there is such a topic or not.
         let name = if by_id { topic.map(|t| &*t.name) } else { Some(requested.name.as_str()) };
         let allowed =

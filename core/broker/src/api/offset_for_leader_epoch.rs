@@ -31,8 +31,11 @@ pub(super) fn handle(
                 .partitions
                 .iter()
                 .map(|p| {
-                    let allowed =
-                        if from_replica { Ok(()) } else { authorizer.topic(Operation::Describe, &t.topic) };
+                    let allowed = if from_replica {
+                        Ok(())
+                    } else {
+                        authorizer.topic(Operation::Describe, &t.topic)
+                    };
                     let found = allowed
                         .and_then(|()| node.partition(&t.topic, p.partition))
                         .and_then(|partition| {

@@ -6,8 +6,8 @@ use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
 use crate::partitions::Partition;
 use crate::replica::LeaderHint;
-use crate::security::quotas::{Quota, QuotaType};
 use crate::security::authorizer::RequestAuthorizer;
+use crate::security::quotas::{Quota, QuotaType};
 use bytes::BytesMut;
 use std::ops::Range;
 use std::sync::Arc;
@@ -16,8 +16,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 use wellhead_auth::acl::Operation;
 use wellhead_base::{Code, TopicId};
-use wellhead_log::{AppendError, AppendResult, AppendOrigin, RecordError};
-use wellhead_net::{ServiceReply, Frame};
+use wellhead_log::{AppendError, AppendOrigin, AppendResult, RecordError};
+use wellhead_net::{Frame, ServiceReply};
 use wellhead_record::{BatchError, BatchRef, Codec};
 use wellhead_state::image::is_internal;
 use wellhead_wire::headers::encode_response;
@@ -184,7 +184,9 @@ fn produce(
             .flat_map(|t| &t.partitions)
             .find_map(|p| p.outcome.as_ref().err())
         {
-            Some(e) => ServiceReply::Close(format!("a produce request with acks=0 failed: {e}").into()),
+            Some(e) => {
+                ServiceReply::Close(format!("a produce request with acks=0 failed: {e}").into())
+            }
             None => ServiceReply::NoResponse,
         };
     }
@@ -221,8 +223,10 @@ async fn wait_for_acks(
 ) -> Result<(), Code> {
     loop {
         let until = deadline.min(Instant::now() + FENCING_CHECK_INTERVAL);
-        match partition.wait_committed_in(appended.last_offset, appended.leader_epoch, until).await {
-            Err(Code::REQUEST_TIMED_OUT) if until < deadline && !node.is_self_fenced(partition) => {}
+        match partition.wait_committed_in(appended.last_offset, appended.leader_epoch, until).await
+        {
+            Err(Code::REQUEST_TIMED_OUT) if until < deadline && !node.is_self_fenced(partition) => {
+            }
             done => return done,
         }
     }
@@ -246,7 +250,9 @@ fn find_leaders(node: &Node, context: &RequestContext, topics: &mut [Topic]) {
                 topic.id,
                 p.index,
             )
-            .filter(|e| p.outcome.as_ref().is_err_and(|reason| e.is_consistent(reason.code, node.node_id())));
+            .filter(|e| {
+                p.outcome.as_ref().is_err_and(|reason| e.is_consistent(reason.code, node.node_id()))
+            });
         }
     }
 }

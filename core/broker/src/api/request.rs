@@ -7,7 +7,7 @@ use crate::shards::EMBEDDED_HOST;
 use bytes::{Bytes, BytesMut};
 use std::future::Future;
 use std::sync::Arc;
-use wellhead_net::{ServiceReply, Frame, Peer};
+use wellhead_net::{Frame, Peer, ServiceReply};
 use wellhead_wire::headers::encode_response;
 use wellhead_wire::{ApiKey, DecodeError, Message, Reader, Request, RequestHeader};
 

@@ -3,16 +3,16 @@
 //! Kafka's broker without SASL does it.
 
 use super::request::{RequestBody, RequestContext};
-use crate::inter_broker::handshake::{self, MECHANISM, NodeCredentials};
 use crate::authentication::{self, AuthError, OWNER_MECHANISM, SaslStep, session};
+use crate::inter_broker::handshake::{self, MECHANISM, NodeCredentials};
 use crate::node::{Node, StaleMetadata};
 use crate::security::ListenerSecurity;
-use crate::security::sasl_state::address;
 use crate::security::authorizer::operator;
+use crate::security::sasl_state::address;
 use bytes::{Bytes, BytesMut};
 use std::sync::Arc;
 use wellhead_base::{Code, TopicId};
-use wellhead_net::{ServiceReply, Endpoint, Frame, Peer, ClientSoftware};
+use wellhead_net::{ClientSoftware, Endpoint, Frame, Peer, ServiceReply};
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::{
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
@@ -35,7 +35,9 @@ pub(super) fn handshake(
         mechanisms: Vec::new(),
     };
     if request.mechanism != MECHANISM {
-        let Some(security) = sasl_listener(node, &context.peer) else { return Ok(context.respond(&unsupported)) };
+        let Some(security) = sasl_listener(node, &context.peer) else {
+            return Ok(context.respond(&unsupported));
+        };
         // Only our own client authenticates as the owner; other clients get Kafka's error.
         let may_be_owner = request.mechanism == OWNER_MECHANISM.name()
             && context.peer.software.get() == Some(&ClientSoftware::Wellhead);
@@ -47,7 +49,11 @@ pub(super) fn handshake(
         });
         return Ok(match response {
             ServiceReply::Now(_) if known => {
-                node.sasl_exchanges.begin(&context.peer, &request.mechanism, context.version() == 0);
+                node.sasl_exchanges.begin(
+                    &context.peer,
+                    &request.mechanism,
+                    context.version() == 0,
+                );
                 response
             }
             ServiceReply::Now(frame) => {
@@ -160,7 +166,10 @@ async fn authenticate_user(
     let security = sasl_listener(node, peer).expect("an exchange begins only on a SASL listener");
     let mut result = authentication::step(node, security, peer, message).await.and_then(|step| {
         let SaslStep { reply, identity } = step;
-        Ok((reply, identity.map_or(Ok(0), |identity| session::start(node, security, peer, identity))?))
+        Ok((
+            reply,
+            identity.map_or(Ok(0), |identity| session::start(node, security, peer, identity))?,
+        ))
     });
     if let Err(AuthError::Rejected { reason, .. }) = &mut result {
         authentication::failed(node, address(peer), reason).await;
@@ -180,7 +189,9 @@ async fn authenticate_node(
         tracing::warn!(%peer, "a node cannot be authenticated: {e}");
         "the node there cannot read its cluster.secret; its log says why"
     })?;
-    if let Some(other) = handshake::claimed_membership(message).filter(|c| c != node.dirs.cluster_id()) {
+    if let Some(other) =
+        handshake::claimed_membership(message).filter(|c| c != node.dirs.cluster_id())
+    {
         node.called_by_other_cluster(&format!("a node of cluster {other} at {}", peer.host()));
     }
     let me = me.ok_or(handshake::NO_SECRET)?;

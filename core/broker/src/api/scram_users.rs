@@ -135,7 +135,9 @@ pub(super) fn alter(
     let peer = context.peer.clone();
     Ok(context.respond_exclusive(async move {
         let results =
-            match audited::command(&node, &peer, move |image, _| image.alter_users(&requested)).await {
+            match audited::command(&node, &peer, move |image, _| image.alter_users(&requested))
+                .await
+            {
                 Ok(results) => results.into_iter().map(result).collect(),
                 Err(e) => all(&e),
             };

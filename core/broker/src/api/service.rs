@@ -2,18 +2,18 @@
 //! connection is before it has said anything.
 
 use super::{dispatch, reject_oversized};
+use crate::authentication::session;
 use crate::cluster::rotation;
 use crate::inter_broker::handshake::NodeCredentials;
-use crate::authentication::session;
-use crate::request_metrics::metered;
 use crate::node::NodeService;
-use crate::security::quotas::QuotaType;
+use crate::request_metrics::metered;
 use crate::security::authorizer::operator;
+use crate::security::quotas::QuotaType;
 use bytes::BytesMut;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
-use wellhead_net::{ConnectionQuotas, ServiceReply, Endpoint, Peer, Service, tls};
+use wellhead_net::{ConnectionQuotas, Endpoint, Peer, Service, ServiceReply, tls};
 
 impl Service for NodeService {
     fn call(&self, peer: &Arc<Peer>, request: BytesMut) -> ServiceReply {
@@ -66,7 +66,13 @@ impl Service for NodeService {
     fn admission(&self) -> Option<Arc<ConnectionQuotas>> {
         Some(self.0.config.admission())
     }
-    fn reject_oversize(&self, peer: &Arc<Peer>, head: &[u8], bytes: usize, max: usize) -> ServiceReply {
+    fn reject_oversize(
+        &self,
+        peer: &Arc<Peer>,
+        head: &[u8],
+        bytes: usize,
+        max: usize,
+    ) -> ServiceReply {
         reject_oversized(peer, head, bytes, max)
     }
 }

@@ -28,9 +28,9 @@ pub fn handle(
     if let Err(code) = context.authorizer(node).group(Operation::Read, &group) {
         return Ok(context.respond(&failed(code)));
     }
-    let synced = node
-        .coordinator
-        .write(&group, false, move |groups, now, token, _, fx| groups.sync(now, token, &request, fx));
+    let synced = node.coordinator.write(&group, false, move |groups, now, token, _, fx| {
+        groups.sync(now, token, &request, fx)
+    });
     Ok(context.respond_later(async move {
         match synced.await {
             Ok(Reply::Sync(r)) => r,

@@ -48,7 +48,8 @@ pub(super) fn describe(
     let request: DescribeTransactionsRequest = body.decode(&context)?;
     let authorizer = context.authorizer(node);
     let unknown = |transactional_id: String| {
-        let allowed = authorizer.authorize(Operation::Describe, Kind::TransactionalId, &transactional_id);
+        let allowed =
+            authorizer.authorize(Operation::Describe, Kind::TransactionalId, &transactional_id);
         let code = if !allowed {
             Code::TRANSACTIONAL_ID_AUTHORIZATION_FAILED
         } else if transactional_id.is_empty() {

@@ -23,7 +23,9 @@ pub(super) fn handle(
     }
     if let Some(cluster) = node.cluster().cloned() {
         let node = node.clone();
-        return Ok(context.respond_exclusive(async move { response(&node.unregister_node(&cluster, id).await) }));
+        return Ok(context.respond_exclusive(async move {
+            response(&node.unregister_node(&cluster, id).await)
+        }));
     }
     let (code, reason) = if id == node.node_id() {
         (Code::INVALID_REQUEST, format!("Broker {id} is the only one, and it is running."))

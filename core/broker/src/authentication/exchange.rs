@@ -6,8 +6,8 @@ use crate::metadata::revocation::StoredCredential;
 use crate::node::Node;
 use crate::security::ListenerSecurity;
 use crate::security::audit::clip;
-use crate::security::sasl_state::SaslState;
 use crate::security::authorizer::operator;
+use crate::security::sasl_state::SaslState;
 use std::sync::Arc;
 use wellhead_auth::scram::{self, Credential, Mechanism};
 use wellhead_auth::{Principal, bearer, plain};
@@ -59,7 +59,8 @@ async fn scram_first(
     message: &[u8],
 ) -> Result<(scram::Server, Vec<u8>), AuthError> {
     let name = mechanism.name();
-    let first = scram::ClientFirst::read(message).map_err(|reason| AuthError::invalid(name, reason))?;
+    let first =
+        scram::ClientFirst::read(message).map_err(|reason| AuthError::invalid(name, reason))?;
     let is_owner = first.user == OWNER && !first.by_token;
     if !is_owner {
         if !security.mechanisms.iter().any(|enabled| enabled == name) {
@@ -93,7 +94,8 @@ async fn derive(
     salt: Vec<u8>,
 ) -> Option<Credential> {
     let password = password?;
-    let hash = move || Credential::from_password(mechanism, &password, &salt, scram::ITERATIONS_MIN);
+    let hash =
+        move || Credential::from_password(mechanism, &password, &salt, scram::ITERATIONS_MIN);
     node.spawn_blocking(hash).await.ok()
 }
 

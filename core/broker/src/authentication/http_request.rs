@@ -9,7 +9,7 @@ use crate::http::HttpClient;
 use crate::listeners::Listener;
 use crate::node::Node;
 use crate::security::ListenerSecurity;
-use crate::security::authorizer::{RequiredPermission, RequestAuthorizer};
+use crate::security::authorizer::{RequestAuthorizer, RequiredPermission};
 use hyper::Request;
 use hyper::header::AUTHORIZATION;
 use std::sync::Arc;
@@ -17,7 +17,8 @@ use wellhead_auth::acl::{Kind, Operation};
 use wellhead_auth::{Principal, Secret, basic, host};
 use wellhead_net::tls;
 
-const PERMISSIONS: &[RequiredPermission] = &[(Operation::Read, Kind::Topic), (Operation::Write, Kind::Topic)];
+const PERMISSIONS: &[RequiredPermission] =
+    &[(Operation::Read, Kind::Topic), (Operation::Write, Kind::Topic)];
 
 /// The certificate to show now.
 type TlsProvider = Box<dyn Fn() -> Option<tls::Server> + Send + Sync>;
@@ -26,10 +27,9 @@ impl Node {
     /// That of the first listener with TLS; None where this one speaks plain HTTP.
     pub(crate) fn certificate_of(self: &Arc<Self>, listener: &Listener) -> Option<TlsProvider> {
         let node = self.clone();
-        listener
-            .protocol
-            .tls
-            .then(|| -> TlsProvider { Box::new(move || node.config.listener_security.iter().find_map(ListenerSecurity::tls)) })
+        listener.protocol.tls.then(|| -> TlsProvider {
+            Box::new(move || node.config.listener_security.iter().find_map(ListenerSecurity::tls))
+        })
     }
 }
 
@@ -77,8 +77,12 @@ async fn identify(
     let listener_security = &node.config.listener_security;
     let Some(header) = header else {
         // This listener's truststore verified the certificate. With SASL it identifies no user.
-        let security = listener_security.iter().find(|security| security.tls().is_some()).filter(|security| !security.sasl);
-        let identity = security.zip(subject).map(|(security, subject)| by_certificate(security, subject));
+        let security = listener_security
+            .iter()
+            .find(|security| security.tls().is_some())
+            .filter(|security| !security.sasl);
+        let identity =
+            security.zip(subject).map(|(security, subject)| by_certificate(security, subject));
         return identity.transpose().map_err(AuthError::explained);
     };
     if let Some(given) = basic::read(header) {

@@ -4,10 +4,10 @@
 //! A client gets the same message for every kind of bad credential; the log has the reason.
 
 mod exchange;
+pub(crate) mod http_request;
 pub mod owner;
 pub(crate) mod session;
 pub(crate) mod tokens;
-pub(crate) mod http_request;
 
 pub(crate) use exchange::{OWNER_MECHANISM, SaslStep, step};
 
@@ -23,7 +23,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use wellhead_auth::scram::{Credential, Mechanism};
-use wellhead_auth::{Principal, Secret, host, plain, constant_time_eq};
+use wellhead_auth::{Principal, Secret, constant_time_eq, host, plain};
 
 /// The result of a successful authentication.
 pub(crate) struct Identity {
@@ -116,7 +116,8 @@ async fn by_password(
     given: plain::PlainCredentials,
 ) -> Result<Identity, AuthError> {
     let plain::PlainCredentials { user, password } = given;
-    let rejected = |reason| Err(AuthError::invalid("PLAIN", format!("user {:?}: {reason}", clip(&user))));
+    let rejected =
+        |reason| Err(AuthError::invalid("PLAIN", format!("user {:?}: {reason}", clip(&user))));
     let matches = |known: &str| constant_time_eq(known.as_bytes(), password.0.as_bytes());
     if user == OWNER {
         return match owner_password(node).await {
@@ -125,7 +126,8 @@ async fn by_password(
         };
     }
     let identity = Identity::new(Principal::user(&user), "PLAIN");
-    let configured: Vec<_> = listener_security.iter().filter_map(|security| security.plain_users.get(&user)).collect();
+    let configured: Vec<_> =
+        listener_security.iter().filter_map(|security| security.plain_users.get(&user)).collect();
     if configured.iter().any(|known| matches(&known.0)) {
         return Ok(identity);
     }
@@ -145,7 +147,11 @@ async fn by_password(
 }
 
 /// Checks an OAuth token. The error is for the log.
-async fn by_bearer_token(node: &Node, security: &ListenerSecurity, token: &Secret) -> Result<Identity, String> {
+async fn by_bearer_token(
+    node: &Node,
+    security: &ListenerSecurity,
+    token: &Secret,
+) -> Result<Identity, String> {
     let provider = security.bearer.as_ref().ok_or("OAUTHBEARER is not enabled")?;
     let now_s = node.clock.wall_ms() / 1000;
     let claims = provider.verify(token, now_s).await?;

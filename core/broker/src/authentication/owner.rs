@@ -66,9 +66,15 @@ impl AccessFile {
         };
         let registry = node.registry_address.get().zip(config.registry.first()).map(|(at, l)| {
             let host = (!at.ip().is_unspecified()).then(|| at.ip().to_string());
-            endpoint(l.protocol, host, at.port(), config.listener_security.iter().find_map(ListenerSecurity::certificate))
+            endpoint(
+                l.protocol,
+                host,
+                at.port(),
+                config.listener_security.iter().find_map(ListenerSecurity::certificate),
+            )
         });
-        let listeners = config.listeners.iter().zip(&config.listener_security).zip(node.endpoints());
+        let listeners =
+            config.listeners.iter().zip(&config.listener_security).zip(node.endpoints());
         let mut all = listeners
             .map(|((l, security), s)| endpoint(l.protocol, s.host, s.port, security.certificate()));
         let under_kafka = node.cluster().is_some_and(|c| c.quorum.is_kafka());

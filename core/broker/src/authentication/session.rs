@@ -20,7 +20,8 @@ pub(crate) fn start(
 ) -> Result<i64, AuthError> {
     let (old, new) = (peer.principal(), &identity.principal);
     if !peer.is_unauthenticated() && old != *new {
-        let reason = format!("Cannot change principals during re-authentication from {old} to {new}");
+        let reason =
+            format!("Cannot change principals during re-authentication from {old} to {new}");
         return Err(AuthError::explained(reason));
     }
     let close_invalid = node.config.bool(CLOSE_INVALID);
@@ -41,7 +42,12 @@ pub(crate) fn start(
 }
 
 /// Starts the session of a client with a verified certificate, or closes its connection.
-pub(crate) fn start_with_certificate(node: &Node, security: &ListenerSecurity, peer: &Peer, subject: &str) {
+pub(crate) fn start_with_certificate(
+    node: &Node,
+    security: &ListenerSecurity,
+    peer: &Peer,
+    subject: &str,
+) {
     match by_certificate(security, subject) {
         Ok(identity) => {
             let expires_s = peer.certificate_expires_s.filter(|_| node.config.bool(CLOSE_INVALID));
@@ -67,6 +73,8 @@ fn remaining_ms(node: &Node, expires_ms: i64) -> i64 {
 fn bind(node: &Node, peer: &Peer, identity: Identity, lifetime_ms: Option<i64>) {
     tracing::debug!(%peer, principal = identity.principal.as_str(), "authenticated");
     record_success(node, address(peer), &identity);
-    peer.set_session_expiry(lifetime_ms.map_or(i64::MAX, |ms| node.clock.mono_ms().saturating_add(ms)));
+    peer.set_session_expiry(
+        lifetime_ms.map_or(i64::MAX, |ms| node.clock.mono_ms().saturating_add(ms)),
+    );
     peer.set_principal(identity.principal);
 }

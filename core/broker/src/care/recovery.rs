@@ -7,13 +7,13 @@
 use super::shrink::{Outcome, SKIP, outcome, shrink};
 use crate::cluster::{MetadataPublisher, check_supported};
 use crate::config::Config;
+use crate::identity::{DirIdentity, backup, new_id};
 use crate::inter_broker::secret::Token;
 use crate::inter_broker::secret_file;
 use crate::log_dirs::{LogDirPaths, open_error};
-use crate::identity::{DirIdentity, backup, new_id};
-use crate::preflight::metadata_log_limits;
 use crate::metadata::salvage::{self, STAGING, Salvaged};
 use crate::metadata::{encode_snapshot, open_log};
+use crate::preflight::metadata_log_limits;
 use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -22,9 +22,10 @@ use wellhead_base::env::{Clock, Disk, OpenMode, Rng, SystemClock};
 use wellhead_base::{Code, Error, Result};
 use wellhead_log::{CommitMode, LogDir, LogDirOptions, LogError, OverlayDisk, real_disk};
 use wellhead_quorum::{
-    Blocking, QuorumDamage, Member, QuorumOptions, QUORUM_TOPIC, Quorum, QuorumTiming, is_initialized, under_repair,
+    Blocking, Member, QUORUM_TOPIC, Quorum, QuorumDamage, QuorumOptions, QuorumTiming,
+    is_initialized, under_repair,
 };
-use wellhead_state::image::{METADATA_TOPIC, ImageSettings};
+use wellhead_state::image::{ImageSettings, METADATA_TOPIC};
 
 /// What [`recover`] is to do.
 #[derive(Debug, Clone, Default)]
@@ -157,7 +158,10 @@ impl StoppedMember {
         let meta = backup::meta_properties(&*real, paths[0])?;
         let node_id = meta.get("node.id").and_then(|id| id.parse().ok()).unwrap_or(config.node_id);
         let DirIdentity {
-            member: true, cluster: Some(cluster_id), directory: Some(directory_id), ..
+            member: true,
+            cluster: Some(cluster_id),
+            directory: Some(directory_id),
+            ..
         } = DirIdentity::read(paths[0], &meta, node_id)?
         else {
             return Err(Error::invalid_arg(format!(
@@ -166,7 +170,8 @@ impl StoppedMember {
                 paths[0].display()
             )));
         };
-        let disk: Arc<dyn Disk> = if writable { real.clone() } else { OverlayDisk::of(real.clone()) };
+        let disk: Arc<dyn Disk> =
+            if writable { real.clone() } else { OverlayDisk::of(real.clone()) };
         let options = LogDirOptions {
             commit: CommitMode::Manual,
             replicated: true,

@@ -3,7 +3,7 @@
 
 use super::join::{Concurrent, JoinRequest, JoinResponse};
 use super::{Cluster, certificate};
-use crate::inter_broker::handshake::{NodeCredentials, NO_SECRET};
+use crate::inter_broker::handshake::{NO_SECRET, NodeCredentials};
 use crate::inter_broker::links::NodeAddress;
 use crate::local::LocalNode;
 use certificate::Ca;

@@ -199,7 +199,10 @@ mod tests {
         let mode = |p: &Path| {
             std::os::unix::fs::PermissionsExt::mode(&fs::metadata(p).unwrap().permissions()) & 0o777
         };
-        assert_eq!((created.new, mode(&created.identity), mode(&created.authority)), (true, 0o600, 0o644));
+        assert_eq!(
+            (created.new, mode(&created.identity), mode(&created.authority)),
+            (true, 0o600, 0o644)
+        );
         let key = fs::read(&created.identity).unwrap();
         assert_eq!(
             prepare(dir.path(), &names).unwrap(),

@@ -23,7 +23,7 @@ use tokio::time::timeout;
 use wellhead_base::env::Rng;
 use wellhead_base::{Code, Error, Result};
 use wellhead_quorum::{MetadataBatch, QuorumError};
-use wellhead_state::controller::{DecisionContext, Controller};
+use wellhead_state::controller::{Controller, DecisionContext};
 use wellhead_state::image::{Decision, MetadataImage, Record};
 use wellhead_wire::messages::ApiVersionsRequest;
 
@@ -48,7 +48,9 @@ fn stopping() -> Error {
 fn quorum_error(reason: &QuorumError) -> Error {
     let code = match reason {
         QuorumError::Invalid(_) => Code::INVALID_REQUEST,
-        QuorumError::NotLeader(_) | QuorumError::Unknown(_) | QuorumError::Stopped(_) => Code::NOT_CONTROLLER,
+        QuorumError::NotLeader(_) | QuorumError::Unknown(_) | QuorumError::Stopped(_) => {
+            Code::NOT_CONTROLLER
+        }
     };
     Error::new(code, reason.to_string())
 }
@@ -59,7 +61,9 @@ impl Cluster {
     /// on the way: what was asked may then have been done.
     pub async fn decide<R: Send + 'static>(
         self: &Arc<Self>,
-        command: impl FnOnce(&mut Controller, DecisionContext, &MetadataImage, &mut Rng) -> Decision<R> + Send + 'static,
+        command: impl FnOnce(&mut Controller, DecisionContext, &MetadataImage, &mut Rng) -> Decision<R>
+        + Send
+        + 'static,
     ) -> Result<R> {
         let local = self.local.upgrade().ok_or_else(stopping)?;
         let cluster = self.clone();
@@ -124,8 +128,12 @@ impl Cluster {
             let first = image.first_record();
             let end = local.metadata.log_state().map_err(Error::code)?.log_end;
             let offset = end + i64::from(first.is_some());
-            let Decision { records, response } =
-                command(controller, DecisionContext { now_ms, offset }, &image, &mut local.rng.lock());
+            let Decision { records, response } = command(
+                controller,
+                DecisionContext { now_ms, offset },
+                &image,
+                &mut local.rng.lock(),
+            );
             if records.is_empty() {
                 return Ok(response);
             }
@@ -135,7 +143,9 @@ impl Cluster {
         let committed = match batch.and_then(|b| {
             MetadataBatch::new(b.into()).map_err(|reason| Error::new(Code::INVALID_REQUEST, reason))
         }) {
-            Ok(batch) => self.quorum.propose_in(term, batch).await.map_err(|reason| quorum_error(&reason)),
+            Ok(batch) => {
+                self.quorum.propose_in(term, batch).await.map_err(|reason| quorum_error(&reason))
+            }
             Err(e) => Err(e),
         };
         // What the controller noted beside records that do not count does not count either.
@@ -196,7 +206,8 @@ impl Cluster {
         // Missing heartbeats say nothing about the brokers while this node is unreachable.
         let reachable = self.quorum.probed_by_majority();
         let decided = self.decide(move |controller, at, image, _| {
-            let active: BTreeSet<i32> = image.nodes().filter(|b| b.active()).map(|b| b.id).collect();
+            let active: BTreeSet<i32> =
+                image.nodes().filter(|b| b.active()).map(|b| b.id).collect();
             let silent = controller.brokers_to_probe(at.now_ms, image);
             let suspects = if new_term { active.iter().copied().collect() } else { silent };
             let mut records = Vec::new();
@@ -245,7 +256,9 @@ impl Cluster {
         if leads && fenced {
             return;
         }
-        let Some(reason) = self.connection_refused(&address).await else { return self.clear_suspicion(id) };
+        let Some(reason) = self.connection_refused(&address).await else {
+            return self.clear_suspicion(id);
+        };
         if let Some(leader) = leader.filter(|_| !leads) {
             tracing::debug!("node {id}, the controller, has ended: {reason}");
             // Where that comes too late another one leads already.

@@ -66,10 +66,14 @@ pub async fn create_missing(
     let first = |r: &wellhead_wire::messages::CreateTopicsResponse| {
         r.topics.first().map_or(Code::NO_ERROR, |t| Code(t.error_code))
     };
-    let response = request_with_retries(cluster, &request, CREATE_TOPICS, first).await.map_err(|e| {
-        tracing::warn!("the controller was asked for a topic and did not answer: {e}");
-        Error::new(Code::LEADER_NOT_AVAILABLE, "The controller cannot be reached at the moment.")
-    })?;
+    let response =
+        request_with_retries(cluster, &request, CREATE_TOPICS, first).await.map_err(|e| {
+            tracing::warn!("the controller was asked for a topic and did not answer: {e}");
+            Error::new(
+                Code::LEADER_NOT_AVAILABLE,
+                "The controller cannot be reached at the moment.",
+            )
+        })?;
     let end = Instant::now() + RETRY_TIMEOUT;
     let mut created: Vec<CreatedTopic> = response.topics.into_iter().map(from_response).collect();
     for topic in created.iter_mut().filter(|t| t.result.is_ok()) {
@@ -108,7 +112,9 @@ fn from_response(t: CreatableTopicResult) -> CreatedTopic {
             replication_factor: t.replication_factor,
             configs: BTreeMap::new(),
         }),
-        code => Err(t.error_message.map_or_else(|| Error::code(code), |reason| Error::new(code, reason))),
+        code => Err(t
+            .error_message
+            .map_or_else(|| Error::code(code), |reason| Error::new(code, reason))),
     };
     CreatedTopic { name: t.name, result }
 }
@@ -122,8 +128,10 @@ pub async fn producer_ids(cluster: &Cluster) -> Result<(i64, i64)> {
             format!("There are no producer ids at the moment: {reason}"),
         )
     };
-    let request =
-        AllocateProducerIdsRequest { broker_id: cluster.node_id, broker_epoch: cluster.broker_epoch() };
+    let request = AllocateProducerIdsRequest {
+        broker_id: cluster.node_id,
+        broker_epoch: cluster.broker_epoch(),
+    };
     let r = request_with_retries(cluster, &request, ALLOCATE_PRODUCER_IDS, |r| Code(r.error_code))
         .await
         .map_err(|e| later(e.to_string()))?;

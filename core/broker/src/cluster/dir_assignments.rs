@@ -8,8 +8,8 @@
 
 use super::Cluster;
 use super::replica_repair::must_resign;
-use crate::log_dirs::ReplicaDir;
 use crate::local::LocalNode;
+use crate::log_dirs::ReplicaDir;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result, TopicId};
@@ -42,7 +42,8 @@ pub(super) async fn report(cluster: &Cluster, reported_at: &mut Option<(i64, u64
     let unknown = unreported(&local, under_kafka);
     if !unknown.is_empty() {
         let requested = &unknown[..unknown.len().min(REPLICAS_PER_REQUEST)];
-        let response = cluster.request_controller(&request(cluster, requested), 0, REQUEST_TIMEOUT).await?;
+        let response =
+            cluster.request_controller(&request(cluster, requested), 0, REQUEST_TIMEOUT).await?;
         if response.error_code != 0 {
             let code = Code(response.error_code);
             return Err(Error::new(
@@ -70,20 +71,21 @@ fn unreported(local: &LocalNode, under_kafka: bool) -> Vec<DirAssignment> {
         }
         let assigned = ReplicaDir::of(p, me);
         let open = local.partitions.get(topic.id, i).and_then(|p| local.dirs.dir_id_of(&p.log));
-        let directory =
-            match open.map_or_else(|| local.dirs.dir_for(&topic.name, i, assigned).map(|d| d.id), Ok) {
-                Ok(directory) => directory,
-                // Its directory is gone and every other one is here: that is a new disk, and others
-                // have the records.
-                Err(_) if all_online && p.isr.iter().any(|b| *b != me) => {
-                    tracing::warn!(
-                        "the directory that had {}-{i} is gone: the replica begins anew",
-                        topic.name
-                    );
-                    return Some(DirAssignment::lost(topic.id, i));
-                }
-                Err(_) => return None,
-            };
+        let directory = match open
+            .map_or_else(|| local.dirs.dir_for(&topic.name, i, assigned).map(|d| d.id), Ok)
+        {
+            Ok(directory) => directory,
+            // Its directory is gone and every other one is here: that is a new disk, and others
+            // have the records.
+            Err(_) if all_online && p.isr.iter().any(|b| *b != me) => {
+                tracing::warn!(
+                    "the directory that had {}-{i} is gone: the replica begins anew",
+                    topic.name
+                );
+                return Some(DirAssignment::lost(topic.id, i));
+            }
+            Err(_) => return None,
+        };
         (directory != assigned.directory).then_some(DirAssignment {
             topic: topic.id,
             partition: i,

@@ -45,8 +45,11 @@ pub(super) async fn leave_isrs(cluster: &Cluster, logged: &mut bool) -> Result<(
             cluster.node_id
         );
     }
-    let request =
-        AlterPartitionRequest { broker_id: cluster.node_id, broker_epoch: cluster.broker_epoch(), topics };
+    let request = AlterPartitionRequest {
+        broker_id: cluster.node_id,
+        broker_epoch: cluster.broker_epoch(),
+        topics,
+    };
     // What was refused has changed meanwhile, and is asked for again if it still has to be.
     cluster.request_controller(&request, ALTER_PARTITION, REQUEST_TIMEOUT).await.map(drop)
 }
@@ -76,7 +79,12 @@ fn partitions_to_leave(local: &LocalNode) -> Vec<TopicData> {
     topics
 }
 
-fn shrink_isr(image: &MetadataImage, me: i32, partition_index: i32, p: &Partition) -> PartitionData {
+fn shrink_isr(
+    image: &MetadataImage,
+    me: i32,
+    partition_index: i32,
+    p: &Partition,
+) -> PartitionData {
     let member = |b: &i32| BrokerState {
         broker_id: *b,
         broker_epoch: image.node(*b).map_or(-1, |n| n.epoch),

@@ -1,7 +1,7 @@
 //! This broker's life as the controller sees it: it registers, gives signs of life, and asks before
 //! it stops. Owns: when. Does not own: what follows (`state::controller`).
 
-use super::{Cluster, join, dir_assignments, roles, disk_full};
+use super::{Cluster, dir_assignments, disk_full, join, roles};
 use crate::config::{Config, registration_levels};
 use crate::listeners::AdvertisedEndpoint;
 use crate::local::LocalNode;
@@ -33,7 +33,8 @@ pub(super) async fn run(cluster: Weak<Cluster>) {
     // Since when there is trouble, and when it is to be told.
     let mut warn_at: Option<Instant> = None;
     let mut answered = false;
-    let (mut was_fenced, mut strays_removed, mut dirs_reported_at, mut full_logged) = (true, false, None, false);
+    let (mut was_fenced, mut strays_removed, mut dirs_reported_at, mut full_logged) =
+        (true, false, None, false);
     loop {
         let pause = {
             let Some(cluster) = cluster.upgrade() else { return };
@@ -90,7 +91,8 @@ pub(super) async fn run(cluster: Weak<Cluster>) {
                     // A node that stops has ended its part by itself.
                     if warning_due(&mut warn_at) && !local.stopping() {
                         // Before the registration, `join` gives this advice.
-                        let leaderless = e.code == Code::NOT_CONTROLLER && cluster.broker_epoch() >= 0;
+                        let leaderless =
+                            e.code == Code::NOT_CONTROLLER && cluster.broker_epoch() >= 0;
                         let advice =
                             if leaderless && !cluster.quorum.is_kafka() { RECOVER } else { "" };
                         tracing::warn!(
@@ -217,7 +219,11 @@ async fn register(cluster: &Arc<Cluster>) -> Result<i64> {
         )),
         code => Err(Error::new(
             code,
-            format!("the controller does not register node {}: {}", cluster.node_id, code.description()),
+            format!(
+                "the controller does not register node {}: {}",
+                cluster.node_id,
+                code.description()
+            ),
         )),
     }
 }
@@ -292,7 +298,12 @@ pub(crate) async fn controlled_shutdown(cluster: &Cluster) {
                 }
                 break;
             }
-            Err(e) if e.code != Code::NOT_CONTROLLER || last_response.elapsed() >= SHUTDOWN_NO_CONTROLLER_TIMEOUT => break,
+            Err(e)
+                if e.code != Code::NOT_CONTROLLER
+                    || last_response.elapsed() >= SHUTDOWN_NO_CONTROLLER_TIMEOUT =>
+            {
+                break;
+            }
             Ok(_) => {
                 last_response = Instant::now();
                 tokio::time::sleep(FAST_INTERVAL).await;

@@ -98,7 +98,8 @@ impl Cluster {
     /// A controller has answered the sign of life of `sent_ms`.
     pub(super) fn heartbeat_acknowledged(&self, sent_ms: i64, fenced: bool) {
         let Some(local) = self.local.upgrade() else { return };
-        let (messages, (_, session_ms)) = (self.quorum.leader_messages(), now_and_session_ms(&local));
+        let (messages, (_, session_ms)) =
+            (self.quorum.leader_messages(), now_and_session_ms(&local));
         self.isolation.state.lock().on_heartbeat(sent_ms, fenced, messages, session_ms);
     }
     /// Whether this node reaches the controller but gets no metadata from it.
@@ -129,7 +130,8 @@ impl Cluster {
     /// Whether what this node knows of its cluster may be old: it has lost its controller, or is
     /// the controller and has lost the others.
     pub(crate) fn is_isolated(&self) -> bool {
-        self.lost_majority() || self.local.upgrade().is_some_and(|local| self.session_expired(&local))
+        self.lost_majority()
+            || self.local.upgrade().is_some_and(|local| self.session_expired(&local))
     }
     fn session_expired(&self, local: &LocalNode) -> bool {
         let (now_ms, session_ms) = now_and_session_ms(local);
@@ -148,7 +150,8 @@ impl Cluster {
             return false;
         };
         let in_sync = self.isr_if_leader(&local, topic, partition);
-        let (probed, state) = (self.isolation.controller_lost.load(Ordering::Acquire), self.isolation.state.lock());
+        let (probed, state) =
+            (self.isolation.controller_lost.load(Ordering::Acquire), self.isolation.state.lock());
         in_sync.iter().any(|id| *id != self.node_id && !(probed && state.dead.contains(id)))
     }
     /// The replicas in sync of a partition that this node leads; of another, none.
@@ -163,20 +166,25 @@ impl Cluster {
         self.possible_successors(|local| self.in_sync_followers(local))
     }
     /// Those of some nodes that may have gone on without this one.
-    pub(crate) fn possible_successors(&self, among: impl FnOnce(&LocalNode) -> Vec<i32>) -> Vec<i32> {
+    pub(crate) fn possible_successors(
+        &self,
+        among: impl FnOnce(&LocalNode) -> Vec<i32>,
+    ) -> Vec<i32> {
         if !self.isolation.controller_lost.load(Ordering::Acquire) {
             return Vec::new();
         }
         let Some(local) = self.local.upgrade() else { return Vec::new() };
         let ((now_ms, session_ms), mut successors) = (now_and_session_ms(&local), among(&local));
         let state = self.isolation.state.lock();
-        successors.retain(|id| *id != self.node_id && state.may_have_taken_over(*id, now_ms, session_ms));
+        successors
+            .retain(|id| *id != self.node_id && state.may_have_taken_over(*id, now_ms, session_ms));
         successors
     }
     /// The other nodes that are in sync with a partition that this one leads.
     fn in_sync_followers(&self, local: &LocalNode) -> Vec<i32> {
         let image = local.metadata.image();
-        let led = image.topics().flat_map(|t| t.partitions.iter()).filter(|p| p.leader == self.node_id);
+        let led =
+            image.topics().flat_map(|t| t.partitions.iter()).filter(|p| p.leader == self.node_id);
         let all: BTreeSet<i32> = led.flat_map(|p| p.isr.iter().copied()).collect();
         all.into_iter().filter(|id| *id != self.node_id).collect()
     }
@@ -186,7 +194,9 @@ impl Cluster {
         let mut probes = tokio::task::JoinSet::new();
         for address in nodes.into_iter().filter_map(|id| self.address_of(id)) {
             let cluster = self.clone();
-            probes.spawn(async move { cluster.connection_refused(&address).await.map(|_| address.node) });
+            probes.spawn(async move {
+                cluster.connection_refused(&address).await.map(|_| address.node)
+            });
         }
         let mut ended = BTreeSet::new();
         while let Some(probe) = probes.join_next().await {
@@ -210,7 +220,8 @@ pub(super) async fn watch(cluster: Weak<Cluster>) {
             others.extend(cluster.in_sync_followers(&local));
             let (_, session_ms) = now_and_session_ms(&local);
             others.retain(|id| {
-                *id != cluster.node_id && cluster.isolation.state.lock().may_be_dead(*id, session_ms)
+                *id != cluster.node_id
+                    && cluster.isolation.state.lock().may_be_dead(*id, session_ms)
             });
             let ended = cluster.probe_dead(others).await;
             cluster.isolation.state.lock().dead = ended;
@@ -267,7 +278,10 @@ mod tests {
         let successors = |now_ms| -> Vec<i32> {
             (2..=5).filter(|id| state.may_have_taken_over(*id, now_ms, SESSION)).collect()
         };
-        assert!(!state.session_expired(999 + SESSION, SESSION) && state.session_expired(1_000 + SESSION, SESSION));
+        assert!(
+            !state.session_expired(999 + SESSION, SESSION)
+                && state.session_expired(1_000 + SESSION, SESSION)
+        );
         assert_eq!(successors(long - 1), [0; 0], "a new controller may still answer");
         assert_eq!(successors(long), [2, 5], "3 went on following, 4 has ended");
         assert_eq!(successors(long + 1_000), [2, 3, 5]);

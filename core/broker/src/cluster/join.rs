@@ -13,7 +13,8 @@ mod seed_server;
 pub(super) use admit::{is_admitted, request_admission};
 pub(super) use concurrent::Concurrent;
 pub(crate) use messages::{
-    Applicant, JoinRequest, JoinResponse, AddressChanges, addresses, inter_broker, member, shared_settings,
+    AddressChanges, Applicant, JoinRequest, JoinResponse, addresses, inter_broker, member,
+    shared_settings,
 };
 pub(crate) use prepare::{CONFLICT_FILE, adopt_node_id, block_on, new_token, prepare, token};
 pub(crate) use probe::{copy_refusal, find_running};

@@ -58,7 +58,12 @@ struct State {
 
 impl State {
     /// Until when answers wait, if they do. `me` is this node and its life.
-    fn unsettled_until(&mut self, image: &MetadataImage, me: (i32, i64), now_ms: i64) -> Option<i64> {
+    fn unsettled_until(
+        &mut self,
+        image: &MetadataImage,
+        me: (i32, i64),
+        now_ms: i64,
+    ) -> Option<i64> {
         let active = |(id, epoch)| image.node(id).is_some_and(|b| b.active() && b.epoch == epoch);
         let decided_by = |at_ms: i64| at_ms.saturating_add(FAILOVER_WAIT_MS);
         let back_by = |at_ms: i64| at_ms.saturating_add(STARTUP_WAIT_MS);
@@ -91,7 +96,10 @@ impl State {
 impl Liveness {
     /// `returned_ms`: when this node started, if it was a member then.
     pub(super) fn new(restarted_ms: Option<i64>) -> Liveness {
-        Liveness { state: Mutex::new(State { restarted_ms, ..State::default() }), ..Self::default() }
+        Liveness {
+            state: Mutex::new(State { restarted_ms, ..State::default() }),
+            ..Self::default()
+        }
     }
     fn update(&self, image: &MetadataImage, now_ms: i64) -> MutexGuard<'_, State> {
         let mut state = self.state.lock();
@@ -175,7 +183,7 @@ impl Cluster {
 mod tests {
     use super::*;
     use wellhead_base::TopicId;
-    use wellhead_state::image::{Broker, Record, ImageSettings};
+    use wellhead_state::image::{Broker, ImageSettings, Record};
 
     fn image(epoch: i64, fenced: bool) -> MetadataImage {
         with(epoch, fenced, false)
@@ -206,20 +214,40 @@ mod tests {
     fn answers_wait_for_the_decision_on_a_node_that_is_missed_and_no_longer() {
         let missed = || State { suspected: [(2, (7, 1_000))].into(), ..State::default() };
         let (me, end) = ((1, 0), 1_000 + FAILOVER_WAIT_MS);
-        assert_eq!(State::default().unsettled_until(&image(7, false), me, 1_000), None, "nobody is missed");
+        assert_eq!(
+            State::default().unsettled_until(&image(7, false), me, 1_000),
+            None,
+            "nobody is missed"
+        );
         assert_eq!(missed().unsettled_until(&image(7, false), me, end - 1), Some(end));
         assert_eq!(missed().unsettled_until(&image(7, false), me, end), None, "whatever comes");
         assert_eq!(missed().unsettled_until(&image(7, true), me, 1_001), None, "it was decided");
-        assert_eq!(missed().unsettled_until(&image(8, false), me, 1_001), None, "it is there again");
+        assert_eq!(
+            missed().unsettled_until(&image(8, false), me, 1_001),
+            None,
+            "it is there again"
+        );
     }
 
     #[test]
     fn answers_wait_until_this_life_of_the_node_takes_part_and_no_longer() {
         let back = || State { restarted_ms: Some(1_000), ..State::default() };
         let end = 1_000 + STARTUP_WAIT_MS;
-        assert_eq!(back().unsettled_until(&image(7, false), (2, -1), 1_000), Some(end), "its former life");
-        assert_eq!(back().unsettled_until(&image(8, true), (2, 8), end - 1), Some(end), "it is fenced");
-        assert_eq!(back().unsettled_until(&image(7, false), (2, -1), end), None, "there is no majority");
+        assert_eq!(
+            back().unsettled_until(&image(7, false), (2, -1), 1_000),
+            Some(end),
+            "its former life"
+        );
+        assert_eq!(
+            back().unsettled_until(&image(8, true), (2, 8), end - 1),
+            Some(end),
+            "it is fenced"
+        );
+        assert_eq!(
+            back().unsettled_until(&image(7, false), (2, -1), end),
+            None,
+            "there is no majority"
+        );
         let mut state = back();
         assert_eq!(state.unsettled_until(&image(8, false), (2, 8), 1_001), None);
         assert_eq!(state.unsettled_until(&image(8, true), (2, 8), 1_002), None, "once is enough");

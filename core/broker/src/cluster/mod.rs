@@ -12,52 +12,52 @@
 //! It stands on `local` and `contact`, and tells `shards` and `replication` what this node leads. A
 //! [`Cluster`] derefs to its [`Contact`].
 
-pub(crate) mod controller_client;
 pub(crate) mod ca;
 pub(crate) mod certificate;
 pub mod controller;
+pub(crate) mod controller_client;
+mod dir_assignments;
+mod disk_full;
+mod heartbeat;
 pub mod internal_topics;
+mod isolation;
 pub(crate) mod join;
 pub mod kafka;
-mod heartbeat;
-mod membership;
-mod dir_assignments;
 mod liveness;
+mod membership;
+mod publisher;
 mod replica_repair;
 mod roles;
-mod disk_full;
 pub(crate) mod rotation;
-mod isolation;
-mod publisher;
 pub(crate) mod voters;
 
-pub use crate::inter_broker::{ClusterChannel, handshake, quorum, links};
 pub use crate::dial::{Dialer, TcpDialer};
+pub use crate::inter_broker::{ClusterChannel, handshake, links, quorum};
 pub use crate::listeners::AdvertisedEndpoint;
 pub(crate) use membership::Membership;
 
 /// The cluster's secret, and its file in a data directory.
 pub mod secret {
     pub use crate::inter_broker::secret::*;
-    pub use crate::inter_broker::secret_file::{store, read_or_create, read, token};
+    pub use crate::inter_broker::secret_file::{read, read_or_create, store, token};
 }
 
 use crate::blocking::Blocking;
 use crate::preflight::{metadata_log_limits, quorum_error};
 use crate::replication::ReplicaManager;
 use controller::ActiveController;
+use isolation::IsolationDetector;
 use kafka::takeover;
-use quorum::{MetadataQuorum, Observer};
 use links::ConnectionPool;
-use parking_lot::Mutex;
 use liveness::Liveness;
+use parking_lot::Mutex;
+pub(crate) use publisher::MetadataPublisher;
+use quorum::{MetadataQuorum, Observer};
 use std::ops::Deref;
 use std::sync::Arc;
 use tokio::task::JoinHandle;
-use isolation::IsolationDetector;
-pub(crate) use publisher::MetadataPublisher;
 use wellhead_base::{Code, Error, Result, TopicId};
-use wellhead_quorum::{Member, QuorumOptions, Quorum, QuorumTiming, is_initialized};
+use wellhead_quorum::{Member, Quorum, QuorumOptions, QuorumTiming, is_initialized};
 
 /// See the module.
 pub struct Cluster {
@@ -91,8 +91,9 @@ impl Cluster {
     /// Makes the node a broker under Apache Kafka's controllers.
     async fn under_kafka(membership: &Arc<Membership>) -> Result<Arc<Cluster>> {
         let local = &membership.local;
-        let quorum =
-            MetadataQuorum::Kafka(Observer::open(membership, ConnectionPool::under_kafka(local)?).await?);
+        let quorum = MetadataQuorum::Kafka(
+            Observer::open(membership, ConnectionPool::under_kafka(local)?).await?,
+        );
         local.blocking.in_place(|| takeover::delete_snapshots(local))?;
         Ok(Self::of(membership, ConnectionPool::under_kafka(local)?, quorum))
     }
@@ -161,7 +162,11 @@ impl Cluster {
         Ok(Self::of(membership, ConnectionPool::new(local)?, MetadataQuorum::Native(quorum)))
     }
 
-    fn of(membership: &Arc<Membership>, links: ConnectionPool, quorum: MetadataQuorum) -> Arc<Cluster> {
+    fn of(
+        membership: &Arc<Membership>,
+        links: ConnectionPool,
+        quorum: MetadataQuorum,
+    ) -> Arc<Cluster> {
         let local = &membership.local;
         let cluster = Arc::new(Cluster {
             channel: Arc::new(ClusterChannel::new(local, links, quorum)),
@@ -224,8 +229,9 @@ impl Cluster {
             && self.applied() >= 0
             && let Some(local) = self.local.upgrade()
         {
-            let kept =
-                local.blocking.in_place(|| takeover::save_snapshot(&local, self.quorum.status().term));
+            let kept = local
+                .blocking
+                .in_place(|| takeover::save_snapshot(&local, self.quorum.status().term));
             let _ = kept
                 .inspect_err(|e| tracing::warn!("the metadata are not kept for a takeover: {e}"));
         }

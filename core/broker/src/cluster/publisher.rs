@@ -12,9 +12,9 @@ use std::collections::BTreeSet;
 use std::io;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
-use wellhead_quorum::{ReplicatedState as Committed, Member, Peers};
+use wellhead_quorum::{Member, Peers, ReplicatedState as Committed};
 use wellhead_record::BatchRef;
-use wellhead_state::image::{MetadataEntry, MetadataImage, Record, ImageLoader, decode};
+use wellhead_state::image::{ImageLoader, MetadataEntry, MetadataImage, Record, decode};
 
 /// What a metadata batch may hold when it is read back.
 const BATCH_BYTES_MAX: usize = 256 << 20;
@@ -137,7 +137,8 @@ fn reconcile_files(membership: &Membership) -> Result<(), String> {
         deleted.retain(|(name, ..)| !in_use.contains(&**name));
         local.delete_files(&deleted);
     }
-    let stale = local.dirs.find_strays(disk, |name, _, id| current_id(name).is_none_or(|c| c == id));
+    let stale =
+        local.dirs.find_strays(disk, |name, _, id| current_id(name).is_none_or(|c| c == id));
     let with_id =
         |(name, partition): (String, i32)| current_id(&name).map(|id| (name, partition, id));
     let stale: Vec<_> = stale.into_iter().filter_map(with_id).collect();
@@ -196,8 +197,12 @@ impl Peers for MetadataPublisher {
             drop(membership);
             let lane = if waits { Lane::Entries } else { Lane::Votes };
             cluster.links.send_raft(&address, lane, request, within).await.map_err(|e| match e {
-                LinkError::Refused(reason) => io::Error::new(io::ErrorKind::ConnectionRefused, reason),
-                LinkError::Authentication(reason) => io::Error::new(io::ErrorKind::PermissionDenied, reason),
+                LinkError::Refused(reason) => {
+                    io::Error::new(io::ErrorKind::ConnectionRefused, reason)
+                }
+                LinkError::Authentication(reason) => {
+                    io::Error::new(io::ErrorKind::PermissionDenied, reason)
+                }
                 LinkError::Lost(reason) => io::Error::new(io::ErrorKind::TimedOut, reason),
             })
         })

@@ -210,7 +210,8 @@ impl Repairs {
         let image = local.metadata.image();
         let Some((topic, p)) = image.topic_by_id(key.0).zip(state_of(local, *key)) else { return };
         let needed = if p.eligible.is_empty() { &*p.replicas } else { &p.eligible };
-        let absent: Vec<_> = needed.iter().filter(|id| !image.replica_available(&p, **id)).collect();
+        let absent: Vec<_> =
+            needed.iter().filter(|id| !image.replica_available(&p, **id)).collect();
         tracing::warn!(
             "{} partition(s) have no leader. {}-{} waits for node(s) {absent:?}, which may have \
              its newest records: start them, or run `wellhead cluster leave` for one that is lost",
@@ -223,7 +224,12 @@ impl Repairs {
 
 /// Whether this node must give up a damaged partition that it leads, because the controller takes
 /// no damage reports. `room` does that during an upgrade, and `places` under Kafka's controllers.
-pub(super) fn must_resign(local: &LocalNode, image: &MetadataImage, topic: &Topic, index: i32) -> bool {
+pub(super) fn must_resign(
+    local: &LocalNode,
+    image: &MetadataImage,
+    topic: &Topic,
+    index: i32,
+) -> bool {
     let state = &topic.partitions[index as usize];
     if state.leader != local.node_id() || image.feature_level() > 0 {
         return false;

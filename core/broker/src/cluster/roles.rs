@@ -10,7 +10,9 @@ use std::sync::Arc;
 use wellhead_base::TopicId;
 use wellhead_log::LogConfig;
 use wellhead_quorum::QUORUM_TOPIC;
-use wellhead_state::image::{MetadataImage, METADATA_TOPIC, OFFSETS_TOPIC, Record, Resource, PartitionRole, Topic};
+use wellhead_state::image::{
+    METADATA_TOPIC, MetadataImage, OFFSETS_TOPIC, PartitionRole, Record, Resource, Topic,
+};
 
 type Key = (TopicId, i32);
 
@@ -19,9 +21,15 @@ type Removed = (Arc<str>, TopicId, usize);
 
 /// What a partition's replica here must know. Nobody leads as long as this life of the broker is
 /// not registered: what the metadata say of it is about an earlier one, and others may lead since.
-fn role(local: &LocalNode, image: &MetadataImage, topic: &Topic, partition: i32) -> Option<PartitionRole> {
+fn role(
+    local: &LocalNode,
+    image: &MetadataImage,
+    topic: &Topic,
+    partition: i32,
+) -> Option<PartitionRole> {
     let mut role = image.role_under(topic, partition, &rules(&local.config, image, topic))?;
-    let registered = image.node(local.node_id()).is_some_and(|b| b.incarnation == local.incarnation);
+    let registered =
+        image.node(local.node_id()).is_some_and(|b| b.incarnation == local.incarnation);
     // A founder goes on leading; a member that replays the founder's past does not.
     if !registered && (local.dirs.is_member() || !image.is_standalone()) {
         role.leader = -1;
@@ -38,7 +46,10 @@ pub(super) fn deleted_topics(local: &LocalNode, next: &MetadataImage) -> Vec<Rem
 
 /// The partitions that the records make and of which this node gets a replica, with their topics'
 /// ids.
-pub(super) fn new_local_replicas(local: &LocalNode, records: &[Record]) -> Vec<(String, i32, TopicId)> {
+pub(super) fn new_local_replicas(
+    local: &LocalNode,
+    records: &[Record],
+) -> Vec<(String, i32, TopicId)> {
     let image = local.metadata.image();
     let mut names: HashMap<TopicId, &str> = HashMap::new();
     let mut new = Vec::new();

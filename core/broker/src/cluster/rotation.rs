@@ -89,7 +89,9 @@ pub(crate) fn is_revoked(local: &LocalNode, peer: &Peer) -> bool {
     local.secret_retired.get().is_some_and(|retired| {
         matches!(peer.remote, Endpoint::Tcp(_))
             && peer.accepted <= *retired.lock()
-            && (peer.has_cluster_key || peer.joining_directory.get().is_some() || is_operator(&peer.principal()))
+            && (peer.has_cluster_key
+                || peer.joining_directory.get().is_some()
+                || is_operator(&peer.principal()))
     })
 }
 

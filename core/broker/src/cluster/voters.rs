@@ -51,7 +51,8 @@ impl VoterManager {
         if self.changing.as_ref().is_some_and(|c| !c.is_finished()) {
             return;
         }
-        let Some(VoterChange { voters, replaced }) = next_change(&status, configured, active, &expired, &self.racks)
+        let Some(VoterChange { voters, replaced }) =
+            next_change(&status, configured, active, &expired, &self.racks)
         else {
             return;
         };
@@ -199,7 +200,12 @@ mod tests {
     fn chosen(status: &QuorumStatus, active: &[i32], expired: &[i32]) -> Option<Vec<i32>> {
         chosen_of(3, status, active, expired)
     }
-    fn chosen_of(configured: usize, status: &QuorumStatus, active: &[i32], expired: &[i32]) -> Option<Vec<i32>> {
+    fn chosen_of(
+        configured: usize,
+        status: &QuorumStatus,
+        active: &[i32],
+        expired: &[i32],
+    ) -> Option<Vec<i32>> {
         let change = next_change(
             status,
             configured,
@@ -268,7 +274,8 @@ mod tests {
         assert_eq!(chosen(&four, &[1, 2, 4], &[3]), Some(vec![1, 2, 4]));
         assert_eq!(chosen(&four, &[1, 2], &[3]), None, "the other one is not there either");
         assert_eq!(chosen(&status(&[1, 2, 3], &[]), &[1, 2], &[3]), None);
-        let change = next_change(&four, 3, &[1, 2, 4].into(), &[3].into(), &BTreeMap::new()).unwrap();
+        let change =
+            next_change(&four, 3, &[1, 2, 4].into(), &[3].into(), &BTreeMap::new()).unwrap();
         assert_eq!(change.replaced, Some((3, 4)));
     }
 
@@ -287,8 +294,9 @@ mod tests {
     #[test]
     fn an_absence_counts_from_when_it_began_without_a_break() {
         let (mut voters, four) = (VoterManager::default(), status(&[1, 2, 3], &[4]));
-        let mut expired =
-            |now, active: &[i32]| voters.expired_voters(&four, now, 100, &active.iter().copied().collect());
+        let mut expired = |now, active: &[i32]| {
+            voters.expired_voters(&four, now, 100, &active.iter().copied().collect())
+        };
         assert_eq!(expired(0, &[1, 2, 4]), [].into());
         assert_eq!(expired(90, &[1, 2, 3, 4]), [].into());
         assert_eq!(expired(101, &[2, 4]), [].into(), "the leader itself does not count");

@@ -4,7 +4,8 @@ use super::Config;
 use wellhead_base::props::{self, Property, broker, topic};
 use wellhead_log::{CleanupPolicy, Compression, Durability, LogConfig};
 use wellhead_state::image::{
-    MetadataImage, FeatureRange, REPLICATION_SETTINGS, ReplicationRules, Topic, declared_defaults, levels,
+    FeatureRange, MetadataImage, REPLICATION_SETTINGS, ReplicationRules, Topic, declared_defaults,
+    levels,
 };
 
 /// Where a config's value comes from; the numbers are Kafka's
@@ -65,7 +66,11 @@ pub fn topic_synonyms(
 
 /// Every place that gives a broker property a value, the strongest first; the last is its default
 /// where it has one.
-pub fn broker_synonyms(config: &Config, image: &MetadataImage, p: &'static Property) -> Vec<Synonym> {
+pub fn broker_synonyms(
+    config: &Config,
+    image: &MetadataImage,
+    p: &'static Property,
+) -> Vec<Synonym> {
     let mut out = Vec::new();
     // In our own quorum these count only through the default that all nodes agreed on.
     let agreed = REPLICATION_SETTINGS.contains(&p.name)
@@ -172,7 +177,12 @@ pub(crate) fn rules(config: &Config, image: &MetadataImage, topic: &Topic) -> Re
     ReplicationRules::read(|name| Some(topic_value(config, image, Some(topic), name)))
 }
 
-fn topic_value(config: &Config, image: &MetadataImage, topic: Option<&Topic>, name: &str) -> String {
+fn topic_value(
+    config: &Config,
+    image: &MetadataImage,
+    topic: Option<&Topic>,
+    name: &str,
+) -> String {
     let row = props::find(topic::TABLE, name).expect("callers name rows of the table");
     topic_synonyms(config, image, topic, row)
         .into_iter()
@@ -183,7 +193,10 @@ fn topic_value(config: &Config, image: &MetadataImage, topic: Option<&Topic>, na
 
 /// The features that this node registers with, and its defaults for replicated topics.
 pub(crate) fn registration_levels(config: &Config) -> Vec<FeatureRange> {
-    levels().into_iter().chain(declared_defaults(ReplicationRules::read(|name| config.given(name)))).collect()
+    levels()
+        .into_iter()
+        .chain(declared_defaults(ReplicationRules::read(|name| config.given(name))))
+        .collect()
 }
 
 /// Warns of this node's replication settings that the cluster does not apply.
@@ -208,7 +221,7 @@ mod tests {
     use super::*;
     use wellhead_base::TopicId;
     use wellhead_base::props::Kind;
-    use wellhead_state::image::{Broker, Record, Resource, ImageSettings};
+    use wellhead_state::image::{Broker, ImageSettings, Record, Resource};
 
     /// A valid value other than the default.
     fn sample(p: &Property) -> String {
@@ -247,7 +260,8 @@ mod tests {
             default_replication_factor: 1,
         };
         let mut image =
-            MetadataImage::restore(own, &[vec![node(1), node(2), topic], settings].concat()).unwrap();
+            MetadataImage::restore(own, &[vec![node(1), node(2), topic], settings].concat())
+                .unwrap();
         image.replay(&image.raise_feature_level().unwrap()).unwrap();
         for record in image.agree_on_defaults() {
             image.replay(&record).unwrap();

@@ -22,7 +22,7 @@ fn groups_live_where_kafka_puts_them() {
 #[test]
 fn the_driver_sleeps_while_timers_are_far_away() {
     use bytes::Bytes;
-    use wellhead_state::group::{MemberClient, JoinContext};
+    use wellhead_state::group::{JoinContext, MemberClient};
     use wellhead_wire::messages::join_group_request::JoinGroupRequestProtocol;
     use wellhead_wire::messages::{HeartbeatRequest, JoinGroupRequest, SyncGroupRequest};
 

@@ -18,7 +18,8 @@ pub fn read(disk: &dyn Disk, dir: &Path) -> Vec<AdvertisedEndpoint> {
 
 /// Records the node's current listeners. Blocks on the disk.
 pub fn write(local: &LocalNode) {
-    let (disk, dir, endpoints) = (local.metadata.disk(), local.dirs.metadata().0.path(), local.endpoints());
+    let (disk, dir, endpoints) =
+        (local.metadata.disk(), local.dirs.metadata().0.path(), local.endpoints());
     if read(&**disk, dir) == endpoints {
         return;
     }

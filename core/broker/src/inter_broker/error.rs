@@ -15,7 +15,9 @@ pub enum LinkError {
 }
 impl fmt::Display for LinkError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (LinkError::Refused(reason) | LinkError::Authentication(reason) | LinkError::Lost(reason)) = self;
+        let (LinkError::Refused(reason)
+        | LinkError::Authentication(reason)
+        | LinkError::Lost(reason)) = self;
         f.write_str(reason)
     }
 }

@@ -12,7 +12,7 @@
 
 use super::ClusterChannel;
 use super::error::LinkError;
-use super::secret::{Party, Secret, HandshakeRole, Token};
+use super::secret::{HandshakeRole, Party, Secret, Token};
 use super::secret_file;
 use crate::local::LocalNode;
 use bytes::Bytes;
@@ -91,7 +91,10 @@ impl NodeCredentials {
     /// Both sides of TLS between nodes. Made anew for each connection, which is quick, and rare.
     pub fn tls(&self) -> Result<tls::InterNodeTls, String> {
         let alternate = self.alternate.as_ref().map(|secret| secret.key(TLS_KEY));
-        tls::InterNodeTls::accepting(&self.secret.key(TLS_KEY), alternate.as_ref().map(|key| &key[..]))
+        tls::InterNodeTls::accepting(
+            &self.secret.key(TLS_KEY),
+            alternate.as_ref().map(|key| &key[..]),
+        )
     }
 
     fn party(&self, nonce: [u8; 32]) -> Party {
@@ -172,7 +175,11 @@ pub struct AuthenticatedNode {
 
 /// The answering side: what to say to these words, and who it is when they prove it. `nonce` is the
 /// one that this connection was given. The error is for the operator of the other node.
-pub fn respond(me: &NodeCredentials, nonce: [u8; 32], received: &[u8]) -> Result<(Bytes, Option<AuthenticatedNode>), String> {
+pub fn respond(
+    me: &NodeCredentials,
+    nonce: [u8; 32],
+    received: &[u8],
+) -> Result<(Bytes, Option<AuthenticatedNode>), String> {
     let message = read(received)?;
     if message.cluster != me.cluster {
         return Err(format!(
@@ -185,9 +192,14 @@ pub fn respond(me: &NodeCredentials, nonce: [u8; 32], received: &[u8]) -> Result
     }
     let (initiator, responder) = (message.party, me.party(nonce));
     let Some(proof) = message.proof else {
-        return Ok((HandshakeMessage { party: responder, proof: None, cluster: &me.cluster }.write(), None));
+        return Ok((
+            HandshakeMessage { party: responder, proof: None, cluster: &me.cluster }.write(),
+            None,
+        ));
     };
-    let proven = |s: &&Secret| s.verify(proof, &me.cluster, HandshakeRole::Initiator, &initiator, &responder);
+    let proven = |s: &&Secret| {
+        s.verify(proof, &me.cluster, HandshakeRole::Initiator, &initiator, &responder)
+    };
     let Some(secret) = me.accepted().find(proven) else {
         return Err(
             "this node has another secret than the cluster: take a new token from `wellhead \
@@ -197,7 +209,8 @@ pub fn respond(me: &NodeCredentials, nonce: [u8; 32], received: &[u8]) -> Result
         );
     };
     let proof = secret.prove(&me.cluster, HandshakeRole::Responder, &initiator, &responder);
-    let mine = HandshakeMessage { party: responder, proof: Some(&proof), cluster: &me.cluster }.write();
+    let mine =
+        HandshakeMessage { party: responder, proof: Some(&proof), cluster: &me.cluster }.write();
     Ok((mine, Some(AuthenticatedNode { node: initiator.node, directory: initiator.directory })))
 }
 
@@ -247,7 +260,10 @@ fn same_directory(
 
 /// The asking side: makes itself known on a new connection and learns who is there. Nothing else
 /// may have been sent on it; correlation ids up to [`IDS_USED`] are used.
-pub async fn initiate(connection: &Connection, me: &NodeCredentials) -> Result<AuthenticatedNode, LinkError> {
+pub async fn initiate(
+    connection: &Connection,
+    me: &NodeCredentials,
+) -> Result<AuthenticatedNode, LinkError> {
     let at = connection.peer().to_owned();
     let rejected = |reason: &str| LinkError::Authentication(format!("{at}: {reason}"));
     let nonce = nonce().map_err(LinkError::Lost)?;
@@ -258,9 +274,12 @@ pub async fn initiate(connection: &Connection, me: &NodeCredentials) -> Result<A
     if handshake.error_code != 0 {
         return Err(rejected(NO_SECRET));
     }
-    let response =
-        authenticate(connection, 2, HandshakeMessage { party: mine, proof: None, cluster: &me.cluster })
-            .await?;
+    let response = authenticate(
+        connection,
+        2,
+        HandshakeMessage { party: mine, proof: None, cluster: &me.cluster },
+    )
+    .await?;
     let hello = read(&response).map_err(|e| rejected(&e))?;
     if hello.cluster != me.cluster || hello.proof.is_some() {
         return Err(rejected("it does not say what a node of this cluster says"));
@@ -306,7 +325,11 @@ async fn authenticate(
         send(connection, id, &SaslAuthenticateRequest { auth_bytes: message.write() }, 2).await?;
     if response.error_code != 0 {
         let reason = response.error_message.unwrap_or_default();
-        return Err(LinkError::Authentication(format!("{}: {}", connection.peer(), sanitize(&reason))));
+        return Err(LinkError::Authentication(format!(
+            "{}: {}",
+            connection.peer(),
+            sanitize(&reason)
+        )));
     }
     Ok(response.auth_bytes)
 }
@@ -318,8 +341,9 @@ async fn send<R: Request>(
     version: i16,
 ) -> Result<R::Response, LinkError> {
     let at = connection.peer();
-    let unreadable =
-        |e: String| LinkError::Authentication(format!("{at}: it does not speak Kafka's protocol: {e}"));
+    let unreadable = |e: String| {
+        LinkError::Authentication(format!("{at}: it does not speak Kafka's protocol: {e}"))
+    };
     let frame = encode_request(request, version, id, Some(CLIENT_ID))
         .map_err(|e| unreadable(e.to_string()))?;
     let response = connection.call(vec![frame]).await.map_err(|e| match e {
@@ -364,9 +388,15 @@ mod tests {
         let (hello, peer) = respond(&responder, nonce, &say(&initiator, None)).unwrap();
         assert_eq!((read(&hello).unwrap().party, peer), (responder.party(nonce), None));
         let proof = |of: &NodeCredentials| {
-            of.secret.prove(&of.cluster, HandshakeRole::Initiator, &of.party([1; 32]), &responder.party(nonce))
+            of.secret.prove(
+                &of.cluster,
+                HandshakeRole::Initiator,
+                &of.party([1; 32]),
+                &responder.party(nonce),
+            )
         };
-        let (_, peer) = respond(&responder, nonce, &say(&initiator, Some(&proof(&initiator)))).unwrap();
+        let (_, peer) =
+            respond(&responder, nonce, &say(&initiator, Some(&proof(&initiator)))).unwrap();
         assert_eq!(peer, Some(AuthenticatedNode { node: 1, directory: TopicId([1; 16]) }));
 
         let refused = |message: &[u8]| respond(&responder, nonce, message).unwrap_err();
@@ -399,10 +429,13 @@ mod tests {
     #[test]
     fn a_directory_and_its_node_belong_together() {
         let known = || [(1, TopicId([1; 16])), (2, TopicId([2; 16]))].into_iter();
-        let peer = |node, directory| AuthenticatedNode { node, directory: TopicId([directory; 16]) };
+        let peer =
+            |node, directory| AuthenticatedNode { node, directory: TopicId([directory; 16]) };
         assert_eq!(same_directory(known(), peer(1, 1)), Ok(()));
         assert_eq!(same_directory(known(), peer(3, 3)), Ok(()));
         assert!(same_directory(known(), peer(3, 1)).unwrap_err().contains("node.id=1"));
-        assert!(same_directory(known(), peer(2, 9)).unwrap_err().contains("another data directory"));
+        assert!(
+            same_directory(known(), peer(2, 9)).unwrap_err().contains("another data directory")
+        );
     }
 }

@@ -11,7 +11,7 @@
 
 pub use super::error::LinkError;
 
-use super::handshake::{self, CLIENT_ID, NodeCredentials, AuthenticatedNode};
+use super::handshake::{self, AuthenticatedNode, CLIENT_ID, NodeCredentials};
 use super::secret::{Secret, Token};
 use super::secret_file;
 use crate::dial::{Dialer, TcpDialer};
@@ -172,13 +172,17 @@ impl ConnectionPool {
     pub fn new(local: &LocalNode) -> Result<ConnectionPool> {
         let dir = local.dirs.metadata().0.path();
         let credentials = NodeCredentials::load(local)?.ok_or_else(|| secret_file::missing(dir))?;
-        Ok(ConnectionPool { kafka: local.config.kafka.clone(), ..ConnectionPool::with_dialer(credentials, local.dial.clone()) })
+        Ok(ConnectionPool {
+            kafka: local.config.kafka.clone(),
+            ..ConnectionPool::with_dialer(credentials, local.dial.clone())
+        })
     }
 
     /// Of a broker under Apache Kafka's controllers. Its secret is drawn anew, so that nobody can
     /// prove anything to it.
     pub fn under_kafka(local: &LocalNode) -> Result<ConnectionPool> {
-        let secret = Secret::new(handshake::nonce().map_err(|reason| Error::new(Code::FAIL, reason))?);
+        let secret =
+            Secret::new(handshake::nonce().map_err(|reason| Error::new(Code::FAIL, reason))?);
         let credentials = NodeCredentials {
             secret,
             alternate: None,
@@ -191,7 +195,8 @@ impl ConnectionPool {
 
     /// Of one that has no cluster yet, to ask Apache Kafka's controllers for it.
     pub fn to_kafka() -> Result<ConnectionPool> {
-        let secret = Secret::new(handshake::nonce().map_err(|reason| Error::new(Code::FAIL, reason))?);
+        let secret =
+            Secret::new(handshake::nonce().map_err(|reason| Error::new(Code::FAIL, reason))?);
         let credentials = NodeCredentials::guest(Token { secret, cluster: String::new() });
         Ok(ConnectionPool { under_kafka: true, ..ConnectionPool::of(credentials) })
     }
@@ -220,13 +225,17 @@ impl ConnectionPool {
     /// Links that prove the secret without claiming a node id, which the cluster may still
     /// associate with another directory. Good for [`Self::join`] and [`Self::probe`].
     pub(crate) fn as_guest(&self) -> ConnectionPool {
-        ConnectionPool::with_dialer(NodeCredentials { node: -1, ..self.credentials() }, self.dial.clone())
+        ConnectionPool::with_dialer(
+            NodeCredentials { node: -1, ..self.credentials() },
+            self.dial.clone(),
+        )
     }
 
     /// The authenticated identity of the process at `address`.
     pub(crate) async fn probe(&self, address: &Address) -> Result<AuthenticatedNode, LinkError> {
         let credentials = self.credentials();
-        let link = connect(&*self.dial, &credentials, std::slice::from_ref(address), ExpectedPeer::Any);
+        let link =
+            connect(&*self.dial, &credentials, std::slice::from_ref(address), ExpectedPeer::Any);
         Ok(link.await?.peer.expect("only Kafka's brokers skip the handshake"))
     }
 
@@ -296,7 +305,8 @@ impl ConnectionPool {
         message: Bytes,
         time_limit: Duration,
     ) -> Result<Bytes, LinkError> {
-        let response = self.call(to, lane, |id| Ok(internal_frame(kind, id, &message)), time_limit).await?;
+        let response =
+            self.call(to, lane, |id| Ok(internal_frame(kind, id, &message)), time_limit).await?;
         Ok(response.slice(4.min(response.len())..))
     }
 
@@ -404,10 +414,14 @@ impl ConnectionPool {
                 JOIN_TIMEOUT.as_secs()
             ))
         };
-        let link = timeout_at(until, connect(&*self.dial, &self.credentials(), addresses, ExpectedPeer::Any))
-            .await
-            .map_err(|_| late())??;
-        let frame = internal_frame(RpcKind::Join, link.next_id.fetch_add(1, Ordering::Relaxed), &request);
+        let link = timeout_at(
+            until,
+            connect(&*self.dial, &self.credentials(), addresses, ExpectedPeer::Any),
+        )
+        .await
+        .map_err(|_| late())??;
+        let frame =
+            internal_frame(RpcKind::Join, link.next_id.fetch_add(1, Ordering::Relaxed), &request);
         let response = link.receive(link.send(frame), until).await.map_err(|e| match e {
             NetError::Timeout => late(),
             e => LinkError::Lost(format!("{}: {e}", link.connection.peer())),
@@ -510,7 +524,9 @@ async fn connect(
 ) -> Result<Link, LinkError> {
     let mut worst = None;
     for address in addresses {
-        let e = match timeout(CONNECT_TIMEOUT, connect_to(dial, credentials, address, expected)).await {
+        let e = match timeout(CONNECT_TIMEOUT, connect_to(dial, credentials, address, expected))
+            .await
+        {
             Ok(Ok(link)) => return Ok(link),
             Ok(Err(e)) => e,
             Err(_) => LinkError::Lost(format!(
@@ -556,7 +572,8 @@ async fn connect_to(
     if matches!(expected, ExpectedPeer::Kafka) {
         return Ok(link(connection, None));
     }
-    let peer @ AuthenticatedNode { node, .. } = handshake::initiate(&connection, credentials).await?;
+    let peer @ AuthenticatedNode { node, .. } =
+        handshake::initiate(&connection, credentials).await?;
     if node < 0 && matches!(expected, ExpectedPeer::Node(_)) {
         return Err(LinkError::Lost(format!("{address}: an empty node is starting there")));
     }

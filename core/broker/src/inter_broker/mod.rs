@@ -5,14 +5,14 @@
 pub(crate) mod address_file;
 mod error;
 pub mod handshake;
-pub mod quorum;
 pub mod links;
+pub mod quorum;
 pub mod secret;
 pub mod secret_file;
 
 use crate::local::LocalNode;
+use links::{ConnectionPool, Lane, LinkError, NodeAddress};
 use quorum::MetadataQuorum;
-use links::{Lane, LinkError, ConnectionPool, NodeAddress};
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -34,7 +34,11 @@ pub struct ClusterChannel {
 }
 
 impl ClusterChannel {
-    pub(crate) fn new(local: &Arc<LocalNode>, links: ConnectionPool, quorum: MetadataQuorum) -> ClusterChannel {
+    pub(crate) fn new(
+        local: &Arc<LocalNode>,
+        links: ConnectionPool,
+        quorum: MetadataQuorum,
+    ) -> ClusterChannel {
         let node_id = local.node_id();
         ClusterChannel {
             local: Arc::downgrade(local),
@@ -42,7 +46,10 @@ impl ClusterChannel {
             links: links.routed_by(local),
             quorum: Arc::new(quorum),
             broker_epoch: AtomicI64::new(-1),
-            own_address: NodeAddress { node: node_id, addresses: vec![Address::Embedded(local.embedded_name().to_owned())] },
+            own_address: NodeAddress {
+                node: node_id,
+                addresses: vec![Address::Embedded(local.embedded_name().to_owned())],
+            },
         }
     }
 
@@ -100,8 +107,12 @@ impl ClusterChannel {
             }
         };
         response.map_err(|e| match e {
-            LinkError::Refused(reason) | LinkError::Lost(reason) => Error::new(Code::NOT_CONTROLLER, reason),
-            LinkError::Authentication(reason) => Error::new(Code::CLUSTER_AUTHORIZATION_FAILED, reason),
+            LinkError::Refused(reason) | LinkError::Lost(reason) => {
+                Error::new(Code::NOT_CONTROLLER, reason)
+            }
+            LinkError::Authentication(reason) => {
+                Error::new(Code::CLUSTER_AUTHORIZATION_FAILED, reason)
+            }
         })
     }
 

@@ -5,7 +5,9 @@
 use bytes::Bytes;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use wellhead_quorum::{MetadataBatch, Checkpoint, CommittedBatch, Member, Quorum, QuorumError, QuorumStatus};
+use wellhead_quorum::{
+    Checkpoint, CommittedBatch, Member, MetadataBatch, Quorum, QuorumError, QuorumStatus,
+};
 
 /// See the module.
 pub enum MetadataQuorum {
@@ -77,7 +79,11 @@ impl MetadataQuorum {
             _ => None,
         }
     }
-    pub async fn propose_in(&self, term: u64, batch: MetadataBatch) -> Result<CommittedBatch, QuorumError> {
+    pub async fn propose_in(
+        &self,
+        term: u64,
+        batch: MetadataBatch,
+    ) -> Result<CommittedBatch, QuorumError> {
         match self {
             MetadataQuorum::Native(q) => q.propose_in(term, batch).await,
             MetadataQuorum::Kafka(_) => Err(managed_by_kafka()),

@@ -83,7 +83,13 @@ impl Secret {
     }
 
     /// What `side` shows the other one.
-    pub fn prove(&self, cluster: &str, side: HandshakeRole, initiator: &Party, responder: &Party) -> [u8; 32] {
+    pub fn prove(
+        &self,
+        cluster: &str,
+        side: HandshakeRole,
+        initiator: &Party,
+        responder: &Party,
+    ) -> [u8; 32] {
         self.mac(cluster, side, initiator, responder).finalize().into_bytes().into()
     }
 
@@ -99,7 +105,13 @@ impl Secret {
         self.mac(cluster, side, initiator, responder).verify_slice(proof).is_ok()
     }
 
-    fn mac(&self, cluster: &str, side: HandshakeRole, initiator: &Party, responder: &Party) -> Hmac<Sha256> {
+    fn mac(
+        &self,
+        cluster: &str,
+        side: HandshakeRole,
+        initiator: &Party,
+        responder: &Party,
+    ) -> Hmac<Sha256> {
         let mut mac = Hmac::<Sha256>::new_from_slice(&self.0).expect("a key may have any length");
         mac.update(match side {
             HandshakeRole::Initiator => b"wellhead node 1, asking   ",

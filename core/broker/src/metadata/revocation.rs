@@ -34,7 +34,12 @@ pub(crate) struct Revocation(Mutex<BTreeMap<u64, (Arc<Peer>, StoredCredential)>>
 
 impl Revocation {
     /// Returns false if the credential has changed since it was verified.
-    pub(crate) fn watch(&self, image: &MetadataImage, peer: &Arc<Peer>, used: StoredCredential) -> bool {
+    pub(crate) fn watch(
+        &self,
+        image: &MetadataImage,
+        peer: &Arc<Peer>,
+        used: StoredCredential,
+    ) -> bool {
         let valid = used.is_in(image);
         if valid {
             self.0.lock().insert(peer.id, (peer.clone(), used));

@@ -6,7 +6,7 @@ use std::io;
 use std::path::Path;
 use wellhead_base::env::{Disk, OpenMode};
 use wellhead_record::Batches;
-use wellhead_state::image::{MetadataImage, ImageLoader, ImageSettings};
+use wellhead_state::image::{ImageLoader, ImageSettings, MetadataImage};
 
 /// The folder in which `cluster recover` keeps its input while it rewrites a data directory.
 pub(crate) const STAGING: &str = "cluster-recovery.pending";

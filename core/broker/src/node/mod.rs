@@ -18,14 +18,14 @@ pub(crate) use catch_up::StaleMetadata;
 use crate::cluster::{Cluster, Membership, controller_client};
 use crate::commands;
 use crate::coordinator::GroupCoordinator;
+use crate::fetch_session::FetchSessionCache;
 use crate::log_dirs::ReplicaDir;
-use crate::request_metrics::{Metered, RequestMetrics};
 use crate::new_connections::NewConnections;
 use crate::partitions::Partition;
+use crate::request_metrics::{Metered, RequestMetrics};
 use crate::schema_registry::SchemaRegistry;
-use crate::security::sasl_state::SaslExchanges;
 use crate::security::quotas::{Quota, QuotaType, Quotas};
-use crate::fetch_session::FetchSessionCache;
+use crate::security::sasl_state::SaslExchanges;
 use crate::waiters::Waiters;
 use parking_lot::Mutex;
 use std::ops::Deref;
@@ -35,8 +35,8 @@ use wellhead_base::Result;
 use wellhead_base::env::{Clock, Rng};
 use wellhead_net::{Endpoint, Peer};
 use wellhead_state::image::{
-    self, CreateTopics, CreatedTopic, Decision, DeleteTopic, DeletedTopic, MetadataImage, PartitionChange,
-    Record, Topic,
+    self, CreateTopics, CreatedTopic, Decision, DeleteTopic, DeletedTopic, MetadataImage,
+    PartitionChange, Record, Topic,
 };
 use wellhead_wire::ApiKey;
 

@@ -11,7 +11,7 @@ mod preferred;
 #[cfg(test)]
 mod tests;
 
-pub use crate::changes::{FollowerSessions, ChangedPartitions};
+pub use crate::changes::{ChangedPartitions, FollowerSessions};
 pub use crate::replica_state::LeaderState;
 pub use leader_hint::LeaderHint;
 
@@ -23,7 +23,9 @@ use wellhead_base::bugs::{self, Bug};
 use wellhead_log::{AppendError, LogError, PartitionLog};
 use wellhead_record::{BatchRef, Batches};
 use wellhead_state::image::PartitionRole;
-use wellhead_state::replica::{ReplicaEnds, EpochEnd, ReplicaFetch, LogMatch, IsrProposal, Replica, FollowerStep};
+use wellhead_state::replica::{
+    EpochEnd, FollowerStep, IsrProposal, LogMatch, Replica, ReplicaEnds, ReplicaFetch,
+};
 
 /// What a follower asks of its leader next; the offset is its acknowledgement of all before it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -60,7 +62,8 @@ impl Partition {
         // Here, as nobody may wait for it behind the machine's lock.
         let _ = self.log.load();
         // Who holds no replica follows nobody.
-        let role = if role.replicas.contains(&me) { role } else { PartitionRole { leader: -1, ..role } };
+        let role =
+            if role.replicas.contains(&me) { role } else { PartitionRole { leader: -1, ..role } };
         let (epoch, leads, has_min_isr) =
             (role.leader_epoch, role.leader == me, role.isr.len() >= role.min_isr);
         let shared = &*self.replica_state;
@@ -82,7 +85,8 @@ impl Partition {
                 } else {
                     self.log.checkpointed_watermark()
                 };
-                state.replica = Replica::Idle { watermark: known.min(log_ends(&self.log).appended) };
+                state.replica =
+                    Replica::Idle { watermark: known.min(log_ends(&self.log).appended) };
                 state.may_be_stale = log_ends(&self.log).appended > 0;
             }
             state.partition_epoch = role.partition_epoch;
@@ -144,7 +148,8 @@ impl Partition {
             return Err(Code::NOT_LEADER_FOR_PARTITION);
         };
         // The follower may know of an append before its hook has run.
-        leader.on_log_advanced(ReplicaEnds { appended: written.appended, durable: written.durable });
+        leader
+            .on_log_advanced(ReplicaEnds { appended: written.appended, durable: written.durable });
         leader.set_log_start(self.start_for_followers(self.log.log_start_offset()));
         let outcome = leader.fetch(now_ms, fetch, |_| ours)?;
         let moved = set_high_watermark(&self.log, leader.watermark());
@@ -225,7 +230,11 @@ impl Partition {
 
     /// Takes the leader's answer: cuts the log, or appends and takes on the watermark. An answer of
     /// another leader than the one that is followed now changes nothing.
-    pub fn on_leader_response(&self, wall_ms: i64, response: LeaderResponse<'_>) -> Result<(), AppendError> {
+    pub fn on_leader_response(
+        &self,
+        wall_ms: i64,
+        response: LeaderResponse<'_>,
+    ) -> Result<(), AppendError> {
         let guard = self.replica_state.follower_write.lock();
         let result = self.apply_response(wall_ms, response);
         drop(guard);
@@ -257,7 +266,11 @@ impl Partition {
         wall_ms.saturating_sub(newest) >= config.delete_retention_ms
     }
 
-    fn apply_response(&self, wall_ms: i64, response: LeaderResponse<'_>) -> Result<(), AppendError> {
+    fn apply_response(
+        &self,
+        wall_ms: i64,
+        response: LeaderResponse<'_>,
+    ) -> Result<(), AppendError> {
         let epoch = response.leader_epoch;
         let offsets = self.log.offsets()?;
         let (step, watermark) = match &mut self.replica_state.state.lock().replica {
@@ -275,7 +288,8 @@ impl Partition {
             FollowerStep::Refuse(offset) => return Err(truncation_refused(offset, watermark)),
             FollowerStep::Truncate(offset) => {
                 self.log.truncate_as_follower(offset, epoch)?;
-                if let Some(kept) = response.diverges.map(|d| d.end).filter(|end| *end < watermark) {
+                if let Some(kept) = response.diverges.map(|d| d.end).filter(|end| *end < watermark)
+                {
                     tracing::warn!(
                         "{}-{}: after an unclean election, {} committed record(s) from offset \
                          {kept} on are truncated",
@@ -286,7 +300,9 @@ impl Partition {
                 }
                 return Ok(());
             }
-            FollowerStep::Append if self.missed_deletes(wall_ms, offsets.log_end, response.records) => {
+            FollowerStep::Append
+                if self.missed_deletes(wall_ms, offsets.log_end, response.records) =>
+            {
                 self.log.distrust("it is older than delete.retention.ms and may lack tombstones");
                 return Ok(());
             }
@@ -300,7 +316,8 @@ impl Partition {
             self.log.truncate_fully_and_start_at(response.high_watermark, epoch)?;
         } else if !response.records.is_empty() {
             // The leader's records were deleted up to the middle of a batch, which it keeps whole.
-            let first = BatchRef::parse(response.records).map_or(offsets.log_end, |b| b.base_offset());
+            let first =
+                BatchRef::parse(response.records).map_or(offsets.log_end, |b| b.base_offset());
             if empty && first < offsets.log_end {
                 self.log.truncate_fully_and_start_at(first, epoch)?;
             }
@@ -327,7 +344,8 @@ impl Partition {
     /// Raises the log starts of these followers to their leaders', durably. All callers pass the
     /// partitions in the same order, each once. Blocks on the disk.
     pub(crate) fn adopt_starts(partitions: &[&Self]) -> Vec<Result<(), LogError>> {
-        let guards: Vec<_> = partitions.iter().map(|p| p.replica_state.follower_write.lock()).collect();
+        let guards: Vec<_> =
+            partitions.iter().map(|p| p.replica_state.follower_write.lock()).collect();
         let start = |p: &Self| {
             let pending = p.replica_state.state.lock().pending_start.take();
             pending.filter(|(epoch, _)| *epoch == p.leader_epoch()).map_or(0, |(_, start)| start)

@@ -5,7 +5,9 @@ use super::*;
 use std::sync::Arc;
 use wellhead_base::TopicId;
 use wellhead_base::env::{Clock, ManualClock, Rng};
-use wellhead_log::{AppendResult, CommitMode, LogConfig, LogDir, LogDirOptions, ReadUpTo, real_disk};
+use wellhead_log::{
+    AppendResult, CommitMode, LogConfig, LogDir, LogDirOptions, ReadUpTo, real_disk,
+};
 use wellhead_record::{BatchBuilder, Batches, BuilderOptions, NO_HEADERS};
 
 const LAG_MS: i64 = 1_000;
@@ -137,7 +139,8 @@ impl Cluster {
             last_epoch,
             log_start,
         };
-        let response = leader.on_follower_fetch(self.now(), &fetch).unwrap_or_else(|e| panic!("{ask:?}: {e}"));
+        let response =
+            leader.on_follower_fetch(self.now(), &fetch).unwrap_or_else(|e| panic!("{ask:?}: {e}"));
         let offsets = leader.log.offsets().unwrap();
         let (mut records, diverges) = match response {
             LogMatch::Diverges(at) => (Vec::new(), Some(at)),
@@ -152,7 +155,13 @@ impl Cluster {
         follower
             .on_leader_response(
                 self.now(),
-                LeaderResponse { leader_epoch, diverges, high_watermark, log_start, records: &mut records },
+                LeaderResponse {
+                    leader_epoch,
+                    diverges,
+                    high_watermark,
+                    log_start,
+                    records: &mut records,
+                },
             )
             .unwrap();
         Partition::adopt_starts(&[follower]).remove(0).unwrap();
@@ -229,7 +238,8 @@ async fn who_waits_hears_of_the_watermark_and_of_the_end_of_a_leadership() {
         assert!(tokio::time::timeout(Duration::from_millis(1), &mut waits).await.is_err());
         if lost {
             // Of the role alone: the borrow of the cluster is the waiter's.
-            let role = PartitionRole { leader: 2, leader_epoch: 2, partition_epoch: 9, ..c.role.clone() };
+            let role =
+                PartitionRole { leader: 2, leader_epoch: 2, partition_epoch: 9, ..c.role.clone() };
             c.leader().p().assign(c.now(), 1, role);
         } else {
             c.settle();

@@ -10,9 +10,9 @@
 //! A follower is always in one of these states: asked for (`asking`), written and not synced
 //! (`unsynced`, then `late`), or left out until a time (`pauses`).
 
-use super::session::{FetchSessionHandler, PartitionFetch};
+use super::fetcher_manager::{FetcherClass, FetcherCommand, FetcherId, FetcherManager, Inbox};
 use super::in_flight::{FetchResult, InFlightRequests};
-use super::fetcher_manager::{FetcherClass, Inbox, FetcherId, FetcherManager, FetcherCommand};
+use super::session::{FetchSessionHandler, PartitionFetch};
 use super::{FETCH, Key, ReplicationContext};
 use crate::inter_broker::links::LinkError;
 use crate::partitions::Partition;
@@ -85,7 +85,12 @@ pub(super) struct ReplicaFetcher {
 }
 
 impl ReplicaFetcher {
-    pub fn new(source: FetcherId, context: Arc<ReplicationContext>, manager: Arc<FetcherManager>, inbox: Arc<Inbox>) -> ReplicaFetcher {
+    pub fn new(
+        source: FetcherId,
+        context: Arc<ReplicationContext>,
+        manager: Arc<FetcherManager>,
+        inbox: Arc<Inbox>,
+    ) -> ReplicaFetcher {
         let now = Instant::now();
         ReplicaFetcher {
             source,
@@ -180,7 +185,10 @@ impl ReplicaFetcher {
         if now >= self.next_refresh {
             self.next_refresh = now + REFRESH_INTERVAL;
             self.due.extend(
-                self.followers.iter().filter(|(_, f)| f.paused_until.is_none()).map(|(key, _)| *key),
+                self.followers
+                    .iter()
+                    .filter(|(_, f)| f.paused_until.is_none())
+                    .map(|(key, _)| *key),
             );
         }
     }
@@ -188,7 +196,10 @@ impl ReplicaFetcher {
     fn next_deadline(&self) -> Instant {
         let sync_deadline = (!self.unsynced.is_empty()).then_some(self.sync_deadline);
         let pause = self.pauses.first().map(|(until, _)| *until);
-        [sync_deadline, pause, self.backoff_until].into_iter().flatten().fold(self.next_refresh, Instant::min)
+        [sync_deadline, pause, self.backoff_until]
+            .into_iter()
+            .flatten()
+            .fold(self.next_refresh, Instant::min)
     }
 
     fn refresh_due(&mut self) {
@@ -237,7 +248,10 @@ impl ReplicaFetcher {
             Some(position) if position.leader == self.source.leader => {
                 self.session.set(
                     key,
-                    PartitionFetch::new(&position, if probes { bytes_max.min(PROBE_BYTES) } else { bytes_max }),
+                    PartitionFetch::new(
+                        &position,
+                        if probes { bytes_max.min(PROBE_BYTES) } else { bytes_max },
+                    ),
                 );
             }
             // Its role has changed, and the word about it is under way.
@@ -264,7 +278,9 @@ impl ReplicaFetcher {
         let wanted = match self.in_flight.len() {
             0 => {
                 !self.session.is_empty()
-                    || self.followers.is_empty() && self.session.is_established() && self.session.has_changes()
+                    || self.followers.is_empty()
+                        && self.session.is_established()
+                        && self.session.has_changes()
             }
             1 => self.session.is_established() && self.session.has_changes(),
             _ => false,
@@ -313,7 +329,8 @@ impl ReplicaFetcher {
                 self.source.leader
             );
         }
-        let (mut bytes_since_yield, from_kafka) = (0, self.context.is_kafka_broker(self.source.leader));
+        let (mut bytes_since_yield, from_kafka) =
+            (0, self.context.is_kafka_broker(self.source.leader));
         let mut new_starts = BTreeMap::new();
         for mut one in fetched {
             if from_kafka && one.code == Code::OFFSET_OUT_OF_RANGE {
@@ -356,7 +373,11 @@ impl ReplicaFetcher {
         for ((key, partition), result) in partitions.iter().zip(results) {
             if let Err(e) = result {
                 self.on_append_error(*key, partition, &e.into());
-            } else if self.followers.get(key).is_some_and(|follower| follower.paused_until.is_none()) {
+            } else if self
+                .followers
+                .get(key)
+                .is_some_and(|follower| follower.paused_until.is_none())
+            {
                 self.due.insert(*key);
             }
         }
@@ -389,7 +410,9 @@ impl ReplicaFetcher {
         }
         self.context.throttle(key, records.len());
         let whole = appendable_range(records, requested.offset);
-        if self.context.is_kafka_broker(self.source.leader) && has_transactions(&records[whole.clone()]) {
+        if self.context.is_kafka_broker(self.source.leader)
+            && has_transactions(&records[whole.clone()])
+        {
             // Readers of committed records could not be told here which of them count.
             let message = "they are of transactions, which are not supported yet: leave this \
                            partition to Apache Kafka"
@@ -509,9 +532,9 @@ impl ReplicaFetcher {
         self.in_flight.clear();
         self.session.restart();
         self.back_off(&match e {
-            LinkError::Refused(reason) | LinkError::Authentication(reason) | LinkError::Lost(reason) => {
-                reason.clone()
-            }
+            LinkError::Refused(reason)
+            | LinkError::Authentication(reason)
+            | LinkError::Lost(reason) => reason.clone(),
         });
     }
 

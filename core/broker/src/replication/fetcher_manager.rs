@@ -64,7 +64,11 @@ struct Assignment {
 
 impl Assignment {
     fn source(self) -> FetcherId {
-        if self.catching_up { FetcherId { class: FetcherClass::CatchUp, ..self.home } } else { self.home }
+        if self.catching_up {
+            FetcherId { class: FetcherClass::CatchUp, ..self.home }
+        } else {
+            self.home
+        }
     }
 }
 
@@ -93,15 +97,22 @@ impl FetcherManager {
     pub fn assign(self: &Arc<Self>, key: Key, home: Option<FetcherId>) {
         let mut state = self.state.lock();
         let old = state.assignments.get(&key).copied();
-        let stays = |home: FetcherId| old.is_some_and(|o| o.catching_up && o.home.leader == home.leader);
-        self.move_to(&mut state, key, home.map(|home| Assignment { home, catching_up: stays(home) }));
+        let stays =
+            |home: FetcherId| old.is_some_and(|o| o.catching_up && o.home.leader == home.leader);
+        self.move_to(
+            &mut state,
+            key,
+            home.map(|home| Assignment { home, catching_up: stays(home) }),
+        );
     }
 
     /// Its fetcher finds it far behind, or no longer. Nothing happens if it was placed elsewhere
     /// meanwhile.
     pub fn set_catching_up(self: &Arc<Self>, key: Key, from: FetcherId, catching_up: bool) {
         let mut state = self.state.lock();
-        if let Some(assignment) = state.assignments.get(&key).copied().filter(|s| s.source() == from) {
+        if let Some(assignment) =
+            state.assignments.get(&key).copied().filter(|s| s.source() == from)
+        {
             self.move_to(&mut state, key, Some(Assignment { catching_up, ..assignment }));
         }
     }
@@ -137,10 +148,9 @@ impl FetcherManager {
         }
         let inbox = Arc::new(Inbox::default());
         state.inboxes.insert(source, inbox.clone());
-        state.tasks.push(
-            self.runtime
-                .spawn(ReplicaFetcher::new(source, self.context.clone(), self.clone(), inbox.clone()).run()),
-        );
+        state.tasks.push(self.runtime.spawn(
+            ReplicaFetcher::new(source, self.context.clone(), self.clone(), inbox.clone()).run(),
+        ));
         inbox
     }
 

@@ -58,8 +58,10 @@ impl LedPartitions {
 }
 
 pub(super) async fn run(context: Arc<ReplicationContext>, led: Arc<LedPartitions>) {
-    let every =
-        Duration::from_millis((context.config.lag_ms / SHRINK_CHECKS_PER_LAG_TIME).clamp(1, SHRINK_CHECK_INTERVAL_MAX_MS) as u64);
+    let every = Duration::from_millis(
+        (context.config.lag_ms / SHRINK_CHECKS_PER_LAG_TIME).clamp(1, SHRINK_CHECK_INTERVAL_MAX_MS)
+            as u64,
+    );
     let mut wait = Wait::new();
     wait.on(&led.waiters);
     let mut next = Instant::now() + every;
@@ -75,12 +77,17 @@ pub(super) async fn run(context: Arc<ReplicationContext>, led: Arc<LedPartitions
         }
         // What is left over is looked at after the same pause: roles come by the metadata log, not
         // with the answer.
-        let soon = if due.is_empty() { next } else { next.min(Instant::now() + EXPAND_CHECK_INTERVAL) };
+        let soon =
+            if due.is_empty() { next } else { next.min(Instant::now() + EXPAND_CHECK_INTERVAL) };
         wait.woken(soon).await;
     }
 }
 
-fn proposals(context: &ReplicationContext, led: &LedPartitions, keys: &[Key]) -> Vec<(Key, IsrProposal)> {
+fn proposals(
+    context: &ReplicationContext,
+    led: &LedPartitions,
+    keys: &[Key],
+) -> Vec<(Key, IsrProposal)> {
     let now = context.clock.mono_ms();
     let propose = |key: &Key| match context.open(*key) {
         Ok(partition) => Some((*key, partition.propose_isr(now, context.config.lag_ms)?)),
@@ -98,7 +105,9 @@ async fn submit(context: &ReplicationContext, proposals: &[(Key, IsrProposal)]) 
     let request = request(proposals);
     loop {
         match context.alter_partition(request.clone()).await {
-            Ok(response) if response.error_code == 0 => return apply_response(context, proposals, &response),
+            Ok(response) if response.error_code == 0 => {
+                return apply_response(context, proposals, &response);
+            }
             Ok(response) => tracing::debug!(
                 partitions = proposals.len(),
                 "the controller takes no ISR: {}",
@@ -139,7 +148,11 @@ fn request(proposals: &[(Key, IsrProposal)]) -> AlterPartitionRequest {
     AlterPartitionRequest { topics, ..AlterPartitionRequest::default() }
 }
 
-fn apply_response(context: &ReplicationContext, proposals: &[(Key, IsrProposal)], response: &AlterPartitionResponse) {
+fn apply_response(
+    context: &ReplicationContext,
+    proposals: &[(Key, IsrProposal)],
+    response: &AlterPartitionResponse,
+) {
     let now = context.clock.mono_ms();
     let answers: BTreeMap<Key, Code> = response
         .topics

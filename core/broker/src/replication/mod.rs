@@ -6,11 +6,11 @@
 //! and follower sync at the same time; the follower's next Fetch asks from behind it, and that is
 //! the acknowledgement.
 
-mod session;
 mod fetcher;
+mod fetcher_manager;
 mod in_flight;
 mod isr;
-mod fetcher_manager;
+mod session;
 
 use crate::config::{Config, rules};
 use crate::inter_broker::ClusterChannel;
@@ -19,10 +19,10 @@ use crate::local::LocalNode;
 use crate::partitions::Partition;
 use crate::security::kafka_nodes::KafkaNodes;
 use crate::throttle::{self, ThrottleSide};
+use fetcher_manager::{FetcherClass, FetcherId, FetcherManager};
 use in_flight::FetchFuture;
 use isr::LedPartitions;
 use parking_lot::Mutex;
-use fetcher_manager::{FetcherClass, FetcherId, FetcherManager};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::task::JoinHandle;
@@ -110,12 +110,18 @@ impl ReplicaManager {
                 .collect()
         };
         for (key, role) in roles {
-            running
-                .fetchers
-                .assign(key, if let ReplicaRole::Follower(source) = role { Some(source) } else { None });
-            running
-                .led
-                .set(key, if let ReplicaRole::Leader { under_replicated } = role { Some(under_replicated) } else { None });
+            running.fetchers.assign(
+                key,
+                if let ReplicaRole::Follower(source) = role { Some(source) } else { None },
+            );
+            running.led.set(
+                key,
+                if let ReplicaRole::Leader { under_replicated } = role {
+                    Some(under_replicated)
+                } else {
+                    None
+                },
+            );
         }
         running.led.wake();
     }
@@ -168,7 +174,9 @@ impl ReplicaRole {
             return ReplicaRole::Inactive;
         }
         if p.leader == me {
-            return ReplicaRole::Leader { under_replicated: p.isr.len() < p.replicas.len() || p.recovering };
+            return ReplicaRole::Leader {
+                under_replicated: p.isr.len() < p.replicas.len() || p.recovering,
+            };
         }
         if page_cache.0 != topic.id {
             *page_cache = (topic.id, rules(config, image, topic).page_cache);
@@ -239,10 +247,9 @@ impl ReplicationContext {
     }
 
     fn fetch(&self, source: FetcherId, mut request: FetchRequest, within: Duration) -> FetchFuture {
-        let address = self
-            .local
-            .upgrade()
-            .and_then(|local| local.metadata.image().node(source.leader).map(NodeAddress::of_broker));
+        let address = self.local.upgrade().and_then(|local| {
+            local.metadata.image().node(source.leader).map(NodeAddress::of_broker)
+        });
         let channel = self.channel.upgrade();
         Box::pin(async move {
             let channel = channel.ok_or_else(|| LinkError::Lost(STOPPING.into()))?;
@@ -272,7 +279,11 @@ impl ReplicationContext {
 
     /// Where the leader's log of a partition begins. Ours say it with their answers, also with
     /// OFFSET_OUT_OF_RANGE.
-    async fn leader_log_start(&self, source: FetcherId, (topic, partition): Key) -> Result<i64, LinkError> {
+    async fn leader_log_start(
+        &self,
+        source: FetcherId,
+        (topic, partition): Key,
+    ) -> Result<i64, LinkError> {
         let requested = self.local.upgrade().and_then(|local| {
             let image = local.metadata.image();
             Some((
@@ -316,7 +327,13 @@ async fn leader_log_start(
         ListOffsetsRequest { replica_id: channel.node_id, topics, ..ListOffsetsRequest::default() };
     let response = channel
         .links
-        .request(address, Lane::Replicas(source.class as u8), &request, LIST_OFFSETS, REQUEST_TIMEOUT)
+        .request(
+            address,
+            Lane::Replicas(source.class as u8),
+            &request,
+            LIST_OFFSETS,
+            REQUEST_TIMEOUT,
+        )
         .await?;
     match response.topics.first().and_then(|t| t.partitions.first()) {
         Some(p) if p.error_code == 0 && p.offset >= 0 => Ok(p.offset),
@@ -325,8 +342,9 @@ async fn leader_log_start(
             address.node,
             Code(p.error_code)
         ))),
-        None => {
-            Err(LinkError::Lost(format!("broker {} does not say where its log begins", address.node)))
-        }
+        None => Err(LinkError::Lost(format!(
+            "broker {} does not say where its log begins",
+            address.node
+        ))),
     }
 }

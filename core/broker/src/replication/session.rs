@@ -74,8 +74,9 @@ impl FetchSessionHandler {
         if before.is_some_and(|k| k.fetch == fetch) {
             return;
         }
-        let epoch_since =
-            before.filter(|k| k.fetch.leader_epoch == fetch.leader_epoch).and_then(|k| k.epoch_since);
+        let epoch_since = before
+            .filter(|k| k.fetch.leader_epoch == fetch.leader_epoch)
+            .and_then(|k| k.epoch_since);
         self.partitions.insert(key, SessionPartition { fetch, since: None, epoch_since });
         self.changed.insert(key);
     }
@@ -270,7 +271,10 @@ mod tests {
         assert_eq!(a.requested(A, first), None, "not said yet");
         let (second, _) = a.request(500);
         assert_eq!((a.requested(A, first), a.requested(A, second)), (None, Some(fetch(11))));
-        assert_eq!((a.requested(B, first), a.requested(B, second)), (Some(fetch(20)), Some(fetch(20))));
+        assert_eq!(
+            (a.requested(B, first), a.requested(B, second)),
+            (Some(fetch(20)), Some(fetch(20)))
+        );
         // Its watermark counts as long as the same leader is followed.
         assert_eq!((a.requested_epoch(A, first), a.requested_epoch(A, second)), (Some(3), Some(3)));
         a.set(A, PartitionFetch { leader_epoch: 4, ..fetch(11) });

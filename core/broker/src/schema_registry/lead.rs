@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout_at};
 use wellhead_base::Code;
 use wellhead_log::AppendOrigin;
 use wellhead_record::{BatchBuilder, BuilderOptions, NO_HEADERS};
-use wellhead_registry::{RestResponse, Record, TOPIC, too_large};
+use wellhead_registry::{Record, RestResponse, TOPIC, too_large};
 
 /// How long a change may take, from its wait for its turn until it is durable.
 pub const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -63,8 +63,10 @@ impl SchemaRegistry {
     /// The topic, if this node leads it and shows all that an earlier leader has.
     fn led(&self) -> Result<Replica, Outcome> {
         let replica = self.replica()?;
-        let not_now = |reason: &str| Outcome::NotApplied(format!("node {} {reason}", self.local().node_id()));
-        let replaced = self.membership.cluster().is_some_and(|c| c.may_have_lost_leadership(TOPIC, 0));
+        let not_now =
+            |reason: &str| Outcome::NotApplied(format!("node {} {reason}", self.local().node_id()));
+        let replaced =
+            self.membership.cluster().is_some_and(|c| c.may_have_lost_leadership(TOPIC, 0));
         if replaced || replica.partition.check_leader().is_err() {
             return Err(not_now(&format!("does not lead {TOPIC}, or is cut off from the others")));
         }
@@ -100,7 +102,8 @@ impl SchemaRegistry {
                 rest = after;
             }
             let mut batch = builder.finish().map_err(|e| broken(e.to_string()))?;
-            let appended = partition.append_in_epoch(epoch, &mut batch, AppendOrigin::Client, clock);
+            let appended =
+                partition.append_in_epoch(epoch, &mut batch, AppendOrigin::Client, clock);
             last = appended.map(|a| a.last_offset).map_err(|e| match e.code {
                 Code::MSG_SIZE_TOO_LARGE => Outcome::Response(RestResponse::from(too_large(format!(
                     "the schema does not fit into the topic {TOPIC}: {e}; its max.message.bytes \

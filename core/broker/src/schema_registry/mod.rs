@@ -22,7 +22,7 @@ pub(crate) use message::RegistryRequest;
 
 use crate::cluster::{Cluster, Membership};
 use crate::commands;
-use crate::inter_broker::links::{RpcKind, Lane, LinkError};
+use crate::inter_broker::links::{Lane, LinkError, RpcKind};
 use crate::local::LocalNode;
 use crate::partitions::Partition;
 use bytes::Bytes;
@@ -34,7 +34,7 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout};
 use wellhead_base::{Code, TopicId};
-use wellhead_registry::{RestResponse, Decision, RegistryError, Request, TOPIC, store_error};
+use wellhead_registry::{Decision, RegistryError, Request, RestResponse, TOPIC, store_error};
 
 /// How long a request waits for a leader: longer than it takes to replace one that hangs.
 const LEADER_WAIT: Duration = Duration::from_secs(10);
@@ -123,8 +123,10 @@ impl SchemaRegistry {
             }
             let over = Instant::now() >= end || self.local().stopping();
             if maybe_applied && (over || !request.is_idempotent()) {
-                return store_error(format!("a change that this asks for may still be made: {reason}"))
-                    .into();
+                return store_error(format!(
+                    "a change that this asks for may still be made: {reason}"
+                ))
+                .into();
             }
             if over {
                 return store_error(reason).into();
@@ -151,7 +153,8 @@ impl SchemaRegistry {
         request: &RegistryRequest,
         budget: Budget,
     ) -> Result<RestResponse, Outcome> {
-        let read_only = self.route(&RegistryRequest { may_write: false, ..request.clone() }, budget).await;
+        let read_only =
+            self.route(&RegistryRequest { may_write: false, ..request.clone() }, budget).await;
         match read_only {
             Ok(response) if response.status == FORBIDDEN && request.may_write => {}
             Err(Outcome::Unknown(reason)) => return Err(Outcome::NotApplied(reason)),
@@ -163,7 +166,11 @@ impl SchemaRegistry {
         self.route(request, Budget::Full).await
     }
 
-    async fn route(self: &Arc<Self>, request: &RegistryRequest, budget: Budget) -> Result<RestResponse, Outcome> {
+    async fn route(
+        self: &Arc<Self>,
+        request: &RegistryRequest,
+        budget: Budget,
+    ) -> Result<RestResponse, Outcome> {
         let leader = self.leader()?;
         match self.membership.cluster().filter(|c| c.node_id != leader) {
             None => self.handle_as_leader(request, budget).await,
@@ -200,7 +207,9 @@ impl SchemaRegistry {
 
     async fn create_topic(&self) -> Result<(), Outcome> {
         let created = commands::create_missing(&self.membership, vec![TOPIC.to_owned()]).await;
-        let Some(e) = created.map_or_else(Some, |mut m| m.pop()?.result.err()) else { return Ok(()) };
+        let Some(e) = created.map_or_else(Some, |mut m| m.pop()?.result.err()) else {
+            return Ok(());
+        };
         let reason = format!("the topic {TOPIC} cannot be made: {e}");
         match e.code {
             Code::TOPIC_ALREADY_EXISTS => Ok(()),
@@ -225,7 +234,8 @@ impl SchemaRegistry {
             Err(e) => return failed(format!("it cannot be passed on to node {leader}: {e}")),
         };
         let lane = Lane::Schemas { changes: request.may_write, large: budget == Budget::Full };
-        let sent = cluster.links.send_internal(RpcKind::Schemas, &address, lane, message, FORWARD_TIMEOUT);
+        let sent =
+            cluster.links.send_internal(RpcKind::Schemas, &address, lane, message, FORWARD_TIMEOUT);
         let replaced = async {
             while self.leader() == Ok(leader) && !self.local().stopping() {
                 // Of another leader a node that is cut off would never hear.

@@ -117,7 +117,11 @@ impl Authorizer {
     }
 
     /// Whether this node neither authenticates clients nor enforces ACLs.
-    pub(crate) fn is_security_disabled(&self, metadata: &MetadataStore, listener_security: &[ListenerSecurity]) -> bool {
+    pub(crate) fn is_security_disabled(
+        &self,
+        metadata: &MetadataStore,
+        listener_security: &[ListenerSecurity],
+    ) -> bool {
         !listener_security.iter().any(ListenerSecurity::authenticates) && !self.enforces(metadata)
     }
 
@@ -186,10 +190,14 @@ impl RequestAuthorizer {
         allowed
     }
     pub fn topic(&self, operation: Operation, name: &str) -> Result<(), Code> {
-        self.authorize(operation, Kind::Topic, name).then_some(()).ok_or(Code::TOPIC_AUTHORIZATION_FAILED)
+        self.authorize(operation, Kind::Topic, name)
+            .then_some(())
+            .ok_or(Code::TOPIC_AUTHORIZATION_FAILED)
     }
     pub fn group(&self, operation: Operation, name: &str) -> Result<(), Code> {
-        self.authorize(operation, Kind::Group, name).then_some(()).ok_or(Code::GROUP_AUTHORIZATION_FAILED)
+        self.authorize(operation, Kind::Group, name)
+            .then_some(())
+            .ok_or(Code::GROUP_AUTHORIZATION_FAILED)
     }
     pub fn cluster(&self, operation: Operation) -> Result<(), Code> {
         let allowed = self.authorize(operation, Kind::Cluster, CLUSTER);
@@ -200,7 +208,13 @@ impl RequestAuthorizer {
     pub fn permits_any_topic(&self, operation: Operation) -> bool {
         let Some(c) = &self.0 else { return true };
         c.check(|acls| {
-            acls.authorize_by_resource_type(&c.principal, &c.host, operation, Kind::Topic, c.allow_if_no_acl)
+            acls.authorize_by_resource_type(
+                &c.principal,
+                &c.host,
+                operation,
+                Kind::Topic,
+                c.allow_if_no_acl,
+            )
         })
     }
 

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 use wellhead_auth::Secret;
 use wellhead_base::props::broker::parse_dynamic_listener_property;
-use wellhead_net::tls::{self, ProtocolOptions, ClientAuth, ServerSettings};
+use wellhead_net::tls::{self, ClientAuth, ProtocolOptions, ServerSettings};
 
 /// What says which keys and certificates a listener has, and how it speaks TLS.
 const TLS_PROPERTIES: [&str; 11] = [
@@ -133,9 +133,12 @@ fn server(all: &TlsProperties) -> PropertyResult<(tls::Server, Vec<u8>, Option<S
         (None, None) => Ok(Vec::new()),
     };
     let ca_certificates = ca_certificates.map_err(|e| ("ssl.truststore.location", e))?;
-    let protocols =
-        ProtocolOptions { versions: list("ssl.enabled.protocols"), ciphers: list("ssl.cipher.suites") };
-    let (own, validity_problem) = (tls::leaf_certificate(&identity), tls::validity_problem(&identity));
+    let protocols = ProtocolOptions {
+        versions: list("ssl.enabled.protocols"),
+        ciphers: list("ssl.cipher.suites"),
+    };
+    let (own, validity_problem) =
+        (tls::leaf_certificate(&identity), tls::validity_problem(&identity));
     let server = tls::Server::new(&ServerSettings {
         identity,
         client_auth: client_auth(all),
@@ -148,7 +151,9 @@ fn server(all: &TlsProperties) -> PropertyResult<(tls::Server, Vec<u8>, Option<S
 impl super::ListenerSecurity {
     /// `ssl.client.auth=required`.
     pub(crate) fn requires_certificate(&self) -> bool {
-        self.tls.as_ref().is_some_and(|tls| client_auth(&tls.static_properties) == ClientAuth::Required)
+        self.tls
+            .as_ref()
+            .is_some_and(|tls| client_auth(&tls.static_properties) == ClientAuth::Required)
     }
 }
 
@@ -159,11 +164,13 @@ impl ListenerTls {
             .map(|name| (name, Secret(of("", name))))
             .filter(|(_, text)| !text.0.is_empty())
             .collect();
-        let (files, (server, certificate, validity_problem)) = (file_versions(&static_properties), server(&static_properties)?);
+        let (files, (server, certificate, validity_problem)) =
+            (file_versions(&static_properties), server(&static_properties)?);
         if let Some(reason) = validity_problem {
             tracing::error!("ssl.keystore.location: {reason}");
         }
-        let now = LoadedTls { files, server, certificate, dynamic_properties: TlsProperties::new() };
+        let now =
+            LoadedTls { files, server, certificate, dynamic_properties: TlsProperties::new() };
         Ok(ListenerTls {
             requests_client_certificate: client_auth(&static_properties) != ClientAuth::None,
             static_properties,
@@ -193,7 +200,8 @@ impl ListenerTls {
         }
         match server(&all) {
             Ok((server, certificate, validity_problem)) => {
-                *self.current.write() = LoadedTls { server, certificate, dynamic_properties: dynamic, files };
+                *self.current.write() =
+                    LoadedTls { server, certificate, dynamic_properties: dynamic, files };
                 match validity_problem {
                     Some(reason) => tracing::error!(
                         "{listener}: new connections get the new certificate, and {reason}"
@@ -211,12 +219,16 @@ impl ListenerTls {
 
     /// What would be wrong with the certificate's time, or the error of what cannot be read.
     pub fn validate(&self, dynamic: &TlsProperties) -> PropertyResult<Option<String>> {
-        server(&merge(&self.static_properties, dynamic)).map(|(_, _, validity_problem)| validity_problem)
+        server(&merge(&self.static_properties, dynamic))
+            .map(|(_, _, validity_problem)| validity_problem)
     }
 }
 
 /// What was set for this listener while the node runs.
-pub(super) fn dynamic_properties(settings: Option<&BTreeMap<String, String>>, listener: &Listener) -> TlsProperties {
+pub(super) fn dynamic_properties(
+    settings: Option<&BTreeMap<String, String>>,
+    listener: &Listener,
+) -> TlsProperties {
     let of_it = |(name, value): (&String, &String)| {
         let (of, property) = parse_dynamic_listener_property(name)?;
         (listener.name.as_ref() == Some(&of) && !value.is_empty())

@@ -6,13 +6,13 @@
 //! metadata or the clock that it needs.
 
 pub(crate) mod audit;
+pub mod authorizer;
 mod certificates;
 mod files;
 pub mod kafka_nodes;
-pub mod sasl_state;
 mod oauth;
 pub mod quotas;
-pub mod authorizer;
+pub mod sasl_state;
 
 use crate::listeners::Listener;
 use certificates::{ListenerTls, dynamic_properties};
@@ -41,8 +41,9 @@ impl ListenerOverrides {
         }
     }
     fn get(&self, listener: &Listener, mechanism: &str, name: &'static str) -> Option<&str> {
-        let of =
-            |mechanism: &str| self.values.get(&(listener.name.clone()?, mechanism.to_owned(), name));
+        let of = |mechanism: &str| {
+            self.values.get(&(listener.name.clone()?, mechanism.to_owned(), name))
+        };
         of(mechanism).or_else(|| of("")).map(|s| s.0.as_str()).filter(|v| !v.is_empty())
     }
 }
@@ -123,7 +124,8 @@ pub fn read(
                 .collect();
         }
         if security.mechanisms.iter().any(|m| m == "OAUTHBEARER") {
-            security.bearer = Some(OAuthValidator::new(&of, &list).map_err(|(name, reason)| bad(name, &reason))?);
+            security.bearer =
+                Some(OAuthValidator::new(&of, &list).map_err(|(name, reason)| bad(name, &reason))?);
         }
         if !listener.protocol.tls
             && !listener.addresses.iter().all(|a| a.ip().is_loopback())
@@ -177,10 +179,15 @@ pub(crate) fn validate_certificates(
     settings: &BTreeMap<String, String>,
 ) -> Result<(), String> {
     let has_tls = |name: &str| {
-        listener_security.iter().zip(listeners).any(|(d, l)| d.tls.is_some() && l.name.as_deref() == Some(name))
+        listener_security
+            .iter()
+            .zip(listeners)
+            .any(|(d, l)| d.tls.is_some() && l.name.as_deref() == Some(name))
     };
-    if let Some((name, _)) =
-        settings.keys().filter_map(|name| broker::parse_dynamic_listener_property(name)).find(|(l, _)| !has_tls(l))
+    if let Some((name, _)) = settings
+        .keys()
+        .filter_map(|name| broker::parse_dynamic_listener_property(name))
+        .find(|(l, _)| !has_tls(l))
     {
         return Err(format!("there is no listener {name} with TLS"));
     }

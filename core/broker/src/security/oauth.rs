@@ -109,7 +109,13 @@ impl OAuthValidator {
             .map_err(|e| ("sasl.jaas.config", e))?;
         let new = bearer(
             Jwks::default(),
-            KeySource::Url { place, trusted, display_url, refresh_interval, last: Mutex::new(None) },
+            KeySource::Url {
+                place,
+                trusted,
+                display_url,
+                refresh_interval,
+                last: Mutex::new(None),
+            },
         );
         // A provider that is away keeps nobody else from using this node.
         new.refresh("sasl.oauthbearer");
@@ -160,7 +166,10 @@ fn truststore(line: &str) -> Result<Option<tls::Client>, String> {
     }
     let module = jaas::parse(line)?;
     let path = module.get("ssl.truststore.location").unwrap_or_default();
-    let found = tls::read_ca_certificates(&read_file(path.as_ref())?, module.get("ssl.truststore.password"));
+    let found = tls::read_ca_certificates(
+        &read_file(path.as_ref())?,
+        module.get("ssl.truststore.password"),
+    );
     let ca_certificates = Some(found.map_err(|e| format!("{path}: {e}"))?);
     tls::Client::new(&tls::ClientSettings { ca_certificates, ..Default::default() }).map(Some)
 }
@@ -282,7 +291,8 @@ mod tests {
             "sasl.oauthbearer.sub.claim.name" => "sub".to_owned(),
             _ => String::new(),
         };
-        let bearer = OAuthValidator::new(&of, &|_| Vec::new()).map_err(|e| e.1).expect("a provider");
+        let bearer =
+            OAuthValidator::new(&of, &|_| Vec::new()).map_err(|e| e.1).expect("a provider");
         let check = |key: &Key| bearer.check(&key.token(), 1_800_000_000).map(|b| b.subject);
         assert_eq!(check(&OLD), Ok("ann".to_owned()));
         bearer.refresh("l"); // Nobody is asked, as nothing is new.

@@ -3,8 +3,8 @@
 //!
 //! Does not own: which quota applies (`state::image`), how requests wait (`api`).
 
-use super::sasl_state::address;
 use super::authorizer::is_operator;
+use super::sasl_state::address;
 use crate::metadata::MetadataStore;
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -66,7 +66,8 @@ impl Quotas {
         client_id: &str,
         kind: QuotaType,
     ) -> Option<Quota> {
-        let principal = metadata.has_quotas().then(|| peer.principal()).filter(|p| !is_operator(p))?;
+        let principal =
+            metadata.has_quotas().then(|| peer.principal()).filter(|p| !is_operator(p))?;
         let (entity, rate) = match kind {
             QuotaType::Connection => {
                 let ip = host::text(address(peer)?);

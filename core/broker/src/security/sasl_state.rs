@@ -43,7 +43,9 @@ impl SaslExchanges {
 
     /// `raw`: the words come without Kafka's request around them, as the first clients sent them.
     pub(crate) fn begin(&self, peer: &Peer, mechanism: &str, raw: bool) {
-        self.open.lock().insert(peer.id, SaslState::Chosen { mechanism: mechanism.to_owned(), raw });
+        self.open
+            .lock()
+            .insert(peer.id, SaslState::Chosen { mechanism: mechanism.to_owned(), raw });
     }
     /// Where it stands. It is over unless [`Self::go_on`] follows.
     pub(crate) fn take(&self, peer: &Peer) -> Option<SaslState> {

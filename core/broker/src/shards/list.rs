@@ -26,7 +26,10 @@ pub(super) struct Handover {
 
 impl Shards {
     /// All groups that this cluster member is responsible for, or an error: never some of them.
-    pub async fn list(self: &Arc<Self>, local: &LocalNode) -> CoordinatorResult<Vec<GroupOverview>> {
+    pub async fn list(
+        self: &Arc<Self>,
+        local: &LocalNode,
+    ) -> CoordinatorResult<Vec<GroupOverview>> {
         let deadline = Instant::now() + ELECTION_WAIT;
         loop {
             match self.try_list(local).await {
@@ -44,7 +47,10 @@ impl Shards {
     }
 
     /// NOT_COORDINATOR while the shards do not match the metadata.
-    async fn try_list(self: &Arc<Self>, local: &LocalNode) -> CoordinatorResult<Vec<GroupOverview>> {
+    async fn try_list(
+        self: &Arc<Self>,
+        local: &LocalNode,
+    ) -> CoordinatorResult<Vec<GroupOverview>> {
         if self.stopping() {
             return Err(Code::COORDINATOR_NOT_AVAILABLE);
         }

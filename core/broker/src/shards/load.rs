@@ -10,7 +10,7 @@ use std::fmt::Write;
 use wellhead_base::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 use wellhead_log::{LogError, PartitionLog, ReadError, ReadUpTo};
 use wellhead_record::{BatchRef, Batches};
-use wellhead_state::group::{GroupRecord, GroupConfig, GroupMetadataManager, Now, decode};
+use wellhead_state::group::{GroupConfig, GroupMetadataManager, GroupRecord, Now, decode};
 
 /// So many of the things lost are named.
 const NAMED_MAX: usize = 10;
@@ -181,7 +181,8 @@ impl Damage {
             );
         }
         if self.unknown > 0 {
-            let _ = write!(message, ", and up to {} that do not tell whose they were", self.unknown);
+            let _ =
+                write!(message, ", and up to {} that do not tell whose they were", self.unknown);
         }
         message.push_str(
             ". The commit before each stands: its consumers read some records again, or begin \
@@ -209,7 +210,7 @@ mod tests {
     use wellhead_base::TopicId;
     use wellhead_base::env::ManualClock;
     use wellhead_log::{
-        AppendInfo, CommitMode, LogConfig, LogDir, LogDirOptions, AppendOrigin, real_disk,
+        AppendInfo, AppendOrigin, CommitMode, LogConfig, LogDir, LogDirOptions, real_disk,
     };
     use wellhead_record::{BatchBuilder, BuilderOptions, HEADER_LEN, NO_HEADERS};
 

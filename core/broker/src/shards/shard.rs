@@ -19,7 +19,8 @@ use wellhead_base::env::{Clock, Rng};
 use wellhead_log::AppendOrigin;
 use wellhead_record::{BatchBuilder, BuilderOptions, Codec, NO_HEADERS};
 use wellhead_state::group::{
-    Append, Effects, GroupConfig, GroupMetadataManager, GroupOverview, Now, Reply, AfterAppend, Token,
+    AfterAppend, Append, Effects, GroupConfig, GroupMetadataManager, GroupOverview, Now, Reply,
+    Token,
 };
 
 /// A request does not wait longer for its partition to load: the client is told to ask again.
@@ -132,10 +133,17 @@ impl Ready {
         }
     }
     /// `sender` gets the machine's answer under `token`.
-    pub(crate) fn wait_for(&mut self, token: Token, sender: oneshot::Sender<CoordinatorResult<Reply>>) {
+    pub(crate) fn wait_for(
+        &mut self,
+        token: Token,
+        sender: oneshot::Sender<CoordinatorResult<Reply>>,
+    ) {
         self.waiting.insert(token, sender);
     }
-    pub(crate) fn with_groups(&mut self, f: impl FnOnce(&mut GroupMetadataManager, Now, &mut Rng, &mut Effects)) {
+    pub(crate) fn with_groups(
+        &mut self,
+        f: impl FnOnce(&mut GroupMetadataManager, Now, &mut Rng, &mut Effects),
+    ) {
         f(&mut self.groups, self.now, &mut self.rng, &mut self.fx);
     }
     /// The operation may have changed this group's timers.
@@ -331,16 +339,18 @@ impl Shard {
         }
         let result =
             built.and_then(|()| builder.finish()).map_err(|e| e.code()).and_then(|mut batch| {
-                self.partition.append(&mut batch, AppendOrigin::Coordinator, &*self.clock).map_err(|e| {
-                    if !self.leads() {
-                        return Code::NOT_COORDINATOR;
-                    }
-                    tracing::error!(
-                        partition = self.partition.log.partition(),
-                        "an append to the offsets topic failed: {e}"
-                    );
-                    e.code
-                })
+                self.partition.append(&mut batch, AppendOrigin::Coordinator, &*self.clock).map_err(
+                    |e| {
+                        if !self.leads() {
+                            return Code::NOT_COORDINATOR;
+                        }
+                        tracing::error!(
+                            partition = self.partition.log.partition(),
+                            "an append to the offsets topic failed: {e}"
+                        );
+                        e.code
+                    },
+                )
             });
         let stored = appends.into_iter().map(|a| (a.group, a.after)).collect();
         ready.appended.push_back(Appending { last: result.map(|a| a.last_offset), stored });

@@ -4,7 +4,7 @@
 //! Invariants: no request waits longer than the call; an outcome that is final is never asked for
 //! again.
 
-use crate::cluster::{RequestClass, Cluster, Target};
+use crate::cluster::{Cluster, RequestClass, Target};
 use std::collections::HashMap;
 use std::future::Future;
 use std::hash::Hash;
@@ -155,7 +155,8 @@ impl AdminCall {
             }
             Target::Any => None,
         };
-        let requested = self.cluster.call_with(target, RequestClass::Control, timeout, i16::MAX, make);
+        let requested =
+            self.cluster.call_with(target, RequestClass::Control, timeout, i16::MAX, make);
         tokio::select! {
             biased;
             answer = self.bounded(requested) => answer.map(|(_, response)| response),

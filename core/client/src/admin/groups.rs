@@ -1,6 +1,8 @@
 //! Groups: what their coordinators answer, and the list that all brokers make together.
 
-use super::call::{AdminCall, all_failed, concurrently, match_results, outcome, is_transient, weighted_chunks};
+use super::call::{
+    AdminCall, all_failed, concurrently, is_transient, match_results, outcome, weighted_chunks,
+};
 use super::{GroupDescription, GroupListing, MemberDescription, Outcomes};
 use crate::assignor::decode_assignment;
 use crate::cluster::{Cluster, Target};
@@ -30,7 +32,9 @@ pub(super) async fn list(
     states: Arc<[String]>,
     types: Arc<[String]>,
 ) -> Result<(Vec<GroupListing>, Vec<Error>)> {
-    let brokers = call.retry(|call| async move { call.refresh_metadata(&[]).await.map(|m| m.brokers) }).await?;
+    let brokers = call
+        .retry(|call| async move { call.refresh_metadata(&[]).await.map(|m| m.brokers) })
+        .await?;
     let requests = brokers.into_iter().map(|b| {
         let (mut call, states, types) = (call.clone(), states.clone(), types.clone());
         async move {
@@ -116,7 +120,9 @@ where
             rows.extend(concurrently(requests).await);
             Ok(rows
                 .into_iter()
-                .map(|(i, row)| (i, row.map_err(|e| coordinator_error(&call.cluster, &groups[i], e))))
+                .map(|(i, row)| {
+                    (i, row.map_err(|e| coordinator_error(&call.cluster, &groups[i], e)))
+                })
                 .collect())
         }
     })
@@ -269,8 +275,11 @@ pub(super) async fn commit(
             call.ensure_brokers().await?;
             let these: Vec<_> = pending.iter().map(|&i| offsets[i].clone()).collect();
             let timeout = call.remaining().min(call.cluster.cfg.request_timeout);
-            let response = call.bounded(offset_requests::commit(&call.cluster, &committer, &these, timeout)).await;
-            let response = response.map_err(|e| coordinator_error(&call.cluster, &committer.group, e))?;
+            let response = call
+                .bounded(offset_requests::commit(&call.cluster, &committer, &these, timeout))
+                .await;
+            let response =
+                response.map_err(|e| coordinator_error(&call.cluster, &committer.group, e))?;
             let row = |o: TopicPartitionOffset| match o.error.clone() {
                 Some(e) => (o.tp(), Err(coordinator_error(&call.cluster, &committer.group, e))),
                 None => (o.tp(), Ok(())),
@@ -292,8 +301,10 @@ pub(super) async fn delete_offsets(
     partitions: Arc<[TopicPartition]>,
 ) -> Result<Vec<TopicPartitionOffset>> {
     let group: Arc<str> = group.into();
-    let done =
-        call.retry_items_chunked(partitions.len(), (CLIENT_REQUEST_ELEMENTS_MAX, |_| 1), |call, pending| {
+    let done = call.retry_items_chunked(
+        partitions.len(),
+        (CLIENT_REQUEST_ELEMENTS_MAX, |_| 1),
+        |call, pending| {
             let (group, partitions) = (group.clone(), partitions.clone());
             async move {
                 call.ensure_brokers().await?;
@@ -318,7 +329,8 @@ pub(super) async fn delete_offsets(
                     let r = call.request(Target::Node(node), |_| request).await?;
                     outcome(r.error_code, None).map(|()| r.topics)
                 };
-                let topics = requested.await.map_err(|e| coordinator_error(&call.cluster, &group, e))?;
+                let topics =
+                    requested.await.map_err(|e| coordinator_error(&call.cluster, &group, e))?;
                 let of_topic = |t: OffsetDeleteResponseTopic| {
                     let rows = t
                         .partitions
@@ -333,7 +345,8 @@ pub(super) async fn delete_offsets(
                     topics.into_iter().flat_map(of_topic),
                 ))
             }
-        });
+        },
+    );
     let done = done.await?;
     let row = |(tp, d): (&TopicPartition, Result<()>)| TopicPartitionOffset {
         error: d.err(),

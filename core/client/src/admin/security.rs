@@ -191,7 +191,8 @@ async fn create(mut call: AdminCall, acls: Arc<[Acl]>) -> Result<Vec<Result<()>>
             Ok(match_results(
                 &pending,
                 |i| i,
-                pending.iter()
+                pending
+                    .iter()
                     .copied()
                     .zip(r.results.into_iter().map(|r| outcome(r.error_code, r.error_message))),
             ))

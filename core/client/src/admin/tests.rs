@@ -1,9 +1,9 @@
 //! Each API against scripted brokers over the in-process transport: what is asked of whom, how
 //! outcomes are told, what is asked again.
 
+mod chunking;
 mod groups;
 mod old_brokers;
-mod chunking;
 mod quotas;
 mod security;
 
@@ -637,7 +637,8 @@ fn configs_are_altered_where_they_live() {
     );
     let requested = s.asked();
     assert!(
-        requested.len() == 2 && requested.iter().all(|(_, r)| r.validate_only && r.resources.len() == 1)
+        requested.len() == 2
+            && requested.iter().all(|(_, r)| r.validate_only && r.resources.len() == 1)
     );
     let of_broker = requested.iter().find(|(_, r)| r.resources[0].resource_type == 4).unwrap();
     assert_eq!((of_broker.0, of_broker.1.resources[0].configs[0].value.as_deref()), (2, Some("1")));

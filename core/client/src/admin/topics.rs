@@ -128,7 +128,11 @@ pub(super) async fn create(
             .filter_map(|(t, m)| Some((t.name.clone(), count(t, *m.as_ref().ok()?))));
         wait_for_leaders(&mut call, new.collect()).await;
     }
-    Ok(topics.iter().map(|t| t.name.clone()).zip(created.into_iter().map(|m| m.map(|_| ()))).collect())
+    Ok(topics
+        .iter()
+        .map(|t| t.name.clone())
+        .zip(created.into_iter().map(|m| m.map(|_| ())))
+        .collect())
 }
 
 /// Adds partitions from `have` to `total`, as many at once as a request may make. `replicas` are
@@ -190,7 +194,8 @@ async fn wait_for_leaders(call: &mut AdminCall, mut missing: Vec<(String, usize)
             };
             missing.retain(|(name, count)| !shown(name, *count));
         }
-        if !missing.is_empty() && call.back_off(Error::code(Code::LEADER_NOT_AVAILABLE)).await.is_err()
+        if !missing.is_empty()
+            && call.back_off(Error::code(Code::LEADER_NOT_AVAILABLE)).await.is_err()
         {
             return;
         }
@@ -199,34 +204,40 @@ async fn wait_for_leaders(call: &mut AdminCall, mut missing: Vec<(String, usize)
 
 pub(super) async fn delete(mut call: AdminCall, topics: Arc<[String]>) -> Result<Outcomes<()>> {
     let gone = call
-        .retry_items_chunked(topics.len(), (METADATA_RECORDS_PER_REQUEST_MAX, |_| 1), |call, pending| {
-            let topics = topics.clone();
-            async move {
-                call.ensure_brokers().await?;
-                let names = || pending.iter().map(|&i| topics[i].clone());
-                let make = |version| {
-                    let mut r =
-                        DeleteTopicsRequest { timeout_ms: call.remaining_ms(), ..Default::default() };
-                    if version >= DELETE_BY_STATE {
-                        r.topics = names()
-                            .map(|name| DeleteTopicState {
-                                name: Some(name),
-                                topic_id: TopicId::default(),
-                            })
-                            .collect();
-                    } else {
-                        r.topic_names = names().collect();
-                    }
-                    r
-                };
-                let r = call.request(Target::Controller, make).await?;
-                let responses = r
-                    .responses
-                    .into_iter()
-                    .filter_map(|t| Some((t.name?, outcome(t.error_code, t.error_message))));
-                Ok(match_results(&pending, |i| topics[i].clone(), responses))
-            }
-        })
+        .retry_items_chunked(
+            topics.len(),
+            (METADATA_RECORDS_PER_REQUEST_MAX, |_| 1),
+            |call, pending| {
+                let topics = topics.clone();
+                async move {
+                    call.ensure_brokers().await?;
+                    let names = || pending.iter().map(|&i| topics[i].clone());
+                    let make = |version| {
+                        let mut r = DeleteTopicsRequest {
+                            timeout_ms: call.remaining_ms(),
+                            ..Default::default()
+                        };
+                        if version >= DELETE_BY_STATE {
+                            r.topics = names()
+                                .map(|name| DeleteTopicState {
+                                    name: Some(name),
+                                    topic_id: TopicId::default(),
+                                })
+                                .collect();
+                        } else {
+                            r.topic_names = names().collect();
+                        }
+                        r
+                    };
+                    let r = call.request(Target::Controller, make).await?;
+                    let responses = r
+                        .responses
+                        .into_iter()
+                        .filter_map(|t| Some((t.name?, outcome(t.error_code, t.error_message))));
+                    Ok(match_results(&pending, |i| topics[i].clone(), responses))
+                }
+            },
+        )
         .await?;
     Ok(topics.iter().cloned().zip(gone).collect())
 }
@@ -245,33 +256,39 @@ pub(super) async fn add_partitions(
         .partition(|&i| validate_only || topics[i].1 <= METADATA_RECORDS_PER_REQUEST_MAX as i32);
     let weight = |at: usize| topics[small[at]].1.max(1) as usize;
     let created = call
-        .retry_items_chunked(small.len(), (METADATA_RECORDS_PER_REQUEST_MAX, weight), |call, pending| {
-            let (topics, small) = (topics.clone(), small.clone());
-            async move {
-                call.ensure_brokers().await?;
-                let topic = |at: usize| {
-                    let (name, count, replicas) = &topics[small[at]];
-                    let assignments = replicas
-                        .iter()
-                        .map(|ids| CreatePartitionsAssignment { broker_ids: ids.clone() })
-                        .collect::<Vec<_>>();
-                    CreatePartitionsTopic {
-                        name: name.clone(),
-                        count: *count,
-                        assignments: Some(assignments).filter(|a| !a.is_empty()),
-                    }
-                };
-                let make = |_| CreatePartitionsRequest {
-                    topics: pending.iter().map(|&at| topic(at)).collect(),
-                    timeout_ms: call.remaining_ms(),
-                    validate_only,
-                };
-                let r = call.request(Target::Controller, make).await?;
-                let responses =
-                    r.results.into_iter().map(|t| (t.name, outcome(t.error_code, t.error_message)));
-                Ok(match_results(&pending, |at| topics[small[at]].0.clone(), responses))
-            }
-        })
+        .retry_items_chunked(
+            small.len(),
+            (METADATA_RECORDS_PER_REQUEST_MAX, weight),
+            |call, pending| {
+                let (topics, small) = (topics.clone(), small.clone());
+                async move {
+                    call.ensure_brokers().await?;
+                    let topic = |at: usize| {
+                        let (name, count, replicas) = &topics[small[at]];
+                        let assignments = replicas
+                            .iter()
+                            .map(|ids| CreatePartitionsAssignment { broker_ids: ids.clone() })
+                            .collect::<Vec<_>>();
+                        CreatePartitionsTopic {
+                            name: name.clone(),
+                            count: *count,
+                            assignments: Some(assignments).filter(|a| !a.is_empty()),
+                        }
+                    };
+                    let make = |_| CreatePartitionsRequest {
+                        topics: pending.iter().map(|&at| topic(at)).collect(),
+                        timeout_ms: call.remaining_ms(),
+                        validate_only,
+                    };
+                    let r = call.request(Target::Controller, make).await?;
+                    let responses = r
+                        .results
+                        .into_iter()
+                        .map(|t| (t.name, outcome(t.error_code, t.error_message)));
+                    Ok(match_results(&pending, |at| topics[small[at]].0.clone(), responses))
+                }
+            },
+        )
         .await?;
     let mut created: HashMap<usize, Result<()>> = small.into_iter().zip(created).collect();
     for i in large {
@@ -293,7 +310,8 @@ pub(super) async fn add_partitions(
 }
 
 async fn add_many(call: &mut AdminCall, (name, total, replicas): &MorePartitions) -> Result<()> {
-    let response = call.retry(|call| async move { call.refresh_metadata(&[name.as_str()]).await }).await?;
+    let response =
+        call.retry(|call| async move { call.refresh_metadata(&[name.as_str()]).await }).await?;
     let have = response.topics.iter().find(|t| *t.name == **name).map_or(0, |t| t.partitions.len());
     let total = *total as usize;
     if have == 0 || have >= total {
@@ -318,7 +336,10 @@ async fn add_many(call: &mut AdminCall, (name, total, replicas): &MorePartitions
     })
 }
 
-pub(super) async fn describe(mut call: AdminCall, topics: Arc<[String]>) -> Result<Vec<TopicMetadata>> {
+pub(super) async fn describe(
+    mut call: AdminCall,
+    topics: Arc<[String]>,
+) -> Result<Vec<TopicMetadata>> {
     if topics.is_empty() {
         return Ok(Vec::new());
     }
@@ -340,7 +361,8 @@ pub(super) async fn describe(mut call: AdminCall, topics: Arc<[String]>) -> Resu
         partitions: Vec::new(),
         error: Some(Error::code(Code::UNKNOWN_TOPIC_OR_PART)),
     };
-    let response: HashMap<&str, &TopicMetadata> = response.topics.iter().map(|t| (&*t.name, t)).collect();
+    let response: HashMap<&str, &TopicMetadata> =
+        response.topics.iter().map(|t| (&*t.name, t)).collect();
     Ok(topics
         .iter()
         .map(|n| response.get(n.as_str()).map_or_else(|| left_out(n), |t| (*t).clone()))
@@ -522,9 +544,15 @@ pub(super) async fn list_offsets(
                     pending.iter().map(|&i| (specs[i].0.clone(), timestamp(specs[i].1))).collect();
                 let timeout = call.remaining().min(call.cluster.cfg.request_timeout);
                 let rows = call
-                    .bounded(offset_requests::list(&call.cluster, &requested, read_committed, timeout))
+                    .bounded(offset_requests::list(
+                        &call.cluster,
+                        &requested,
+                        read_committed,
+                        timeout,
+                    ))
                     .await?;
-                let responses = rows.into_iter().map(|(tp, listed)| (tp, listed.map_err(leader_error)));
+                let responses =
+                    rows.into_iter().map(|(tp, listed)| (tp, listed.map_err(leader_error)));
                 Ok(match_results(&pending, |i| specs[i].0.clone(), responses))
             }
         })

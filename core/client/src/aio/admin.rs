@@ -298,7 +298,8 @@ impl AsyncAdmin {
         timeout: Duration,
     ) -> Result<Outcomes<Vec<ScramCredential>>> {
         let users = users.map(owned);
-        self.call(move |a| a.describe_scram(users.as_deref().map(borrowed).as_deref(), timeout)).await
+        self.call(move |a| a.describe_scram(users.as_deref().map(borrowed).as_deref(), timeout))
+            .await
     }
     /// As [`Admin::alter_scram`].
     pub async fn alter_scram(

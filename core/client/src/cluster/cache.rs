@@ -104,7 +104,12 @@ impl MetadataCache {
 
     /// `asked`: the topics asked for; what of them is not in the answer is forgotten. None: all
     /// were asked for.
-    pub fn update_topics(&mut self, requested: Option<&[&str]>, response: &[TopicMetadata], now_ms: i64) {
+    pub fn update_topics(
+        &mut self,
+        requested: Option<&[&str]>,
+        response: &[TopicMetadata],
+        now_ms: i64,
+    ) {
         self.version += 1;
         if requested.is_none() {
             // A consumer with a pattern comes here each second, with every topic of the cluster.

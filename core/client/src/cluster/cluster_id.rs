@@ -4,7 +4,7 @@
 //! The client follows the new id only if no known address answers with the old one, so a program
 //! may still recreate its broker.
 
-use super::{Cluster, BrokerConnection};
+use super::{BrokerConnection, Cluster};
 use std::sync::Arc;
 use std::time::Duration;
 use wellhead_base::limits::CLUSTER_BROKERS_MAX;
@@ -32,7 +32,8 @@ impl Cluster {
         let ask = |connection: Arc<BrokerConnection>| async move {
             let version = connection.versions.newest::<MetadataRequest>(i16::MAX).ok()?;
             let timeout = self.cfg.request_timeout;
-            let (_, r) = self.call_on(&connection, version, timeout, &request(version)).await.ok()?;
+            let (_, r) =
+                self.call_on(&connection, version, timeout, &request(version)).await.ok()?;
             let ours = r.cluster_id.as_ref() == Some(known);
             (ours && r.brokers.len() <= CLUSTER_BROKERS_MAX).then_some((connection, r))
         };

@@ -115,7 +115,10 @@ impl Drop for BrokerConnection {
 
 impl BrokerConnection {
     /// Connects and asks what the broker serves.
-    pub async fn connect(address: &Address, cluster: &Cluster) -> Result<BrokerConnection, NetError> {
+    pub async fn connect(
+        address: &Address,
+        cluster: &Cluster,
+    ) -> Result<BrokerConnection, NetError> {
         let conn = Connection::connect(address, &cluster.cfg.connect).await?;
         let ask = async {
             let mut version = API_VERSIONS;
@@ -175,8 +178,9 @@ impl BrokerConnection {
             if let Some(sasl) =
                 cluster.cfg.sasl.as_ref().filter(|_| !matches!(address, Address::Embedded(_)))
             {
-                let lifetime =
-                    sasl.authenticate(&conn, &cluster.cfg.client_id, || cluster.correlation_id()).await?;
+                let lifetime = sasl
+                    .authenticate(&conn, &cluster.cfg.client_id, || cluster.correlation_id())
+                    .await?;
                 return Ok((versions, lifetime.map(reauth_due)));
             }
             Ok::<_, NetError>((versions, None))
@@ -187,9 +191,8 @@ impl BrokerConnection {
         let counters = cluster.counters(address);
         counters.connected();
         let (address, identity) = (address.clone(), cluster.cfg.identity.clone());
-        let may_need_sasl = AtomicBool::new(
-            cluster.cfg.sasl.is_none() && !matches!(address, Address::Embedded(_)),
-        );
+        let may_need_sasl =
+            AtomicBool::new(cluster.cfg.sasl.is_none() && !matches!(address, Address::Embedded(_)));
         Ok(BrokerConnection {
             conn,
             versions,
@@ -295,14 +298,16 @@ impl BrokerConnection {
                 self.may_need_sasl.store(false, Ordering::Relaxed);
                 Ok(bytes)
             }
-            Ok(Err(NetError::Closed)) if self.may_need_sasl.load(Ordering::Relaxed) => Err(Error::new(
-                Code::TRANSPORT,
-                format!(
-                    "{}: the connection was closed at its first question: the broker may want a \
+            Ok(Err(NetError::Closed)) if self.may_need_sasl.load(Ordering::Relaxed) => {
+                Err(Error::new(
+                    Code::TRANSPORT,
+                    format!(
+                        "{}: the connection was closed at its first question: the broker may want a \
                      login (security.protocol=sasl_plaintext or sasl_ssl)",
-                    self.address
-                ),
-            )),
+                        self.address
+                    ),
+                ))
+            }
             Ok(Err(e)) => {
                 Err(Error::new(super::transport_code(&e), format!("{}: {e}", self.address)))
             }

@@ -12,16 +12,16 @@
 //! - An answer that is `unsure` takes no broker or topic away, and replaces no topic.
 
 mod cache;
-mod statistics;
 mod cluster_id;
 mod connection;
 mod pool;
 mod rotation;
+mod statistics;
 
 pub(crate) use cache::{MetadataCache, PartitionInfo, TopicInfo};
-pub(crate) use connection::BrokerConnection;
 #[cfg(test)]
 pub(crate) use connection::BrokerApiVersions;
+pub(crate) use connection::BrokerConnection;
 pub(crate) use pool::UNRESPONSIVE_AFTER;
 
 use crate::config::{Backoff, ClusterConfig};
@@ -40,9 +40,9 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use wellhead_base::env::{Clock, SystemClock};
-use wellhead_base::limits::{CLUSTER_BROKERS_MAX, CLIENT_REQUEST_ELEMENTS_MAX};
-use wellhead_base::process::ForkGeneration;
+use wellhead_base::limits::{CLIENT_REQUEST_ELEMENTS_MAX, CLUSTER_BROKERS_MAX};
 use wellhead_base::log_context::Speaker;
+use wellhead_base::process::ForkGeneration;
 use wellhead_base::{Code, Error, Result};
 use wellhead_net::{Address, NetError};
 use wellhead_wire::messages::metadata_request::MetadataRequestTopic;
@@ -436,7 +436,12 @@ impl Cluster {
         let own = self.replace_foreign_metadata(&connection, &response, request);
         let (connection, response) = own.await.unwrap_or((connection, response));
         let taken = Duration::from_millis((self.now_ms() - began_ms).max(0) as u64);
-        let other = self.replace_stale_metadata(&connection, &response, timeout.saturating_sub(taken), request);
+        let other = self.replace_stale_metadata(
+            &connection,
+            &response,
+            timeout.saturating_sub(taken),
+            request,
+        );
         let (connection, response) = other.await.unwrap_or((connection, response));
         Ok(self.apply_metadata(&connection, topics, response))
     }
@@ -470,7 +475,12 @@ impl Cluster {
     }
 
     /// Takes an answer into the cache.
-    fn apply_metadata(&self, connection: &BrokerConnection, requested: Option<&[&str]>, r: MetadataResponse) -> Metadata {
+    fn apply_metadata(
+        &self,
+        connection: &BrokerConnection,
+        requested: Option<&[&str]>,
+        r: MetadataResponse,
+    ) -> Metadata {
         let brokers: Vec<BrokerMetadata> = r
             .brokers
             .into_iter()
@@ -510,7 +520,12 @@ impl Cluster {
                 cache.merge_stale_brokers(&connection.address, &brokers, r.cluster_id.clone());
                 cache.merge_stale_topics(&topics, self.now_ms());
             } else {
-                cache.update_brokers(&connection.address, &brokers, r.controller_id, r.cluster_id.clone());
+                cache.update_brokers(
+                    &connection.address,
+                    &brokers,
+                    r.controller_id,
+                    r.cluster_id.clone(),
+                );
                 cache.update_topics(requested, &topics, self.now_ms());
             }
             (
@@ -597,7 +612,9 @@ impl Cluster {
     ) -> Result<T> {
         let mut answer = std::pin::pin!(answer);
         loop {
-            if let Ok(outcome) = tokio::time::timeout(COORDINATOR_RECHECK_INTERVAL, &mut answer).await {
+            if let Ok(outcome) =
+                tokio::time::timeout(COORDINATOR_RECHECK_INTERVAL, &mut answer).await
+            {
                 return outcome;
             }
             let timeout = self.cfg.request_timeout;

@@ -8,7 +8,7 @@
 //!   else has reached meanwhile or that the cluster names again.
 
 use super::rotation::BrokerRotation;
-use super::{RequestClass, Cluster, BrokerConnection, NO_BOOTSTRAP, Target, transport_code};
+use super::{BrokerConnection, Cluster, NO_BOOTSTRAP, RequestClass, Target, transport_code};
 use parking_lot::Mutex;
 use std::collections::{HashMap, HashSet};
 use std::future::{Future, poll_fn};
@@ -38,7 +38,9 @@ struct Slot(tokio::sync::Mutex<Option<Arc<BrokerConnection>>>);
 impl Slot {
     /// Whether its connection stands; one that is being made does not yet.
     fn is_connected(&self) -> bool {
-        self.0.try_lock().is_ok_and(|connection| connection.as_ref().is_some_and(|l| !l.conn.is_closed()))
+        self.0
+            .try_lock()
+            .is_ok_and(|connection| connection.as_ref().is_some_and(|l| !l.conn.is_closed()))
     }
 }
 
@@ -133,7 +135,8 @@ impl ConnectionPool {
         let mut backoffs = self.backoffs.lock();
         let failures = backoffs.get(address).map_or(0, |p| p.failures) + 1;
         let until_ms = now_ms + after(failures) as i64;
-        let pause = ReconnectBackoff { failures, since_ms: now_ms, until_ms, error: reason.clone() };
+        let pause =
+            ReconnectBackoff { failures, since_ms: now_ms, until_ms, error: reason.clone() };
         backoffs.insert(address.clone(), pause);
     }
     /// How many milliseconds the address is left alone from now on, and why. An outage also
@@ -156,9 +159,12 @@ impl Cluster {
     pub fn on_connection_error(&self, listener: impl Fn(Error) + Send + Sync + 'static) {
         let _ = self.pool.errors.listener.set(Box::new(listener));
     }
-    fn report_once(&self, changed: impl FnOnce(&mut ReportedErrors) -> bool, error: impl FnOnce() -> Error) {
-        let Some(listener) = self.pool.errors.listener.get().filter(|_| !self.is_closed())
-        else {
+    fn report_once(
+        &self,
+        changed: impl FnOnce(&mut ReportedErrors) -> bool,
+        error: impl FnOnce() -> Error,
+    ) {
+        let Some(listener) = self.pool.errors.listener.get().filter(|_| !self.is_closed()) else {
             return;
         };
         let changed = changed(&mut self.pool.errors.reported.lock());
@@ -208,8 +214,11 @@ impl Cluster {
         let mut missing = Duration::ZERO;
         while missing < long {
             tokio::time::sleep(POLL_INTERVAL).await;
-            missing =
-                if self.pool.connected_addresses().is_empty() { missing + POLL_INTERVAL } else { Duration::ZERO };
+            missing = if self.pool.connected_addresses().is_empty() {
+                missing + POLL_INTERVAL
+            } else {
+                Duration::ZERO
+            };
         }
     }
 
@@ -349,7 +358,11 @@ impl Cluster {
     }
 
     /// A connection to who is to answer.
-    pub async fn connection(&self, target: Target, class: RequestClass) -> Result<Arc<BrokerConnection>> {
+    pub async fn connection(
+        &self,
+        target: Target,
+        class: RequestClass,
+    ) -> Result<Arc<BrokerConnection>> {
         let to_error =
             |(a, e): (Address, NetError)| Error::new(transport_code(&e), format!("{a}: {e}"));
         let node = match target {
@@ -463,7 +476,9 @@ mod tests {
         assert_eq!(reach.remaining_backoff(&b, 0).map(|p| p.0), Some(5));
         assert!(reach.remaining_backoff(&a, OUTAGE_BACKOFF_MAX_MS as i64).is_none());
         reach.on_connected(&b);
-        assert!(reach.remaining_backoff(&a, 0).is_none() && reach.remaining_backoff(&b, 0).is_none());
+        assert!(
+            reach.remaining_backoff(&a, 0).is_none() && reach.remaining_backoff(&b, 0).is_none()
+        );
     }
 
     /// A node that was killed and came back leads again, and its clients went on waiting.
@@ -488,7 +503,12 @@ mod tests {
     #[test]
     fn an_outage_shortens_a_pause_that_began_before_it() {
         let (reach, a) = (ConnectionPool::default(), Address::Tcp { host: "a".into(), port: 1 });
-        let long = ReconnectBackoff { failures: 1, since_ms: 0, until_ms: 60_000, error: NetError::Closed };
+        let long = ReconnectBackoff {
+            failures: 1,
+            since_ms: 0,
+            until_ms: 60_000,
+            error: NetError::Closed,
+        };
         reach.backoffs.lock().insert(a.clone(), long);
         assert_eq!(reach.remaining_backoff(&a, 0).map(|p| p.0), Some(OUTAGE_BACKOFF_MAX_MS));
         assert!(reach.remaining_backoff(&a, OUTAGE_BACKOFF_MAX_MS as i64).is_none());
@@ -529,7 +549,10 @@ mod tests {
             reported(&d, &format!("embedded:{}", unique_name("nowhere")));
             assert!(d.connection(Target::Node(7), RequestClass::Produce).await.is_err());
             let e = d.clone();
-            let waits = tokio::spawn(async move { e.connection(Target::Node(7), RequestClass::Produce).await });
+            let waits =
+                tokio::spawn(
+                    async move { e.connection(Target::Node(7), RequestClass::Produce).await },
+                );
             tokio::task::yield_now().await;
             reported(&d, &there.address());
             waits.await.unwrap().map(|connection| (connection.address.to_string(), there.address()))

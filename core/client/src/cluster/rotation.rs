@@ -20,7 +20,8 @@ pub(super) struct BrokerRotation {
 impl BrokerRotation {
     /// Gives whether that is news.
     pub fn mark_unresponsive(&mut self, address: &Address, now_ms: i64) -> bool {
-        let before = self.unresponsive.insert(address.clone(), now_ms.saturating_add(DEPRIORITIZE_MS));
+        let before =
+            self.unresponsive.insert(address.clone(), now_ms.saturating_add(DEPRIORITIZE_MS));
         before.is_none_or(|until_ms| until_ms <= now_ms)
     }
 
@@ -77,7 +78,10 @@ mod tests {
         assert!("abc".chars().all(|name| turns.mark_unresponsive(&at(name), 0)));
         assert!(!turns.mark_unresponsive(&at('a'), 0), "no news");
         turns.mark_responsive(&at('c'));
-        assert_eq!([DEPRIORITIZE_MS - 1; 3].map(|now| next(&mut turns, now)), ["czba", "czab", "czab"]);
+        assert_eq!(
+            [DEPRIORITIZE_MS - 1; 3].map(|now| next(&mut turns, now)),
+            ["czba", "czab", "czab"]
+        );
         assert_eq!([DEPRIORITIZE_MS; 3].map(|now| next(&mut turns, now)), ["bcaz", "cabz", "abcz"]);
     }
 }

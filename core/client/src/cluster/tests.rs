@@ -151,7 +151,8 @@ fn many_topics_are_asked_for_in_several_requests() {
     let c = cluster(&broker.address());
     let d = c.clone();
     let reported = c.block_on(Duration::from_secs(60), async move {
-        let names: Vec<String> = (0..2 * CLIENT_REQUEST_ELEMENTS_MAX + 5).map(|i| format!("t{i}")).collect();
+        let names: Vec<String> =
+            (0..2 * CLIENT_REQUEST_ELEMENTS_MAX + 5).map(|i| format!("t{i}")).collect();
         let requested: Vec<&str> = names.iter().map(String::as_str).collect();
         let reported = d.metadata_once(Some(&requested), false, Duration::from_secs(30)).await?;
         Ok(reported.topics.iter().map(|t| t.name.to_string()).eq(names))
@@ -206,7 +207,9 @@ fn a_broker_that_only_knows_version_0_is_asked_in_it() {
     let c = cluster(&format!("embedded:{name}"));
     let d = c.clone();
     let connection = c
-        .block_on(Duration::from_secs(5), async move { d.connection(Target::Any, RequestClass::Control).await })
+        .block_on(Duration::from_secs(5), async move {
+            d.connection(Target::Any, RequestClass::Control).await
+        })
         .unwrap();
     assert_eq!(connection.versions.newest::<MetadataRequest>(i16::MAX).unwrap(), 1);
     let e = connection.versions.newest::<FindCoordinatorRequest>(i16::MAX).unwrap_err();
@@ -236,7 +239,9 @@ fn a_refusal_that_cannot_be_read_is_followed_by_lower_versions() {
     let c = cluster(&format!("embedded:{name}"));
     let d = c.clone();
     let connection = c
-        .block_on(Duration::from_secs(5), async move { d.connection(Target::Any, RequestClass::Control).await })
+        .block_on(Duration::from_secs(5), async move {
+            d.connection(Target::Any, RequestClass::Control).await
+        })
         .unwrap();
     assert!(connection.versions.newest::<MetadataRequest>(i16::MAX).is_ok());
 }
@@ -341,8 +346,11 @@ fn who_knows_no_controller_has_the_last_word_only_where_nobody_else_answers() {
         let first_answer = || {
             let c = cluster(&first.address());
             let (d, long) = (c.clone(), Duration::from_secs(60));
-            let reported = c.block_on(long, async move { d.metadata(Some(&["t"]), false, long).await });
-            reported.map(|reported| (reported.controller_id, reported.topics[0].partitions[0].leader)).unwrap()
+            let reported =
+                c.block_on(long, async move { d.metadata(Some(&["t"]), false, long).await });
+            reported
+                .map(|reported| (reported.controller_id, reported.topics[0].partitions[0].leader))
+                .unwrap()
         };
         // The others are waited for only shortly, and a busy machine may take longer.
         assert!(std::iter::repeat_with(first_answer).take(10).any(|reported| reported == want));
@@ -391,7 +399,9 @@ fn a_broker_that_is_behind_takes_nothing_away() {
     k.merge_stale_brokers(&from, &[at(1), at(2)], None);
     assert!([1, 2, 4].iter().all(|id| k.address(*id).is_some()));
     // One that knows its controller is believed, but for what cannot be.
-    for (response, want) in [(reported(2, 3), (2, 5)), (reported(3, 3), (3, 3)), (reported(0, 0), (0, 0))] {
+    for (response, want) in
+        [(reported(2, 3), (2, 5)), (reported(3, 3), (3, 3)), (reported(0, 0), (0, 0))]
+    {
         k.update_topics(None, &[response], 0);
         assert_eq!(known(&k), Some(want));
     }

@@ -167,7 +167,8 @@ async fn metadata(inner: &Arc<Inner>) {
                     .collect();
                 // What a pattern matches comes and goes.
                 let assigned = if now.patterns { &[][..] } else { &now.assigned };
-                for e in missing.update(&now.subscribed, assigned, |topic| shown.get(topic).copied())
+                for e in
+                    missing.update(&now.subscribed, assigned, |topic| shown.get(topic).copied())
                 {
                     inner.push(Event::Error(e));
                 }
@@ -302,8 +303,13 @@ fn reset(cfg: &ConsumerConfig) -> FetchPosition {
 
 async fn find_listed(inner: &Arc<Inner>, lookups: &[(TopicPartition, u64, OffsetLookup)]) {
     let timeout = inner.cluster.cfg.request_timeout;
-    let timestamp =
-        |s: OffsetLookup| if s == OffsetLookup::Earliest { offset_requests::EARLIEST } else { offset_requests::LATEST };
+    let timestamp = |s: OffsetLookup| {
+        if s == OffsetLookup::Earliest {
+            offset_requests::EARLIEST
+        } else {
+            offset_requests::LATEST
+        }
+    };
     let requested: Vec<_> = lookups.iter().map(|(tp, _, s)| (tp.clone(), timestamp(*s))).collect();
     // A tail is counted from the end, and never begins before the first record.
     let tails: Vec<_> = lookups
@@ -316,7 +322,8 @@ async fn find_listed(inner: &Arc<Inner>, lookups: &[(TopicPartition, u64, Offset
     } else {
         offset_requests::list(&inner.cluster, &tails, inner.cfg.read_committed, timeout).await
     };
-    let rows = offset_requests::list(&inner.cluster, &requested, inner.cfg.read_committed, timeout).await;
+    let rows =
+        offset_requests::list(&inner.cluster, &requested, inner.cfg.read_committed, timeout).await;
     let firsts: HashMap<_, _> = firsts
         .unwrap_or_default()
         .into_iter()
@@ -340,7 +347,9 @@ async fn find_listed(inner: &Arc<Inner>, lookups: &[(TopicPartition, u64, Offset
             (Err(e), _) => Err(e),
         };
         match found {
-            Ok(offset) => lock(inner).lookup_succeeded(tp, *version, FetchPosition::At(offset), None),
+            Ok(offset) => {
+                lock(inner).lookup_succeeded(tp, *version, FetchPosition::At(offset), None)
+            }
             Err(e) => retry_lookup(inner, tp, *version, e),
         }
     }

@@ -129,7 +129,9 @@ mod tests {
         assert_eq!(response(&run[1]), [(0, 6, false), (1, 9, true)]);
         let failed = Err(Error::code(Code::TIMED_OUT));
         assert_eq!(
-            result_for(&failed, &partition_errors(&failed), &run[0].offsets).expect_err("all failed").code,
+            result_for(&failed, &partition_errors(&failed), &run[0].offsets)
+                .expect_err("all failed")
+                .code,
             Code::TIMED_OUT
         );
     }

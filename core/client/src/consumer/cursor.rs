@@ -160,7 +160,10 @@ impl Cursor {
     /// Whether what is stored is still to be committed, for all that is known.
     pub fn needs_commit(&self) -> bool {
         !self.final_commit_sent
-            && self.stored.as_ref().is_some_and(|s| s.0 != self.committed || self.commits_in_flight > 0)
+            && self
+                .stored
+                .as_ref()
+                .is_some_and(|s| s.0 != self.committed || self.commits_in_flight > 0)
     }
 
     /// Whether it is fetched and given out.
@@ -219,8 +222,15 @@ impl Cursor {
 
     /// Begins anew in a topic that was made anew under its name.
     pub fn reset_for_new_topic(&mut self, version: u64, topic_id: TopicId) {
-        let Self { assigned_offset, paused, unsubscribed, revoking, delivered, topic_id: former_id, .. } =
-            *self;
+        let Self {
+            assigned_offset,
+            paused,
+            unsubscribed,
+            revoking,
+            delivered,
+            topic_id: former_id,
+            ..
+        } = *self;
         *self = Self {
             assigned_offset,
             topic_id,
@@ -239,7 +249,9 @@ pub(super) fn position_of(offset: i64) -> FetchPosition {
         o if o >= 0 => FetchPosition::At(o),
         OFFSET_BEGINNING => FetchPosition::Lookup(OffsetLookup::Earliest),
         OFFSET_END => FetchPosition::Lookup(OffsetLookup::Latest),
-        o if o <= OFFSET_TAIL_BASE => FetchPosition::Lookup(OffsetLookup::Tail(OFFSET_TAIL_BASE - o)),
+        o if o <= OFFSET_TAIL_BASE => {
+            FetchPosition::Lookup(OffsetLookup::Tail(OFFSET_TAIL_BASE - o))
+        }
         _ => FetchPosition::Lookup(OffsetLookup::Committed),
     }
 }

@@ -62,7 +62,8 @@ mod tests {
         // The leader's word: the last epoch that it has of those up to the one asked for, and its
         // end.
         assert_eq!(
-            [(4, 35), (3, 40), (2, 20), (1, 15), (1, 8), (0, 2)].map(|(e, end)| t.divergence_offset(e, end)),
+            [(4, 35), (3, 40), (2, 20), (1, 15), (1, 8), (0, 2)]
+                .map(|(e, end)| t.divergence_offset(e, end)),
             [35, 30, 20, 10, 8, 2]
         );
         t.truncate(10);
@@ -74,7 +75,8 @@ mod tests {
     #[test]
     fn a_noted_position_knows_the_record_before_it_and_old_epochs_are_forgotten() {
         assert_eq!(
-            [(5, 2), (5, -1), (0, 2)].map(|(at, e)| EpochHistory::from_position(at, e).epoch_before(5)),
+            [(5, 2), (5, -1), (0, 2)]
+                .map(|(at, e)| EpochHistory::from_position(at, e).epoch_before(5)),
             [2, -1, -1]
         );
         let mut t = EpochHistory::default();

@@ -7,9 +7,9 @@
 
 use super::inner::{Inner, lock};
 use super::records::{AbortedTransactions, FetchedBatches, TransactionState};
-use super::session::{Watermarks, FetchSession, FetchTarget};
+use super::session::{FetchSession, FetchTarget, Watermarks};
 use super::state::{PartitionResponse, PositionValidation};
-use crate::cluster::{RequestClass, BrokerConnection, UNRESPONSIVE_AFTER, Target};
+use crate::cluster::{BrokerConnection, RequestClass, Target, UNRESPONSIVE_AFTER};
 use crate::config::ConsumerConfig;
 use crate::offset_requests;
 use crate::types::TopicPartition;
@@ -93,10 +93,19 @@ async fn validated_targets(inner: &Inner, node: i32) -> BTreeMap<TopicPartition,
     fetch_targets(inner, node)
 }
 
-async fn validate_positions(inner: &Inner, node: i32, validations: &[(TopicPartition, PositionValidation)]) {
+async fn validate_positions(
+    inner: &Inner,
+    node: i32,
+    validations: &[(TopicPartition, PositionValidation)],
+) {
     let requested: Vec<_> =
         validations.iter().map(|(tp, d)| (tp.clone(), d.epoch, d.leader_epoch)).collect();
-    let request = offset_requests::epoch_ends(&inner.cluster, node, &requested, inner.cluster.cfg.request_timeout);
+    let request = offset_requests::epoch_ends(
+        &inner.cluster,
+        node,
+        &requested,
+        inner.cluster.cfg.request_timeout,
+    );
     let mut results = tokio::time::timeout(UNRESPONSIVE_AFTER, request)
         .await
         .unwrap_or_else(|_| Err(Error::code(Code::TIMED_OUT)));
@@ -141,7 +150,8 @@ async fn until_replaced<T>(
     work: impl Future<Output = T>,
 ) -> Option<T> {
     let mut metadata = inner.cluster.watch();
-    let (mut silent, mut look) = (false, tokio::time::Instant::now() + max_wait + UNRESPONSIVE_AFTER);
+    let (mut silent, mut look) =
+        (false, tokio::time::Instant::now() + max_wait + UNRESPONSIVE_AFTER);
     tokio::pin!(work);
     loop {
         tokio::select! {
@@ -214,7 +224,8 @@ async fn fetcher(inner: Arc<Inner>, node: i32) {
         let mut request = request(&inner, &targets, inner.cfg.fetch_wait_ms);
         session.next(&targets, &mut request);
         let max_wait = Duration::from_millis(request.max_wait_ms.max(0) as u64);
-        let exchange = until_replaced(&inner, node, max_wait, exchange(&inner, &link, &targets, request));
+        let exchange =
+            until_replaced(&inner, node, max_wait, exchange(&inner, &link, &targets, request));
         tokio::pin!(exchange);
         let outcome = loop {
             tokio::select! {
@@ -237,7 +248,8 @@ async fn fetcher(inner: Arc<Inner>, node: i32) {
         match outcome {
             Ok(frame) => {
                 failures = 0;
-                if let Err(e) = handle_response(&inner, node, &frame, &targets, Some(&mut session)) {
+                if let Err(e) = handle_response(&inner, node, &frame, &targets, Some(&mut session))
+                {
                     session.reset();
                     back_off(&inner, &e, 1).await;
                 }
@@ -265,7 +277,11 @@ async fn wait_idle(inner: &Inner, changes: &mut ChangeWatcher) -> bool {
 
 /// Fetches, without waiting and outside of the session, what is wanted now and was not when the
 /// waiting fetch was sent.
-async fn fetch_immediately(inner: &Arc<Inner>, node: i32, requested: &mut BTreeMap<TopicPartition, FetchTarget>) {
+async fn fetch_immediately(
+    inner: &Arc<Inner>,
+    node: i32,
+    requested: &mut BTreeMap<TopicPartition, FetchTarget>,
+) {
     let mut new = validated_targets(inner, node).await;
     // A partition that merely went on is what the waiting fetch will answer for, or already did.
     new.retain(|tp, w| {
@@ -276,7 +292,11 @@ async fn fetch_immediately(inner: &Arc<Inner>, node: i32, requested: &mut BTreeM
     }
     requested.extend(new.iter().map(|(tp, w)| (tp.clone(), *w)));
     let fetch = async {
-        let connection = inner.cluster.connection(Target::Node(node), RequestClass::ImmediateFetch).await.ok()?;
+        let connection = inner
+            .cluster
+            .connection(Target::Node(node), RequestClass::ImmediateFetch)
+            .await
+            .ok()?;
         let mut request = request(inner, &new, 0);
         FetchSession::default().next(&new, &mut request);
         request.session_epoch = -1;
@@ -289,7 +309,11 @@ async fn fetch_immediately(inner: &Arc<Inner>, node: i32, requested: &mut BTreeM
     }
 }
 
-fn request(inner: &Inner, targets: &BTreeMap<TopicPartition, FetchTarget>, wait_ms: i32) -> FetchRequest {
+fn request(
+    inner: &Inner,
+    targets: &BTreeMap<TopicPartition, FetchTarget>,
+    wait_ms: i32,
+) -> FetchRequest {
     let hides = lock(inner).hides_rack(targets.keys(), inner.cluster.now_ms());
     FetchRequest {
         max_wait_ms: wait_ms,
@@ -489,7 +513,16 @@ fn unchanged_response(
         transactions: TransactionState::default(),
     };
     let Watermarks { high, last_stable, low } = ends;
-    PartitionResponse { code: Code::NO_ERROR, high, last_stable, low, node, leader_epoch, preferred_read_replica: -1, fetched }
+    PartitionResponse {
+        code: Code::NO_ERROR,
+        high,
+        last_stable,
+        low,
+        node,
+        leader_epoch,
+        preferred_read_replica: -1,
+        fetched,
+    }
 }
 
 /// After a failure: new metadata, and a pause that grows.

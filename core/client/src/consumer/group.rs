@@ -9,7 +9,7 @@
 
 use super::Event;
 use super::inner::{Inner, lock};
-use super::membership::{Membership, GroupAction};
+use super::membership::{GroupAction, Membership};
 use super::state::RevocationStep;
 use crate::assignor::{self, Assignor, Partition};
 use crate::cluster::{RequestClass, Target};
@@ -201,7 +201,9 @@ impl GroupDriver {
             () if self.cooperative() => {
                 self.claims.iter().map(|tp| (tp.topic.to_string(), tp.partition)).collect()
             }
-            () if cfg.assignors.contains(&Assignor::Copartitioned) => self.previous_assignment.clone(),
+            () if cfg.assignors.contains(&Assignor::Copartitioned) => {
+                self.previous_assignment.clone()
+            }
             () => Vec::new(),
         };
         let metadata = assignor::encode_subscription(&self.topics, &owned, member.generation);
@@ -371,11 +373,15 @@ impl GroupDriver {
         }
         let topics: BTreeSet<Arc<str>> = mine.iter().map(|tp| tp.topic.clone()).collect();
         let timeout = self.inner.cluster.cfg.request_timeout;
-        if let Err(e) = offset_requests::ensure_topics(&self.inner.cluster, topics.iter(), timeout).await {
+        if let Err(e) =
+            offset_requests::ensure_topics(&self.inner.cluster, topics.iter(), timeout).await
+        {
             tracing::debug!(error = %e, "metadata of the assigned topics");
             self.inner.request_metadata();
         }
-        let Some(has) = self.group_assignment().map(BTreeSet::from_iter) else { return GroupAction::Join };
+        let Some(has) = self.group_assignment().map(BTreeSet::from_iter) else {
+            return GroupAction::Join;
+        };
         let gone: BTreeSet<TopicPartition> =
             has.union(&self.claims).filter(|tp| !mine.contains(tp)).cloned().collect();
         let new: Vec<TopicPartition> = mine.difference(&has).cloned().collect();
@@ -400,8 +406,11 @@ impl GroupDriver {
         let mut tick = self.inner.tick.subscribe();
         if requested {
             tick.borrow_and_update();
-            while lock(&self.inner).awaits_application(until, self.inner.cluster.now_ms(), &self.inner.cfg)
-            {
+            while lock(&self.inner).awaits_application(
+                until,
+                self.inner.cluster.now_ms(),
+                &self.inner.cfg,
+            ) {
                 self.wait_heartbeating(&mut tick).await;
                 tick.borrow_and_update();
             }
@@ -436,7 +445,9 @@ impl GroupDriver {
             };
             match step {
                 RevocationStep::Wait => self.wait_heartbeating(&mut tick).await,
-                RevocationStep::Commit(offsets) => self.inner.commit_and_report(offsets, LEAVE_TIMEOUT).await,
+                RevocationStep::Commit(offsets) => {
+                    self.inner.commit_and_report(offsets, LEAVE_TIMEOUT).await
+                }
                 RevocationStep::Done => break,
             }
         }
@@ -537,7 +548,9 @@ impl GroupDriver {
             due = tokio::time::Instant::now() + beat;
             match self.heartbeat().await {
                 Ok(GroupAction::Proceed) => answered_ms = self.inner.cluster.now_ms(),
-                Ok(GroupAction::FindCoordinator) => self.inner.cluster.forget_coordinator(&self.group),
+                Ok(GroupAction::FindCoordinator) => {
+                    self.inner.cluster.forget_coordinator(&self.group)
+                }
                 Ok(next) => return next,
                 Err(e) => {
                     tracing::debug!(error = %e, "heartbeat failed");

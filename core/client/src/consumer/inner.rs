@@ -2,7 +2,7 @@
 //! other, in the order in which they were asked for, each with its outcome told.
 
 use super::Event;
-use super::commit_queue::{self, PendingCommit, CommitResult};
+use super::commit_queue::{self, CommitResult, PendingCommit};
 use super::membership::Membership;
 use super::state::ConsumerState;
 use crate::cluster::Cluster;
@@ -51,7 +51,12 @@ pub(super) fn lock(inner: &Inner) -> MutexGuard<'_, ConsumerState> {
 }
 
 impl Inner {
-    pub fn new(cluster: Arc<Cluster>, cfg: ConsumerConfig, state: ConsumerState, fd: WakeFd) -> Self {
+    pub fn new(
+        cluster: Arc<Cluster>,
+        cfg: ConsumerConfig,
+        state: ConsumerState,
+        fd: WakeFd,
+    ) -> Self {
         Self {
             cluster,
             cfg,
@@ -150,7 +155,8 @@ impl Inner {
             let run = me.commit_queue.lock().next();
             // It went out with the one before it.
             let Some(last) = run.last() else { return };
-            let outcome = me.commit_now(&commit_queue::coalesce(&run), last.deadline, last.ticket).await;
+            let outcome =
+                me.commit_now(&commit_queue::coalesce(&run), last.deadline, last.ticket).await;
             let refused = commit_queue::partition_errors(&outcome);
             // Who hears of the outcome may ask at once what is left to commit.
             let mut state = lock(&me);
@@ -205,8 +211,12 @@ impl Inner {
             if !lock(self).may_commit(ticket) {
                 return Err(expelled());
             }
-            let once =
-                offset_requests::commit(&self.cluster, &committer, offsets, self.cluster.cfg.request_timeout);
+            let once = offset_requests::commit(
+                &self.cluster,
+                &committer,
+                offsets,
+                self.cluster.cfg.request_timeout,
+            );
             let outcome = tokio::time::timeout_at(deadline, once).await.unwrap_or_else(|_| {
                 Err(Error::new(Code::TIMED_OUT, "the commit was not answered in time"))
             });
@@ -270,7 +280,9 @@ impl Inner {
     pub async fn commits_done(&self, timeout: Duration) {
         let mut tick = self.tick.subscribe();
         let begun = lock(self).begun();
-        let done = async { while lock(self).has_pending_commits(begun) && tick.changed().await.is_ok() {} };
+        let done = async {
+            while lock(self).has_pending_commits(begun) && tick.changed().await.is_ok() {}
+        };
         // Whoever waits has something to do that cannot wait for ever.
         tokio::select! {
             _ = tokio::time::timeout(timeout.min(Duration::from_secs(86_400)), done) => {}

@@ -39,7 +39,11 @@ impl Decoder<'_> {
         self.decompress_wrapper(m, &mut DecompressedTotals::default())
     }
 
-    fn decompress_wrapper(&mut self, wrapper: &LegacyMessage<'_>, opened: &mut DecompressedTotals) -> Result<(), BatchError> {
+    fn decompress_wrapper(
+        &mut self,
+        wrapper: &LegacyMessage<'_>,
+        opened: &mut DecompressedTotals,
+    ) -> Result<(), BatchError> {
         if opened.wrappers == WRAPPERS_MAX {
             return Err(BatchError::BadRecord("it is compressed again and again"));
         }

@@ -111,7 +111,8 @@ impl Consumer {
         let (cluster, requested) = (self.inner().cluster.clone(), Arc::new(partitions.to_vec()));
         let rows = self.inner().cluster.block_on(timeout, async move {
             background::with_retries(&cluster, timeout, |left| {
-                let (cluster, requested, group) = (cluster.clone(), requested.clone(), group.clone());
+                let (cluster, requested, group) =
+                    (cluster.clone(), requested.clone(), group.clone());
                 async move {
                     let moved = |e: Error| {
                         cluster.forget_coordinator(&group);
@@ -175,7 +176,9 @@ impl Consumer {
         timeout: Duration,
     ) -> Result<(i64, i64)> {
         let mut ends = [0; 2];
-        for (end, timestamp) in ends.iter_mut().zip([offset_requests::EARLIEST, offset_requests::LATEST]) {
+        for (end, timestamp) in
+            ends.iter_mut().zip([offset_requests::EARLIEST, offset_requests::LATEST])
+        {
             *end = self
                 .list(vec![(partition.clone(), timestamp)], timeout)?
                 .pop()
@@ -209,7 +212,8 @@ impl Consumer {
             responses.entry(tp).or_default().push_back(r.map_err(unknown));
         }
         if responses.values().flatten().all(|r| r.as_ref().is_err_and(is_unknown))
-            && let Some(Err(e)) = times.first().and_then(|t| responses.get_mut(&t.tp())?.pop_front())
+            && let Some(Err(e)) =
+                times.first().and_then(|t| responses.get_mut(&t.tp())?.pop_front())
         {
             return Err(e);
         }

@@ -2,8 +2,8 @@
 //! without a wait, so that nobody holds records while a partition is revoked, sought or paused.
 
 use super::inner::{Inner, lock};
-use super::queue::{QueueItem, CompletedFetch};
-use super::state::{Done, Readiness, Ready, ConsumerState, event_of};
+use super::queue::{CompletedFetch, QueueItem};
+use super::state::{ConsumerState, Done, Readiness, Ready, event_of};
 use super::{Consumer, Event, Loan};
 use std::time::{Duration, Instant};
 use wellhead_base::Result;
@@ -134,7 +134,10 @@ impl Consumer {
         let found = self.wait_for(Duration::ZERO, |s| {
             s.end_leases();
             let (mut batches, mut records, mut decompressed) = (Vec::new(), 0, 0);
-            while records < max && decompressed < FETCH_DECOMPRESSED_BYTES && s.queue.events.is_empty() {
+            while records < max
+                && decompressed < FETCH_DECOMPRESSED_BYTES
+                && s.queue.events.is_empty()
+            {
                 let Some(mut fetch) = s.pop_fetch() else { break };
                 decode_unlocked(s, &mut fetch);
                 decompressed += fetch.decompressed_bytes;
@@ -202,8 +205,14 @@ impl Consumer {
                 Some(QueueItem::CompletedFetch(mut fetch)) => {
                     decode_unlocked(s, &mut fetch);
                     decompressed += fetch.decompressed_bytes;
-                    given +=
-                        s.deliver(fetch, max - given, done, &inner.cfg, || inner.cluster.now_ms(), out);
+                    given += s.deliver(
+                        fetch,
+                        max - given,
+                        done,
+                        &inner.cfg,
+                        || inner.cluster.now_ms(),
+                        out,
+                    );
                 }
                 Some(other) => {
                     given += usize::from(!errors);

@@ -3,7 +3,7 @@
 //! Order: rebalances, outcomes of commits and news of the cluster come before all records. What
 //! belongs to a place (records, the partition's end, an error) keeps its order.
 
-use super::records::{Corruption, DecodedRecords, BatchExtent, FetchedBatches, RecordSet};
+use super::records::{BatchExtent, Corruption, DecodedRecords, FetchedBatches, RecordSet};
 use super::{Event, borrowed_batch::TakenCounter};
 use crate::types::TopicPartition;
 use std::collections::VecDeque;
@@ -32,7 +32,12 @@ pub(crate) struct CompletedFetch {
 }
 
 impl CompletedFetch {
-    pub fn new(tp: TopicPartition, version: u64, extent: BatchExtent, fetched: FetchedBatches) -> Self {
+    pub fn new(
+        tp: TopicPartition,
+        version: u64,
+        extent: BatchExtent,
+        fetched: FetchedBatches,
+    ) -> Self {
         let (records, bytes) = (extent.records, fetched.records.len() + STRUCTURE_BYTES);
         Self {
             tp,
@@ -70,7 +75,8 @@ impl CompletedFetch {
         {
             let DecodedRecords { sets, corruption, rest, decompressed_bytes } = fetched.decode();
             self.sets.extend(sets);
-            (self.corruption, self.fetched, self.decompressed_bytes) = (corruption, rest, decompressed_bytes);
+            (self.corruption, self.fetched, self.decompressed_bytes) =
+                (corruption, rest, decompressed_bytes);
             if self.fetched.is_none() {
                 self.records = self.decoded_records();
             }

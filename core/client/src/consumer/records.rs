@@ -392,7 +392,8 @@ impl FetchedBatches {
         let (sets, decompressed_bytes) = (out.sets, out.decompressed);
         // Of a batch that is not compressed the records before the broken one are given.
         let given = sets.last().map_or(0, |s| s.last_offset() + 1);
-        let corruption = broken.map(|(at, resume_offset, e)| self.corruption(at.max(given), resume_offset, e));
+        let corruption =
+            broken.map(|(at, resume_offset, e)| self.corruption(at.max(given), resume_offset, e));
         let rest = read.filter(|n| *n < self.records.len()).map(|n| FetchedBatches {
             records: self.records.slice(n..),
             transactions,
@@ -424,7 +425,8 @@ impl Decoder<'_> {
         if self.fetched.check_crcs {
             b.verify_crc()?;
         }
-        while let Some(&(producer, first_offset)) = self.fetched.aborted.0.get(self.transactions.begun)
+        while let Some(&(producer, first_offset)) =
+            self.fetched.aborted.0.get(self.transactions.begun)
             && first_offset <= b.last_offset()
         {
             self.transactions.aborted.insert(producer);
@@ -461,7 +463,12 @@ impl Decoder<'_> {
             let body = b.plain_body(&mut plain, DECOMPRESSED_BATCH_BYTES_MAX)?;
             collect(b, body, body, self.fetched.offset, &mut rows)?;
             self.decompressed += body.len() + rows.bytes();
-            self.push(Bytes::from(plain), rows, convert_timestamp_type(Some(b.timestamp_type())), b.leader_epoch());
+            self.push(
+                Bytes::from(plain),
+                rows,
+                convert_timestamp_type(Some(b.timestamp_type())),
+                b.leader_epoch(),
+            );
             Ok(())
         }
     }
@@ -761,7 +768,9 @@ mod tests {
             }
             let from = rng.below(20) as i64;
             let mut f = fetched(from, log[from as usize..].concat());
-            f.aborted = AbortedTransactions::new(aborted.iter().filter(|t| t.2 >= from).map(|t| (t.0, t.1)));
+            f.aborted = AbortedTransactions::new(
+                aborted.iter().filter(|t| t.2 >= from).map(|t| (t.0, t.1)),
+            );
             let read: Vec<i64> = values(&f.decode().sets).iter().map(|r| r.0).collect();
             committed.retain(|offset| *offset >= from);
             committed.sort_unstable();
@@ -805,7 +814,8 @@ mod tests {
 
     #[test]
     fn a_set_is_cut_without_copying() {
-        let DecodedRecords { mut sets, .. } = fetched(0, batch(0, Codec::None, &["a", "b", "c"])).decode();
+        let DecodedRecords { mut sets, .. } =
+            fetched(0, batch(0, Codec::None, &["a", "b", "c"])).decode();
         let head = sets[0].split_to(2);
         assert_eq!(
             (head.len(), sets[0].len(), head.last_offset(), sets[0].first_offset()),

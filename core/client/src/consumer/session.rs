@@ -44,11 +44,16 @@ impl FetchSession {
     /// Fills in session and partitions of the next request, which asks for exactly `wants`; or for
     /// as many of them as a broker takes in one request. Then the broker waits for records for a
     /// part of the time, and the next request has the others.
-    pub fn next(&mut self, targets: &BTreeMap<TopicPartition, FetchTarget>, request: &mut FetchRequest) {
+    pub fn next(
+        &mut self,
+        targets: &BTreeMap<TopicPartition, FetchTarget>,
+        request: &mut FetchRequest,
+    ) {
         // A topic made anew under its name has another id: the session holds the old one, which
         // must go first.
-        let renamed =
-            targets.iter().any(|(tp, w)| self.sent.get(tp).is_some_and(|s| s.topic_id != w.topic_id));
+        let renamed = targets
+            .iter()
+            .any(|(tp, w)| self.sent.get(tp).is_some_and(|s| s.topic_id != w.topic_id));
         if renamed {
             self.reset();
         }
@@ -207,7 +212,8 @@ mod tests {
     /// is larger than a broker takes.
     #[test]
     fn many_partitions_are_asked_for_in_turns() {
-        let rows: Vec<_> = (0..2 * CLIENT_REQUEST_ELEMENTS_MAX as i32 + 3).map(|p| ("t", p, 5)).collect();
+        let rows: Vec<_> =
+            (0..2 * CLIENT_REQUEST_ELEMENTS_MAX as i32 + 3).map(|p| ("t", p, 5)).collect();
         let targets = wants(&rows);
         for session in [0, 7] {
             let (mut s, mut asked) = (FetchSession::default(), BTreeSet::new());
@@ -219,7 +225,10 @@ mod tests {
                     .iter()
                     .flat_map(|t| t.partitions.iter().map(|p| p.partition))
                     .collect();
-                assert!(named.len() <= CLIENT_REQUEST_ELEMENTS_MAX && !named.is_empty(), "turn {turn}");
+                assert!(
+                    named.len() <= CLIENT_REQUEST_ELEMENTS_MAX && !named.is_empty(),
+                    "turn {turn}"
+                );
                 assert!(r.forgotten_topics_data.is_empty());
                 asked.extend(named);
                 assert!(s.on_response(Code::NO_ERROR, session));

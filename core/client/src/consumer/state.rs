@@ -21,16 +21,16 @@
 //!   queue stops the fetching, so the broker is slowed by the application and memory is not.
 
 mod commits;
+mod delivery;
 mod faults;
 mod fetched;
-mod delivery;
 mod leaders;
 mod rebalance;
 
 pub use commits::Done;
-pub(crate) use fetched::PartitionResponse;
 pub use delivery::Ready;
 pub(crate) use delivery::{Readiness, event_of};
+pub(crate) use fetched::PartitionResponse;
 pub(crate) use leaders::PositionValidation;
 pub(crate) use rebalance::RevocationStep;
 
@@ -38,10 +38,10 @@ use faults::Fault;
 
 use super::Event;
 use super::cursor::{Cursor, FetchPosition, OffsetLookup, check_offset, position_of};
-use super::queue::{QueueItem, LeasedFetch, FetchBuffer};
+use super::epoch_history::EpochHistory;
+use super::queue::{FetchBuffer, LeasedFetch, QueueItem};
 use super::session::FetchTarget;
 use super::subscription::Subscription;
-use super::epoch_history::EpochHistory;
 use crate::cluster::MetadataCache;
 use crate::config::ConsumerConfig;
 use crate::stats::PartitionStats;
@@ -174,7 +174,8 @@ impl ConsumerState {
     /// Refuses to give back what is not assigned, unless the group took it while the application
     /// was thinking about it.
     pub fn check_assigned(&self, partitions: &[TopicPartition]) -> Result<()> {
-        match partitions.iter().find(|p| !self.cursors.contains_key(p) && !self.revoked.contains(p)) {
+        match partitions.iter().find(|p| !self.cursors.contains_key(p) && !self.revoked.contains(p))
+        {
             Some(p) => Err(Error::invalid_arg(format!("{p} is not assigned"))),
             None => Ok(()),
         }
@@ -226,7 +227,9 @@ impl ConsumerState {
             let all = self.assignment();
             let subscribed = self.subscribed_among(all.iter());
             let eager = self.eager;
-            self.update_fetchable(&all, |tp, c| c.unsubscribed |= eager || !subscribed.contains(&tp.topic));
+            self.update_fetchable(&all, |tp, c| {
+                c.unsubscribed |= eager || !subscribed.contains(&tp.topic)
+            });
             // What the group gave for the former subscription and the application has not heard of
             // yet.
             for e in &mut self.queue.events {
@@ -268,7 +271,11 @@ impl ConsumerState {
             if was_fetchable && !c.is_fetchable() {
                 self.versions += 1;
                 if skips {
-                    c.next = if let FetchPosition::At(offset) = c.fetch_position { offset } else { c.next };
+                    c.next = if let FetchPosition::At(offset) = c.fetch_position {
+                        offset
+                    } else {
+                        c.next
+                    };
                 }
                 // Who stops thousands one by one does not look through all of them for each.
                 waited |= c.queued_bytes > 0 || c.eof_at != c.eof_delivered;
@@ -284,8 +291,12 @@ impl ConsumerState {
     fn purge_orphans(&mut self) {
         let cursors = &self.cursors;
         self.queue.retain(|item| match item {
-            QueueItem::CompletedFetch(l) => cursors.get(&l.tp).is_some_and(|c| c.version == l.version),
-            QueueItem::Eof { tp, version, .. } => cursors.get(tp).is_some_and(|c| c.version == *version),
+            QueueItem::CompletedFetch(l) => {
+                cursors.get(&l.tp).is_some_and(|c| c.version == l.version)
+            }
+            QueueItem::Eof { tp, version, .. } => {
+                cursors.get(tp).is_some_and(|c| c.version == *version)
+            }
             QueueItem::Error(_) => true,
         });
         for c in self.cursors.values_mut() {
@@ -326,7 +337,8 @@ impl ConsumerState {
         let waits = c.queued_bytes > 0;
         // Who goes elsewhere has not finished what it held.
         self.processing.remove(tp);
-        if waits || self.queue.items.iter().any(|i| matches!(i, QueueItem::Eof { tp: t, .. } if t == tp))
+        if waits
+            || self.queue.items.iter().any(|i| matches!(i, QueueItem::Eof { tp: t, .. } if t == tp))
         {
             self.purge_orphans();
         }
@@ -354,7 +366,11 @@ impl ConsumerState {
     pub fn lookups(&self, now_ms: i64) -> Vec<(TopicPartition, u64, OffsetLookup)> {
         let due = self.cursors.iter().filter(|(_, c)| c.retry_at_ms <= now_ms && !c.revoking);
         due.filter_map(|(tp, c)| {
-            if let FetchPosition::Lookup(s) = c.fetch_position { Some((tp.clone(), c.version, s)) } else { None }
+            if let FetchPosition::Lookup(s) = c.fetch_position {
+                Some((tp.clone(), c.version, s))
+            } else {
+                None
+            }
         })
         .collect()
     }
@@ -448,7 +464,8 @@ impl ConsumerState {
                 c.resumes_below = (cfg.queued_records_min / 2).max(1);
                 continue;
             }
-            if c.fetch_node(*p, cache, now_ms) != node || c.needed_validation(offset, *p).is_some() {
+            if c.fetch_node(*p, cache, now_ms) != node || c.needed_validation(offset, *p).is_some()
+            {
                 continue;
             }
             out.insert(
@@ -514,7 +531,11 @@ impl ConsumerState {
             low: c.low,
             high: c.high,
             last_stable: c.last_stable,
-            next: if let FetchPosition::At(offset) = c.fetch_position { offset } else { OFFSET_INVALID },
+            next: if let FetchPosition::At(offset) = c.fetch_position {
+                offset
+            } else {
+                OFFSET_INVALID
+            },
             stored_epoch: c.stored.as_ref().map_or(-1, |s| s.1),
             fetching: match c.fetch_position {
                 _ if !c.is_fetchable() => "stopped",

@@ -476,7 +476,10 @@ fn each_asynchronous_commit_has_an_outcome_and_a_synchronous_one_wakes_nobody() 
         Event::Committed { error, offsets } => (error.map(|e| e.code), offsets.len()),
         e => panic!("{e:?}"),
     });
-    assert_eq!(reported.collect::<Vec<_>>(), [(Some(Code::NO_OFFSET), 0), (Some(Code::NO_OFFSET), 1)]);
+    assert_eq!(
+        reported.collect::<Vec<_>>(),
+        [(Some(Code::NO_OFFSET), 0), (Some(Code::NO_OFFSET), 1)]
+    );
 }
 
 /// Who commits each message met the moment in which a group shares its partitions anew, and got an

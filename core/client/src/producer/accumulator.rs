@@ -69,7 +69,12 @@ pub(crate) struct ProducerBatch {
 const RECORD_OVERHEAD: usize = 10;
 
 impl ProducerBatch {
-    fn open(limits: &BatchLimits, now_us: i64, like_bytes: usize, like_records: usize) -> ProducerBatch {
+    fn open(
+        limits: &BatchLimits,
+        now_us: i64,
+        like_bytes: usize,
+        like_records: usize,
+    ) -> ProducerBatch {
         let mut builder = BatchBuilder::new(BuilderOptions {
             codec: limits.codec,
             level: limits.level,
@@ -175,8 +180,9 @@ impl ProducerBatch {
                 filled = 0;
             }
             filled += bytes;
-            let Some(ProducerBatch { content: Content::Filling(builder), tokens, timestamps, .. }) =
-                parts.last_mut()
+            let Some(ProducerBatch {
+                content: Content::Filling(builder), tokens, timestamps, ..
+            }) = parts.last_mut()
             else {
                 continue;
             };

@@ -6,9 +6,9 @@ mod produce;
 mod topics;
 
 use super::DeliveryReport;
-use super::sender::{PartitionResponse, Effect, Sender};
+use super::sender::{Effect, PartitionResponse, Sender};
 use super::shared::ProducerCore;
-use crate::cluster::{RequestClass, BrokerConnection, Target};
+use crate::cluster::{BrokerConnection, RequestClass, Target};
 use bytes::Bytes;
 use produce::ProduceOutcome;
 use std::collections::{BTreeSet, HashMap, VecDeque};
@@ -263,10 +263,17 @@ impl Driver {
             let request =
                 DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
             let response = cluster
-                .call(Target::Node(node), RequestClass::Control, cluster.cfg.request_timeout, &request)
+                .call(
+                    Target::Node(node),
+                    RequestClass::Control,
+                    cluster.cfg.request_timeout,
+                    &request,
+                )
                 .await;
-            let rows =
-                response.map(|r| r.results.into_iter().flat_map(|r| r.configs)).into_iter().flatten();
+            let rows = response
+                .map(|r| r.results.into_iter().flat_map(|r| r.configs))
+                .into_iter()
+                .flatten();
             let max = rows.filter(|c| c.name == REQUEST_MAX).find_map(|c| c.value?.parse().ok());
             Completion::RequestMax(node, max)
         });
@@ -274,7 +281,8 @@ impl Driver {
 
     fn send(&mut self, now: i64, node: i32, request: u64, batches: Vec<(usize, Bytes)>) -> bool {
         let Some(connection) = self.connections.get(&node).cloned() else {
-            let effects = self.sender.on_request_failed(now, node, request, &Error::code(Code::TRANSPORT));
+            let effects =
+                self.sender.on_request_failed(now, node, request, &Error::code(Code::TRANSPORT));
             self.perform(now, effects);
             return true;
         };

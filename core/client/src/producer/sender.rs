@@ -33,11 +33,11 @@
 //! Here is what goes out when; `answers` has what an answer means, `silence` what its absence does,
 //! and `fail` the batches that end without one.
 
-mod responses;
 mod fail;
 mod failover;
+mod responses;
 
-use super::accumulator::{Accumulator, ProducerBatch, SenderProgress, BatchReadiness, Sequence};
+use super::accumulator::{Accumulator, BatchReadiness, ProducerBatch, SenderProgress, Sequence};
 use super::{DeliveryReport, Persisted};
 use crate::config::{Backoff, ProducerConfig};
 use crate::types::TimestampType;
@@ -166,8 +166,10 @@ impl Partition {
     /// Tells the accumulator what of its records is here.
     fn publish_progress(&self) {
         let here = self.in_flight.iter().filter_map(|f| f.batch.as_ref()).chain(&self.retry);
-        let progress =
-            SenderProgress { records: here.map(ProducerBatch::records).sum(), next_sequence: self.next_sequence };
+        let progress = SenderProgress {
+            records: here.map(ProducerBatch::records).sum(),
+            next_sequence: self.next_sequence,
+        };
         self.acc.queue.lock().sender_progress = progress;
     }
     fn idle(&self) -> bool {

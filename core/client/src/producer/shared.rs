@@ -4,7 +4,7 @@
 use super::accumulator::{Accumulator, BatchLimits};
 use super::metrics::ProducerMetrics;
 use super::reports::ReportQueue;
-use super::topic::{Partitioning, SharedMailbox, TopicState, Topic, Topics};
+use super::topic::{Partitioning, SharedMailbox, Topic, TopicState, Topics};
 use crate::cluster::Cluster;
 use crate::config::ProducerConfig;
 use crate::stats::{PartitionStats, Stats, TopicStats};

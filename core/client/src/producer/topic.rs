@@ -154,7 +154,11 @@ impl Topic {
             }
             TopicState::Unknown { waiting, dormant, .. } => {
                 waiting.push(PendingRecord::new(r, size, timestamp_ms, now_us()));
-                Ok(if std::mem::take(dormant) { AppendOutcome::NeedsMetadata } else { AppendOutcome::AwaitingMetadata })
+                Ok(if std::mem::take(dormant) {
+                    AppendOutcome::NeedsMetadata
+                } else {
+                    AppendOutcome::AwaitingMetadata
+                })
             }
         }
     }
@@ -174,7 +178,8 @@ impl Topic {
         // Other numbers below zero name no partition: they are looked for, and not found.
         let partition = if r.partition == PARTITION_ANY {
             let chosen = RNG.with_borrow_mut(|rng| {
-                let keyless = matches!(partitioning.partitioner, Partitioner::Random) && r.key.is_none();
+                let keyless =
+                    matches!(partitioning.partitioner, Partitioner::Random) && r.key.is_none();
                 if keyless && partitioning.sticky_ms > 0 {
                     None
                 } else {
@@ -251,7 +256,15 @@ impl Topic {
         let (mut begun, mut lost) = (Vec::new(), Vec::new());
         for w in waiting {
             match w.with(&self.name, |r| {
-                self.append(&parts, partitioning, r, w.size, w.timestamp_ms, || wall_ms, || w.since_us)
+                self.append(
+                    &parts,
+                    partitioning,
+                    r,
+                    w.size,
+                    w.timestamp_ms,
+                    || wall_ms,
+                    || w.since_us,
+                )
             }) {
                 Ok(AppendOutcome::NewBatch(i)) => begun.push(i),
                 Ok(_) => {}
@@ -339,7 +352,8 @@ mod tests {
             codec: wellhead_record::Codec::None,
             level: 0,
         };
-        let partitioning = Partitioning { partitioner: Partitioner::Random, sticky_ms: 10, limits: &limits };
+        let partitioning =
+            Partitioning { partitioner: Partitioner::Random, sticky_ms: 10, limits: &limits };
         let send = |partition| {
             let r = ProducerRecord::to("t").value(b"x").partition(partition);
             topic.send(&partitioning, &r, 10, 1, || 1, || 1).map_err(|e| e.code)
@@ -363,7 +377,10 @@ mod tests {
         }
         topic.forget();
         assert!(
-            matches!((send(0), send(0)), (Ok(AppendOutcome::NeedsMetadata), Ok(AppendOutcome::AwaitingMetadata))),
+            matches!(
+                (send(0), send(0)),
+                (Ok(AppendOutcome::NeedsMetadata), Ok(AppendOutcome::AwaitingMetadata))
+            ),
             "a deleted topic is asked for again"
         );
         assert!(

@@ -2,8 +2,8 @@
 //! credentials), or for a statement that somebody else has signed: librdkafka's
 //! `sasl.oauthbearer.method=oidc`, and Java's `OAuthBearerLoginCallbackHandler`.
 
-use super::tls_config::read_trusted;
 use super::property_source::PropertySource;
+use super::tls_config::read_trusted;
 use super::token::{Token, now_ms};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -46,7 +46,10 @@ enum Endpoint {
 
 impl Source {
     /// None: the program sets its tokens itself.
-    pub fn read(props: &impl PropertySource, line: Option<&jaas::LoginModule>) -> Result<Option<Source>> {
+    pub fn read(
+        props: &impl PropertySource,
+        line: Option<&jaas::LoginModule>,
+    ) -> Result<Option<Source>> {
         let Some(url) = props.non_empty(URL) else {
             if props.text("sasl.oauthbearer.method") != "oidc" {
                 return Ok(None);
@@ -64,7 +67,8 @@ impl Source {
         let endpoint = match http::file_path(&url) {
             Some(path) => Endpoint::File(path),
             None => Endpoint::Http(
-                HttpEndpoint::parse(&url).map_err(|reason| Error::invalid_arg(format!("{URL}: {reason}")))?,
+                HttpEndpoint::parse(&url)
+                    .map_err(|reason| Error::invalid_arg(format!("{URL}: {reason}")))?,
             ),
         };
         let of = |name: &str, option: &str| {
@@ -140,7 +144,10 @@ fn unsupported(what: String, instead: &str) -> Error {
 }
 
 /// Whose certificates are believed there, when it is not whom this machine trusts.
-fn trusted(props: &impl PropertySource, line: Option<&jaas::LoginModule>) -> Result<Option<tls::Client>> {
+fn trusted(
+    props: &impl PropertySource,
+    line: Option<&jaas::LoginModule>,
+) -> Result<Option<tls::Client>> {
     let bad = |name: &str, reason: String| Error::new(Code::SSL, format!("{name}: {reason}"));
     let authorities = if let Some(pem) = props.non_empty("https.ca.pem") {
         tls::read_ca_certificates(pem.as_bytes(), None).map_err(|e| bad("https.ca.pem", e))?
@@ -153,7 +160,8 @@ fn trusted(props: &impl PropertySource, line: Option<&jaas::LoginModule>) -> Res
     } else {
         return Ok(None);
     };
-    let settings = ClientSettings { ca_certificates: Some(authorities), ..ClientSettings::default() };
+    let settings =
+        ClientSettings { ca_certificates: Some(authorities), ..ClientSettings::default() };
     tls::Client::new(&settings).map(Some).map_err(|e| bad("https.ca.location", e))
 }
 

@@ -3,7 +3,7 @@
 use super::property_source::PropertySource;
 use std::path::{Path, PathBuf};
 use wellhead_base::{Code, Error, Result};
-use wellhead_net::tls::{self, ProtocolOptions, ClientSettings};
+use wellhead_net::tls::{self, ClientSettings, ProtocolOptions};
 
 const CLUSTER_KEY: &str = "wellhead.ssl.cluster.key";
 
@@ -28,7 +28,9 @@ pub(crate) fn tls_client(props: &impl PropertySource) -> Result<Option<tls::Clie
     if let Some(key) = props.non_empty(CLUSTER_KEY) {
         let key = data_encoding::HEXLOWER_PERMISSIVE.decode(key.as_bytes());
         let key = key.map_err(|_| bad(CLUSTER_KEY, "expected hexadecimal digits".into()))?;
-        return tls::InterNodeTls::of(&key).map(|n| Some(n.client)).map_err(|e| bad(CLUSTER_KEY, e));
+        return tls::InterNodeTls::of(&key)
+            .map(|n| Some(n.client))
+            .map_err(|e| bad(CLUSTER_KEY, e));
     }
     let key_password = props.non_empty("ssl.key.password");
     let mut settings = ClientSettings {
@@ -66,14 +68,15 @@ pub(crate) fn tls_client(props: &impl PropertySource) -> Result<Option<tls::Clie
         settings.crls = tls::read_crls(&file("ssl.crl.location", &path)?)
             .map_err(|e| bad("ssl.crl.location", e))?;
     }
-    let chain = match (props.non_empty("ssl.certificate.pem"), props.non_empty("ssl.certificate.location"))
-    {
-        (Some(pem), _) => Some(("ssl.certificate.pem", pem.into_bytes())),
-        (None, Some(path)) => {
-            Some(("ssl.certificate.location", file("ssl.certificate.location", &path)?))
-        }
-        (None, None) => None,
-    };
+    let chain =
+        match (props.non_empty("ssl.certificate.pem"), props.non_empty("ssl.certificate.location"))
+        {
+            (Some(pem), _) => Some(("ssl.certificate.pem", pem.into_bytes())),
+            (None, Some(path)) => {
+                Some(("ssl.certificate.location", file("ssl.certificate.location", &path)?))
+            }
+            (None, None) => None,
+        };
     let key = match (props.non_empty("ssl.key.pem"), props.non_empty("ssl.key.location")) {
         (Some(pem), _) => Some(pem.into_bytes()),
         (None, Some(path)) => Some(file("ssl.key.location", &path)?),
@@ -101,7 +104,8 @@ pub(crate) fn tls_client(props: &impl PropertySource) -> Result<Option<tls::Clie
 pub(super) fn read_trusted(path: &str) -> std::result::Result<Vec<tls::Certificate>, String> {
     let read = |p: &Path| std::fs::read(p).map_err(|e| format!("{}: {e}", p.display()));
     if !Path::new(path).is_dir() {
-        return tls::read_ca_certificates(&read(Path::new(path))?, None).map_err(|e| format!("{path}: {e}"));
+        return tls::read_ca_certificates(&read(Path::new(path))?, None)
+            .map_err(|e| format!("{path}: {e}"));
     }
     let mut files: Vec<PathBuf> = std::fs::read_dir(path)
         .map_err(|e| format!("{path}: {e}"))?

@@ -12,7 +12,7 @@
 
 use super::PartitionLog;
 use crate::append::options_of;
-use crate::batch::{CrcScan, BatchHeader, HeaderScan, ScanError};
+use crate::batch::{BatchHeader, CrcScan, HeaderScan, ScanError};
 use crate::config::LogConfig;
 use crate::error::LogError;
 use crate::partition_dir::PartitionDir;
@@ -111,7 +111,8 @@ impl PartitionLog {
                 .filter_map(|a| Some((a.producer_id, log.producers().last_offset(a.producer_id)?)))
                 .collect()
         };
-        let mut done = CompactionStats { ran: true, more: map.end < plan.end, ..CompactionStats::default() };
+        let mut done =
+            CompactionStats { ran: true, more: map.end < plan.end, ..CompactionStats::default() };
         let segments: Vec<_> =
             plan.cleanable.iter().filter(|s| s.base < map.end).cloned().collect();
         for group in groups(&segments, &config) {
@@ -123,7 +124,11 @@ impl PartitionLog {
                 Err(e) => return Err(e),
             }
         }
-        self.folder.store.checkpoints.set_cleaner_offset(self.topic(), self.partition(), map.end)?;
+        self.folder.store.checkpoints.set_cleaner_offset(
+            self.topic(),
+            self.partition(),
+            map.end,
+        )?;
         if done.keyless_removed > 0 {
             tracing::warn!(
                 "{}-{}: compaction removed {} records that have no key; cleanup.policy=compact \

@@ -24,8 +24,8 @@ use crate::append::{self, AppendInfo, AppendResult};
 use crate::config::LogConfig;
 use crate::epochs::EpochEnd;
 use crate::error::{AppendError, LogError};
-use crate::partition_dir::PartitionDir;
 use crate::offset_checkpoints::CheckpointEntry;
+use crate::partition_dir::PartitionDir;
 use crate::producers::ActiveProducer;
 use crate::queue::CommitQueue;
 use crate::read::LogReader;
@@ -191,7 +191,11 @@ impl PartitionLog {
     /// epoch in place, and writes them with one write. The records are visible and may be
     /// acknowledged (acks=all) once `high_watermark()` is past `last_offset`; under class `fsync`
     /// the commit thread does that, under `page-cache` it is so on return.
-    pub fn append(&self, batches: &mut [u8], info: AppendInfo) -> Result<AppendResult, AppendError> {
+    pub fn append(
+        &self,
+        batches: &mut [u8],
+        info: AppendInfo,
+    ) -> Result<AppendResult, AppendError> {
         self.folder.writable()?;
         let config = self.config();
         let mut prepared = append::prepare(batches, &info, &config)?;
@@ -271,7 +275,11 @@ impl PartitionLog {
     pub fn offsets(&self) -> Result<LogOffsets, LogError> {
         self.load()?;
         let v = self.syncer.view();
-        Ok(LogOffsets { log_start: v.log_start, high_watermark: v.hw.offset, log_end: v.end.offset })
+        Ok(LogOffsets {
+            log_start: v.log_start,
+            high_watermark: v.hw.offset,
+            log_end: v.end.offset,
+        })
     }
     /// The latest leader epoch in the log.
     pub fn latest_epoch(&self) -> Option<i32> {

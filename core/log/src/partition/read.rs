@@ -6,7 +6,7 @@
 use super::PartitionLog;
 use crate::batch::BatchHeader;
 use crate::error::{LogError, ReadError};
-use crate::read::{TimestampMatch, ReadSlice, ReadUpTo, TimestampOffset};
+use crate::read::{ReadSlice, ReadUpTo, TimestampMatch, TimestampOffset};
 use crate::view::LogView;
 use wellhead_record::HEADER_LEN;
 

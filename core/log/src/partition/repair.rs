@@ -11,8 +11,8 @@ use crate::damage::{IntactPrefix, intact_prefix};
 use crate::epochs::{EPOCHS_BYTES_MAX, LeaderEpochCache};
 use crate::error::LogError;
 use crate::files::{quarantine_file, read_derived, remove_if_exists};
-use crate::partition_dir::ReplicaDefect;
 use crate::offset_checkpoints::CheckpointEntry;
+use crate::partition_dir::ReplicaDefect;
 use crate::segment::{Segment, file_name, parse_name};
 use crate::{ReadUpTo, marker};
 use parking_lot::MutexGuard;
@@ -221,7 +221,11 @@ impl RepairPlan<'_> {
         }
         let watermark = Some(store.checkpoints.watermark(topic, partition).min(prefix.end));
         let mut checkpoint = store.checkpoints.begin();
-        checkpoint.set(topic, partition, CheckpointEntry { durable: prefix.end, start: None, watermark });
+        checkpoint.set(
+            topic,
+            partition,
+            CheckpointEntry { durable: prefix.end, start: None, watermark },
+        );
         checkpoint.write()?;
         self.log.record_start(self.segments[0].base)?;
         remove_if_exists(disk, &folder.join(LEADER_EPOCHS))?;

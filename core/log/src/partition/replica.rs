@@ -7,7 +7,7 @@
 //! is visible.
 
 use super::PartitionLog;
-use crate::append::{AppendInfo, AppendResult, AppendOrigin};
+use crate::append::{AppendInfo, AppendOrigin, AppendResult};
 use crate::error::{AppendError, LogError};
 use crate::state::LogState;
 use crate::sync::LogEnds;
@@ -118,7 +118,11 @@ impl PartitionLog {
 
     /// As a follower: appends what the leader of `epoch` sent, whole batches, which keep their
     /// offsets and epochs.
-    pub fn append_as_follower(&self, batches: &mut [u8], epoch: i32) -> Result<AppendResult, AppendError> {
+    pub fn append_as_follower(
+        &self,
+        batches: &mut [u8],
+        epoch: i32,
+    ) -> Result<AppendResult, AppendError> {
         let now_ms = self.folder.store.clock.wall_ms();
         let before = self.offsets()?;
         let info = AppendInfo { leader_epoch: epoch, origin: AppendOrigin::Replication, now_ms };

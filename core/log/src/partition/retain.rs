@@ -63,7 +63,10 @@ impl PartitionLog {
                 && config.retention_bytes >= 0
                 && total - s.size() >= config.retention_bytes as u64;
             if !(below_start || old || excess) {
-                if by_time && newest.saturating_sub(now_ms) > CLOCK_SKEW_MS && self.future_timestamp_warnings.is_first(s.base) {
+                if by_time
+                    && newest.saturating_sub(now_ms) > CLOCK_SKEW_MS
+                    && self.future_timestamp_warnings.is_first(s.base)
+                {
                     self.warn_future_timestamp(newest, now_ms, s.base..next, &config);
                 }
                 break;
@@ -94,7 +97,13 @@ impl PartitionLog {
 
     /// A record dated ahead keeps its segment and all behind it, as in Kafka: who dates records
     /// ahead may want them until then.
-    fn warn_future_timestamp(&self, newest: i64, now_ms: i64, offsets: Range<i64>, config: &LogConfig) {
+    fn warn_future_timestamp(
+        &self,
+        newest: i64,
+        now_ms: i64,
+        offsets: Range<i64>,
+        config: &LogConfig,
+    ) {
         let days = |ms: i64| ms as f64 / 86_400_000.0;
         tracing::warn!(
             "{}-{}: a record among the offsets {} to {} is dated {:.1} days ahead (timestamp \

@@ -11,10 +11,10 @@ use crate::checkpoint as names;
 use crate::epochs::{EPOCHS_BYTES_MAX, LeaderEpochCache};
 use crate::error::LogError;
 use crate::files::{LogFile, read_derived, remove_if_exists, replace};
-use crate::partition_dir::PartitionDir;
 use crate::gap::{self, advice};
 use crate::marker;
 use crate::naming::is_partition_file;
+use crate::partition_dir::PartitionDir;
 use crate::producers::ProducerStateManager;
 use crate::recover;
 use crate::segment::{Segment, file_name, parse_name};
@@ -120,13 +120,8 @@ pub(crate) fn load(p: &PartitionDir) -> Result<(LogState, LogView, i64), LogErro
             );
             return Err(LogError::corrupt(p.path(), what));
         }
-        end = gap::fill_gap(
-            p,
-            &mut segments,
-            end,
-            recovery_point,
-            log.epochs.latest().unwrap_or(0),
-        )?;
+        end =
+            gap::fill_gap(p, &mut segments, end, recovery_point, log.epochs.latest().unwrap_or(0))?;
         log.end = end;
     }
     check_head(p, first_epoch_start, checkpointed_start, segments[0].base)?;

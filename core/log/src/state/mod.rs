@@ -8,10 +8,10 @@
 //! Invariants: whenever the lock is free, epochs and producers are those of the batches below
 //! `end`; nothing of a leader before the fence is appended or cut.
 
-mod truncate;
 mod derived;
 pub(crate) mod load;
 mod roll;
+mod truncate;
 mod write;
 
 use crate::epochs::LeaderEpochCache;

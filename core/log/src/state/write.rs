@@ -2,14 +2,14 @@
 //! from it.
 
 use super::LogState;
-use crate::append::{self, AppendInfo, AppendResult, AppendOrigin, PreparedAppend};
+use crate::append::{self, AppendInfo, AppendOrigin, AppendResult, PreparedAppend};
 use crate::config::LogConfig;
+use crate::disk_full::append_error;
 use crate::error::{AppendError, LogError};
 use crate::files::{is_full, is_resource_exhausted};
 use crate::producers::SequenceCheck;
-use crate::disk_full::append_error;
 use crate::segment::Segment;
-use crate::sync::{PendingNotify, Syncer, SegmentWrite};
+use crate::sync::{PendingNotify, SegmentWrite, Syncer};
 use std::io;
 use std::sync::Arc;
 
@@ -74,8 +74,14 @@ impl LogState {
         segment.set_written(info.now_ms);
         self.end = next;
 
-        let written =
-            SegmentWrite { segment: &segment, segments, at, bytes, batches: &prepared.batches, next };
+        let written = SegmentWrite {
+            segment: &segment,
+            segments,
+            at,
+            bytes,
+            batches: &prepared.batches,
+            next,
+        };
         let published = syncer.publish(written, config, info.now_ms);
         let appended = AppendResult {
             base_offset: first,

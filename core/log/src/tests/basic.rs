@@ -455,7 +455,10 @@ fn followers_keep_the_leaders_offsets() {
     assert_eq!(p.append(&mut at(105), replica).unwrap().base_offset, 105);
     assert!(p.append(&mut at(105), replica).is_err());
     p.flush().unwrap();
-    assert_eq!(p.offsets().unwrap(), LogOffsets { log_start: 0, high_watermark: 106, log_end: 106 });
+    assert_eq!(
+        p.offsets().unwrap(),
+        LogOffsets { log_start: 0, high_watermark: 106, log_end: 106 }
+    );
     assert_eq!(scan(&p).iter().map(|r| r.0).collect::<Vec<_>>(), [100, 105]);
 }
 

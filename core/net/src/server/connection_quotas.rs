@@ -53,7 +53,10 @@ fn network(ip: IpAddr) -> IpAddr {
 
 impl ConnectionPermit {
     /// An error, which says the reason, when a limit is reached.
-    pub(super) fn acquire(shared: &Arc<Shared>, ip: Option<IpAddr>) -> Result<ConnectionPermit, &'static str> {
+    pub(super) fn acquire(
+        shared: &Arc<Shared>,
+        ip: Option<IpAddr>,
+    ) -> Result<ConnectionPermit, &'static str> {
         let admission = shared.admission();
         if *shared.open.borrow() >= shared.options.connections_max.min(admission.connections_max) {
             return Err("max.connections is reached");

@@ -77,7 +77,8 @@ async fn a_healthy_client_goes_on_under_a_thousand_slow_ones_and_they_are_closed
     }
     let (first, last) = (lived.iter().min().unwrap(), lived.iter().max().unwrap());
     assert!(
-        *first >= PARTIAL_REQUEST_TIMEOUT && *last < 2 * PARTIAL_REQUEST_TIMEOUT + Duration::from_secs(5),
+        *first >= PARTIAL_REQUEST_TIMEOUT
+            && *last < 2 * PARTIAL_REQUEST_TIMEOUT + Duration::from_secs(5),
         "they lived {first:?} to {last:?}"
     );
     open.wait_for(|n| *n == 1).await.unwrap();
@@ -90,7 +91,8 @@ async fn a_healthy_client_goes_on_under_a_thousand_slow_ones_and_they_are_closed
 async fn bytes_that_came_fast_do_not_buy_a_long_silence() {
     let partial_request_timeout = Duration::from_secs(5);
     let (_server, mut client) =
-        start(Arc::default(), ServerOptions { partial_request_timeout, ..Default::default() }).await;
+        start(Arc::default(), ServerOptions { partial_request_timeout, ..Default::default() })
+            .await;
     client.write_all(&[&2_000_000i32.to_be_bytes()[..], &vec![0; 1 << 20]].concat()).await.unwrap();
     let lived = closed_after(&mut client).await;
     assert!(lived >= partial_request_timeout && lived < 3 * partial_request_timeout, "{lived:?}");
@@ -100,7 +102,8 @@ async fn bytes_that_came_fast_do_not_buy_a_long_silence() {
 async fn a_large_request_over_a_slow_line_is_served() {
     let partial_request_timeout = Duration::from_secs(5);
     let (_server, mut client) =
-        start(Arc::default(), ServerOptions { partial_request_timeout, ..Default::default() }).await;
+        start(Arc::default(), ServerOptions { partial_request_timeout, ..Default::default() })
+            .await;
     let began = Instant::now();
     let frame = framed(&vec![b'x'; 600_000]);
     for piece in frame.chunks(20_000) {
@@ -201,7 +204,10 @@ async fn memory_that_others_wait_for_is_not_held_for_long() {
     tokio::time::sleep(10 * partial_request_timeout).await;
     assert!(!greedy.is_finished(), "nobody waited, and it came fast enough");
     assert_eq!(
-        (server.shared.overdraft.available_permits(), server.shared.starving.load(Ordering::SeqCst)),
+        (
+            server.shared.overdraft.available_permits(),
+            server.shared.starving.load(Ordering::SeqCst)
+        ),
         (0, 0)
     );
     let requested = Instant::now();
@@ -214,7 +220,11 @@ async fn memory_that_others_wait_for_is_not_held_for_long() {
     let (sent, len) = tokio::join!(w.write_all(&frame), response);
     sent.unwrap();
     assert_eq!(len.unwrap(), 2 << 20);
-    assert!(requested.elapsed() < 2 * partial_request_timeout, "the healthy client waited {:?}", requested.elapsed());
+    assert!(
+        requested.elapsed() < 2 * partial_request_timeout,
+        "the healthy client waited {:?}",
+        requested.elapsed()
+    );
     assert!(greedy.await.unwrap() > 10 * partial_request_timeout);
 }
 
@@ -227,7 +237,10 @@ async fn what_a_peer_has_of_ipv6_counts_as_one_address() {
     };
     let server = Server::new(Arc::new(Echo::default()), options, Handle::current());
     let take = |ip: &str| {
-        ConnectionPermit::acquire(&server.shared, Some(ip.parse::<IpAddr>().expect("an address").to_canonical()))
+        ConnectionPermit::acquire(
+            &server.shared,
+            Some(ip.parse::<IpAddr>().expect("an address").to_canonical()),
+        )
     };
     let mut places =
         vec![take("2001:db8:1:2::1").unwrap(), take("2001:db8:1:2:ffff:ffff:ffff:ffff").unwrap()];

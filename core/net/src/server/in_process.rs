@@ -1,7 +1,9 @@
 //! Connections within the process: accepting them, and the order of answers.
 
 use super::connection_quotas::ConnectionPermit;
-use super::{ServiceReply, CloseReason, Endpoint, Peer, Shared, Stage, has_capacity, head_reply, reached};
+use super::{
+    CloseReason, Endpoint, Peer, ServiceReply, Shared, Stage, has_capacity, head_reply, reached,
+};
 use crate::in_process;
 use bytes::BytesMut;
 use std::collections::VecDeque;

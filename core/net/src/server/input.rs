@@ -176,7 +176,11 @@ impl ReceiveBuffer {
     }
 
     /// Reads once what has come; bytes read, 0 at the end. Cancelling it loses nothing.
-    pub(super) async fn read(&mut self, shared: &Shared, transport: &mut Transport) -> io::Result<usize> {
+    pub(super) async fn read(
+        &mut self,
+        shared: &Shared,
+        transport: &mut Transport,
+    ) -> io::Result<usize> {
         loop {
             transport.readable().await?;
             // The declared length was checked by take_frame. Grow by what has come already, so that

@@ -4,8 +4,8 @@ use super::ConnectionQuotas;
 use std::sync::Arc;
 use std::time::Duration;
 use wellhead_base::limits::{
-    CONNECTIONS_MAX, PARTIAL_REQUEST_TIMEOUT, IN_FLIGHT_PER_CONNECTION_MAX, QUEUED_REQUEST_BYTES_MAX,
-    REQUEST_BYTES_MAX,
+    CONNECTIONS_MAX, IN_FLIGHT_PER_CONNECTION_MAX, PARTIAL_REQUEST_TIMEOUT,
+    QUEUED_REQUEST_BYTES_MAX, REQUEST_BYTES_MAX,
 };
 
 /// The bounds of a server.

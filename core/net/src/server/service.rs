@@ -20,7 +20,13 @@ pub trait Service: Send + Sync + 'static {
     /// One request without its length field. Must not block: it runs on a worker of the runtime.
     fn call(&self, peer: &Arc<Peer>, request: BytesMut) -> ServiceReply;
     /// The beginning of a produce request of so many bytes, more than the `max` that are read.
-    fn reject_oversize(&self, _peer: &Arc<Peer>, _head: &[u8], bytes: usize, max: usize) -> ServiceReply {
+    fn reject_oversize(
+        &self,
+        _peer: &Arc<Peer>,
+        _head: &[u8],
+        bytes: usize,
+        max: usize,
+    ) -> ServiceReply {
         ServiceReply::Close(too_large(bytes, max))
     }
     /// How this listener is encrypted, if it is; asked for each connection.
@@ -122,7 +128,8 @@ pub enum ClientSoftware {
 
 impl Peer {
     pub fn new(id: u64, remote: Endpoint, local: Endpoint, listener: usize) -> Peer {
-        let (principal, unauthenticated) = (RwLock::new(Principal::anonymous()), AtomicBool::new(false));
+        let (principal, unauthenticated) =
+            (RwLock::new(Principal::anonymous()), AtomicBool::new(false));
         Peer {
             id,
             remote,
@@ -193,7 +200,11 @@ impl Peer {
     }
     /// Bytes of its next request, where others may have so many.
     pub(crate) fn bytes_max(&self, others: usize) -> usize {
-        if self.is_unauthenticated() { others.min(UNAUTHENTICATED_REQUEST_BYTES_MAX) } else { others }
+        if self.is_unauthenticated() {
+            others.min(UNAUTHENTICATED_REQUEST_BYTES_MAX)
+        } else {
+            others
+        }
     }
     /// Whether the client is in this process, also where it came by TCP.
     pub fn in_this_process(&self) -> bool {

@@ -1,10 +1,12 @@
 //! Connections by TCP: accepting them, and for each the reading of frames, the order of answers and
 //! the deadlines.
 
-use super::input::{ReceivedFrame, ReceiveBuffer};
 use super::connection_quotas::{self, ConnectionPermit};
+use super::input::{ReceiveBuffer, ReceivedFrame};
 use super::transport::Transport;
-use super::{ServiceReply, CloseReason, Endpoint, Peer, Shared, Stage, has_capacity, head_reply, reached};
+use super::{
+    CloseReason, Endpoint, Peer, ServiceReply, Shared, Stage, has_capacity, head_reply, reached,
+};
 use crate::sendfile::Outgoing;
 use bytes::BytesMut;
 use std::collections::VecDeque;
@@ -21,7 +23,11 @@ use tokio::time::Instant;
 use wellhead_base::limits::READ_AHEAD_BYTES;
 use wellhead_base::process::CloseOnFork;
 
-pub(super) async fn accept_tcp(shared: Arc<Shared>, accepting: CloseOnFork<TcpListener>, listener: usize) {
+pub(super) async fn accept_tcp(
+    shared: Arc<Shared>,
+    accepting: CloseOnFork<TcpListener>,
+    listener: usize,
+) {
     let mut stop = pin!(reached(&shared, Stage::Draining));
     loop {
         let accepted = tokio::select! {

@@ -65,13 +65,15 @@ impl Transport {
             #[cfg(not(feature = "tls"))]
             Some(tls) => match tls.0 {},
             #[cfg(feature = "tls")]
-            Some(tls) => match timeout(HANDSHAKE_TIMEOUT, handshake(&*shared.service, tls, socket)).await {
-                Ok(done) => done.map_err(|e| tls::server_handshake_error(&e)),
-                Err(_) => Err(Some(format!(
-                    "the TLS handshake was not completed within {} s",
-                    HANDSHAKE_TIMEOUT.as_secs()
-                ))),
-            },
+            Some(tls) => {
+                match timeout(HANDSHAKE_TIMEOUT, handshake(&*shared.service, tls, socket)).await {
+                    Ok(done) => done.map_err(|e| tls::server_handshake_error(&e)),
+                    Err(_) => Err(Some(format!(
+                        "the TLS handshake was not completed within {} s",
+                        HANDSHAKE_TIMEOUT.as_secs()
+                    ))),
+                }
+            }
         }
     }
 
@@ -140,7 +142,8 @@ async fn close_lingering(mut socket: Socket) {
     let _ = socket.shutdown().await;
     let mut rest = [0; 4096];
     let _ =
-        timeout(LINGER_TIMEOUT, async { while matches!(socket.read(&mut rest).await, Ok(1..)) {} }).await;
+        timeout(LINGER_TIMEOUT, async { while matches!(socket.read(&mut rest).await, Ok(1..)) {} })
+            .await;
 }
 
 #[cfg(feature = "tls")]
@@ -172,5 +175,8 @@ async fn handshake(
     };
     let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
     let subject = certificate.filter(|_| !has_cluster_key).and_then(|c| tls::subject(c));
-    Ok((Transport::Tls { stream: Box::new(stream), ended: false }, PeerIdentity { subject, has_cluster_key }))
+    Ok((
+        Transport::Tls { stream: Box::new(stream), ended: false },
+        PeerIdentity { subject, has_cluster_key },
+    ))
 }

@@ -4,7 +4,7 @@ use super::legacy::Role;
 use super::unsupported::{self, KEY_TYPES};
 use super::verify::{ClientVerifier, NoVerification, ServerVerifier, TrustStore};
 use super::{
-    ProtocolOptions, ClientAuth, ClientSettings, Identity, ServerSettings, ciphers, provider, x509,
+    ClientAuth, ClientSettings, Identity, ProtocolOptions, ServerSettings, ciphers, provider, x509,
 };
 use std::fmt;
 use std::sync::{Arc, OnceLock};

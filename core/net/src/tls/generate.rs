@@ -99,7 +99,10 @@ pub fn issue(names: &[String], authority_key: &str) -> Result<GeneratedCertifica
     own.use_authority_key_identifier_extension = true;
     let key = KeyPair::generate().map_err(to_error)?;
     let certificate = own.signed_by(&key, &Issuer::new(authority, ca_key)).map_err(to_error)?;
-    Ok(GeneratedCertificate { ca_certificate: text, identity: format!("{}{}", certificate.pem(), key.serialize_pem()) })
+    Ok(GeneratedCertificate {
+        ca_certificate: text,
+        identity: format!("{}{}", certificate.pem(), key.serialize_pem()),
+    })
 }
 
 /// The certificate that somebody with this key gives himself, and the public key in it.

@@ -11,31 +11,31 @@ mod absent;
 #[cfg(feature = "tls")]
 mod ciphers;
 #[cfg(feature = "tls")]
+mod config;
+#[cfg(feature = "tls")]
 mod crypto;
+#[cfg(feature = "tls")]
+mod diagnostics;
 #[cfg(feature = "tls")]
 mod encrypted_key;
 #[cfg(feature = "tls")]
+mod generate;
+#[cfg(feature = "tls")]
 mod https;
+#[cfg(feature = "tls")]
+mod inter_node;
 #[cfg(feature = "tls")]
 mod keys;
 #[cfg(feature = "tls")]
 mod legacy;
 #[cfg(feature = "tls")]
-mod generate;
-#[cfg(feature = "tls")]
-mod inter_node;
-#[cfg(feature = "tls")]
 mod seal;
-#[cfg(feature = "tls")]
-mod config;
 #[cfg(feature = "tls")]
 mod subject;
 #[cfg(feature = "tls")]
 mod unsupported;
 #[cfg(feature = "tls")]
 mod verify;
-#[cfg(feature = "tls")]
-mod diagnostics;
 #[cfg(feature = "tls")]
 mod x509;
 
@@ -45,20 +45,25 @@ mod tests;
 #[cfg(not(feature = "tls"))]
 pub use absent::*;
 #[cfg(feature = "tls")]
-pub(crate) use {
-    crypto::provider,
-    https::{client_stream, describe_https_error},
-    diagnostics::{client_handshake_error, server_handshake_error},
+pub use {
+    config::{Certificate, Client, Revocations, Server},
+    generate::{
+        GeneratedCertificate, covers, generate_ca_key, generate_certificate, is_valid_name, issue,
+        issued_by, names,
+    },
+    https::accept,
+    inter_node::{INTER_NODE_SERVER_NAME, InterNodeTls},
+    keys::{
+        Identity, identity, leaf_certificate, read_ca_certificates, read_crls, validity_problem,
+    },
+    seal::{seal, unseal},
+    subject::subject,
 };
 #[cfg(feature = "tls")]
-pub use {
-    https::accept,
-    keys::{Identity, read_ca_certificates, identity, validity_problem, leaf_certificate, read_crls},
-    generate::{GeneratedCertificate, generate_ca_key, covers, is_valid_name, issue, issued_by, generate_certificate, names},
-    inter_node::{INTER_NODE_SERVER_NAME, InterNodeTls},
-    seal::{seal, unseal},
-    config::{Certificate, Client, Revocations, Server},
-    subject::subject,
+pub(crate) use {
+    crypto::provider,
+    diagnostics::{client_handshake_error, server_handshake_error},
+    https::{client_stream, describe_https_error},
 };
 
 /// Whether the client of a listener shows a certificate (`ssl.client.auth`).

@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::{
-    Address, ServiceReply, ConnectOptions, Connection, NetError, Peer, Server as Listener, ServerOptions,
-    Service,
+    Address, ConnectOptions, Connection, NetError, Peer, Server as Listener, ServerOptions,
+    Service, ServiceReply,
 };
 use bytes::{Bytes, BytesMut};
 use parking_lot::Mutex;
@@ -48,7 +48,11 @@ fn listen(echo: Echo) -> (Arc<Echo>, Listener, u16) {
 fn own() -> GeneratedCertificate {
     generate_certificate(&["localhost".into(), "127.0.0.1".into()]).unwrap()
 }
-fn server(made: &GeneratedCertificate, client_auth: ClientAuth, authorities: &[&GeneratedCertificate]) -> Option<Server> {
+fn server(
+    made: &GeneratedCertificate,
+    client_auth: ClientAuth,
+    authorities: &[&GeneratedCertificate],
+) -> Option<Server> {
     let identity = identity(made.identity.as_bytes(), None, None).unwrap();
     let all = authorities
         .iter()
@@ -111,7 +115,8 @@ async fn whoever_trusts_the_authority_gets_in_and_the_others_are_told_why_not() 
     )
     .await
     .unwrap();
-    let choice = |v: &str, c: &str| ProtocolOptions { versions: vec![v.into()], ciphers: vec![c.into()] };
+    let choice =
+        |v: &str, c: &str| ProtocolOptions { versions: vec![v.into()], ciphers: vec![c.into()] };
     talk(
         port,
         "localhost",
@@ -192,11 +197,13 @@ WPZ2M0MbT33b
 
 #[tokio::test]
 async fn certificates_without_extensions_are_taken_from_both_sides() {
-    let made = GeneratedCertificate { ca_certificate: AUTHORITY.into(), identity: VERSION_1.into() };
+    let made =
+        GeneratedCertificate { ca_certificate: AUTHORITY.into(), identity: VERSION_1.into() };
     let (echo, _server, port) =
         listen(Echo { tls: server(&made, ClientAuth::Required, &[&made]), ..Echo::default() });
     let with = |trusted: &GeneratedCertificate, version: &str| {
-        let protocols = ProtocolOptions { versions: vec![version.into()], ..ProtocolOptions::default() };
+        let protocols =
+            ProtocolOptions { versions: vec![version.into()], ..ProtocolOptions::default() };
         let identity = Some(identity(VERSION_1.as_bytes(), None, None).unwrap());
         Some(Client::new(&ClientSettings { identity, protocols, ..trusting(trusted) }).unwrap())
     };
@@ -216,8 +223,9 @@ async fn nodes_know_each_other_by_the_clusters_secret() {
     let (_, _server, port) = listen(Echo { tls, nodes: Some(nodes.server), ..Echo::default() });
     // Another process has made its own from the same secret.
     talk(port, "127.0.0.1", Some(InterNodeTls::of(b"secret").unwrap().client)).await.unwrap();
-    let message =
-        talk(port, "127.0.0.1", Some(InterNodeTls::of(b"other").unwrap().client)).await.unwrap_err();
+    let message = talk(port, "127.0.0.1", Some(InterNodeTls::of(b"other").unwrap().client))
+        .await
+        .unwrap_err();
     assert!(message.contains("secret"), "{message}");
 }
 
@@ -231,7 +239,8 @@ async fn the_name_of_the_nodes_lets_nobody_in_without_their_key() {
     for identity in [None, Some(another())] {
         let settings =
             ClientSettings { skip_verification: true, identity, ..ClientSettings::default() };
-        let client = Client { name: Some(INTER_NODE_SERVER_NAME), ..Client::new(&settings).unwrap() };
+        let client =
+            Client { name: Some(INTER_NODE_SERVER_NAME), ..Client::new(&settings).unwrap() };
         talk(port, "127.0.0.1", Some(client)).await.unwrap_err();
     }
     assert_eq!(*echo.subjects.lock(), []);
@@ -315,7 +324,8 @@ fn keys_are_read_whatever_became_of_their_lines() {
     }
     // The key's own certificate goes first, wherever it stands.
     let turned =
-        identity(format!("{}\n{}", made.ca_certificate, made.identity).as_bytes(), None, None).unwrap();
+        identity(format!("{}\n{}", made.ca_certificate, made.identity).as_bytes(), None, None)
+            .unwrap();
     assert!(
         turned.chain[0] == whole.chain[0]
             && Server::new(&ServerSettings {
@@ -342,7 +352,9 @@ fn keys_that_cannot_be_read_say_what_to_do() {
     let made = own();
     let both = made.identity.as_bytes();
     let message = |r: Result<Identity, String>| r.unwrap_err();
-    assert!(message(identity(made.ca_certificate.as_bytes(), None, None)).contains("no private key"));
+    assert!(
+        message(identity(made.ca_certificate.as_bytes(), None, None)).contains("no private key")
+    );
     assert!(
         message(identity(&[0xfe, 0xed, 0xfe, 0xed, 0, 0, 0, 2], None, None))
             .contains("keytool -importkeystore")

@@ -19,7 +19,8 @@ pub(super) fn rewrite(e: &mut Expr, stream: Option<&Ident>) -> Result<bool> {
     if let Some(descending) = agg::arg_extreme(&name) {
         return arg_extreme(f, descending).map(|()| false);
     }
-    let (Some(known), FunctionArguments::List(list)) = (agg::resolve_name(&name), &mut f.args) else {
+    let (Some(known), FunctionArguments::List(list)) = (agg::resolve_name(&name), &mut f.args)
+    else {
         return Ok(false);
     };
     let unsupported =

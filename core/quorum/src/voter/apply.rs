@@ -9,12 +9,12 @@
 
 use super::checkpoint::Checkpoints;
 use super::codec::Payload;
-use super::raft_log::{RaftLog, io};
-use super::state_file::SnapshotBase;
 use super::message::FINGERPRINTS_MAX;
+use super::raft_log::{RaftLog, io};
 use super::reserve::DiskReserve;
+use super::state_file::SnapshotBase;
 use super::types::{Entry, LogId, SnapshotMeta, StoredMembership, Types};
-use crate::batch::{MetadataBatch, CommittedBatch};
+use crate::batch::{CommittedBatch, MetadataBatch};
 use crate::blocking::Blocking;
 use crate::image::{Checkpoint, ReplicatedState};
 use futures::{Stream, StreamExt};
@@ -88,7 +88,8 @@ impl Applier {
         } else {
             image.restore(0, &[]).map_err(|e| image_error("an image without records", e))?;
         }
-        let mut applier = Self { progress: Arc::default(), checkpoints, image, blocking, reserve, at };
+        let mut applier =
+            Self { progress: Arc::default(), checkpoints, image, blocking, reserve, at };
         let end = applier.replay(entries, &log)?;
         if end < log.offsets().map_err(io)?.log_end {
             // Committed, and gone from the quorum's log with a power cut: the leader sends it
@@ -158,7 +159,8 @@ impl Applier {
             Payload::Normal(batch) => {
                 let mut bytes = with_offset_and_epoch(batch, entry, offset);
                 let now_ms = self.checkpoints.clock.wall_ms();
-                let info = AppendInfo { leader_epoch: epoch, origin: AppendOrigin::Replication, now_ms };
+                let info =
+                    AppendInfo { leader_epoch: epoch, origin: AppendOrigin::Replication, now_ms };
                 while let Err(e) =
                     self.checkpoints.log.append(&mut bytes, info).map_err(io::Error::other)
                 {

@@ -7,7 +7,7 @@
 //! folder for them either: its first snapshot waits in the data directory until there is one.
 
 use super::raft_log::{begin_at, io};
-use super::state_file::{SnapshotBase, StateFile, PersistentState, replace};
+use super::state_file::{PersistentState, SnapshotBase, StateFile, replace};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::io;
@@ -52,7 +52,8 @@ impl Checkpoints {
     ) -> io::Result<()> {
         let _placing = self.install_lock.lock();
         let damaged = self.damaged.swap(false, Ordering::AcqRel);
-        let (current, new) = (self.state_file.get().base.map(|b| b.last.index), Some(base.last.index));
+        let (current, new) =
+            (self.state_file.get().base.map(|b| b.last.index), Some(base.last.index));
         if current > new || current == new && !damaged {
             return Ok(());
         }

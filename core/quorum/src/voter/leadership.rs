@@ -58,7 +58,9 @@ impl Leadership {
 
     /// The metrics of a leader whose members are committed; for another one, who leads.
     async fn membership_committed(&self) -> Result<Metrics, QuorumError> {
-        let m = self.until(|m| (membership_committed(m) || !m.state.is_leader()).then(|| m.clone())).await?;
+        let m = self
+            .until(|m| (membership_committed(m) || !m.state.is_leader()).then(|| m.clone()))
+            .await?;
         // One that has removed itself leads on for a moment, and must change nothing any more.
         if m.state.is_leader() && m.membership_config.membership().get_node(&m.id).is_some() {
             return Ok(m);

@@ -3,21 +3,21 @@
 mod apply;
 mod checkpoint;
 mod codec;
-mod raft_log;
 mod gate;
-mod state_file;
 mod leadership;
-mod network;
 mod message;
 mod monitor;
+mod network;
 mod quorum;
+mod raft_log;
 mod receiver;
 mod repair;
 mod reserve;
 mod runtime;
 mod scrub;
-mod validate;
+mod state_file;
 mod types;
+mod validate;
 
 pub use message::VERSION;
 pub use quorum::Quorum;

@@ -9,13 +9,13 @@
 
 use super::apply::{Applier, Progress};
 use super::gate::{Blocked, ElectionGate};
-use super::state_file::{StateFile, replace};
 use super::leadership::Leadership;
-use super::message::{Response, RequestBody, PeerStatus, Rejection, Request};
-use super::validate;
+use super::message::{PeerStatus, Rejection, Request, RequestBody, Response};
+use super::state_file::{StateFile, replace};
 use super::types::{Metrics, StoredMembership, Types, Vote};
+use super::validate;
 use crate::damage::{REPAIR_MARKER, RESET_MARKER, under_repair};
-use crate::{Blocking, Member, QuorumOptions, Peers, QuorumTiming};
+use crate::{Blocking, Member, Peers, QuorumOptions, QuorumTiming};
 use openraft::async_runtime::WatchReceiver;
 use openraft::raft::{AppendEntriesRequest, VoteRequest, VoteResponse};
 use openraft::{Instant as _, Raft};
@@ -201,9 +201,12 @@ impl Monitor {
             }
             RequestBody::PreVote(ballot) => self.deny_vote(ballot, false),
             RequestBody::Vote(ballot) => self.deny_vote(ballot, true),
-            RequestBody::TransferLeader(transfer) => (*transfer.to_node_id() == self.me && !may_campaign)
+            RequestBody::TransferLeader(transfer) => (*transfer.to_node_id() == self.me
+                && !may_campaign)
                 .then_some(Response::Rejected(Rejection::Stopped)),
-            RequestBody::Append(_) | RequestBody::SnapshotChunk(_) => self.deny_leader(request).await.map(Response::Rejected),
+            RequestBody::Append(_) | RequestBody::SnapshotChunk(_) => {
+                self.deny_leader(request).await.map(Response::Rejected)
+            }
         }
     }
 
@@ -304,7 +307,8 @@ impl Monitor {
         let (id, before) = (peer.number(), self.position());
         let body = RequestBody::PreVote(VoteRequest::new(Vote::new(0, self.me), None));
         let request = Request { from: self.me, to: id, body }.encode();
-        let response = self.peers.send(&peer, request, false, self.election_timeout() * 2 / 3).await;
+        let response =
+            self.peers.send(&peer, request, false, self.election_timeout() * 2 / 3).await;
         if response.as_ref().is_err_and(|e| e.kind() == io::ErrorKind::NotConnected) {
             // This node's own links are not up yet.
             self.state.lock().next_probe.remove(&id);

@@ -2,10 +2,10 @@
 //! answer fits which request, and the pieces that a snapshot is sent in. Does not own connections
 //! ([`Peers`]), nor the side that is asked (`receiver`).
 
-use super::message::{Response, RequestBody, CHUNK_BYTES, SnapshotChunk, Rejection, Request};
+use super::message::{CHUNK_BYTES, Rejection, Request, RequestBody, Response, SnapshotChunk};
 use super::monitor::WarnLimit;
+use super::types::{MetricsReceiver, SnapshotMeta, Types, Vote};
 use super::validate;
-use super::types::{SnapshotMeta, Types, Vote, MetricsReceiver};
 use crate::image::Checkpoint;
 use crate::members::Member;
 use crate::peers::Peers;
@@ -86,15 +86,16 @@ impl PeerClient {
 
     async fn call(&self, request: &Request, within: Duration) -> Rpc<Response> {
         let to = self.member();
-        let bytes =
-            self.peers.send(&to, request.encode(), request.body.waits_for_disk(), within).await.map_err(
-                |e| match e.kind() {
-                    io::ErrorKind::ConnectionRefused | io::ErrorKind::NotConnected => {
-                        RPCError::Unreachable(Unreachable::new(&e))
-                    }
-                    _ => RPCError::Network(NetworkError::new(&e)),
-                },
-            )?;
+        let bytes = self
+            .peers
+            .send(&to, request.encode(), request.body.waits_for_disk(), within)
+            .await
+            .map_err(|e| match e.kind() {
+                io::ErrorKind::ConnectionRefused | io::ErrorKind::NotConnected => {
+                    RPCError::Unreachable(Unreachable::new(&e))
+                }
+                _ => RPCError::Network(NetworkError::new(&e)),
+            })?;
         let response = Response::decode(bytes)
             .map_err(|e| network(&format!("{to} answers what cannot be read: {e}")))?;
         let peer_vote = match &response {
@@ -113,7 +114,9 @@ impl PeerClient {
                         format!("{to} is checking its metadata")
                     }
                 };
-                if matches!(why, Rejection::Malformed | Rejection::Version(_)) && self.warnings.due() {
+                if matches!(why, Rejection::Malformed | Rejection::Version(_))
+                    && self.warnings.due()
+                {
                     tracing::warn!("{text}");
                 }
                 return Err(RPCError::Unreachable(Unreachable::from_string(text)));
@@ -122,7 +125,8 @@ impl PeerClient {
             // openraft itself handles a vote answer with a term that this voter has forgotten.
             _ => None,
         };
-        peer_vote.map_or(Ok(()), |vote| validate::check_vote(vote, &request.body.vote()))
+        peer_vote
+            .map_or(Ok(()), |vote| validate::check_vote(vote, &request.body.vote()))
             .map_err(|why| self.invalid_response(why))?;
         Ok(response)
     }
@@ -148,7 +152,11 @@ impl PeerClient {
     fn unexpected_response(&self) -> RPCError<Types> {
         self.invalid_response("it was asked something else")
     }
-    async fn request_vote(&self, body: RequestBody, option: &RPCOption) -> Rpc<VoteResponse<Types>> {
+    async fn request_vote(
+        &self,
+        body: RequestBody,
+        option: &RPCOption,
+    ) -> Rpc<VoteResponse<Types>> {
         match self.call(&self.request(body), option.hard_ttl()).await? {
             Response::Vote(v) => Ok(v),
             _ => Err(self.unexpected_response()),
@@ -167,12 +175,16 @@ impl RaftNetworkV2<Types> for PeerClient {
         let within = self.append_timeout.unwrap_or(option.hard_ttl());
         let request = self.request(RequestBody::Append(rpc));
         let response = self.call(&request, within).await?;
-        let (RequestBody::Append(sent), Response::Append(response)) = (&request.body, response) else {
+        let (RequestBody::Append(sent), Response::Append(response)) = (&request.body, response)
+        else {
             return Err(self.unexpected_response());
         };
         validate::check_response(sent, &response).map_err(|why| self.invalid_response(why))?;
         if response == AppendEntriesResponse::Conflict
-            && self.metrics.get().is_some_and(|m| validate::reverted(sent, self.to, &m.borrow_watched()))
+            && self
+                .metrics
+                .get()
+                .is_some_and(|m| validate::reverted(sent, self.to, &m.borrow_watched()))
         {
             if bugs::on(Bug::RestoredVoterIgnored) {
                 return Err(network("it misses entries that it had confirmed"));

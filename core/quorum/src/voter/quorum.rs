@@ -4,19 +4,24 @@
 use super::apply::Applier;
 use super::checkpoint::Checkpoints;
 use super::codec::check_member;
-use super::raft_log::{RaftLog, io};
-use super::state_file::{SnapshotBase, StateFile};
 use super::leadership::Leadership;
-use super::network::NetworkFactory;
 use super::monitor::Monitor;
+use super::network::NetworkFactory;
+use super::raft_log::{RaftLog, io};
 use super::receiver::Receiver;
 use super::reserve::DiskReserve;
 use super::scrub::Scrubber;
-use super::types::{Membership, Metrics, Seeded, StoredMembership, Types, Vote, MetricsReceiver, log_id, to_quorum_error};
+use super::state_file::{SnapshotBase, StateFile};
+use super::types::{
+    Membership, Metrics, MetricsReceiver, Seeded, StoredMembership, Types, Vote, log_id,
+    to_quorum_error,
+};
 use crate::damage::REPAIR_MARKER;
 use crate::members::Member;
 use crate::status::QuorumStatus;
-use crate::{MetadataBatch, Checkpoint, CommittedBatch, QuorumOptions, Propose, QuorumError, QuorumTiming};
+use crate::{
+    Checkpoint, CommittedBatch, MetadataBatch, Propose, QuorumError, QuorumOptions, QuorumTiming,
+};
 use bytes::Bytes;
 use futures_core::future::BoxFuture;
 use openraft::async_runtime::WatchReceiver;
@@ -113,8 +118,12 @@ impl Quorum {
         let offset = from
             .map_or_else(|| o.metadata.offsets().map(|l| l.log_end), |f| Ok(f.0))
             .map_err(io)?;
-        let base =
-            SnapshotBase { last: first, membership: StoredMembership::new(Some(first), members), offset, epoch };
+        let base = SnapshotBase {
+            last: first,
+            membership: StoredMembership::new(Some(first), members),
+            offset,
+            epoch,
+        };
         // There is no entry 0 in the log, so that whoever joins gets the snapshot first.
         checkpoints(o, state_file).install_with(base, snapshot, |k| {
             (k.purged, k.vote) = (Some(first), Some(Vote::new(epoch as u64, number)));
@@ -150,7 +159,8 @@ impl Quorum {
             Duration::from_millis(o.times.disk_ms),
         );
         let mine = Arc::new(OnceLock::new());
-        let links = NetworkFactory { me, peers: o.peers.clone(), append_timeout, metrics: mine.clone() };
+        let links =
+            NetworkFactory { me, peers: o.peers.clone(), append_timeout, metrics: mine.clone() };
         let progress = applier.progress.clone();
         let started = Raft::new(me, Arc::new(config), links, entries.clone(), applier);
         let raft = Seeded::scope(o.seed, started).await.map_err(io::Error::other)?;
@@ -250,11 +260,19 @@ impl Quorum {
     /// As [`Propose::propose`], but only as the leader of this term. [`Refused::NotLeader`] when it
     /// is over, also where this voter leads again: what was decided in it is of no use any more.
     /// Who stops waiting takes nothing back, and must not decide again before it is in the image.
-    pub async fn propose_in(&self, term: u64, batch: MetadataBatch) -> Result<CommittedBatch, QuorumError> {
+    pub async fn propose_in(
+        &self,
+        term: u64,
+        batch: MetadataBatch,
+    ) -> Result<CommittedBatch, QuorumError> {
         self.write(batch, Some(term)).await
     }
 
-    async fn write(&self, batch: MetadataBatch, term: Option<u64>) -> Result<CommittedBatch, QuorumError> {
+    async fn write(
+        &self,
+        batch: MetadataBatch,
+        term: Option<u64>,
+    ) -> Result<CommittedBatch, QuorumError> {
         let patience = Instant::now() + Duration::from_millis(2 * self.times.election_ms_max);
         loop {
             let (responder, response) = ProgressResponder::complete_only();
@@ -343,7 +361,8 @@ impl Quorum {
 
     /// The newest snapshot of the metadata, read from the disk; None before the first.
     pub async fn newest_snapshot(&self) -> Result<Option<Checkpoint>, QuorumError> {
-        let newest = self.raft.get_snapshot().await.map_err(|e| QuorumError::Stopped(e.to_string()))?;
+        let newest =
+            self.raft.get_snapshot().await.map_err(|e| QuorumError::Stopped(e.to_string()))?;
         Ok(newest.map(|s| s.snapshot))
     }
 

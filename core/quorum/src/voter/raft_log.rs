@@ -7,8 +7,8 @@
 //! openraft makes one change at a time, so that nothing here is written by two.
 
 use super::codec::{Payload, Reader, TERM_MAX, Writer};
-use super::state_file::StateFile;
 use super::reserve::DiskReserve;
+use super::state_file::StateFile;
 use super::types::{Entry, LogId, Types, Vote, log_id};
 use crate::QUORUM_TOPIC;
 use crate::blocking::Blocking;
@@ -26,7 +26,7 @@ use wellhead_base::bugs::{self, Bug};
 use wellhead_base::env::Clock;
 use wellhead_base::limits::{QUORUM_BATCH_BYTES_MAX, QUORUM_ENTRIES_MAX, QUORUM_SEND_BYTES};
 use wellhead_log::{
-    AppendInfo, CleanupPolicy, LogConfig, LogDir, LogError, AppendOrigin, PartitionLog, ReadUpTo,
+    AppendInfo, AppendOrigin, CleanupPolicy, LogConfig, LogDir, LogError, PartitionLog, ReadUpTo,
 };
 use wellhead_record::{BatchBuilder, BatchRef, Batches, BuilderOptions, NO_HEADERS};
 
@@ -80,8 +80,14 @@ impl RaftLog {
         reserve: Arc<DiskReserve>,
     ) -> io::Result<Self> {
         let log = open_log(dir)?;
-        let shared =
-            Arc::new(Shared { log, state_file, clock, blocking, reserve, waiting: Mutex::default() });
+        let shared = Arc::new(Shared {
+            log,
+            state_file,
+            clock,
+            blocking,
+            reserve,
+            waiting: Mutex::default(),
+        });
         if let Some(purged) = shared.state_file.get().purged {
             shared.drop_below(&purged)?;
         }
@@ -111,7 +117,9 @@ impl RaftLog {
         self.run(move |s| {
             let there =
                 s.read(id.index, id.index + 1, usize::MAX)?.pop().is_some_and(|e| e.log_id == id);
-            Ok(there && s.state_file.vote() == Some(vote) && s.log.high_watermark() > id.index as i64)
+            Ok(there
+                && s.state_file.vote() == Some(vote)
+                && s.log.high_watermark() > id.index as i64)
         })
         .await
     }
@@ -217,7 +225,8 @@ impl Shared {
             epoch = entry.log_id.leader_id.term as i32;
             encode(entry, now, &mut bytes)?;
         }
-        let info = AppendInfo { leader_epoch: epoch, origin: AppendOrigin::Replication, now_ms: now };
+        let info =
+            AppendInfo { leader_epoch: epoch, origin: AppendOrigin::Replication, now_ms: now };
         let appended = self.log.append(&mut bytes, info).map_err(io::Error::other)?;
         self.reserve.fill();
         Ok(appended.last_offset + 1)

@@ -2,11 +2,11 @@
 //! the pieces of a snapshot until it is whole.
 
 use super::apply::Applier;
-use super::raft_log::RaftLog;
-use super::message::{Response, RequestBody, SnapshotChunk, Rejection, Request};
+use super::message::{Rejection, Request, RequestBody, Response, SnapshotChunk};
 use super::monitor::{Monitor, WarnLimit};
-use super::validate;
+use super::raft_log::RaftLog;
 use super::types::{SnapshotMeta, Types, Vote};
+use super::validate;
 use crate::image::Checkpoint;
 use bytes::{Bytes, BytesMut};
 use openraft::Raft;
@@ -60,7 +60,9 @@ impl Receiver {
 
     pub async fn receive(&self, request: Bytes) -> Bytes {
         let response = match self.decode(request) {
-            Ok(request) => self.handle(request).await.unwrap_or(Response::Rejected(Rejection::Stopped)),
+            Ok(request) => {
+                self.handle(request).await.unwrap_or(Response::Rejected(Rejection::Stopped))
+            }
             Err(refusal) => Response::Rejected(refusal),
         };
         if matches!(response, Response::Append(_) | Response::Next(_) | Response::Installed(_)) {

@@ -4,9 +4,9 @@
 
 use super::checkpoint::{name, read_snapshot};
 use super::codec::Payload;
+use super::quorum::Quorum;
 use super::raft_log::{decode, io, open_log};
 use super::state_file::{SnapshotBase, StateFile, replace};
-use super::quorum::Quorum;
 use super::types::Vote;
 use crate::QUORUM_TOPIC;
 use crate::damage::{QuorumDamage, REPAIR_MARKER, RESET_MARKER};
@@ -56,7 +56,8 @@ impl Quorum {
         };
         replace(&**disk, root, RESET_MARKER, why.as_bytes())?;
         dir.clear(&[metadata_log, (QUORUM_TOPIC.to_owned(), 0)]).map_err(io)?;
-        let vote = StateFile::open(disk.clone(), root).ok().and_then(|state_file| state_file.vote());
+        let vote =
+            StateFile::open(disk.clone(), root).ok().and_then(|state_file| state_file.vote());
         if disk.exists(&root.join(FILE)) {
             let mut names = (1..u32::MAX).map(|n| root.join(format!("{FILE}.stray-{n}")));
             let stray = names.find(|path| !disk.exists(path)).expect("some number is free");

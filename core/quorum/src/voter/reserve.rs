@@ -144,7 +144,10 @@ mod tests {
             assert!(reserve.should_retry(&full).await);
             assert_eq!(size(), RESERVE - given * CHUNK_BYTES);
         }
-        assert!(!reserve.release_chunk() && !reserve.should_retry(&io::Error::other("something else")).await);
+        assert!(
+            !reserve.release_chunk()
+                && !reserve.should_retry(&io::Error::other("something else")).await
+        );
         reserve.fill();
         assert_eq!(size(), RESERVE);
         reserve.close();

@@ -4,8 +4,8 @@
 
 use super::apply::Applier;
 use super::checkpoint::Checkpoints;
-use super::raft_log::{io, open_log};
 use super::quorum::Quorum;
+use super::raft_log::{io, open_log};
 use super::types::{Metrics, Types};
 use crate::{Blocking, QuorumDamage, ReplicatedState};
 use openraft::Raft;

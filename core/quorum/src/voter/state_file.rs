@@ -173,8 +173,17 @@ mod tests {
     use wellhead_log::real_disk;
 
     fn kept(term: u64) -> PersistentState {
-        let base = SnapshotBase { last: log_id(1, 7), membership: StoredMembership::default(), offset: 12, epoch: 1 };
-        PersistentState { vote: Some(Vote::new(term, 9)), purged: Some(log_id(1, 3)), base: Some(base) }
+        let base = SnapshotBase {
+            last: log_id(1, 7),
+            membership: StoredMembership::default(),
+            offset: 12,
+            epoch: 1,
+        };
+        PersistentState {
+            vote: Some(Vote::new(term, 9)),
+            purged: Some(log_id(1, 3)),
+            base: Some(base),
+        }
     }
 
     #[test]

@@ -1,8 +1,10 @@
 //! The messages under bytes of all kinds, and one voter on the disk and the threads of the
 //! operating system. Several voters, and disks and networks that fail, are in tests/quorum.
 
-use super::message::{Response, RequestBody, SnapshotChunk, PeerStatus, Rejection, Request};
-use super::types::{Entry, LogId, Membership, SnapshotMeta, StoredMembership, Types, Vote, log_id, fit_one_log};
+use super::message::{PeerStatus, Rejection, Request, RequestBody, Response, SnapshotChunk};
+use super::types::{
+    Entry, LogId, Membership, SnapshotMeta, StoredMembership, Types, Vote, fit_one_log, log_id,
+};
 use crate::*;
 use bytes::Bytes;
 use openraft::EntryPayload;
@@ -20,7 +22,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use wellhead_base::TopicId;
 use wellhead_base::env::SystemClock;
-use wellhead_log::{AppendInfo, LogConfig, LogDir, LogDirOptions, AppendOrigin, real_disk};
+use wellhead_log::{AppendInfo, AppendOrigin, LogConfig, LogDir, LogDirOptions, real_disk};
 use wellhead_record::{BatchBuilder, BatchRef, BuilderOptions, NO_HEADERS};
 
 fn batch(values: &[&str]) -> MetadataBatch {
@@ -115,8 +117,9 @@ fn asks() -> impl Strategy<Value = RequestBody> {
         pieces,
         (votes(), of(ids()), memberships())
             .prop_map(|(v, at, m)| RequestBody::Members(v, StoredMembership::new(at, m))),
-        (leaders(), any::<u64>(), of(ids()))
-            .prop_map(|(v, to, last)| RequestBody::TransferLeader(TransferLeaderRequest::new(v, to, last))),
+        (leaders(), any::<u64>(), of(ids())).prop_map(|(v, to, last)| RequestBody::TransferLeader(
+            TransferLeaderRequest::new(v, to, last)
+        )),
     ]
 }
 
@@ -134,7 +137,14 @@ fn answers() -> impl Strategy<Value = Response> {
         Just(Response::TransferLeader(Ok(()))),
         (votes(), of(ids()), of(ids()), memberships()).prop_map(|(vote, last, committed, m)| {
             let (members, fingerprints) = (StoredMembership::new(last, m), [(3, 7), (4, 9)].into());
-            Response::PeerStatus(PeerStatus { vote, last, committed, leads: true, members, fingerprints })
+            Response::PeerStatus(PeerStatus {
+                vote,
+                last,
+                committed,
+                leads: true,
+                members,
+                fingerprints,
+            })
         }),
         Just(Response::Rejected(Rejection::NeedsMembers)),
         Just(Response::Rejected(Rejection::WrongRecipient)),
@@ -294,8 +304,11 @@ fn options(path: &Path, me: Member) -> (QuorumOptions, Arc<Values>) {
     let metadata =
         dir.partition("__cluster_metadata", 0, TopicId::METADATA, LogConfig::default()).unwrap();
     let image = Arc::new(Values::default());
-    let (disk, peers, times) =
-        (real_disk(), Arc::new(Nobody), QuorumTiming { snapshot_entries: 5, ..QuorumTiming::default() });
+    let (disk, peers, times) = (
+        real_disk(),
+        Arc::new(Nobody),
+        QuorumTiming { snapshot_entries: 5, ..QuorumTiming::default() },
+    );
     (
         QuorumOptions {
             me,
@@ -478,8 +491,10 @@ fn odd_asks() -> impl Strategy<Value = RequestBody> {
     );
     let pieces = (leader(), of(near()), of(near()), memberships()).prop_map(
         |(vote, last_log_id, members_at, members)| {
-            let meta =
-                SnapshotMeta { last_log_id, last_membership: StoredMembership::new(members_at, members) };
+            let meta = SnapshotMeta {
+                last_log_id,
+                last_membership: StoredMembership::new(members_at, members),
+            };
             let (offset, epoch) =
                 last_log_id.map_or((0, 0), |l| (l.index as i64, l.leader_id.term as i32));
             RequestBody::SnapshotChunk(SnapshotChunk {
@@ -499,8 +514,9 @@ fn odd_asks() -> impl Strategy<Value = RequestBody> {
             if pre { RequestBody::PreVote(request) } else { RequestBody::Vote(request) }
         },
     );
-    let transfers = (leader(), 1..9u64, of(near()))
-        .prop_map(|(v, to, last)| RequestBody::TransferLeader(TransferLeaderRequest::new(v, to, last)));
+    let transfers = (leader(), 1..9u64, of(near())).prop_map(|(v, to, last)| {
+        RequestBody::TransferLeader(TransferLeaderRequest::new(v, to, last))
+    });
     prop_oneof![
         6 => appends,
         2 => pieces,

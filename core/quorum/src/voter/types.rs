@@ -4,7 +4,7 @@
 
 use super::runtime::Tokio;
 use crate::QuorumError;
-use crate::batch::{MetadataBatch, CommittedBatch};
+use crate::batch::{CommittedBatch, MetadataBatch};
 use crate::members::Member;
 use openraft::errors::{ClientWriteError, RaftError};
 use openraft::type_config::alias::{

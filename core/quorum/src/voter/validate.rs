@@ -5,7 +5,7 @@
 //!
 //! Pure. What a message shows by itself `message` looks at.
 
-use super::message::{RequestBody, PeerStatus};
+use super::message::{PeerStatus, RequestBody};
 use super::types::{LogId, Metrics, Types, Vote, fit_one_log};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 
@@ -31,7 +31,10 @@ pub(crate) fn check_request(request: &RequestBody, mine: &Metrics) -> Result<(),
             .chain(a.entries.iter().map(|e| &e.log_id))
             .all(fits),
         RequestBody::SnapshotChunk(p) => p.meta.last_log_id.iter().all(fits),
-        RequestBody::Vote(_) | RequestBody::PreVote(_) | RequestBody::TransferLeader(_) | RequestBody::Members(..) => true,
+        RequestBody::Vote(_)
+        | RequestBody::PreVote(_)
+        | RequestBody::TransferLeader(_)
+        | RequestBody::Members(..) => true,
     };
     if all_fit {
         Ok(())

@@ -319,7 +319,13 @@ fn a_brokers_rules_for_producers() {
     let mut damaged = ok.clone();
     *damaged.last_mut().unwrap() ^= 1;
     assert_eq!(
-        BatchRef::parse(&damaged).unwrap().validate_produced(&ANY).unwrap_err().0.code().bare_name(),
+        BatchRef::parse(&damaged)
+            .unwrap()
+            .validate_produced(&ANY)
+            .unwrap_err()
+            .0
+            .code()
+            .bare_name(),
         "INVALID_MSG"
     );
 
@@ -343,7 +349,11 @@ fn a_brokers_rules_for_producers() {
         .unwrap();
     assert_eq!(
         sum.violations,
-        [(0, RecordViolation::Timestamp(30)), (1, RecordViolation::NoKey), (2, RecordViolation::Timestamp(30))]
+        [
+            (0, RecordViolation::Timestamp(30)),
+            (1, RecordViolation::NoKey),
+            (2, RecordViolation::Timestamp(30))
+        ]
     );
     assert!(matches!(g.check_produced_header(), Err(BatchError::BadCount { .. })));
 }

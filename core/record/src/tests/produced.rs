@@ -28,7 +28,9 @@ fn a_batch_of_much_content_is_opened_in_pieces() {
         let sum = b.validate_produced(&ANY).unwrap();
         assert_eq!(sum.max_timestamp, 999 + i64::from(b.record_count()), "{codec:?}");
         assert!(
-            sum.plain_bytes > BUFFERED_VALIDATION_BYTES_MAX as u64 && !sum.needs_rewrite && sum.violations.is_empty(),
+            sum.plain_bytes > BUFFERED_VALIDATION_BYTES_MAX as u64
+                && !sum.needs_rewrite
+                && sum.violations.is_empty(),
             "{codec:?}"
         );
         if codec == Codec::None {
@@ -96,7 +98,11 @@ fn records_of_every_length_are_walked() {
         .take(100)
         .collect();
     assert_eq!(
-        (sum.max_timestamp, sum.needs_rewrite, sum.violations.iter().map(|b| b.0).collect::<Vec<_>>()),
+        (
+            sum.max_timestamp,
+            sum.needs_rewrite,
+            sum.violations.iter().map(|b| b.0).collect::<Vec<_>>()
+        ),
         (1_000_000, false, keyless)
     );
 }
@@ -143,7 +149,10 @@ fn what_a_reader_would_stumble_over_is_written_anew() {
         packed[8..12].copy_from_slice(&length.to_be_bytes());
         patch::set_crc(&mut packed);
         let b = BatchRef::parse(&packed).unwrap();
-        assert!(b.validate_produced(&ANY).unwrap().needs_rewrite && read(&packed).is_err(), "{codec:?}");
+        assert!(
+            b.validate_produced(&ANY).unwrap().needs_rewrite && read(&packed).is_err(),
+            "{codec:?}"
+        );
         let new = b.rewritten(codec, LEVEL_DEFAULT, 1 << 20).unwrap();
         assert!(!BatchRef::parse(&new).unwrap().validate_produced(&ANY).unwrap().needs_rewrite);
         let want: Vec<_> =

@@ -33,7 +33,12 @@ struct Checker<'a> {
 
 impl Avro {
     /// Why this schema cannot read what was written with `writer`; nothing where it can.
-    pub(crate) fn incompatibilities(&self, writer: &Avro, sides: Direction, budget: &Budget) -> Vec<String> {
+    pub(crate) fn incompatibilities(
+        &self,
+        writer: &Avro,
+        sides: Direction,
+        budget: &Budget,
+    ) -> Vec<String> {
         let mut checker = Checker {
             reader: self,
             writer,
@@ -44,8 +49,12 @@ impl Avro {
             budget,
         };
         let describe = |c: Incompatibility| {
-            let description = c.description.replacen("{r}", sides.reader, 1).replacen("{w}", sides.writer, 1);
-            format!("{{errorType:'{}', description:'{description}', additionalInfo:'{}'}}", c.kind, c.additional_info)
+            let description =
+                c.description.replacen("{r}", sides.reader, 1).replacen("{w}", sides.writer, 1);
+            format!(
+                "{{errorType:'{}', description:'{description}', additionalInfo:'{}'}}",
+                c.kind, c.additional_info
+            )
         };
         checker.nodes(&self.root, &writer.root).into_iter().map(describe).collect()
     }
@@ -93,14 +102,26 @@ impl<'a> Checker<'a> {
             self.path.iter().map(|p| p.replace('~', "~0").replace('/', "~1")).collect();
         format!("/{}", escaped.join("/"))
     }
-    fn incompatibility(&self, kind: &'static str, description: &str, additional_info: String) -> Vec<Incompatibility> {
-        let description = description.replace("{at}", &self.pointer()).replace("{more}", &additional_info);
+    fn incompatibility(
+        &self,
+        kind: &'static str,
+        description: &str,
+        additional_info: String,
+    ) -> Vec<Incompatibility> {
+        let description =
+            description.replace("{at}", &self.pointer()).replace("{more}", &additional_info);
         self.copy(&[Incompatibility { kind, description, additional_info }])
     }
     /// Copies clashes, and charges their memory.
     fn copy(&self, incompatibilities: &[Incompatibility]) -> Vec<Incompatibility> {
-        let bytes: usize = incompatibilities.iter().map(|c| NODE_BYTES + c.description.len() + c.additional_info.len()).sum();
-        self.budget.allocate(NODE_BYTES + bytes).map(|()| incompatibilities.to_vec()).unwrap_or_default()
+        let bytes: usize = incompatibilities
+            .iter()
+            .map(|c| NODE_BYTES + c.description.len() + c.additional_info.len())
+            .sum();
+        self.budget
+            .allocate(NODE_BYTES + bytes)
+            .map(|()| incompatibilities.to_vec())
+            .unwrap_or_default()
     }
     fn within<T>(&mut self, path: impl ToString, f: impl FnOnce(&mut Self) -> T) -> T {
         self.path.push(path.to_string());
@@ -264,20 +285,30 @@ impl<'a> Checker<'a> {
         let (own, written) = (&reader.name, writer.name.full());
         // An alias without a namespace, of a type that has one, is no type without one either.
         let alias = |a: &super::Name| {
-            if a.namespace.is_none() && own.namespace.is_some() { format!(".{}", a.name) } else { a.full() }
+            if a.namespace.is_none() && own.namespace.is_some() {
+                format!(".{}", a.name)
+            } else {
+                a.full()
+            }
         };
         if own.name == writer.name.name || reader.aliases.iter().any(|a| alias(a) == written) {
             return Vec::new();
         }
         let description = "The name of the schema has changed (path '{at}')";
-        self.within("name", |c| c.incompatibility("NAME_MISMATCH", description, format!("expected: {written}")))
+        self.within("name", |c| {
+            c.incompatibility("NAME_MISMATCH", description, format!("expected: {written}"))
+        })
     }
 
     fn sizes(&self, size: i64, written: i64) -> Vec<Incompatibility> {
         let description = "The size of FIXED type field at path '{at}' in the {r} schema does not match \
          with the {w} schema";
         let more = format!("expected: {written}, found: {size}");
-        if size == written { Vec::new() } else { self.incompatibility("FIXED_SIZE_MISMATCH", description, more) }
+        if size == written {
+            Vec::new()
+        } else {
+            self.incompatibility("FIXED_SIZE_MISMATCH", description, more)
+        }
     }
 
     fn symbols(&self, reader: &Named, writer: &Named) -> Vec<Incompatibility> {
@@ -295,7 +326,11 @@ impl<'a> Checker<'a> {
         let description =
             "The {r} schema is missing enum symbols '{more}' at path '{at}' in the {w} schema";
         let missing: Vec<&str> = missing.into_iter().collect();
-        self.incompatibility("MISSING_ENUM_SYMBOLS", description, format!("[{}]", missing.join(", ")))
+        self.incompatibility(
+            "MISSING_ENUM_SYMBOLS",
+            description,
+            format!("[{}]", missing.join(", ")),
+        )
     }
 
     fn fields(

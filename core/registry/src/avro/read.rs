@@ -85,8 +85,10 @@ impl Avro {
         for named in self.named.values().filter(|n| !self.imported.contains(&n.name.full())) {
             let Shape::Record { fields, .. } = &named.shape else { continue };
             for field in fields {
-                if let Some(default) =
-                    field.default.as_ref().filter(|d| !self.accepts_default(&field.node, d, 0, budget))
+                if let Some(default) = field
+                    .default
+                    .as_ref()
+                    .filter(|d| !self.accepts_default(&field.node, d, 0, budget))
                 {
                     let (value, record) = (default.to_text(FloatFormat::Double), named.name.full());
                     let wanted = self.text_of(&field.node);
@@ -120,12 +122,17 @@ impl Avro {
             Node::Primitive(Primitive::Bytes | Primitive::String, _) => value.as_str().is_some(),
             Node::Array(inner, _) => {
                 matches!(value, Json::List(_))
-                    && value.items().iter().all(|v| self.accepts_default(inner, v, depth + 1, budget))
+                    && value
+                        .items()
+                        .iter()
+                        .all(|v| self.accepts_default(inner, v, depth + 1, budget))
             }
             Node::Map(inner, _) => {
                 let members = value.members();
                 matches!(value, Json::Object(_))
-                    && members.iter().all(|(_, v)| self.accepts_default(inner, v, depth + 1, budget))
+                    && members
+                        .iter()
+                        .all(|(_, v)| self.accepts_default(inner, v, depth + 1, budget))
             }
             Node::Union(branches) => {
                 branches.iter().any(|b| self.accepts_default(b, value, depth + 1, budget))
@@ -137,7 +144,9 @@ impl Avro {
                         && fields.iter().all(|f| {
                             let given = value.get(&f.name).or(f.default.as_ref());
                             budget.spend(value.members().len() / 8).is_ok()
-                                && given.is_some_and(|v| self.accepts_default(&f.node, v, depth + 1, budget))
+                                && given.is_some_and(|v| {
+                                    self.accepts_default(&f.node, v, depth + 1, budget)
+                                })
                         })
                 }
             },
@@ -189,7 +198,8 @@ impl Reader<'_> {
         match json {
             Json::Text(name) => Ok(self.find(name, namespace)),
             Json::List(branches) => {
-                let branches = branches.iter().map(|b| self.node(b, namespace)).collect::<Read<_>>()?;
+                let branches =
+                    branches.iter().map(|b| self.node(b, namespace)).collect::<Read<_>>()?;
                 Ok(Node::Union(branches))
             }
             Json::Object(_) => self.object(json, namespace),
@@ -213,7 +223,9 @@ impl Reader<'_> {
     fn object(&mut self, json: &Json, namespace: Option<&str>) -> Read<Node> {
         let type_ = match json.get("type") {
             Some(Json::Text(type_)) => &**type_,
-            Some(inner) if self.validation == Validation::None => return self.node(inner, namespace),
+            Some(inner) if self.validation == Validation::None => {
+                return self.node(inner, namespace);
+            }
             _ => return Err(format!("No type: {}", excerpt(json))),
         };
         let inner =
@@ -267,7 +279,9 @@ impl Reader<'_> {
         let named =
             Named { name, doc: text(json, "doc").map(str::to_owned), aliases, properties, shape };
         match self.named.get(&full) {
-            Some(other) if !other.is_equivalent(&named) => return Err(format!("Can't redefine: {full}")),
+            Some(other) if !other.is_equivalent(&named) => {
+                return Err(format!("Can't redefine: {full}"));
+            }
             Some(_) => {}
             None => drop(self.named.insert(full.clone(), named)),
         }
@@ -341,12 +355,14 @@ impl Reader<'_> {
 
     /// A name that says its namespace itself, or stands in `space`.
     fn name(&self, name: &str, namespace: Option<&str>) -> Read<Name> {
-        let (namespace, name) = name.rsplit_once('.').map_or((namespace, name), |(s, n)| (Some(s), n));
+        let (namespace, name) =
+            name.rsplit_once('.').map_or((namespace, name), |(s, n)| (Some(s), n));
         self.validate_name(name)?;
         let namespace = namespace.filter(|s| !s.is_empty());
         self.budget.allocate(8 * namespace.map_or(0, str::len))?;
         if self.validation == Validation::Strict {
-            namespace.map_or(Ok(()), |s| s.split('.').try_for_each(|part| self.validate_name(part)))?;
+            namespace
+                .map_or(Ok(()), |s| s.split('.').try_for_each(|part| self.validate_name(part)))?;
         }
         Ok(Name { namespace: namespace.map(str::to_owned), name: name.to_owned() })
     }

@@ -6,10 +6,10 @@
 //! that known, until nothing changes.
 
 use super::messages::describe;
-use super::{Decimal, Combinator, NodeId, JsonSchema, Node, Number, Shape, Text, matching};
+use super::{Combinator, Decimal, JsonSchema, Node, NodeId, Number, Shape, Text, matching};
 use crate::budget::{Budget, NODE_BYTES};
-use crate::model::Fingerprint;
 use crate::direction::Direction;
+use crate::model::Fingerprint;
 use std::collections::{BTreeSet, HashMap, HashSet};
 
 /// Differences of one pair that are kept: what is used twice, on each of many levels, doubles them.
@@ -162,7 +162,8 @@ impl<'a> Checker<'a> {
             let path = std::mem::take(&mut self.path);
             let steps = steps(from.node(pair.old)) + steps(to.node(pair.new));
             let affordable = budget.spend(steps).and(budget.allocate(NODE_BYTES)).is_ok();
-            let incompatibilities = if affordable { self.capture(|c| c.compare(pair)) } else { Vec::new() };
+            let incompatibilities =
+                if affordable { self.capture(|c| c.compare(pair)) } else { Vec::new() };
             self.path = path;
             self.in_progress.remove(&pair);
             self.memo.insert(pair, incompatibilities);
@@ -303,7 +304,12 @@ impl<'a> Checker<'a> {
         }
     }
 
-    fn combined(&mut self, (how, was): (Combinator, &[NodeId]), (now, is): (Combinator, &[NodeId]), negated: bool) {
+    fn combined(
+        &mut self,
+        (how, was): (Combinator, &[NodeId]),
+        (now, is): (Combinator, &[NodeId]),
+        negated: bool,
+    ) {
         let (single, single_now) = (was.len() == 1, is.len() == 1);
         let widened = now == Combinator::Any
             || single && (single_now || now == Combinator::One)
@@ -360,7 +366,11 @@ fn steps(node: &Node) -> usize {
     let text = |text: &String| 2 + text.len() / 16;
     match &node.shape {
         Shape::Object(o) => {
-            let names = o.properties.keys().chain(o.dependent_required.keys()).chain(o.dependent_schemas.keys());
+            let names = o
+                .properties
+                .keys()
+                .chain(o.dependent_required.keys())
+                .chain(o.dependent_schemas.keys());
             names.chain(&o.required).chain(o.dependent_required.values().flatten()).map(text).sum()
         }
         Shape::Array(array) => 2 * array.prefix_items.len(),

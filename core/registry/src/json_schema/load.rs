@@ -3,7 +3,8 @@
 
 use super::resolve::{Draft, Index, ResourceId};
 use super::{
-    Array, Decimal, Combinator, NodeId, JsonSchema, Node, Number, Object, Pattern, Additional, Shape, Text, validate,
+    Additional, Array, Combinator, Decimal, JsonSchema, Node, NodeId, Number, Object, Pattern,
+    Shape, Text, validate,
 };
 use crate::budget::{Budget, NODE_BYTES};
 use crate::format::Validation;

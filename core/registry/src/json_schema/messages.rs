@@ -69,8 +69,12 @@ pub fn describe(kind: &str, at: &str, direction: Direction) -> String {
         ends.iter().any(|e| kind.ends_with(e) && !(narrowed && *e == "TYPE_NARROWED"))
     };
     // The original has no words for this one.
-    let template = DESCRIPTIONS.iter().filter(|_| kind != "SCHEMA_ADDED").find(|(ends, _)| fits(ends));
+    let template =
+        DESCRIPTIONS.iter().filter(|_| kind != "SCHEMA_ADDED").find(|(ends, _)| fits(ends));
     let description = template.map_or("", |(_, description)| description);
-    let description = description.replace("{r}", direction.reader).replace("{w}", direction.writer).replace("{at}", at);
+    let description = description
+        .replace("{r}", direction.reader)
+        .replace("{w}", direction.writer)
+        .replace("{at}", at);
     format!("{{errorType:\"{kind}\", description:\"{description}'}}")
 }

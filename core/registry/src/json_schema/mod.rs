@@ -4,10 +4,10 @@ mod array;
 mod check;
 mod load;
 mod matching;
+mod messages;
 mod object;
 mod pattern;
 mod resolve;
-mod messages;
 mod validate;
 
 use crate::json::{FloatFormat, Json};

@@ -2,7 +2,7 @@
 //! when whatever is not named may stand there, closed when nothing may, and else partially open.
 
 use super::check::Checker;
-use super::{NodeId, JsonSchema, Object, Additional, Shape};
+use super::{Additional, JsonSchema, NodeId, Object, Shape};
 use crate::budget::Budget;
 
 /// What members that are not named may be.
@@ -51,7 +51,9 @@ impl Checker<'_> {
         self.within("required", |c| c.required(was, is, negated));
         self.within("dependencies", |c| c.dependencies(was, is, negated));
         self.within("additionalProperties", |c| match (was.additional, is.additional) {
-            (Additional::Open | Additional::Of(_), Additional::Closed) => c.report("ADDITIONAL_PROPERTIES_REMOVED"),
+            (Additional::Open | Additional::Of(_), Additional::Closed) => {
+                c.report("ADDITIONAL_PROPERTIES_REMOVED")
+            }
             (Additional::Open, Additional::Of(_)) => c.report("ADDITIONAL_PROPERTIES_NARROWED"),
             (Additional::Of(was), Additional::Of(is)) => c.nodes(was, is, negated),
             _ => {}
@@ -115,7 +117,9 @@ impl Checker<'_> {
                         let incompatibilities = c.capture(|c| c.nodes(*old, rest, negated));
                         if !incompatibilities.is_empty() {
                             c.found.extend(incompatibilities);
-                            c.report("PROPERTY_REMOVED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL");
+                            c.report(
+                                "PROPERTY_REMOVED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL",
+                            );
                         }
                     }
                     ContentModel::Closed => {

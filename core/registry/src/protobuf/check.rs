@@ -86,11 +86,19 @@ struct Checker<'a> {
 
 impl Proto {
     /// Why this schema cannot read what was written with `writer`; nothing where it can.
-    pub fn incompatibilities(&self, writer: &Proto, direction: Direction, budget: &Budget) -> Vec<String> {
+    pub fn incompatibilities(
+        &self,
+        writer: &Proto,
+        direction: Direction,
+        budget: &Budget,
+    ) -> Vec<String> {
         let package = |s: &'_ Proto| s.file.package.clone().unwrap_or_default();
         let packages = [package(writer), package(self)];
         let mut checker = Checker {
-            names: Pair { old: SymbolTable::of(writer, budget), new: SymbolTable::of(self, budget) },
+            names: Pair {
+                old: SymbolTable::of(writer, budget),
+                new: SymbolTable::of(self, budget),
+            },
             packages: Pair { old: &packages[0], new: &packages[1] },
             scope: Vec::new(),
             path: Vec::new(),
@@ -104,7 +112,10 @@ impl Proto {
         }
         checker.messages(&writer.file.messages, &self.file.messages);
         let describe = |(kind, at): (&str, String)| {
-            let description = DESCRIPTIONS.iter().find(|(k, _)| *k == kind).map_or("", |(_, description)| description);
+            let description = DESCRIPTIONS
+                .iter()
+                .find(|(k, _)| *k == kind)
+                .map_or("", |(_, description)| description);
             let description = description
                 .replace("{r}", direction.reader)
                 .replace("{w}", direction.writer)
@@ -275,7 +286,10 @@ impl<'a> Checker<'a> {
         };
         let pairs = match shapes(old, new) {
             Pair { old: Shape::Map(key, value), new: Shape::Map(new_key, new_value) } => {
-                vec![(FieldType::Of(key), FieldType::Of(new_key)), (FieldType::Of(value), FieldType::Of(new_value))]
+                vec![
+                    (FieldType::Of(key), FieldType::Of(new_key)),
+                    (FieldType::Of(value), FieldType::Of(new_value)),
+                ]
             }
             pair => return self.shapes(pair, old == new, labels),
         };

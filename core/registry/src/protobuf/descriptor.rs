@@ -5,8 +5,8 @@ use super::names::map_entry_types;
 use super::token::Tokens;
 use super::wire::{WireValue, fields};
 use super::{
-    Method, EnumValue, Enum, Extend, Field, File, Group, FieldType, Label, Message, NESTED_MAX, Oneof,
-    Service, ProtoOption, Span, Value,
+    Enum, EnumValue, Extend, Field, FieldType, File, Group, Label, Message, Method, NESTED_MAX,
+    Oneof, ProtoOption, Service, Span, Value,
 };
 use crate::budget::Budget;
 use std::collections::HashSet;
@@ -59,8 +59,10 @@ pub const FIELD_OPTIONS: OptionTable = &[
     ("deprecated", 3, OptionType::Bool),
     ("debug_redact", 16, OptionType::Bool),
 ];
-pub const ENUM_OPTIONS: OptionTable = &[("allow_alias", 2, OptionType::Bool), ("deprecated", 3, OptionType::Bool)];
-pub const ENUM_VALUE_OPTIONS: OptionTable = &[("deprecated", 1, OptionType::Bool), ("debug_redact", 3, OptionType::Bool)];
+pub const ENUM_OPTIONS: OptionTable =
+    &[("allow_alias", 2, OptionType::Bool), ("deprecated", 3, OptionType::Bool)];
+pub const ENUM_VALUE_OPTIONS: OptionTable =
+    &[("deprecated", 1, OptionType::Bool), ("debug_redact", 3, OptionType::Bool)];
 pub const SERVICE_OPTIONS: OptionTable = &[("deprecated", 33, OptionType::Bool)];
 const IDEMPOTENCY: OptionType =
     OptionType::Of(&[("IDEMPOTENCY_UNKNOWN", 0), ("NO_SIDE_EFFECTS", 1), ("IDEMPOTENT", 2)]);
@@ -160,7 +162,9 @@ fn message(bytes: &[u8], proto3: bool, depth: usize, budget: &Budget) -> Read<Me
             4 => m.enums.push(enum_(inner(wire)?)?),
             5 => m.extensions.push((vec![span(inner(wire)?, 1)?], Vec::new())),
             6 => extend(&mut m.extends, inner(wire)?, proto3, budget)?,
-            7 => m.options = decode_options(inner(wire)?, MESSAGE_OPTIONS, "confluent.message_meta")?,
+            7 => {
+                m.options = decode_options(inner(wire)?, MESSAGE_OPTIONS, "confluent.message_meta")?
+            }
             8 => {
                 let name = fields(inner(wire)?)?.into_iter().find(|(n, _)| *n == 1);
                 m.oneofs.push(Oneof {
@@ -248,7 +252,8 @@ fn field(bytes: &[u8], proto3: bool) -> Read<(Field, Option<usize>, String, bool
             _ => {}
         }
     }
-    let plain = || SCALAR_TYPE_NUMBERS.iter().find(|(_, n)| *n == kind).map(|(t, _)| (*t).to_owned());
+    let plain =
+        || SCALAR_TYPE_NUMBERS.iter().find(|(_, n)| *n == kind).map(|(t, _)| (*t).to_owned());
     f.kind = FieldType::Of(named.or_else(plain).ok_or("a descriptor has a field without a type")?);
     // Those of bytes alone are escaped as in a file.
     if let Some(default) = f.default.as_mut().filter(|_| f.kind.text() == "bytes") {
@@ -290,8 +295,11 @@ fn enum_(bytes: &[u8]) -> Read<Enum> {
                         1 => constant.name = text(wire)?,
                         2 => constant.number = number(wire),
                         3 => {
-                            constant.options =
-                                decode_options(inner(wire)?, ENUM_VALUE_OPTIONS, "confluent.enum_value_meta")?;
+                            constant.options = decode_options(
+                                inner(wire)?,
+                                ENUM_VALUE_OPTIONS,
+                                "confluent.enum_value_meta",
+                            )?;
                         }
                         _ => {}
                     }

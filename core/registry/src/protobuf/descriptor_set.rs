@@ -106,8 +106,11 @@ mod tests {
 
     #[test]
     fn each_file_that_everybody_has_can_be_read() {
-        let imports =
-            WELL_KNOWN_FILES.iter().map(|(n, _)| format!("import \"{n}\";")).collect::<Vec<_>>().join("\n");
+        let imports = WELL_KNOWN_FILES
+            .iter()
+            .map(|(n, _)| format!("import \"{n}\";"))
+            .collect::<Vec<_>>()
+            .join("\n");
         let text = format!(
             "syntax = \"proto3\"; {imports} import \"confluent/meta.proto\"; import \"own.proto\";
              message Order {{ google.protobuf.Timestamp at = 1; own.Item item = 2; }}"

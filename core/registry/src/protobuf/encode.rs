@@ -3,14 +3,14 @@
 //! the wire is said elsewhere.
 
 use super::descriptor::{
-    OptionType, OptionTable, META, METHOD_OPTIONS, ENUM_VALUE_OPTIONS, ENUM_OPTIONS, FIELD_OPTIONS, FILE_OPTIONS, MESSAGE_OPTIONS, SERVICE_OPTIONS,
-    SCALAR_TYPE_NUMBERS,
+    ENUM_OPTIONS, ENUM_VALUE_OPTIONS, FIELD_OPTIONS, FILE_OPTIONS, MESSAGE_OPTIONS, META,
+    METHOD_OPTIONS, OptionTable, OptionType, SCALAR_TYPE_NUMBERS, SERVICE_OPTIONS,
 };
 use super::names::{SymbolTable, Type};
 use super::wire::Writer;
 use super::write::octal;
 use super::{
-    Enum, Extend, Field, File, Group, FieldType, Label, Message, Service, ProtoOption, Span, Value,
+    Enum, Extend, Field, FieldType, File, Group, Label, Message, ProtoOption, Service, Span, Value,
 };
 
 type Encoded<T> = Result<T, String>;
@@ -134,7 +134,12 @@ fn message(m: &Message, scope: &str, proto3: bool, names: &SymbolTable<'_>) -> E
 }
 
 /// A group is a field and a message in one.
-fn group(g: &Group, scope: &str, proto3: bool, names: &SymbolTable<'_>) -> Encoded<(Writer, Writer)> {
+fn group(
+    g: &Group,
+    scope: &str,
+    proto3: bool,
+    names: &SymbolTable<'_>,
+) -> Encoded<(Writer, Writer)> {
     let inner = Message { name: g.name.clone(), fields: g.fields.clone(), ..Message::default() };
     let mut one = Writer::default();
     one.text(1, &g.name.to_lowercase());
@@ -178,14 +183,16 @@ fn field(
 ) -> Encoded<Writer> {
     let mut out = common_field(f, oneof);
     out.number(4, label(f.label));
-    if let Some((_, number)) = SCALAR_TYPE_NUMBERS.iter().find(|(name, _)| f.kind == FieldType::Of((*name).to_owned()))
+    if let Some((_, number)) =
+        SCALAR_TYPE_NUMBERS.iter().find(|(name, _)| f.kind == FieldType::Of((*name).to_owned()))
     {
         out.number(5, *number);
     } else {
         let name = f.kind.text();
         let full =
             names.resolve(scope, &name).ok_or_else(|| format!("Could not resolve type: {name}"))?;
-        let number = matches!(names.get(&full), Some(Type::Enum | Type::WellKnown { number: true }));
+        let number =
+            matches!(names.get(&full), Some(Type::Enum | Type::WellKnown { number: true }));
         out.number(5, if number { 14 } else { 11 });
         out.text(6, &format!(".{full}"));
     }

@@ -3,12 +3,12 @@
 
 mod check;
 mod descriptor;
+mod descriptor_set;
 mod encode;
 mod names;
 mod normalize;
 mod options;
 mod read;
-mod descriptor_set;
 mod token;
 mod validate;
 mod wire;

@@ -1,6 +1,8 @@
 //! Which types there are, and which of them a name means where it stands.
 
-use super::{Enum, Extend, File, FieldType, Label, Message, SCALAR_TYPES, Proto, ProtoOption, Value};
+use super::{
+    Enum, Extend, FieldType, File, Label, Message, Proto, ProtoOption, SCALAR_TYPES, Value,
+};
 use crate::budget::{Budget, NODE_BYTES};
 use std::collections::HashMap;
 
@@ -156,10 +158,14 @@ impl<'a> SymbolTable<'a> {
             FieldType::Of(name) => {
                 let name = named(name)?;
                 match self.get(name.trim_start_matches('.')) {
-                    Some(Type::Message(m)) if !SCALAR_TYPES.contains(&&*name) => match map_entry_types(m) {
-                        Some((key, value)) => self.full(&name[1..], &FieldType::Map(key, value)),
-                        None => Ok(FieldType::Of(name)),
-                    },
+                    Some(Type::Message(m)) if !SCALAR_TYPES.contains(&&*name) => {
+                        match map_entry_types(m) {
+                            Some((key, value)) => {
+                                self.full(&name[1..], &FieldType::Map(key, value))
+                            }
+                            None => Ok(FieldType::Of(name)),
+                        }
+                    }
                     _ => Ok(FieldType::Of(name)),
                 }
             }

@@ -2,7 +2,9 @@
 //! everything that has a number by its number, maps as maps.
 
 use super::names::{SymbolTable, map_entry_types};
-use super::{Extend, Field, File, Group, FieldType, Message, Oneof, ProtoOption, Span, options, write};
+use super::{
+    Extend, Field, FieldType, File, Group, Message, Oneof, ProtoOption, Span, options, write,
+};
 
 type Normal<T> = Result<T, String>;
 

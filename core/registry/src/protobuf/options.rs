@@ -21,7 +21,11 @@ pub fn normalize(options: &mut Vec<ProtoOption>, scope: &str, names: &SymbolTabl
                 }
             }
             (_, value) => {
-                options.push(ProtoOption { name, custom, value: if custom { expand(value) } else { value } });
+                options.push(ProtoOption {
+                    name,
+                    custom,
+                    value: if custom { expand(value) } else { value },
+                });
             }
         }
     }

@@ -2,8 +2,8 @@
 
 use super::token::{Token, Tokens};
 use super::{
-    Method, EnumValue, Enum, Extend, Field, File, Group, FieldType, Label, Message, NESTED_MAX, NUMBER_MAX,
-    Oneof, Service, ProtoOption, Span, Value,
+    Enum, EnumValue, Extend, Field, FieldType, File, Group, Label, Message, Method, NESTED_MAX,
+    NUMBER_MAX, Oneof, ProtoOption, Service, Span, Value,
 };
 use crate::budget::Budget;
 

@@ -1,6 +1,6 @@
 //! The rules on names and numbers that `validateFields=true` enforces, as `protoc` does.
 
-use super::{Enum, FieldType, Message, NUMBER_MAX, SCALAR_TYPES, Proto, ProtoOption, Span, Value};
+use super::{Enum, FieldType, Message, NUMBER_MAX, Proto, ProtoOption, SCALAR_TYPES, Span, Value};
 use crate::budget::Budget;
 use std::collections::HashSet;
 use std::fmt::Display;
@@ -40,7 +40,8 @@ impl Validator<'_> {
         let fields = m.fields.iter().chain(m.oneofs.iter().flat_map(|o| &o.fields));
         for field in fields.clone() {
             if let FieldType::Map(key, _) = &field.kind
-                && (!SCALAR_TYPES.contains(&&**key) || ["float", "double", "bytes"].contains(&&**key))
+                && (!SCALAR_TYPES.contains(&&**key)
+                    || ["float", "double", "bytes"].contains(&&**key))
             {
                 return Err(format!("the map {} cannot have keys of type {key}", field.name));
             }

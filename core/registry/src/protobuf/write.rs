@@ -3,8 +3,8 @@
 
 use super::token::{Token, Tokens};
 use super::{
-    Method, EnumValue, Enum, Extend, Field, File, Group, FieldType, Message, NUMBER_MAX, Oneof, Service,
-    ProtoOption, Span, Value,
+    Enum, EnumValue, Extend, Field, FieldType, File, Group, Message, Method, NUMBER_MAX, Oneof,
+    ProtoOption, Service, Span, Value,
 };
 use std::fmt::Write;
 
@@ -52,8 +52,9 @@ fn braced(head: &str, sections: &[String]) -> String {
 
 fn message(m: &Message) -> String {
     let reserved = |r: &Vec<Span>| format!("reserved {};\n", spans(r));
-    let extensions =
-        |(s, o): &(Vec<Span>, Vec<ProtoOption>)| format!("extensions {}{};\n", spans(s), options(o));
+    let extensions = |(s, o): &(Vec<Span>, Vec<ProtoOption>)| {
+        format!("extensions {}{};\n", spans(s), options(o))
+    };
     let sections = [
         m.reserved.iter().map(reserved).collect(),
         m.options.iter().map(option).collect(),
@@ -148,7 +149,9 @@ fn field(f: &Field) -> String {
         };
         all.push(ProtoOption::builtin("default", value));
     }
-    all.extend(f.json_name.as_ref().map(|n| ProtoOption::builtin("json_name", Value::Text(n.clone()))));
+    all.extend(
+        f.json_name.as_ref().map(|n| ProtoOption::builtin("json_name", Value::Text(n.clone()))),
+    );
     format!("{label}{} {} = {}{};\n", f.kind.text(), f.name, f.number, options(&all))
 }
 

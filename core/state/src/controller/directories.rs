@@ -7,7 +7,9 @@
 
 use super::isr::find;
 use super::{Controller, fence, registered_broker, with_partition_changes};
-use crate::image::{Broker, Decision, MetadataImage, DataLoss, PartitionTarget, PartitionChange, Record, api_error};
+use crate::image::{
+    Broker, DataLoss, Decision, MetadataImage, PartitionChange, PartitionTarget, Record, api_error,
+};
 use std::collections::BTreeSet;
 use wellhead_base::{Code, Error, TopicId};
 
@@ -65,7 +67,11 @@ pub(super) fn has_online_dir(broker: &Broker, failed: &[TopicId]) -> bool {
 
 /// What follows from these directories of an active broker having failed; nothing where that is
 /// known. One without any other directory is fenced: the second value.
-pub(super) fn failed(image: &MetadataImage, broker: &Broker, failed: &[TopicId]) -> (Vec<Record>, bool) {
+pub(super) fn failed(
+    image: &MetadataImage,
+    broker: &Broker,
+    failed: &[TopicId],
+) -> (Vec<Record>, bool) {
     if !broker.directories.iter().any(|d| failed.contains(d)) {
         return (Vec::new(), false);
     }
@@ -106,7 +112,11 @@ pub(super) fn replaced(image: &MetadataImage, old: &Broker, new: &Broker) -> Vec
     records
 }
 
-fn assign(image: &MetadataImage, broker: i32, placed: &DirAssignment) -> Result<Option<Record>, Error> {
+fn assign(
+    image: &MetadataImage,
+    broker: i32,
+    placed: &DirAssignment,
+) -> Result<Option<Record>, Error> {
     let (topic, p) = find(image, placed.topic, placed.partition)?;
     if !p.replicas.contains(&broker) {
         return Err(api_error(
@@ -134,12 +144,19 @@ fn assign(image: &MetadataImage, broker: i32, placed: &DirAssignment) -> Result<
     // Whoever may lead now is decided on the partition as it is with this.
     let mut after = p.clone();
     after.change(&only);
-    let next = PartitionTarget { lost: gone.then_some(broker), damaged: gone, ..PartitionTarget::of(&after) };
-    Ok(Some(match image.partition_change(topic.id, placed.partition, &after, &image.rules(topic), next) {
-        Some(Record::PartitionChange(more)) => Record::PartitionChange(PartitionChange {
-            directories: more.directories.or(only.directories),
-            ..more
-        }),
-        _ => Record::PartitionChange(only),
-    }))
+    let next = PartitionTarget {
+        lost: gone.then_some(broker),
+        damaged: gone,
+        ..PartitionTarget::of(&after)
+    };
+    Ok(Some(
+        match image.partition_change(topic.id, placed.partition, &after, &image.rules(topic), next)
+        {
+            Some(Record::PartitionChange(more)) => Record::PartitionChange(PartitionChange {
+                directories: more.directories.or(only.directories),
+                ..more
+            }),
+            _ => Record::PartitionChange(only),
+        },
+    ))
 }

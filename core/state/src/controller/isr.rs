@@ -11,7 +11,9 @@
 
 use super::{Controller, registered_broker};
 use crate::bugs::{self, Bug};
-use crate::image::{Decision, MetadataImage, PartitionTarget, Partition, PartitionChange, Record, api_error};
+use crate::image::{
+    Decision, MetadataImage, Partition, PartitionChange, PartitionTarget, Record, api_error,
+};
 use std::collections::BTreeSet;
 use wellhead_base::{Code, Error, TopicId};
 
@@ -155,7 +157,13 @@ fn alter(
     }
     let isr: Vec<i32> = members.into_iter().collect();
     let next = PartitionTarget { isr, recovering: request.recovering, ..PartitionTarget::of(p) };
-    let update = match image.partition_change(request.topic, request.partition, p, &image.rules(topic), next) {
+    let update = match image.partition_change(
+        request.topic,
+        request.partition,
+        p,
+        &image.rules(topic),
+        next,
+    ) {
         Some(Record::PartitionChange(update)) => update,
         // The leader takes a request back. The new partition epoch makes sure that no copy of it
         // counts any more.

@@ -24,7 +24,9 @@ mod recovery;
 #[cfg(test)]
 mod tests;
 
-use crate::image::{Broker, Decision, Endpoint, MetadataImage, FeatureRange, DataLoss, Record, api_error};
+use crate::image::{
+    Broker, DataLoss, Decision, Endpoint, FeatureRange, MetadataImage, Record, api_error,
+};
 use std::collections::BTreeMap;
 use wellhead_base::{Code, Error, TopicId};
 
@@ -197,7 +199,8 @@ impl Controller {
             _ => DataLoss::Unsynced(new.id),
         };
         let unfence_offset = broker.fenced.then_some(at.offset);
-        self.sessions.insert(new.id, BrokerSession { unfence_offset, ..BrokerSession::new(at.now_ms) });
+        self.sessions
+            .insert(new.id, BrokerSession { unfence_offset, ..BrokerSession::new(at.now_ms) });
         self.last_rejections.remove(&new.id);
         let sole = known
             .filter(|_| matches!(lost, DataLoss::All(_)))
@@ -216,7 +219,12 @@ impl Controller {
     }
 
     /// Whether this node may take part, and what to do if not.
-    fn check(&self, at: DecisionContext, image: &MetadataImage, new: &BrokerRegistration) -> Result<(), Error> {
+    fn check(
+        &self,
+        at: DecisionContext,
+        image: &MetadataImage,
+        new: &BrokerRegistration,
+    ) -> Result<(), Error> {
         let reject = |code, why: String| Err(api_error(code, why));
         let id = new.id;
         if new.cluster_id != image.cluster_id() {
@@ -281,10 +289,9 @@ impl Controller {
         let follows = known.endpoints == new.endpoints
             && known.directories.iter().any(|d| new.directories.contains(d));
         if !follows
-            && self
-                .sessions
-                .get(&id)
-                .is_some_and(|c| !c.exited && at.now_ms - c.last_heartbeat_ms <= self.session_timeout_ms(known))
+            && self.sessions.get(&id).is_some_and(|c| {
+                !c.exited && at.now_ms - c.last_heartbeat_ms <= self.session_timeout_ms(known)
+            })
         {
             let why = format!(
                 "Another broker with id {id} is alive. Give this one an id of its own (node.id); \
@@ -319,7 +326,8 @@ impl Controller {
             Err(e) => return Decision { records: Vec::new(), response: Err(e) },
         };
         let session = self.sessions.entry(beat.id).or_insert(BrokerSession::new(at.now_ms));
-        (session.last_heartbeat_ms, session.offset, session.exited) = (at.now_ms, beat.offset, false);
+        (session.last_heartbeat_ms, session.offset, session.exited) =
+            (at.now_ms, beat.offset, false);
         // Who was cut off takes itself for the leader that it was until it has read otherwise.
         let back = broker.fenced && !broker.is_apache_kafka();
         session.unfence_offset = back.then(|| session.unfence_offset.unwrap_or(at.offset - 1));
@@ -344,22 +352,32 @@ impl Controller {
             {
                 (result.fenced, session.unfence_offset) = (false, None);
                 self.reconciler.note_offline(image);
-                records = with_partition_changes(image, vec![change(Some(false), false)], DataLoss::Nothing);
+                records = with_partition_changes(
+                    image,
+                    vec![change(Some(false), false)],
+                    DataLoss::Nothing,
+                );
             }
         } else if beat.want_fence {
             result.fenced = true;
-            records = with_partition_changes(image, vec![change(Some(true), false)], DataLoss::Nothing);
+            records =
+                with_partition_changes(image, vec![change(Some(true), false)], DataLoss::Nothing);
         } else if beat.want_stop && !broker.stopping {
             records = with_partition_changes(image, vec![change(None, true)], DataLoss::Nothing);
             session.shutdown_offset = Some(at.offset + records.len() as i64 - 1);
         } else if beat.want_stop {
             // A controller that took over does not know since when: from now on.
-            let stop_at = session.shutdown_offset.filter(|o| *o < i64::MAX).unwrap_or(at.offset - 1);
+            let stop_at =
+                session.shutdown_offset.filter(|o| *o < i64::MAX).unwrap_or(at.offset - 1);
             session.shutdown_offset = Some(stop_at);
             let reads = |b: &Broker| self.sessions.get(&b.id).is_some_and(|c| c.offset >= stop_at);
             if image.nodes().filter(|b| b.active()).all(reads) {
                 result = HeartbeatResult { fenced: true, stop: true, ..result };
-                records = with_partition_changes(image, vec![change(Some(true), false)], DataLoss::Nothing);
+                records = with_partition_changes(
+                    image,
+                    vec![change(Some(true), false)],
+                    DataLoss::Nothing,
+                );
                 self.mark_exited(beat.id);
             }
         }
@@ -371,7 +389,11 @@ impl Controller {
 
     /// How long this broker may be silent.
     fn session_timeout_ms(&self, broker: &Broker) -> i64 {
-        if broker.is_apache_kafka() { self.session_ms.max(KAFKA_SESSION_MS) } else { self.session_ms }
+        if broker.is_apache_kafka() {
+            self.session_ms.max(KAFKA_SESSION_MS)
+        } else {
+            self.session_ms
+        }
     }
 
     fn mark_exited(&mut self, id: i32) {
@@ -393,7 +415,8 @@ impl Controller {
     /// Brokers that take part and have been silent for a moment: it is worth a look whether their
     /// processes are there.
     pub fn brokers_to_probe(&mut self, now_ms: i64, image: &MetadataImage) -> Vec<i32> {
-        let silent = |c: &BrokerSession| now_ms - c.last_heartbeat_ms.max(c.last_probe_ms) > SILENCE_MS;
+        let silent =
+            |c: &BrokerSession| now_ms - c.last_heartbeat_ms.max(c.last_probe_ms) > SILENCE_MS;
         let mut found = Vec::new();
         for (id, session) in self
             .sessions
@@ -436,7 +459,10 @@ impl Controller {
         self.last_tick_ms = at.now_ms;
         let silent = |b: &&Broker| {
             !b.fenced
-                && self.sessions.get(&b.id).is_none_or(|c| at.now_ms - c.last_heartbeat_ms > self.session_timeout_ms(b))
+                && self
+                    .sessions
+                    .get(&b.id)
+                    .is_none_or(|c| at.now_ms - c.last_heartbeat_ms > self.session_timeout_ms(b))
         };
         let mut records = fence(image, image.nodes().filter(silent));
         let outdated =
@@ -450,10 +476,15 @@ impl Controller {
 
     /// UnregisterBroker: takes out a broker that has ended and holds nothing.
     pub fn remove(&mut self, image: &MetadataImage, id: i32) -> Decision<Result<(), Error>> {
-        let reject =
-            |code, why: String| Decision { records: Vec::new(), response: Err(api_error(code, why)) };
+        let reject = |code, why: String| Decision {
+            records: Vec::new(),
+            response: Err(api_error(code, why)),
+        };
         let Some(broker) = image.node(id) else {
-            return reject(Code::BROKER_ID_NOT_REGISTERED, format!("Broker {id} is not registered."));
+            return reject(
+                Code::BROKER_ID_NOT_REGISTERED,
+                format!("Broker {id} is not registered."),
+            );
         };
         let held =
             image.topics().flat_map(|t| &t.partitions).filter(|p| p.replicas.contains(&id)).count();
@@ -477,9 +508,10 @@ impl Controller {
 /// Whether the broker that asks is in the life that the image knows.
 fn registered_broker(image: &MetadataImage, (id, epoch): (i32, i64)) -> Result<&Broker, Error> {
     match image.node(id) {
-        None => {
-            Err(api_error(Code::BROKER_ID_NOT_REGISTERED, format!("Broker {id} is not registered.")))
-        }
+        None => Err(api_error(
+            Code::BROKER_ID_NOT_REGISTERED,
+            format!("Broker {id} is not registered."),
+        )),
         Some(b) if b.epoch != epoch => Err(api_error(
             Code::STALE_BROKER_EPOCH,
             format!("Broker {id} has epoch {}, not {epoch}.", b.epoch),
@@ -489,7 +521,11 @@ fn registered_broker(image: &MetadataImage, (id, epoch): (i32, i64)) -> Result<&
 }
 
 /// `records` about brokers, and what follows from them for every partition: one batch.
-fn with_partition_changes(image: &MetadataImage, mut records: Vec<Record>, lost: DataLoss) -> Vec<Record> {
+fn with_partition_changes(
+    image: &MetadataImage,
+    mut records: Vec<Record>,
+    lost: DataLoss,
+) -> Vec<Record> {
     let mut next = image.clone();
     for r in &records {
         next.replay(r).expect("a record that was made from this image fits it");
@@ -515,5 +551,9 @@ fn fence<'a>(image: &MetadataImage, brokers: impl Iterator<Item = &'a Broker>) -
         directories: Vec::new(),
     };
     let records: Vec<Record> = brokers.filter(|b| !b.fenced).map(change).collect();
-    if records.is_empty() { records } else { with_partition_changes(image, records, DataLoss::Nothing) }
+    if records.is_empty() {
+        records
+    } else {
+        with_partition_changes(image, records, DataLoss::Nothing)
+    }
 }

@@ -5,7 +5,9 @@
 //! the AlterPartition with everybody who stays in the ISR ends it (`image::election`).
 
 use super::Controller;
-use crate::image::{Decision, Election, MetadataImage, PartitionTarget, Partition, Record, Topic, api_error};
+use crate::image::{
+    Decision, Election, MetadataImage, Partition, PartitionTarget, Record, Topic, api_error,
+};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use wellhead_base::{Code, Error};
@@ -90,7 +92,10 @@ impl Controller {
             let sets_factor = !same_factor && moves[i].replicas.is_some();
             let outdated = image.remembered_factor(topic.id, at).filter(|_| sets_factor);
             let forget = outdated.map(|_| Record::replication_factor(topic.id, at, None));
-            Ok(image.partition_change(topic.id, at, p, &image.rules(topic), next).into_iter().chain(forget))
+            Ok(image
+                .partition_change(topic.id, at, p, &image.rules(topic), next)
+                .into_iter()
+                .chain(forget))
         })
     }
 }
@@ -110,7 +115,10 @@ fn each<'a, R: IntoIterator<Item = Record>>(
             .partition(name, at)
             .ok_or_else(|| api_error(Code::UNKNOWN_TOPIC_OR_PART, "No such partition."))?;
         if !seen.insert((name, at)) {
-            return Err(api_error(Code::INVALID_REQUEST, "The request names this partition twice."));
+            return Err(api_error(
+                Code::INVALID_REQUEST,
+                "The request names this partition twice.",
+            ));
         }
         records.extend(decide(i, topic, at, p)?);
         Ok(())
@@ -157,11 +165,21 @@ fn cancel(p: &Partition) -> Result<PartitionTarget, Error> {
         return Err(api_error(Code::INVALID_REPLICA_ASSIGNMENT, why));
     }
     let replicas = p.replicas.iter().copied().filter(|b| !p.adding.contains(b)).collect();
-    Ok(PartitionTarget { replicas, adding: Vec::new(), removing: Vec::new(), ..PartitionTarget::of(p) })
+    Ok(PartitionTarget {
+        replicas,
+        adding: Vec::new(),
+        removing: Vec::new(),
+        ..PartitionTarget::of(p)
+    })
 }
 
 /// Elects the partition's first replica, if that is in the ISR.
-pub(super) fn preferred(image: &MetadataImage, topic: &Topic, at: i32, p: &Partition) -> Option<Record> {
+pub(super) fn preferred(
+    image: &MetadataImage,
+    topic: &Topic,
+    at: i32,
+    p: &Partition,
+) -> Option<Record> {
     let next = PartitionTarget { election: Election::Preferred, ..PartitionTarget::of(p) };
     image.partition_change(topic.id, at, p, &image.rules(topic), next)
 }

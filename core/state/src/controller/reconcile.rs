@@ -6,7 +6,7 @@
 //! the ISR.
 
 use super::isr::find;
-use super::{DecisionContext, Controller, reassignment};
+use super::{Controller, DecisionContext, reassignment};
 use crate::image::{MetadataImage, Partition, Record};
 use crate::placement::Placer;
 use std::collections::{BTreeMap, BTreeSet};
@@ -53,7 +53,12 @@ struct LeaderReturn {
 
 impl Controller {
     /// The next step towards the wanted state; empty when there is nothing to do yet.
-    pub fn reconcile(&mut self, at: DecisionContext, image: &MetadataImage, policy: &ReconcilePolicy) -> Vec<Record> {
+    pub fn reconcile(
+        &mut self,
+        at: DecisionContext,
+        image: &MetadataImage,
+        policy: &ReconcilePolicy,
+    ) -> Vec<Record> {
         let leaving = image.decommissioning_nodes();
 
         self.reconciler.restarted.retain(|(topic, index)| {
@@ -83,7 +88,12 @@ impl Reconciler {
         }
     }
 
-    fn return_leaders(&mut self, now_ms: i64, image: &MetadataImage, leaving: &[i32]) -> Vec<Record> {
+    fn return_leaders(
+        &mut self,
+        now_ms: i64,
+        image: &MetadataImage,
+        leaving: &[i32],
+    ) -> Vec<Record> {
         let previous = std::mem::take(&mut self.returns);
         let mut records = Vec::new();
         for topic in image.topics() {
@@ -170,12 +180,22 @@ fn reassignments(image: &MetadataImage, policy: &ReconcilePolicy, leaving: &[i32
 }
 
 /// An in-sync replica is not given up while the node that could replace it is merely down.
-fn awaits_replacement(image: &MetadataImage, p: &Partition, target: &[i32], leaving: &[i32]) -> bool {
+fn awaits_replacement(
+    image: &MetadataImage,
+    p: &Partition,
+    target: &[i32],
+    leaving: &[i32],
+) -> bool {
     p.isr.iter().any(|id| leaving.contains(id))
         && image.nodes().any(|b| !leaving.contains(&b.id) && !target.contains(&b.id))
 }
 
-fn placer(image: &MetadataImage, policy: &ReconcilePolicy, internal: bool, leaving: &[i32]) -> Placer {
+fn placer(
+    image: &MetadataImage,
+    policy: &ReconcilePolicy,
+    internal: bool,
+    leaving: &[i32],
+) -> Placer {
     let mut placer = Placer::default();
     for b in image.nodes() {
         placer.add_node(b.id, b.rack.as_deref(), b.active() && !leaving.contains(&b.id));

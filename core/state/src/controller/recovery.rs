@@ -6,8 +6,8 @@
 //! - with an eligible replica: that one, unless another log shows that it is incomplete;
 //! - when no replica is eligible any more: the most complete log, once all have reported.
 use super::isr::find;
-use super::{DecisionContext, Controller, registered_broker};
-use crate::image::{Decision, Election, MetadataImage, PartitionTarget, Partition, Record};
+use super::{Controller, DecisionContext, registered_broker};
+use crate::image::{Decision, Election, MetadataImage, Partition, PartitionTarget, Record};
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::{Error, TopicId};
 
@@ -94,7 +94,8 @@ impl Controller {
             if let Some(round) = self.recovery.0.get_mut(&key) {
                 round.logs.remove(&sender.0);
             }
-            let next = PartitionTarget { lost: Some(sender.0), damaged: true, ..PartitionTarget::of(p) };
+            let next =
+                PartitionTarget { lost: Some(sender.0), damaged: true, ..PartitionTarget::of(p) };
             records.extend(image.partition_change(key.0, key.1, p, &image.rules(topic), next));
         }
         for log in logs {
@@ -108,7 +109,12 @@ impl Controller {
     }
 
     /// The available replica that has reported the most complete log.
-    pub fn best_replica(&self, image: &MetadataImage, topic: TopicId, partition: i32) -> Option<i32> {
+    pub fn best_replica(
+        &self,
+        image: &MetadataImage,
+        topic: TopicId,
+        partition: i32,
+    ) -> Option<i32> {
         let (_, p) = find(image, topic, partition).ok()?;
         let logs = self.recovery.0.get(&(topic, partition))?.candidates(image, p);
         choose(p, &logs, image.unclean_epoch(topic, partition)).map(|(id, _)| id)
@@ -168,7 +174,8 @@ impl Controller {
         }
         let election = if eligible.is_empty() { Election::Unclean } else { Election::Any };
         let lost = short.map(|(id, _)| *id);
-        let next = PartitionTarget { election, candidate: Some(leader), lost, ..PartitionTarget::of(p) };
+        let next =
+            PartitionTarget { election, candidate: Some(leader), lost, ..PartitionTarget::of(p) };
         image.partition_change(key.0, key.1, p, &rules, next)
     }
 }
@@ -176,11 +183,16 @@ impl Controller {
 /// A readable replica stays until another one can take over: it may hold the only copy of the
 /// newest records.
 fn can_release(image: &MetadataImage, p: &Partition, id: i32, report: &DamageReport) -> bool {
-    let successor = p.isr.iter().chain(&p.eligible).any(|b| *b != id && image.replica_available(p, *b));
+    let successor =
+        p.isr.iter().chain(&p.eligible).any(|b| *b != id && image.replica_available(p, *b));
     p.replicas.len() > 1 && p.replicas.contains(&id) && (successor || !report.readable)
 }
 
-fn awaits_leader(image: &MetadataImage, (topic, partition): (TopicId, i32), leader_epoch: i32) -> bool {
+fn awaits_leader(
+    image: &MetadataImage,
+    (topic, partition): (TopicId, i32),
+    leader_epoch: i32,
+) -> bool {
     find(image, topic, partition).is_ok_and(|(_, p)| p.leader < 0 && p.leader_epoch == leader_epoch)
 }
 

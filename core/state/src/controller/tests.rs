@@ -7,8 +7,8 @@ mod convergence;
 
 use super::*;
 use crate::image::{
-    AlterConfig, AlterOp, AlterResource, CreateTopics, Election, FeatureUpdate, METADATA_VERSION,
-    NewTopic, Partition, Resource, ImageSettings, UpgradeType, levels,
+    AlterConfig, AlterOp, AlterResource, CreateTopics, Election, FeatureUpdate, ImageSettings,
+    METADATA_VERSION, NewTopic, Partition, Resource, UpgradeType, levels,
 };
 use wellhead_base::env::Rng;
 
@@ -41,7 +41,10 @@ impl Cluster {
         }
         c
     }
-    fn run<R>(&mut self, command: impl FnOnce(&mut Controller, DecisionContext, &MetadataImage) -> Decision<R>) -> R {
+    fn run<R>(
+        &mut self,
+        command: impl FnOnce(&mut Controller, DecisionContext, &MetadataImage) -> Decision<R>,
+    ) -> R {
         let d = command(
             &mut self.controller,
             DecisionContext { now_ms: self.now, offset: self.offset },
@@ -172,8 +175,11 @@ impl Cluster {
         answer.unwrap().remove(0).map(|a| a.isr).map_err(|e| e.code)
     }
     fn reassign(&mut self, topic: &str, replicas: Option<&[i32]>) -> Result<(), Code> {
-        let moves =
-            [PartitionReassignment { topic: topic.into(), partition: 0, replicas: replicas.map(<[i32]>::to_vec) }];
+        let moves = [PartitionReassignment {
+            topic: topic.into(),
+            partition: 0,
+            replicas: replicas.map(<[i32]>::to_vec),
+        }];
         self.run(|c, _, image| c.reassign(image, &moves, false)).remove(0).map_err(|e| e.code)
     }
 }
@@ -205,7 +211,8 @@ fn an_id_has_one_living_broker() {
     c.die(2);
     let second = c.register(2, 9, -1).unwrap();
     assert!(second > first && c.image.node(2).unwrap().fenced);
-    let old = BrokerHeartbeat { id: 2, epoch: first, offset: 0, want_fence: false, want_stop: false };
+    let old =
+        BrokerHeartbeat { id: 2, epoch: first, offset: 0, want_fence: false, want_stop: false };
     assert_eq!(
         c.run(|c, at, image| c.heartbeat(at, image, old, &[])).unwrap_err().code,
         Code::STALE_BROKER_EPOCH
@@ -235,7 +242,8 @@ fn who_was_fenced_is_back_when_it_has_read_that() {
         c.die(2);
         let known = c.offset - 1;
         let fenced = |c: &mut Cluster, offset| {
-            let beat = BrokerHeartbeat { id: 2, epoch, offset, want_fence: false, want_stop: false };
+            let beat =
+                BrokerHeartbeat { id: 2, epoch, offset, want_fence: false, want_stop: false };
             c.run(|c, at, image| c.heartbeat(at, image, beat, &[])).unwrap().fenced
         };
         assert!(fenced(&mut c, before) && !fenced(&mut c, known));
@@ -259,8 +267,9 @@ fn who_has_the_directory_has_the_id() {
         directories: vec![TopicId([directory; 16])],
         previous_epoch: -1,
     };
-    let mut register =
-        |new: BrokerRegistration| c.run(|c, at, image| c.register(at, image, new)).map_err(|e| e.code);
+    let mut register = |new: BrokerRegistration| {
+        c.run(|c, at, image| c.register(at, image, new)).map_err(|e| e.code)
+    };
     let first = register(new(1, 9, 7)).unwrap();
     assert_eq!(
         register(new(2, 9, 8)),
@@ -590,7 +599,11 @@ fn a_power_cut_takes_from_apache_kafkas_brokers_what_another_class_keeps() {
             incarnation: TopicId([life; 16]),
             endpoints: Vec::new(),
             features: vec![
-                FeatureRange { feature: METADATA_VERSION.0.into(), min: 1, max: METADATA_VERSION.1 },
+                FeatureRange {
+                    feature: METADATA_VERSION.0.into(),
+                    min: 1,
+                    max: METADATA_VERSION.1,
+                },
                 FeatureRange::apache_kafka_marker(),
             ],
             rack: None,
@@ -655,7 +668,8 @@ fn a_move_keeps_full_copies_until_it_ends() {
     for bad in [&[][..], &[3, 3], &[9]] {
         assert_eq!(c.reassign("t", Some(bad)), Err(Code::INVALID_REPLICA_ASSIGNMENT), "{bad:?}");
     }
-    let fewer = [PartitionReassignment { topic: "t".into(), partition: 0, replicas: Some(vec![3]) }];
+    let fewer =
+        [PartitionReassignment { topic: "t".into(), partition: 0, replicas: Some(vec![3]) }];
     let kept = c.run(|c, _, image| c.reassign(image, &fewer, true)).remove(0);
     assert_eq!(
         kept.unwrap_err().code,

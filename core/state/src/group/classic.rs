@@ -2,8 +2,8 @@
 //! the states.
 
 use super::{
-    Append, MemberClient, OffsetAndMetadata, Effects, JoinDelay, GroupConfig, JoinContext, Now, Reply, AfterAppend, Token,
-    append_failure,
+    AfterAppend, Append, Effects, GroupConfig, JoinContext, JoinDelay, MemberClient, Now,
+    OffsetAndMetadata, Reply, Token, append_failure,
 };
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
@@ -248,7 +248,12 @@ impl Group {
     }
 
     pub(super) fn transition_to(&mut self, next: GroupState, wall_ms: i64) {
-        assert!(self.state.can_transition_to(next), "group {} from {:?} to {next:?}", self.id, self.state);
+        assert!(
+            self.state.can_transition_to(next),
+            "group {} from {:?} to {next:?}",
+            self.id,
+            self.state
+        );
         self.state = next;
         self.state_since_ms = wall_ms;
     }
@@ -609,7 +614,11 @@ impl Group {
             self.subscribed = self.is_consumer_group().then(BTreeSet::new);
             self.transition_to(GroupState::Empty, now.wall_ms);
             let records = vec![self.metadata_record(&BTreeMap::new())];
-            fx.appends.push(Append { group: self.id.clone(), records, after: AfterAppend::Nothing });
+            fx.appends.push(Append {
+                group: self.id.clone(),
+                records,
+                after: AfterAppend::Nothing,
+            });
             return;
         }
         self.protocol = self.select_protocol();

@@ -1,8 +1,8 @@
 //! A group as the log keeps it and as DescribeGroups shows it.
 
-use super::classic::{Group, Member, NEVER, GroupState, detach};
+use super::classic::{Group, GroupState, Member, NEVER, detach};
 use super::codec::{group_key, group_value};
-use super::{MemberClient, Effects, GROUP_OPERATIONS, GroupConfig, KeyValue, Now};
+use super::{Effects, GROUP_OPERATIONS, GroupConfig, KeyValue, MemberClient, Now};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_wire::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
@@ -63,7 +63,10 @@ impl Group {
                 } else {
                     m.rebalance_timeout
                 },
-                protocols: vec![(self.protocol.clone().unwrap_or_default(), detach(&m.subscription))],
+                protocols: vec![(
+                    self.protocol.clone().unwrap_or_default(),
+                    detach(&m.subscription),
+                )],
                 assignment: detach(&m.assignment),
                 deadline: NEVER,
                 is_new: false,

@@ -3,7 +3,7 @@
 use super::classic::{Group, GroupState};
 use super::codec::{group_key, offset_key, offset_value};
 use super::committed::OffsetAndMetadata;
-use super::{Append, Effects, KeyValue, Now, Reply, AfterAppend, Token};
+use super::{AfterAppend, Append, Effects, KeyValue, Now, Reply, Token};
 use std::sync::Arc;
 use wellhead_base::{Code, TopicId};
 
@@ -90,8 +90,12 @@ impl Group {
         if records.is_empty() {
             return fx.reply(token, Reply::Commit(codes));
         }
-        let after =
-            AfterAppend::Offsets { incarnation: self.incarnation, offsets, token: Some(token), codes };
+        let after = AfterAppend::Offsets {
+            incarnation: self.incarnation,
+            offsets,
+            token: Some(token),
+            codes,
+        };
         fx.appends.push(Append { group: self.id.clone(), records, after });
     }
 
@@ -178,8 +182,12 @@ impl Group {
     ) {
         let records = gone.iter().map(|(t, p)| self.tombstone(t, *p)).collect();
         let offsets = gone.into_iter().map(|(t, p)| (t, p, None)).collect();
-        let after =
-            AfterAppend::Offsets { incarnation: self.incarnation, offsets, token, codes: Vec::new() };
+        let after = AfterAppend::Offsets {
+            incarnation: self.incarnation,
+            offsets,
+            token,
+            codes: Vec::new(),
+        };
         fx.appends.push(Append { group: self.id.clone(), records, after });
     }
 

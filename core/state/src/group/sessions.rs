@@ -1,7 +1,7 @@
 //! A group's syncs, and the sessions of its members: heartbeats, leaves, timeouts.
 
-use super::classic::{Group, NEVER, GroupState, join_error, detach, sync_error};
-use super::{Append, Effects, JoinDelay, Now, Reply, AfterAppend, Token, append_failure};
+use super::classic::{Group, GroupState, NEVER, detach, join_error, sync_error};
+use super::{AfterAppend, Append, Effects, JoinDelay, Now, Reply, Token, append_failure};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use wellhead_base::Code;
@@ -20,8 +20,9 @@ impl Group {
         fx: &mut Effects,
     ) {
         let id = request.member_id.as_str();
-        let differs =
-            |requested: &Option<String>, have: &Option<String>| requested.is_some() && requested != have;
+        let differs = |requested: &Option<String>, have: &Option<String>| {
+            requested.is_some() && requested != have
+        };
         let checked = self.check_member(id, request.group_instance_id.as_deref()).and_then(|()| {
             if request.generation_id != self.generation {
                 Err(Code::ILLEGAL_GENERATION)
@@ -194,7 +195,9 @@ impl Group {
         // When this emptied the group the answer waits for the record of it, so that a restart does
         // not bring the members back.
         let reply = Reply::Leave(response);
-        match fx.appends[appends_before..].iter_mut().find(|a| matches!(a.after, AfterAppend::Nothing))
+        match fx.appends[appends_before..]
+            .iter_mut()
+            .find(|a| matches!(a.after, AfterAppend::Nothing))
         {
             Some(append) => append.after = AfterAppend::Reply { token, reply },
             None => fx.reply(token, reply),

@@ -127,7 +127,10 @@ impl MetadataImage {
     }
 
     /// The outcomes are by user, each once, in the order of the first time that he is named.
-    pub fn alter_users(&self, requests: &[AlterUser]) -> Decision<Vec<(String, Result<(), Error>)>> {
+    pub fn alter_users(
+        &self,
+        requests: &[AlterUser],
+    ) -> Decision<Vec<(String, Result<(), Error>)>> {
         let mut response: Vec<(String, Result<(), Error>)> = Vec::new();
         let mut records = Vec::new();
         let mut named: BTreeMap<(&str, i8), usize> = BTreeMap::new();
@@ -215,7 +218,8 @@ impl MetadataImage {
         if new.salt.is_empty() || new.salted.is_empty() {
             return bad("The salt and the salted password must not be empty");
         }
-        let credential = Credential::from_salted_password(mechanism, &new.salted, &new.salt, iterations);
+        let credential =
+            Credential::from_salted_password(mechanism, &new.salted, &new.salt, iterations);
         Ok(Record::User { name, mechanism, credential })
     }
 

@@ -2,7 +2,8 @@
 //! which is `frame version: uvarint (1) | record type: uvarint | record version: uvarint | body`.
 
 use super::{
-    Broker, Endpoint, FeatureRange, Partition, PartitionChange, Rate, Record, Resource, Token, normalize_directories,
+    Broker, Endpoint, FeatureRange, Partition, PartitionChange, Rate, Record, Resource, Token,
+    normalize_directories,
 };
 use wellhead_auth::acl::{Acl, Kind, Operation, Pattern, Permission};
 use wellhead_auth::scram::{Credential, Mechanism};
@@ -295,7 +296,9 @@ pub fn decode(value: &[u8]) -> Result<MetadataEntry, CodecError> {
     let guard = |what, key: String, present| MetadataEntry::Unsupported { what, key, present };
     // Every type is named: one that is not understood must not be skipped.
     Ok(match m {
-        MetadataRecord::Topic(t) => MetadataEntry::Record(Record::Topic { name: t.name, id: t.topic_id }),
+        MetadataRecord::Topic(t) => {
+            MetadataEntry::Record(Record::Topic { name: t.name, id: t.topic_id })
+        }
         MetadataRecord::Partition(p) => {
             let directories = normalize_directories(directories(p.directories), p.replicas.len());
             MetadataEntry::Record(Record::Partition {
@@ -331,11 +334,15 @@ pub fn decode(value: &[u8]) -> Result<MetadataEntry, CodecError> {
                 directories: p.directories.map(directories),
             }))
         }
-        MetadataRecord::RemoveTopic(t) => MetadataEntry::Record(Record::RemoveTopic { id: t.topic_id }),
-        MetadataRecord::Config(c) => Resource::from_type(c.resource_type, c.resource_name)
-            .map_or(MetadataEntry::Ignored, |resource| {
+        MetadataRecord::RemoveTopic(t) => {
+            MetadataEntry::Record(Record::RemoveTopic { id: t.topic_id })
+        }
+        MetadataRecord::Config(c) => Resource::from_type(c.resource_type, c.resource_name).map_or(
+            MetadataEntry::Ignored,
+            |resource| {
                 MetadataEntry::Record(Record::Config { resource, name: c.name, value: c.value })
-            }),
+            },
+        ),
         MetadataRecord::ProducerIds(p) => MetadataEntry::Record(Record::ProducerIds {
             broker: p.broker_id,
             broker_epoch: p.broker_epoch,
@@ -365,7 +372,9 @@ pub fn decode(value: &[u8]) -> Result<MetadataEntry, CodecError> {
             None => guard(SCRAM, format!("{} {}", u.mechanism, u.name), true),
         },
         MetadataRecord::RemoveUserScramCredential(u) => match Mechanism::from_id(u.mechanism) {
-            Some(mechanism) => MetadataEntry::Record(Record::RemoveUser { name: u.name, mechanism }),
+            Some(mechanism) => {
+                MetadataEntry::Record(Record::RemoveUser { name: u.name, mechanism })
+            }
             None => guard(SCRAM, format!("{} {}", u.mechanism, u.name), false),
         },
         MetadataRecord::ClientQuota(q) => MetadataEntry::Record(Record::Quota {
@@ -393,13 +402,15 @@ pub fn decode(value: &[u8]) -> Result<MetadataEntry, CodecError> {
         }
         MetadataRecord::FenceBroker(b) => MetadataEntry::Record(fence(b.id, b.epoch, true)),
         MetadataRecord::UnfenceBroker(b) => MetadataEntry::Record(fence(b.id, b.epoch, false)),
-        MetadataRecord::BrokerRegistrationChange(b) => MetadataEntry::Record(Record::BrokerChange {
-            id: b.broker_id,
-            epoch: b.broker_epoch,
-            fenced: (b.fenced != 0).then_some(b.fenced == 1),
-            stopping: b.in_controlled_shutdown == 1,
-            directories: b.log_dirs,
-        }),
+        MetadataRecord::BrokerRegistrationChange(b) => {
+            MetadataEntry::Record(Record::BrokerChange {
+                id: b.broker_id,
+                epoch: b.broker_epoch,
+                fenced: (b.fenced != 0).then_some(b.fenced == 1),
+                stopping: b.in_controlled_shutdown == 1,
+                directories: b.log_dirs,
+            })
+        }
         MetadataRecord::ClearElr(c) => MetadataEntry::Record(Record::ClearEligible {
             topic: Some(c.topic_name).filter(|t| !t.is_empty()),
         }),

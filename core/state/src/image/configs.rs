@@ -2,7 +2,7 @@
 //! changes some.
 
 use super::names::name_error;
-use super::{Decision, MetadataImage, DataLoss, Record, api_error};
+use super::{DataLoss, Decision, MetadataImage, Record, api_error};
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::props::{self, Kind, Property, broker};
 use wellhead_base::{Code, Error};

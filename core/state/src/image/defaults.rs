@@ -3,7 +3,7 @@
 //!
 //! Each node declares the values of its properties when it registers. The controller records the
 //! safest of them, so that editing the nodes' files one at a time never gives two answers.
-use super::{Broker, MetadataImage, FeatureRange, Record, ReplicationRules};
+use super::{Broker, FeatureRange, MetadataImage, Record, ReplicationRules};
 use crate::bugs::{self, Bug};
 
 const MIN_ISR: &str = "min.insync.replicas";
@@ -44,7 +44,11 @@ impl ReplicationRules {
 /// A node's values as features `default/NAME=VALUE`: a registration has no other room for them.
 pub fn declared_defaults(own: ReplicationRules) -> impl Iterator<Item = FeatureRange> {
     REPLICATION_SETTINGS.into_iter().filter_map(move |name| {
-        Some(FeatureRange { feature: format!("{}={}", key(name), own.value(name)?), min: 0, max: 0 })
+        Some(FeatureRange {
+            feature: format!("{}={}", key(name), own.value(name)?),
+            min: 0,
+            max: 0,
+        })
     })
 }
 
@@ -62,7 +66,8 @@ impl MetadataImage {
     pub fn agree_on_defaults(&self) -> Vec<Record> {
         let declared = self.nodes().filter(|b| !b.is_apache_kafka()).map(|b| self.declared_by(b));
         // A leader of release 2 would not apply them, while the controller relied on it.
-        let Some(agreed) = declared.reduce(ReplicationRules::safest).filter(|_| self.feature_level() > 0)
+        let Some(agreed) =
+            declared.reduce(ReplicationRules::safest).filter(|_| self.feature_level() > 0)
         else {
             return Vec::new();
         };

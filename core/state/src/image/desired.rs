@@ -84,8 +84,9 @@ impl MetadataImage {
     ) -> Result<BTreeMap<String, String>, Error> {
         self.check_upgraded()?;
         let mut state = self.brokers.get(Self::CONTROLLER_STATE).cloned().unwrap_or_default();
-        let invalid =
-            || api_error(Code::INVALID_CONFIG, "Only node/ID/decommissioning=true|false can be set.");
+        let invalid = || {
+            api_error(Code::INVALID_CONFIG, "Only node/ID/decommissioning=true|false can be set.")
+        };
         for change in changes {
             let id = change.name.split('/').nth(1).and_then(|id| id.parse().ok());
             let id = id.filter(|id| decommissioning_key(*id) == change.name).ok_or_else(invalid)?;
@@ -99,7 +100,10 @@ impl MetadataImage {
                 _ => return Err(invalid()),
             };
         }
-        if self.nodes().all(|b| b.is_apache_kafka() || state.contains_key(&decommissioning_key(b.id))) {
+        if self
+            .nodes()
+            .all(|b| b.is_apache_kafka() || state.contains_key(&decommissioning_key(b.id)))
+        {
             let why = "No node would be left to keep the cluster's metadata. Add a node first.";
             return Err(api_error(Code::INVALID_REQUEST, why));
         }

@@ -154,7 +154,12 @@ impl MetadataImage {
     }
 
     /// The same with rules that the caller has resolved.
-    pub fn role_under(&self, topic: &Topic, partition: i32, rules: &ReplicationRules) -> Option<PartitionRole> {
+    pub fn role_under(
+        &self,
+        topic: &Topic,
+        partition: i32,
+        rules: &ReplicationRules,
+    ) -> Option<PartitionRole> {
         let p = topic.partitions.get(usize::try_from(partition).ok()?)?;
         let protected = self.compares_logs(p) && !rules.unclean;
         Some(PartitionRole {
@@ -189,10 +194,12 @@ impl MetadataImage {
     ) -> Option<Record> {
         let lost = next.lost;
         let available = |b: &i32| {
-            (self.replica_available(p, *b) || bugs::on(Bug::FailedDirectoryLeads) && self.active(*b))
+            (self.replica_available(p, *b)
+                || bugs::on(Bug::FailedDirectoryLeads) && self.active(*b))
                 && Some(*b) != lost
         };
-        next.isr.retain(|b| next.replicas.contains(b) && (available(b) || bugs::on(Bug::FencedInIsr)));
+        next.isr
+            .retain(|b| next.replicas.contains(b) && (available(b) || bugs::on(Bug::FencedInIsr)));
         next.complete_reassignment();
         // In the order of the replicas, so that equal sets are equal lists.
         let mut isr: Vec<i32> =
@@ -297,7 +304,8 @@ impl MetadataImage {
         let mut records = Vec::new();
         for topic in self.topics() {
             let rules = self.rules(topic);
-            let pages = |b: i32| self.may_lose_unsynced(&rules, b) && !bugs::on(Bug::EligibleAfterLoss);
+            let pages =
+                |b: i32| self.may_lose_unsynced(&rules, b) && !bugs::on(Bug::EligibleAfterLoss);
             for (i, p) in topic.partitions.iter().enumerate() {
                 let lost_by = match lost {
                     DataLoss::Unsynced(b) if pages(b) => Some(b),
@@ -309,8 +317,11 @@ impl MetadataImage {
                 if lost_by.is_none() && self.is_healthy(p) {
                     continue;
                 }
-                let next =
-                    PartitionTarget { lost: lost_by, damaged: matches!(lost, DataLoss::All(_)), ..PartitionTarget::of(p) };
+                let next = PartitionTarget {
+                    lost: lost_by,
+                    damaged: matches!(lost, DataLoss::All(_)),
+                    ..PartitionTarget::of(p)
+                };
                 records.extend(self.partition_change(topic.id, i as i32, p, &rules, next));
             }
         }

@@ -2,7 +2,7 @@
 //! levels, and UpdateFeatures. The one that is known is `metadata.version`; others that Kafka wrote
 //! into a directory are kept (`Record::Feature`) and not offered.
 
-use super::{Broker, Decision, MetadataImage, FeatureRange, METADATA_VERSION, Record, api_error};
+use super::{Broker, Decision, FeatureRange, METADATA_VERSION, MetadataImage, Record, api_error};
 use wellhead_base::{Code, Error};
 
 /// Our own feature and its newest level. The controller raises it once every node of ours supports
@@ -28,7 +28,8 @@ pub fn levels() -> Vec<FeatureRange> {
         min: 0,
         max: i16::MAX,
     });
-    let ours = FeatureRange { feature: WELLHEAD_VERSION.0.to_owned(), min: 0, max: WELLHEAD_VERSION.1 };
+    let ours =
+        FeatureRange { feature: WELLHEAD_VERSION.0.to_owned(), min: 0, max: WELLHEAD_VERSION.1 };
     [FeatureRange { feature: name.to_owned(), min: 1, max: newest }, ours]
         .into_iter()
         .chain(off)
@@ -84,8 +85,8 @@ impl MetadataImage {
     pub fn raise_feature_level(&self) -> Option<Record> {
         let (name, level) = WELLHEAD_VERSION;
         // A first node stays at level 0, so that a node of the previous release can still join it.
-        let supported =
-            self.nodes().len() > 1 && self.nodes().all(|b| b.is_apache_kafka() || b.supports(name, level));
+        let supported = self.nodes().len() > 1
+            && self.nodes().all(|b| b.is_apache_kafka() || b.supports(name, level));
         (supported && self.feature_level() < level)
             .then(|| Record::Feature { name: name.to_owned(), level })
     }

@@ -16,21 +16,21 @@
 //! `next_producer_id` never goes back.
 
 mod access;
+mod assignment;
 mod brokers;
 mod codec;
 mod configs;
 mod controller_state;
 mod defaults;
+mod desired;
 mod election;
 mod features;
 mod names;
-mod standalone;
 mod quotas;
 mod replay;
-mod assignment;
+mod standalone;
 mod tokens;
 mod topics;
-mod desired;
 
 #[cfg(test)]
 mod access_tests;
@@ -49,11 +49,11 @@ pub use brokers::{Broker, Endpoint, FeatureRange};
 pub use codec::{CodecError, MetadataEntry, decode, encode_records};
 pub use configs::{AlterConfig, AlterOp, AlterResource, NewConfigs, Resource, ResourceResult};
 pub use defaults::{REPLICATION_SETTINGS, declared_defaults};
-pub use election::{Election, DataLoss, PartitionTarget, PartitionRole, ReplicationRules};
+pub use election::{DataLoss, Election, PartitionRole, PartitionTarget, ReplicationRules};
 pub use features::{Feature, FeatureUpdate, UpgradeType, levels, levels_under_kafka};
 pub use quotas::{AlterQuota, QuotaEntity, Rate};
-pub use replay::{UnsupportedMetadata, ImageLoader};
-pub use tokens::{TokenLifetimes, NewToken, TokenRequest, Token};
+pub use replay::{ImageLoader, UnsupportedMetadata};
+pub use tokens::{NewToken, Token, TokenLifetimes, TokenRequest};
 pub use topics::{
     CreateTopics, CreatedTopic, DeleteTopic, DeletedTopic, GrowTopic, GrownTopic, NewTopic,
     TopicCreated,
@@ -270,8 +270,10 @@ impl Partition {
         };
         if let Some(new) = &change.replicas {
             // Who stays has it where it was.
-            self.directories =
-                normalize_directories(new.iter().map(|b| self.directory_of(*b)).collect(), new.len());
+            self.directories = normalize_directories(
+                new.iter().map(|b| self.directory_of(*b)).collect(),
+                new.len(),
+            );
         }
         shared(&change.replicas, &mut self.replicas);
         shared(&change.isr, &mut self.isr);

@@ -157,7 +157,8 @@ impl MetadataImage {
             let part = |kind: &str, name: Option<Option<&str>>| {
                 name.map(|n| (kind.to_owned(), n.map(str::to_owned)))
             };
-            let entity: QuotaEntity = part("user", u).into_iter().chain(part("client-id", c)).collect();
+            let entity: QuotaEntity =
+                part("user", u).into_iter().chain(part("client-id", c)).collect();
             let rate = self.quotas.get(&entity)?.get(key)?.0;
             // Each user has a default for himself.
             let shared = [u.map(|_| user.to_owned()), c.map(|_| client.to_owned())];
@@ -200,7 +201,8 @@ fn entity(parts: &[(String, Option<String>)]) -> Result<QuotaEntity, Error> {
 
 fn check(entity: &QuotaEntity, c: &AlterQuota) -> Result<(), Error> {
     let bad = |why: String| Err(api_error(Code::INVALID_REQUEST, why));
-    let known: &[&str] = if entity.contains_key("ip") { &IP_QUOTA_KEYS } else { &CLIENT_QUOTA_KEYS };
+    let known: &[&str] =
+        if entity.contains_key("ip") { &IP_QUOTA_KEYS } else { &CLIENT_QUOTA_KEYS };
     if !known.contains(&c.key.as_str()) {
         return bad(format!("Invalid configuration key {}", c.key));
     }

@@ -58,7 +58,8 @@ impl ImageLoader {
     pub fn value(&mut self, value: &[u8]) -> Result<(), CodecError> {
         match decode(value)? {
             MetadataEntry::Record(r)
-                if self.standalone && (r.is_broker_record() || matches!(r, Record::ClearEligible { .. })) =>
+                if self.standalone
+                    && (r.is_broker_record() || matches!(r, Record::ClearEligible { .. })) =>
             {
                 self.written_by_kafka = true;
                 if let Record::Broker(b) = r {
@@ -113,7 +114,9 @@ impl ImageLoader {
         }
         if self.standalone {
             self.image.lead_all().map_err(|why| {
-                UnsupportedMetadata(format!("{why}; only the directory of a cluster of one node can be opened"))
+                UnsupportedMetadata(format!(
+                    "{why}; only the directory of a cluster of one node can be opened"
+                ))
             })?;
         }
         Ok(self.image)

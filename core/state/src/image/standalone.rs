@@ -15,9 +15,10 @@ impl MetadataImage {
         }
         match self.partition(topic, partition) {
             None => api_error(Code::UNKNOWN_TOPIC_OR_PART, "No such partition."),
-            Some(_) => {
-                api_error(Code::ELECTION_NOT_NEEDED, "Leader election not needed for topic partition.")
-            }
+            Some(_) => api_error(
+                Code::ELECTION_NOT_NEEDED,
+                "Leader election not needed for topic partition.",
+            ),
         }
     }
 

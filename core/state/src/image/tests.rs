@@ -621,7 +621,10 @@ fn kafkas_users_entries_and_quotas_are_in_force() {
     };
     assert!(may("ann") && !may("bob"));
     assert!(
-        image.credential(Mechanism::Sha256, "ann").unwrap().verify_password(Mechanism::Sha256, "pw")
+        image
+            .credential(Mechanism::Sha256, "ann")
+            .unwrap()
+            .verify_password(Mechanism::Sha256, "pw")
             && image.credential(Mechanism::Sha512, "ann").is_none()
     );
     let rate = |user: &str| image.quota_of("producer_byte_rate", user, "c").map(|q| q.1);
@@ -840,7 +843,10 @@ fn registrations_count_in_a_cluster_alone() {
         fenced.node(1).unwrap().fenced && fenced.partition("t", 0).unwrap().eligible.is_empty()
     );
     let gone = UnregisterBrokerRecord { broker_id: 1, broker_epoch: 4 };
-    assert!(read(ImageLoader::for_cluster(MetadataImage::new(settings())), vec![gone.into()]).is_standalone());
+    assert!(
+        read(ImageLoader::for_cluster(MetadataImage::new(settings())), vec![gone.into()])
+            .is_standalone()
+    );
     let mut again = member.clone();
     assert!(
         again.replay(&Record::RemoveBroker { id: 1, epoch: 3 }).is_err()

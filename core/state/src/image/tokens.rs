@@ -27,7 +27,9 @@ pub struct Token {
 
 impl Token {
     pub fn is_managed_by(&self, principal: &str) -> bool {
-        self.owner == principal || self.requester == principal || self.renewers.iter().any(|r| r == principal)
+        self.owner == principal
+            || self.requester == principal
+            || self.renewers.iter().any(|r| r == principal)
     }
     fn is_valid(&self, now_ms: i64) -> bool {
         now_ms < self.expires_ms.min(self.max_ms)
@@ -91,8 +93,11 @@ impl MetadataImage {
             .filter(|(_, t)| !t.is_valid(now_ms))
             .map(|(id, _)| Record::RemoveToken { id: id.clone() });
         let mut records: Vec<Record> = ended.collect();
-        let most_ms =
-            if new.lifetime_ms > 0 { new.lifetime_ms.min(lifetimes.max_ms) } else { lifetimes.max_ms };
+        let most_ms = if new.lifetime_ms > 0 {
+            new.lifetime_ms.min(lifetimes.max_ms)
+        } else {
+            lifetimes.max_ms
+        };
         let max_ms = now_ms.saturating_add(most_ms);
         let id = TopicId::from_random(rng.bytes()).to_string();
         let NewToken { owner, requester, renewers, .. } = new;
@@ -109,8 +114,9 @@ impl MetadataImage {
     }
 
     fn token_of(&self, request: &TokenRequest) -> Result<(&String, &Token), Code> {
-        let found =
-            self.tokens.iter().find(|(id, _)| constant_time_eq(&token_password(&request.secret, id), &request.password));
+        let found = self.tokens.iter().find(|(id, _)| {
+            constant_time_eq(&token_password(&request.secret, id), &request.password)
+        });
         let (id, token) = found.ok_or(Code::DELEGATION_TOKEN_NOT_FOUND)?;
         if request.principal.as_deref().is_none_or(|principal| token.is_managed_by(principal)) {
             Ok((id, token))
@@ -126,7 +132,8 @@ impl MetadataImage {
         lifetimes: TokenLifetimes,
         now_ms: i64,
     ) -> Decision<Result<i64, Code>> {
-        let period_ms = if request.period_ms < 0 { lifetimes.default_ms } else { request.period_ms };
+        let period_ms =
+            if request.period_ms < 0 { lifetimes.default_ms } else { request.period_ms };
         self.set_expiry(request, period_ms, now_ms)
     }
     /// Ends it at once, or after a while; says when.
@@ -142,7 +149,12 @@ impl MetadataImage {
             Err(code) => Decision { records: Vec::new(), response: Err(code) },
         }
     }
-    fn set_expiry(&self, request: &TokenRequest, period_ms: i64, now_ms: i64) -> Decision<Result<i64, Code>> {
+    fn set_expiry(
+        &self,
+        request: &TokenRequest,
+        period_ms: i64,
+        now_ms: i64,
+    ) -> Decision<Result<i64, Code>> {
         let found = self.token_of(request).and_then(|(id, t)| {
             if t.is_valid(now_ms) { Ok((id, t)) } else { Err(Code::DELEGATION_TOKEN_EXPIRED) }
         });

@@ -2,7 +2,7 @@
 
 use super::configs::check_topic_configs;
 use super::names::{has_collision_chars, name_error, unify};
-use super::{Decision, MetadataImage, METADATA_TOPIC, Partition, Record, Resource, api_error};
+use super::{Decision, METADATA_TOPIC, MetadataImage, Partition, Record, Resource, api_error};
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 use wellhead_base::env::Rng;
@@ -174,7 +174,8 @@ impl MetadataImage {
         }
         let configs = check_topic_configs(&new.configs)?;
         let before = *size;
-        *size = before.saturating_add(1 + configs.len()).saturating_add(self.requested_partitions(new));
+        *size =
+            before.saturating_add(1 + configs.len()).saturating_add(self.requested_partitions(new));
         if *size > METADATA_RECORDS_PER_REQUEST_MAX {
             return Err(too_many(*size));
         }

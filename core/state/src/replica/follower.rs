@@ -4,7 +4,7 @@
 //! where the epochs part and nowhere else (KIP-101, KIP-279), before it takes a watermark; its
 //! watermark goes back only by such a cut.
 
-use super::{ReplicaEnds, EpochEnd, LogMatch};
+use super::{EpochEnd, LogMatch, ReplicaEnds};
 use crate::bugs::{self, Bug};
 use crate::image::PartitionRole;
 

@@ -5,7 +5,7 @@
 //! the controller may elect has everything below it, also when a request for another ISR arrives
 //! late or its answer never does.
 
-use super::{ReplicaEnds, EpochEnd};
+use super::{EpochEnd, ReplicaEnds};
 use crate::bugs::{self, Bug};
 use crate::image::PartitionRole;
 use std::collections::BTreeMap;
@@ -83,7 +83,13 @@ pub struct Leader {
 
 impl Leader {
     /// `watermark` is what this replica knew as a follower.
-    pub fn new(now_ms: i64, me: i32, role: PartitionRole, ends: ReplicaEnds, watermark: i64) -> Self {
+    pub fn new(
+        now_ms: i64,
+        me: i32,
+        role: PartitionRole,
+        ends: ReplicaEnds,
+        watermark: i64,
+    ) -> Self {
         let watermark = watermark.min(ends.acknowledged(role.page_cache));
         let mut leader = Self {
             me,
@@ -184,8 +190,9 @@ impl Leader {
     pub fn preferred_read_replica(&self, among: &[i32], offset: i64) -> Option<i32> {
         let in_sync = among.iter().filter(|b| self.role.isr.contains(b));
         let follower = in_sync.filter_map(|b| self.followers.get(b).map(|follower| (*b, follower)));
-        let can =
-            follower.filter(|(_, follower)| follower.end >= offset && (0..=offset).contains(&follower.log_start));
+        let can = follower.filter(|(_, follower)| {
+            follower.end >= offset && (0..=offset).contains(&follower.log_start)
+        });
         can.min_by_key(|(b, follower)| (std::cmp::Reverse(follower.end), *b)).map(|(b, _)| b)
     }
 
@@ -249,19 +256,21 @@ impl Leader {
         if self.proposed_at_ms.is_some_and(|since| now_ms - since < RETRY_MS) {
             return None;
         }
-        let available = |b: i32| self.role.available.iter().find(|(id, _)| *id == b).map(|(_, epoch)| *epoch);
+        let available =
+            |b: i32| self.role.available.iter().find(|(id, _)| *id == b).map(|(_, epoch)| *epoch);
         // The same for both ways, else who joined would leave again at once.
         let keeps_up = |follower: &FollowerProgress| now_ms - follower.caught_up_ms <= lag_ms;
         let joins = |b: i32, follower: &FollowerProgress| {
             let begun = follower.end >= self.epoch_start_offset || bugs::on(Bug::JoinsBeforeEpoch);
-            let current_epoch =
-                available(b).is_some_and(|epoch| follower.broker_epoch == -1 || follower.broker_epoch == epoch);
+            let current_epoch = available(b)
+                .is_some_and(|epoch| follower.broker_epoch == -1 || follower.broker_epoch == epoch);
             now_ms >= self.backoff_until_ms
                 && !self.retract
                 && current_epoch
                 && begun
                 && follower.end >= self.watermark
-                && (follower.log_start >= self.log_start || self.role.protected_from_epoch.is_none())
+                && (follower.log_start >= self.log_start
+                    || self.role.protected_from_epoch.is_none())
                 && keeps_up(follower)
         };
         let wanted = |b: &i32| match self.followers.get(b) {
@@ -292,7 +301,12 @@ impl Leader {
 
     /// The controller's answer to a proposal of `partition_epoch`. What it agreed to is read in the
     /// metadata log.
-    pub fn on_alter_partition_response(&mut self, now_ms: i64, partition_epoch: i32, response: Result<(), Code>) {
+    pub fn on_alter_partition_response(
+        &mut self,
+        now_ms: i64,
+        partition_epoch: i32,
+        response: Result<(), Code>,
+    ) {
         let Err(code) = response else { return };
         if partition_epoch != self.role.partition_epoch {
             return;

@@ -21,7 +21,7 @@ mod tests;
 use crate::image::PartitionRole;
 
 pub use follower::{Follower, FollowerStep};
-pub use leader::{ReplicaFetch, LogMatch, Leader, IsrProposal};
+pub use leader::{IsrProposal, Leader, LogMatch, ReplicaFetch};
 pub use repair::{Repair, RepairInput, RepairStep, damaged_leader_resigns};
 
 /// How far a replica's log is.

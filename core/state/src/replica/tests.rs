@@ -55,7 +55,10 @@ fn the_watermark_waits_for_everybody_who_may_lead() {
     assert_eq!(l.watermark(), 8);
     // Refused: it counts until the ISR as it is has been confirmed.
     l.on_alter_partition_response(5, 7, Err(Code::INELIGIBLE_REPLICA));
-    assert_eq!((l.shrink_or_expand_isr(6, 1_000).unwrap().isr, l.watermark()), (vec![(1, 10), (2, 20)], 8));
+    assert_eq!(
+        (l.shrink_or_expand_isr(6, 1_000).unwrap().isr, l.watermark()),
+        (vec![(1, 10), (2, 20)], 8)
+    );
     l.assign(7, PartitionRole { partition_epoch: 8, ..role(&[1, 2], 2) });
     assert_eq!((l.watermark(), l.shrink_or_expand_isr(8, 1_000)), (10, None));
     // One alone is fewer than two.
@@ -68,7 +71,8 @@ fn the_watermark_waits_for_everybody_who_may_lead() {
 
 #[test]
 fn a_page_cache_leader_counts_what_is_written() {
-    let mut l = Leader::new(0, 1, PartitionRole { page_cache: true, ..role(&[1], 1) }, ends(3, 0), 0);
+    let mut l =
+        Leader::new(0, 1, PartitionRole { page_cache: true, ..role(&[1], 1) }, ends(3, 0), 0);
     l.on_log_advanced(ends(5, 0));
     assert_eq!(l.watermark(), 5);
 }
@@ -114,8 +118,9 @@ fn who_falls_behind_leaves_the_isr() {
 #[test]
 fn a_fetch_must_be_of_this_epoch_and_of_this_log() {
     let mut l = Leader::new(0, 1, role(&[1, 2], 1), ends(10, 10), 0);
-    let refused =
-        |l: &mut Leader, f: ReplicaFetch| l.fetch(1, &f, |_| EpochEnd { epoch: 3, end: 6 }).unwrap_err();
+    let refused = |l: &mut Leader, f: ReplicaFetch| {
+        l.fetch(1, &f, |_| EpochEnd { epoch: 3, end: 6 }).unwrap_err()
+    };
     assert_eq!(
         refused(&mut l, ReplicaFetch { leader_epoch: 4, ..fetch(2, 0) }),
         Code::FENCED_LEADER_EPOCH
@@ -177,7 +182,12 @@ fn roles_follow_the_metadata_log() {
     let mut r = Replica::Idle { watermark: 3 };
     assert!(!r.assign(0, 2, role(&[1, 2], 1), ends(5, 5)));
     assert!(matches!(&r, Replica::Follower(f) if f.leader() == 1 && f.watermark() == 3));
-    assert!(!r.assign(0, 2, PartitionRole { leader: -1, leader_epoch: 6, ..role(&[], 1) }, ends(5, 5)));
+    assert!(!r.assign(
+        0,
+        2,
+        PartitionRole { leader: -1, leader_epoch: 6, ..role(&[], 1) },
+        ends(5, 5)
+    ));
     assert!(matches!(r, Replica::Idle { watermark: 3 }));
     let led = PartitionRole { leader: 2, leader_epoch: 7, ..role(&[2], 1) };
     assert!(r.assign(0, 2, led.clone(), ends(5, 5)), "the log notes the epoch");
@@ -216,7 +226,11 @@ fn committed_records_are_truncated_only_after_an_unclean_election() {
     };
     assert_eq!(step(Some(-1), 7), FollowerStep::Truncate(7));
     assert_eq!(step(Some(-1), 6), FollowerStep::Refuse(6));
-    assert_eq!(step(Some(4), 6), FollowerStep::Refuse(6), "its records are newer than that election");
+    assert_eq!(
+        step(Some(4), 6),
+        FollowerStep::Refuse(6),
+        "its records are newer than that election"
+    );
     assert_eq!(step(Some(5), 6), FollowerStep::Truncate(6));
     assert_eq!(step(None, 6), FollowerStep::Truncate(6));
 }

@@ -123,8 +123,9 @@ impl World {
                 return Err(format!("broker {} has another image", node.id));
             }
         }
-        let restored = MetadataImage::restore(self.image.settings().clone(), &self.image.snapshot())
-            .map_err(|e| e.to_string())?;
+        let restored =
+            MetadataImage::restore(self.image.settings().clone(), &self.image.snapshot())
+                .map_err(|e| e.to_string())?;
         if restored == self.image { Ok(()) } else { Err("the snapshot gives another image".into()) }
     }
 }

@@ -1,7 +1,9 @@
 //! The messages between the model's nodes, and what becomes of them on the way.
 
-use crate::controller::{AlterPartition, BrokerHeartbeat, DirAssignment, BrokerRegistration, HeartbeatResult};
-use crate::replica::{ReplicaFetch, LogMatch};
+use crate::controller::{
+    AlterPartition, BrokerHeartbeat, BrokerRegistration, DirAssignment, HeartbeatResult,
+};
+use crate::replica::{LogMatch, ReplicaFetch};
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::env::Rng;
 use wellhead_base::{Code, TopicId};

@@ -2,9 +2,9 @@
 //! synced.
 
 use super::network::{CONTROLLER, Key, Message, Network};
-use crate::controller::{AlterPartition, BrokerHeartbeat, DirAssignment, BrokerRegistration};
-use crate::image::{MetadataImage, FeatureRange, METADATA_VERSION, Record, ImageSettings};
-use crate::replica::{ReplicaEnds, EpochEnd, ReplicaFetch, LogMatch, Replica, FollowerStep};
+use crate::controller::{AlterPartition, BrokerHeartbeat, BrokerRegistration, DirAssignment};
+use crate::image::{FeatureRange, ImageSettings, METADATA_VERSION, MetadataImage, Record};
+use crate::replica::{EpochEnd, FollowerStep, LogMatch, Replica, ReplicaEnds, ReplicaFetch};
 use std::collections::BTreeMap;
 use wellhead_base::env::Rng;
 use wellhead_base::{Code, TopicId};
@@ -170,8 +170,11 @@ impl Node {
                 .topic_by_id(key.0)
                 .map(|t| t.partitions[key.1 as usize].directory_of(self.id))
         };
-        let place =
-            |key: &Key| DirAssignment { topic: key.0, partition: key.1, directory: self.directory(key) };
+        let place = |key: &Key| DirAssignment {
+            topic: key.0,
+            partition: key.1,
+            directory: self.directory(key),
+        };
         self.parts
             .keys()
             .filter(|key| noted(key).is_some_and(|d| d != self.directory(key)))
@@ -348,7 +351,9 @@ impl Node {
                 }
                 Replica::Follower(follower) => {
                     let waits = full || part.asked.is_some_and(|(_, since)| now - since < 200);
-                    let Some(offset) = follower.fetch_offset(ends).filter(|_| !waits) else { continue };
+                    let Some(offset) = follower.fetch_offset(ends).filter(|_| !waits) else {
+                        continue;
+                    };
                     self.numbers += 1;
                     part.asked = Some((self.numbers, now));
                     let fetch = ReplicaFetch {
@@ -455,9 +460,9 @@ impl Node {
                 };
                 part.asked = None;
                 let Replica::Follower(follower) = &mut part.replica else { return };
-                match follower
-                    .on_fetch_response(leader_epoch, answer, part.log.ends(), |epoch| part.log.end_of(epoch))
-                {
+                match follower.on_fetch_response(leader_epoch, answer, part.log.ends(), |epoch| {
+                    part.log.end_of(epoch)
+                }) {
                     FollowerStep::Ignore | FollowerStep::Refuse(_) => {}
                     // Its disk takes neither.
                     FollowerStep::Truncate(_) if failed => {}

@@ -3,10 +3,10 @@
 use super::network::{CONTROLLER, Key, Message, Network};
 use super::node::{HEARTBEAT_MS, Node};
 use super::oracle::{Truth, same_visible};
-use crate::controller::{DecisionContext, Controller, BrokerHeartbeat, PartitionReassignment};
+use crate::controller::{BrokerHeartbeat, Controller, DecisionContext, PartitionReassignment};
 use crate::image::{
-    AlterConfig, AlterOp, AlterResource, CreateTopics, Decision, Election, MetadataEntry, MetadataImage, NewTopic,
-    Record, Resource, decode, encode_records,
+    AlterConfig, AlterOp, AlterResource, CreateTopics, Decision, Election, MetadataEntry,
+    MetadataImage, NewTopic, Record, Resource, decode, encode_records,
 };
 use crate::replica::Replica;
 use std::collections::BTreeMap;
@@ -128,7 +128,8 @@ impl World {
                 .decide(|c, at, image| c.register(at, image, registration))
                 .expect("first")
                 .expect("registered");
-            let beat = BrokerHeartbeat { id, epoch, offset: epoch, want_fence: false, want_stop: false };
+            let beat =
+                BrokerHeartbeat { id, epoch, offset: epoch, want_fence: false, want_stop: false };
             self.decide(|c, at, image| c.heartbeat(at, image, beat, &[]))
                 .expect("first")
                 .expect("active");
@@ -209,10 +210,9 @@ impl World {
                  that"
             ));
         }
-        let held = self.nodes[&leader]
-            .parts
-            .get(&key)
-            .map_or(&[][..], |part| &part.log.records[..part.log.ends().acknowledged(page_cache) as usize]);
+        let held = self.nodes[&leader].parts.get(&key).map_or(&[][..], |part| {
+            &part.log.records[..part.log.ends().acknowledged(page_cache) as usize]
+        });
         let equal = truth.records.iter().zip(held).take_while(|(a, b)| a == b).count();
         truth.before.push(truth.records.clone());
         truth.records.truncate(equal);

@@ -209,6 +209,7 @@ impl Argument {
 /// The encoded value of a sort entry.
 pub(super) fn entry_value(entry: &[u8]) -> Result<&[u8]> {
     let (rest, len) = entry.split_last_chunk().ok_or_else(corrupt_row)?;
-    let start = rest.len().checked_sub(u32::from_be_bytes(*len) as usize).ok_or_else(corrupt_row)?;
+    let start =
+        rest.len().checked_sub(u32::from_be_bytes(*len) as usize).ok_or_else(corrupt_row)?;
     Ok(&rest[start..])
 }

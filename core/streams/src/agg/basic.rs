@@ -1,7 +1,7 @@
 //! count, min and max: a number or a value per slot.
 
 use super::Accumulator;
-use super::column::{PerGroupAccumulator, AggregateFunction, reject_retraction};
+use super::column::{AggregateFunction, PerGroupAccumulator, reject_retraction};
 use crate::state::rows::{corrupt_row, take, take_len};
 use crate::types::Type;
 use arrow_array::cast::AsArray;

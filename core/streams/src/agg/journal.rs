@@ -245,7 +245,12 @@ impl JournaledAccumulator {
         column: JournaledColumn,
         journals: Arc<Mutex<Journals>>,
     ) -> JournaledAccumulator {
-        JournaledAccumulator { column, journals, inner: RefCell::new(inner), references: RefCell::default() }
+        JournaledAccumulator {
+            column,
+            journals,
+            inner: RefCell::new(inner),
+            references: RefCell::default(),
+        }
     }
 
     /// Replays the journals of those slots that are restored but not loaded.
@@ -307,7 +312,8 @@ impl JournaledAccumulator {
         let mut values = Rows::default();
         for (i, slot) in slots.iter().enumerate() {
             let Some(reference) = self.references.get_mut().get_mut(slot) else { continue };
-            if let JournalTail::Open { rows: tail, budget_bytes, first_time } = &mut reference.tail {
+            if let JournalTail::Open { rows: tail, budget_bytes, first_time } = &mut reference.tail
+            {
                 if values.is_empty() {
                     let columns = std::slice::from_ref(arg);
                     rows::encode(

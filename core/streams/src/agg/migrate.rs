@@ -4,8 +4,8 @@ use super::distinct::WITH_VALUES;
 use super::journal::{JournalRow, take_reference};
 use super::percentile::PercentileValue;
 use super::{
-    Accumulator, Modifiers, SortKey, accumulator, family, has_unbounded_state, put_bytes, sums, take_bytes,
-    take_count,
+    Accumulator, Modifiers, SortKey, accumulator, family, has_unbounded_state, put_bytes, sums,
+    take_bytes, take_count,
 };
 use crate::chunk::kernel;
 use crate::decimal;
@@ -117,7 +117,8 @@ impl<'a> StateConverter<'a> {
     }
 
     fn skip_reference(&self, from: &mut &[u8]) -> Result<bool> {
-        Ok(has_unbounded_state(self.format.function, self.format.table) && take_reference(from)?.is_some())
+        Ok(has_unbounded_state(self.format.function, self.format.table)
+            && take_reference(from)?.is_some())
     }
 
     /// Appends a state, converted for an argument of type `to`.
@@ -178,7 +179,10 @@ impl<'a> StateConverter<'a> {
                     match to {
                         Type::Float => (units as f64).put(out),
                         _ => {
-                            units.checked_mul(factor(from, to)).ok_or_else(rows::corrupt_row)?.put(out);
+                            units
+                                .checked_mul(factor(from, to))
+                                .ok_or_else(rows::corrupt_row)?
+                                .put(out);
                         }
                     }
                 }

@@ -7,23 +7,23 @@ mod argument;
 mod basic;
 mod column;
 mod distinct;
+#[cfg(test)]
+mod duckdb_tests;
 pub(crate) mod journal;
 mod lists;
 pub(crate) mod migrate;
-#[cfg(test)]
-mod duckdb_tests;
 mod multiset;
 mod names;
 mod ordered;
 mod percentile;
 mod ranked;
 mod sketch;
-mod variance;
 #[cfg(test)]
 mod sql_tests;
 mod sums;
 #[cfg(test)]
 mod tests;
+mod variance;
 
 pub use argument::{Argument, Modifiers, SortKey};
 pub use names::{FUNCTIONS, arg_extreme, arity, family, is_percentile, resolve_name, skips_nulls};
@@ -225,7 +225,8 @@ pub fn accumulator(a: &Agg, schema: &Schema, table: bool) -> Result<Box<dyn Accu
     let sorted = Argument::new(a, schema)?.is_some_and(|arg| !arg.key_types().is_empty());
     let multiset = |t, report| column(MultisetAggregate { ty: [t], report, sorted, table });
     let by_arrival = a.function.ends_with("_by_offset");
-    let choice = ordered::FirstLastOptions { last: family(&a.function) == "last", by_arrival, ignore_nulls };
+    let choice =
+        ordered::FirstLastOptions { last: family(&a.function) == "last", by_arrival, ignore_nulls };
     let approximate = a.function.starts_with("approx_");
     let fraction = a.param.filter(|_| is_percentile(&a.function)).unwrap_or(0.5);
     Ok(match (family(&a.function), arg) {
@@ -242,7 +243,9 @@ pub fn accumulator(a: &Agg, schema: &Schema, table: bool) -> Result<Box<dyn Accu
         ("variance" | "var_pop", _) => {
             column(variance::Variance { sample: a.function == "variance", sqrt: false })
         }
-        ("bool_and" | "bool_or", _) => column(variance::BoolAggregate { and: a.function == "bool_and" }),
+        ("bool_and" | "bool_or", _) => {
+            column(variance::BoolAggregate { and: a.function == "bool_and" })
+        }
         ("collect" | "string_agg", Some(t)) if sorted => {
             let limit = limit.map_or(usize::MAX, |n| n as usize);
             multiset(t, MultisetOutput::List { limit, separator: separator(a) })
@@ -256,16 +259,19 @@ pub fn accumulator(a: &Agg, schema: &Schema, table: bool) -> Result<Box<dyn Accu
         ("min" | "max", Some(t)) => basic::min_max(&t, a.function == "max"),
         ("first", Some(t)) if sorted => multiset(t, MultisetOutput::Least),
         ("last", Some(t)) if sorted => multiset(t, MultisetOutput::Greatest),
-        ("first" | "last", Some(t)) if table => column(ordered::RetractableFirstLast { ty: [t], choice }),
+        ("first" | "last", Some(t)) if table => {
+            column(ordered::RetractableFirstLast { ty: [t], choice })
+        }
         ("first" | "last", Some(t)) => Box::new(ordered::FirstLast::new(t, choice)),
         ("count_distinct", Some(t)) if table => multiset(t, MultisetOutput::DistinctCount),
         ("count_distinct", Some(t)) => {
             let sketch = sketch::ApproxCountDistinct { ty: [t] };
             if approximate { column(sketch) } else { column(distinct::ExactDistinct(sketch)) }
         }
-        ("quantile", _) if !table && approximate => {
-            column(sketch::ApproxQuantile { q: fraction, interpolates: a.function.ends_with("_cont") })
-        }
+        ("quantile", _) if !table && approximate => column(sketch::ApproxQuantile {
+            q: fraction,
+            interpolates: a.function.ends_with("_cont"),
+        }),
         ("quantile", _) if !table => {
             column(percentile::StreamQuantile(Percentile::new(out, fraction, true)))
         }

@@ -39,7 +39,8 @@ pub struct MultisetAggregate {
 
 impl MultisetAggregate {
     fn layout(&self) -> Layout {
-        let by_value = !self.sorted && matches!(self.report, MultisetOutput::Least | MultisetOutput::Greatest);
+        let by_value =
+            !self.sorted && matches!(self.report, MultisetOutput::Least | MultisetOutput::Greatest);
         if by_value { Layout::Ordered } else { Layout::Plain }
     }
 

@@ -3,7 +3,9 @@
 
 use super::column::AggregateFunction;
 use super::lists::{Collect, list_column};
-use super::{Accumulator, NULL, encoded, retraction_unsupported, put_bytes, take_bytes, take_count};
+use super::{
+    Accumulator, NULL, encoded, put_bytes, retraction_unsupported, take_bytes, take_count,
+};
 use crate::state::rows::{self, Layout, put_len, take, take_u64};
 use crate::types::Type;
 use arrow_array::ArrayRef;
@@ -177,7 +179,10 @@ impl AggregateFunction for RetractableFirstLast {
         let base_sequence = into.next;
         from.values.iter().for_each(|((t, n), v)| into.put((*t, base_sequence + n), v));
     }
-    fn output<'a>(&self, states: impl Iterator<Item = &'a OrderedValues> + Clone) -> Result<ArrayRef> {
+    fn output<'a>(
+        &self,
+        states: impl Iterator<Item = &'a OrderedValues> + Clone,
+    ) -> Result<ArrayRef> {
         let one = |s: &'a OrderedValues| {
             if self.choice.last { s.values.last_key_value() } else { s.values.first_key_value() }
                 .map(|(_, v)| &**v)
@@ -235,7 +240,10 @@ impl AggregateFunction for RetractableCollect {
     fn merge(&self, into: &mut OrderedValues, from: OrderedValues) {
         from.values.values().for_each(|value| into.append(value));
     }
-    fn output<'a>(&self, states: impl Iterator<Item = &'a OrderedValues> + Clone) -> Result<ArrayRef> {
+    fn output<'a>(
+        &self,
+        states: impl Iterator<Item = &'a OrderedValues> + Clone,
+    ) -> Result<ArrayRef> {
         let lists = states.map(|list| list.values.values().map(|value| &**value));
         list_column(&self.0.ty, self.0.separator.as_deref(), lists)
     }

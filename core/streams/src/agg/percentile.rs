@@ -140,7 +140,10 @@ impl<N: PercentileValue> AggregateFunction for Percentile<N> {
         }
         from.iter().for_each(|value| into.insert(value));
     }
-    fn output<'a>(&self, states: impl Iterator<Item = &'a RankedList<N>> + Clone) -> Result<ArrayRef> {
+    fn output<'a>(
+        &self,
+        states: impl Iterator<Item = &'a RankedList<N>> + Clone,
+    ) -> Result<ArrayRef> {
         Ok(N::output(states.map(|all| self.value(all)).collect(), &self.result))
     }
     fn write(&self, all: &RankedList<N>, out: &mut Vec<u8>) {

@@ -161,7 +161,10 @@ impl AggregateFunction for ApproxCountDistinct {
     fn merge(&self, into: &mut HyperLogLog, from: HyperLogLog) {
         into.merge(&from);
     }
-    fn output<'a>(&self, states: impl Iterator<Item = &'a HyperLogLog> + Clone) -> Result<ArrayRef> {
+    fn output<'a>(
+        &self,
+        states: impl Iterator<Item = &'a HyperLogLog> + Clone,
+    ) -> Result<ArrayRef> {
         Ok(Arc::new(Int64Array::from_iter_values(states.map(HyperLogLog::count))))
     }
     fn write(&self, state: &HyperLogLog, out: &mut Vec<u8>) {

@@ -110,8 +110,9 @@ impl AggregateFunction for Variance {
     }
     fn read(&self, from: &mut &[u8]) -> Result<Moments> {
         let (count, out_of_range) = (take_i64(from)?, take_i64(from)?);
-        let mut exact =
-            || -> Result<CompensatedSum> { Ok(CompensatedSum { sum: take_f64(from)?, error: take_f64(from)? }) };
+        let mut exact = || -> Result<CompensatedSum> {
+            Ok(CompensatedSum { sum: take_f64(from)?, error: take_f64(from)? })
+        };
         Ok(Moments { count, out_of_range, sum: exact()?, squares: exact()? })
     }
 }

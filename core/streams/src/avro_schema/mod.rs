@@ -4,7 +4,7 @@
 
 mod union;
 
-pub use union::{union, inline_references};
+pub use union::{inline_references, union};
 
 use serde_json::Value;
 

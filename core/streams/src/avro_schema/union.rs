@@ -13,7 +13,8 @@ use wellhead_base::{Error, Result};
 
 /// Types within each other.
 const DEPTH_MAX: usize = 60;
-const PRIMITIVES: [&str; 8] = ["null", "boolean", "int", "long", "float", "double", "bytes", "string"];
+const PRIMITIVES: [&str; 8] =
+    ["null", "boolean", "int", "long", "float", "double", "bytes", "string"];
 const NAMED: [&str; 4] = ["record", "error", "enum", "fixed"];
 
 /// By their full names, with the namespace that each stands in.
@@ -51,14 +52,17 @@ fn merge_pair(newer: &str, older: &str, others: &[&str], optional: bool) -> Resu
     let root = |v, names| TypeRef { names, v, namespace: "" };
     let mut union = Merger { optional, ..Merger::default() };
     let merged = union.merge(root(&a, &names[0]), root(&b, &names[1]), 0);
-    merged.map(|v| v.to_string())
+    merged
+        .map(|v| v.to_string())
         .map_err(|e| Error::invalid_arg(format!("the Avro schema is wrong: {e}")))
 }
 
 /// Notes the types that a schema defines.
 fn collect_named_types(v: &Value, namespace: &str, names: &mut NamedTypes) {
     match v {
-        Value::Array(branches) => branches.iter().for_each(|b| collect_named_types(b, namespace, names)),
+        Value::Array(branches) => {
+            branches.iter().for_each(|b| collect_named_types(b, namespace, names))
+        }
         Value::Object(o) => match v["type"].as_str() {
             Some(kind) if NAMED.contains(&kind) => {
                 let name = full_name(
@@ -100,8 +104,10 @@ impl<'a> TypeRef<'a> {
         for _ in 0..DEPTH_MAX {
             p = match p.v {
                 Value::String(s) if !PRIMITIVES.contains(&s.as_str()) => {
-                    let found = self.names.get(&full_name(s, p.namespace)).or_else(|| self.names.get(s));
-                    let (v, namespace) = found.ok_or_else(|| format!("there is no type \"{s}\""))?;
+                    let found =
+                        self.names.get(&full_name(s, p.namespace)).or_else(|| self.names.get(s));
+                    let (v, namespace) =
+                        found.ok_or_else(|| format!("there is no type \"{s}\""))?;
                     return Ok(TypeRef { v, namespace, ..p });
                 }
                 Value::Object(_) => match &p.v["type"] {
@@ -136,7 +142,8 @@ impl<'a> TypeRef<'a> {
     }
     /// Of numbers the width, and whether they are whole.
     fn number(&self) -> Option<(u8, bool)> {
-        let width = ["int", "long", "float", "double"].iter().position(|n| *n == self.type_name())?;
+        let width =
+            ["int", "long", "float", "double"].iter().position(|n| *n == self.type_name())?;
         Some((width as u8, width < 2))
     }
     /// What is one type in a union of both.
@@ -213,8 +220,9 @@ impl Merger {
         let mut pairs: Vec<(TypeRef, Option<TypeRef>)> =
             of(a)?.into_iter().map(|p| (p, None)).collect();
         for branch in of(b)? {
-            let same =
-                pairs.iter().position(|(p, _)| p.type_name() == branch.type_name() && p.mergeable(&branch));
+            let same = pairs
+                .iter()
+                .position(|(p, _)| p.type_name() == branch.type_name() && p.mergeable(&branch));
             match same.or_else(|| pairs.iter().position(|(p, _)| p.mergeable(&branch))) {
                 Some(i) => {
                     pairs[i].1.get_or_insert(branch);
@@ -243,7 +251,8 @@ impl Merger {
         let name = if *uses == 1 { short } else { format!("{short}_{uses}") };
         self.merged_names.insert(pair.clone(), name.clone());
         let mut aliases = vec![pair.0, pair.1];
-        aliases.extend([a, b].iter().flat_map(|p| string_items(&p.v["aliases"])).map(str::to_owned));
+        aliases
+            .extend([a, b].iter().flat_map(|p| string_items(&p.v["aliases"])).map(str::to_owned));
         aliases.sort_unstable();
         aliases.dedup();
         let mut out = Map::new();
@@ -301,8 +310,9 @@ impl Merger {
         }
         for (f, _) in older.iter().zip(&found).filter(|(_, found)| !**found) {
             let type_ref = TypeRef { v: &f["type"], namespace: &spaces[1], ..b };
-            let ty =
-                self.merge(type_ref, type_ref, depth).map_err(|e| format!("field {}: {e}", f["name"]))?;
+            let ty = self
+                .merge(type_ref, type_ref, depth)
+                .map_err(|e| format!("field {}: {e}", f["name"]))?;
             out.push(self.field(f, ty, &string_items(&f["aliases"]).collect::<Vec<_>>()));
         }
         Ok(Value::Array(out))

@@ -98,7 +98,9 @@ impl Engine {
             out.0.insert(name, vec![sender.commit.epoch, sender.commit.sequence]);
         }
         let base = offset.saturating_mul(ROWS_PER_RECORD as i64);
-        for (port, queue) in task.inbox.queues_of(self.node_by_topic[topic]).filter(|(_, q)| q.processed > base) {
+        for (port, queue) in
+            task.inbox.queues_of(self.node_by_topic[topic]).filter(|(_, q)| q.processed > base)
+        {
             let list = out.0.entry(PROCESSED.to_owned()).or_default();
             list.resize((port.sender - LEGACY_SENDER) as usize, 0);
             list.push(queue.processed - base);

@@ -5,10 +5,10 @@
 //! so rows that a crashed or fenced sender repeats are counted once. A task's new owner repeats the
 //! marker of the last commit, then commits a higher epoch, whose marker aborts what is left.
 
-use super::inbox::{QueueItem, NEVER, QueueId};
-use super::repartition::{CommitId, RepartitionHeader, LEGACY_ROW, ROWS_PER_RECORD};
+use super::inbox::{NEVER, QueueId, QueueItem};
+use super::repartition::{CommitId, LEGACY_ROW, ROWS_PER_RECORD, RepartitionHeader};
 use super::task::Task;
-use super::{Engine, InputBatch, RepartitionMode, ExecutionPlan, TaskId};
+use super::{Engine, ExecutionPlan, InputBatch, RepartitionMode, TaskId};
 use std::collections::VecDeque;
 use wellhead_base::Result;
 
@@ -41,7 +41,12 @@ pub(super) struct UncommittedRows {
 
 impl Task {
     /// The marker that a sender would write now, if it has news.
-    fn next_marker(&self, shared: &ExecutionPlan, node: usize, requested: i64) -> Option<RepartitionHeader> {
+    fn next_marker(
+        &self,
+        shared: &ExecutionPlan,
+        node: usize,
+        requested: i64,
+    ) -> Option<RepartitionHeader> {
         let (sender, timing) = (&self.senders[&node], &shared.timing);
         let from = &timing.nodes[shared.plan.nodes[node].inputs[0].node];
         let level = Some(timing.nodes[node].level).filter(|l| *l > 0).unwrap_or(usize::MAX);
@@ -78,7 +83,9 @@ impl Engine {
             let nodes = &shared.plan.subtopologies[task.id.subtopology].nodes;
             for node in nodes.iter().filter(|n| shared.repartitions.contains_key(n)) {
                 let from = shared.plan.nodes[shared.plan.nodes[*node].inputs[0].node].subtopology;
-                for sender in (0..shared.partitions[from]).filter(|_| moves == RepartitionMode::Topics) {
+                for sender in
+                    (0..shared.partitions[from]).filter(|_| moves == RepartitionMode::Topics)
+                {
                     task.inbox.queue(QueueId::new(&shared.timing, *node, sender)).remote = true;
                 }
             }
@@ -126,7 +133,12 @@ impl Engine {
     }
 
     /// Takes records of a repartition topic.
-    pub(super) fn receive(&mut self, id: TaskId, node: usize, input: &InputBatch<'_>) -> Result<()> {
+    pub(super) fn receive(
+        &mut self,
+        id: TaskId,
+        node: usize,
+        input: &InputBatch<'_>,
+    ) -> Result<()> {
         let shared = self.shared.clone();
         let repartition = &shared.repartitions[&node];
         let position = |record: usize| input.offsets[record].saturating_mul(ROWS_PER_RECORD as i64);
@@ -147,7 +159,8 @@ impl Engine {
                     .with_headers(input.headers.and_then(|h| h.slice(start, end - start)));
                 task.counters.records_in += rows.len() as u64;
                 queue.processed = queue.processed.max(position(end - 1) + 1);
-                queue.push(QueueItem { volatile: true, ..QueueItem::new(Some(rows), NEVER, NEVER) });
+                queue
+                    .push(QueueItem { volatile: true, ..QueueItem::new(Some(rows), NEVER, NEVER) });
             } else if self.repartition_mode != RepartitionMode::Local {
                 // Otherwise all committed rows were read, and this is from a fenced process.
                 let (header, item) =
@@ -201,7 +214,10 @@ impl Engine {
                 }
                 // The clock keeps epochs rising when the group's offsets are replaced.
                 let epoch = sender.commit.epoch.saturating_add(1).max(now_ms);
-                *sender = RepartitionSender { commit: CommitId { epoch, sequence: 0 }, ..RepartitionSender::default() };
+                *sender = RepartitionSender {
+                    commit: CommitId { epoch, sequence: 0 },
+                    ..RepartitionSender::default()
+                };
             }
         }
     }
@@ -219,7 +235,9 @@ impl Engine {
 
     /// Assigns the rows that were written to the commit that begins now.
     pub fn prepare_commit(&mut self) {
-        for task in self.tasks.values_mut().filter(|_| self.repartition_mode == RepartitionMode::Topics) {
+        for task in
+            self.tasks.values_mut().filter(|_| self.repartition_mode == RepartitionMode::Topics)
+        {
             for node in task.senders.keys().copied().collect::<Vec<_>>() {
                 if let Some(marker) = task.next_marker(&self.shared, node, self.stamps.requested) {
                     let sender = task.senders.entry(node).or_default();

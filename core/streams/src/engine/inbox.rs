@@ -119,7 +119,9 @@ impl InputQueue {
         item.position = item.position.map(|p| p + used as i64);
         self.processed = self.processed.max(item.position.unwrap_or(0));
         match item.rows.take().filter(|rows| used < rows.len()) {
-            Some(rows) if used == 0 => self.items.push_front(QueueItem { rows: Some(rows), ..item }),
+            Some(rows) if used == 0 => {
+                self.items.push_front(QueueItem { rows: Some(rows), ..item })
+            }
             Some(rows) => {
                 let rows = Some(rows.slice(used, rows.len() - used));
                 self.items.push_front(QueueItem { rows, ..item });
@@ -216,8 +218,9 @@ impl Inbox {
     /// The next steps; none if everything has to wait.
     pub fn take(&mut self, timing: &Timing, mode: DequeueMode) -> Result<Vec<Step>> {
         let level = |port: &QueueId| timing.nodes[port.node].level;
-        let counts =
-            |q: &InputQueue| mode != DequeueMode::Volatile || q.items.back().is_some_and(|i| i.volatile);
+        let counts = |q: &InputQueue| {
+            mode != DequeueMode::Volatile || q.items.back().is_some_and(|i| i.volatile)
+        };
         let mut lowest_level = 0;
         if mode != DequeueMode::Volatile {
             self.awaited.clear();

@@ -19,7 +19,11 @@ use std::sync::Arc;
 use wellhead_base::Result;
 
 /// The wanted rows of a kept table, sorted by key.
-pub(super) fn query_table(schema: &Arc<Schema>, table: &TableStore, keys: &KeyRange) -> Result<Chunk> {
+pub(super) fn query_table(
+    schema: &Arc<Schema>,
+    table: &TableStore,
+    keys: &KeyRange,
+) -> Result<Chunk> {
     let codec = TableCodec::new(schema);
     let mut smallest = Smallest::new(keys);
     match keys.prefix(schema.key_len()) {
@@ -129,7 +133,8 @@ impl Task {
         if rows.is_empty() {
             return Ok(None);
         }
-        let mut op = ops::build_operator(at, shared.plan.as_ref(), &shared.functions, Readers::default())?;
+        let mut op =
+            ops::build_operator(at, shared.plan.as_ref(), &shared.functions, Readers::default())?;
         let (mut counters, mut dropped) = Default::default();
         let at = (&*shared.plan, at);
         let mut cx = Cx {

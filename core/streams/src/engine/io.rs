@@ -123,7 +123,12 @@ impl SourceReader {
         })
     }
 
-    pub fn read(&mut self, topic: &str, partition: i32, input: &InputBatch<'_>) -> Result<DecodedBatch> {
+    pub fn read(
+        &mut self,
+        topic: &str,
+        partition: i32,
+        input: &InputBatch<'_>,
+    ) -> Result<DecodedBatch> {
         let n = input.len();
         let mut columns: Vec<ArrayRef> = Vec::with_capacity(self.schema.len());
         let mut bad: BTreeMap<usize, String> = BTreeMap::new();
@@ -206,7 +211,8 @@ impl SourceReader {
         let headers = input.headers.and_then(|h| h.take(at().map(Some)));
         Ok(DecodedBatch {
             rows,
-            dead_letters: Chunk::new(self.dead_schema.clone(), columns, times).with_headers(headers),
+            dead_letters: Chunk::new(self.dead_schema.clone(), columns, times)
+                .with_headers(headers),
         })
     }
 }
@@ -281,7 +287,9 @@ impl SinkWriter {
             .collect();
         b.times = chunk.times.to_vec();
         b.headers = match self.headers {
-            Some(i) => Headers::with_overrides(chunk.headers.as_ref(), chunk.columns[i].as_string())?,
+            Some(i) => {
+                Headers::with_overrides(chunk.headers.as_ref(), chunk.columns[i].as_string())?
+            }
             None => chunk.headers,
         };
         let n = b.len() as u64;

@@ -90,8 +90,14 @@ pub(crate) fn key_groups(plan: &Checked) -> Vec<KeyGroup> {
         // A source stays the reference when it is repartitioned.
         let of_source =
             |at: usize| matches!(plan.plan.nodes[plan.nodes[at].origin].op, NodeOp::Source(_));
-        let reference = *sources.iter().chain(&repartitions).min_by_key(|at| (!of_source(**at), **at))?;
-        Some(KeyGroup { encoding: KeyEncoding::declared(plan, reference), nodes, sources, repartitions })
+        let reference =
+            *sources.iter().chain(&repartitions).min_by_key(|at| (!of_source(**at), **at))?;
+        Some(KeyGroup {
+            encoding: KeyEncoding::declared(plan, reference),
+            nodes,
+            sources,
+            repartitions,
+        })
     };
     groups.into_values().filter_map(group).collect()
 }

@@ -11,26 +11,26 @@
 
 mod checkpoint;
 mod exchange;
-mod interactive_query;
 mod future_timestamps;
-mod task_id;
 mod inbox;
+mod interactive_query;
 mod io;
 mod keying;
 mod progress;
 mod repartition;
 mod schedule;
 mod task;
+mod task_id;
 #[cfg(test)]
 mod tests;
 mod timing;
 mod watermark;
 
 pub use checkpoint::Checkpoint;
-pub use task_id::TaskId;
 pub use io::{InputBatch, OutputBatch, Outputs};
 pub(crate) use keying::{KeyEncoding, KeyGroup, key_groups};
 pub(crate) use repartition::{MARKER, partition_of};
+pub use task_id::TaskId;
 pub(crate) use timing::upstream_subtopologies;
 
 use crate::chunk::Chunk;
@@ -41,7 +41,7 @@ use crate::plan::{self, Checked, Kind, NodeKind, NodeOp, StoreSpec};
 use crate::state::{Store, TableStore};
 use crate::told::{Fate, Told};
 use future_timestamps::FutureBound;
-use inbox::{QueueItem, NEVER, QueueId};
+use inbox::{NEVER, QueueId, QueueItem};
 pub(crate) use io::SourceReader;
 use progress::{ClockState, HybridClock};
 use repartition::Repartition;
@@ -228,8 +228,10 @@ impl Engine {
                 .any(|n| matches!(plan.nodes[*n].kind, NodeKind::Plan(NodeOp::Process { .. })))
         };
         let timers = plan.subtopologies.iter().map(has_timers).collect();
-        let closed_results_max =
-            partitions.iter().map(|n| options.closed_results_max.div_ceil((*n).max(1) as usize)).collect();
+        let closed_results_max = partitions
+            .iter()
+            .map(|n| options.closed_results_max.div_ceil((*n).max(1) as usize))
+            .collect();
         let shared = Arc::new(ExecutionPlan {
             plan,
             functions,
@@ -412,7 +414,12 @@ impl Engine {
         let reader = self.global_readers.get_mut(&node).expect("global sources have a reader");
         let read = reader.read(topic, partition, input)?;
         if !read.dead_letters.is_empty() {
-            task::record_unreadable(&mut self.dropped_records, topic, &read.dead_letters, Fate::Unreadable);
+            task::record_unreadable(
+                &mut self.dropped_records,
+                topic,
+                &read.dead_letters,
+                Fate::Unreadable,
+            );
         }
         let materialized = self.shared.readers[node][0]
             .iter()
@@ -426,9 +433,13 @@ impl Engine {
             &read.rows,
             &mut skipped,
         )?;
-        ops::record_dropped(&mut self.dropped_records, Fate::Skipped, (&read.rows, skipped), topic, || {
-            NO_KEY.to_owned()
-        });
+        ops::record_dropped(
+            &mut self.dropped_records,
+            Fate::Skipped,
+            (&read.rows, skipped),
+            topic,
+            || NO_KEY.to_owned(),
+        );
         // A global table comes back by reading its topic; its changes are nobody's.
         table.drain(&mut |_, _| {});
         Ok(())
@@ -452,7 +463,12 @@ impl Engine {
 
     /// Lets other partitions run up to the time of these records, which are not processed. Returns
     /// false if none of them can be read.
-    pub fn stop_before(&mut self, topic: &str, partition: i32, input: &InputBatch<'_>) -> Result<bool> {
+    pub fn stop_before(
+        &mut self,
+        topic: &str,
+        partition: i32,
+        input: &InputBatch<'_>,
+    ) -> Result<bool> {
         let (node, shared) = (self.node_of(topic)?, self.shared.clone());
         let task = self.task(shared.task_of(node, partition))?;
         let first = task.decode(&shared, node, topic, input, None)?.times.first().copied();
@@ -587,7 +603,12 @@ impl Engine {
     }
     /// Records of a table's source topic go into its store without being processed: that topic is
     /// the changelog.
-    pub fn restore_source(&mut self, topic: &str, partition: i32, input: &InputBatch<'_>) -> Result<()> {
+    pub fn restore_source(
+        &mut self,
+        topic: &str,
+        partition: i32,
+        input: &InputBatch<'_>,
+    ) -> Result<()> {
         let node = self.node_of(topic)?;
         let id = TaskId { subtopology: self.shared.plan.nodes[node].subtopology, partition };
         let shared = self.shared.clone();

@@ -5,7 +5,7 @@
 //! source partitions whenever a stamp is requested. A partition is *complete* for that stamp once
 //! it is processed up to the probed end.
 
-use super::inbox::{QueueItem, NEVER, QueueId};
+use super::inbox::{NEVER, QueueId, QueueItem};
 use super::task::Task;
 use super::{Engine, TaskId};
 use std::collections::VecDeque;
@@ -108,7 +108,11 @@ impl Engine {
                 source.unreached.truncate(PROBES_MAX);
                 match source.unreached.back_mut() {
                     Some(probe) if probe.end == end => probe.last = stamp,
-                    _ => source.unreached.push_back(EndOffsetProbe { end, first: stamp, last: stamp }),
+                    _ => source.unreached.push_back(EndOffsetProbe {
+                        end,
+                        first: stamp,
+                        last: stamp,
+                    }),
                 }
             });
         }
@@ -177,7 +181,9 @@ impl Engine {
                     } else if spec.restamps && silent(task.active_ms) {
                         let at_rest = task.inbox.queues.values().all(|q| {
                             let current = !q.remote || q.complete >= self.stamps.requested;
-                            current && !q.has_unread && q.items.iter().all(|item| item.rows.is_none())
+                            current
+                                && !q.has_unread
+                                && q.items.iter().all(|item| item.rows.is_none())
                         });
                         out.extend(at_rest.then_some((*id, IdleTarget::Domain(domain), time)));
                     }

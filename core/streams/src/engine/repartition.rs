@@ -2,7 +2,7 @@
 //! layout.
 
 use super::EngineOptions;
-use super::inbox::{QueueItem, NEVER};
+use super::inbox::{NEVER, QueueItem};
 use super::io::{OutputBatch, Outputs};
 use super::keying::KeyEncoding;
 use crate::chunk::{Chunk, Op, Origin};

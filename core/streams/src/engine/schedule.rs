@@ -4,8 +4,8 @@
 //! With `Moves::Local` the sources therefore stop at a common *horizon*: the lowest frontier of
 //! the partitions that have unread records. Everything before it is merged and processed at once.
 
-use super::inbox::{ProcessingBound, DequeueMode, NEVER, QueueId, UNBOUNDED};
-use super::task::{TaskContext, Task};
+use super::inbox::{DequeueMode, NEVER, ProcessingBound, QueueId, UNBOUNDED};
+use super::task::{Task, TaskContext};
 use super::timing::Component;
 use super::{Engine, RepartitionMode, TaskId};
 use crate::search_steps::record;
@@ -50,14 +50,16 @@ impl Engine {
         for &subtopology in &component.subtopologies {
             let ordered = self.shared.timing.ordered[subtopology];
             for id in self.queued.range(TaskId::all(subtopology)).copied().collect::<Vec<_>>() {
-                let waits = self.repartition_mode == RepartitionMode::Topics && self.is_throttled(id)
+                let waits = self.repartition_mode == RepartitionMode::Topics
+                    && self.is_throttled(id)
                     || self.suspended && self.shared.timing.probed[subtopology];
                 let bound = match (waits, ordered) {
                     (true, _) => (NEVER, QueueId::FIRST),
                     (_, true) => horizon,
                     _ => UNBOUNDED,
                 };
-                let mode = if force { DequeueMode::Forced(bound) } else { DequeueMode::InOrder(bound) };
+                let mode =
+                    if force { DequeueMode::Forced(bound) } else { DequeueMode::InOrder(bound) };
                 if self.with_task(id, |task, env| task.run(env, mode))? {
                     self.needs_flush.insert(id);
                     progressed = true;
@@ -93,8 +95,12 @@ impl Engine {
             let clock_id = shared.timing.nodes[domain].clock;
             let clock = &shared.timing.clocks[&clock_id];
             let own = if clock.eager { self.clocks[clock_id].latest } else { NEVER };
-            let time =
-                spec.upstream.iter().map(|d| self.max_watermarks[*d]).fold(own, i64::max).min(horizon);
+            let time = spec
+                .upstream
+                .iter()
+                .map(|d| self.max_watermarks[*d])
+                .fold(own, i64::max)
+                .min(horizon);
             let here = shared.plan.nodes[domain].subtopology == subtopology;
             if here && clock.waits && time > self.broadcast_watermarks[domain] {
                 (self.broadcast_watermarks[domain], advanced) = (time, true);
@@ -115,13 +121,17 @@ impl Engine {
             // A processor may have set a timer that is due already.
             if engine.shared.has_timers[s] { engine.tasks_in(s) } else { ids }
         };
-        self.upstream_first(choose, |task, env| task.for_each_operator(env, |op, cx| op.round(cx)))?;
+        self.upstream_first(choose, |task, env| {
+            task.for_each_operator(env, |op, cx| op.round(cx))
+        })?;
         // Results may have returned to a task that had its round.
         let mut rounds = 0..self.shared.repartitions.len();
         while self.needs_flush.iter().any(|id| !self.shared.has_timers[id.subtopology])
             && rounds.next().is_some()
         {
-            self.upstream_first(choose, |task, env| task.for_each_operator(env, |op, cx| op.round(cx)))?;
+            self.upstream_first(choose, |task, env| {
+                task.for_each_operator(env, |op, cx| op.round(cx))
+            })?;
         }
         Ok(())
     }
@@ -160,7 +170,10 @@ impl Engine {
         for subtopology in shared.timing.components.iter().flat_map(|c| &c.subtopologies) {
             let ids = choose(self, *subtopology);
             ids.iter().try_for_each(|id| self.with_task(*id, &act))?;
-            if !ids.is_empty() && self.repartition_mode == RepartitionMode::Local && !shared.repartitions.is_empty() {
+            if !ids.is_empty()
+                && self.repartition_mode == RepartitionMode::Local
+                && !shared.repartitions.is_empty()
+            {
                 self.run(false)?;
             }
         }

@@ -3,10 +3,10 @@
 use super::ExecutionPlan;
 use super::exchange::{RepartitionSender, UncommittedRows};
 use super::future_timestamps::FutureBound;
-use super::task_id::TaskId;
-use super::inbox::{Inbox, QueueItem, NEVER, QueueId};
+use super::inbox::{Inbox, NEVER, QueueId, QueueItem};
 use super::io::{InputBatch, Outputs, SinkWriter, SourceReader};
 use super::progress::{ClockState, SourceProgress};
+use super::task_id::TaskId;
 use crate::chunk::Chunk;
 use crate::ops::{self, Counters, Cx, Materialize, Operator, Passed, Readers};
 use crate::plan::{NodeKind, NodeOp, StoreSpec};
@@ -132,7 +132,8 @@ impl Task {
         self.outbox.clear();
         for (node, source) in shared.plan.sources() {
             // Merged topics may differ in their number of partitions.
-            if self.readers.contains_key(&node) && self.id.partition < shared.source_partitions[&source.topic]
+            if self.readers.contains_key(&node)
+                && self.id.partition < shared.source_partitions[&source.topic]
             {
                 self.sources.insert(node, SourceProgress::default());
                 self.inbox.queue(QueueId::new(&shared.timing, node, self.id.partition));
@@ -141,8 +142,12 @@ impl Task {
         let here = |node: &&usize| {
             shared.task_of(shared.plan.nodes[**node].inputs[0].node, self.id.partition) == self.id
         };
-        self.senders =
-            shared.repartitions.keys().filter(here).map(|node| (*node, RepartitionSender::default())).collect();
+        self.senders = shared
+            .repartitions
+            .keys()
+            .filter(here)
+            .map(|node| (*node, RepartitionSender::default()))
+            .collect();
     }
 
     /// Decodes records of a source. Those that cannot be read become dead letters.
@@ -171,8 +176,10 @@ impl Task {
             );
             // Dead letters wait in a queue of their own kind: they have no place in event time.
             for (to, _) in &shared.readers[node][1] {
-                let item =
-                    QueueItem { volatile: true, ..QueueItem::new(Some(read.dead_letters.clone()), NEVER, NEVER) };
+                let item = QueueItem {
+                    volatile: true,
+                    ..QueueItem::new(Some(read.dead_letters.clone()), NEVER, NEVER)
+                };
                 self.inbox.queue(QueueId::new(&shared.timing, *to, 0)).push(item);
             }
         }
@@ -198,7 +205,8 @@ impl Task {
                     let sink = self.sinks.get_mut(reader).expect("the task has its sinks");
                     self.counters.records_out += sink.write(&chunk, env.outputs)?;
                 }
-                _ => self.with_operator(env, *reader, |op, cx| op.process(*input, chunk.clone(), cx))?,
+                _ => self
+                    .with_operator(env, *reader, |op, cx| op.process(*input, chunk.clone(), cx))?,
             }
         }
         Ok(())

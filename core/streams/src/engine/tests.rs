@@ -1,6 +1,6 @@
 //! Watermarks within one engine, and the records between two. `run::sim` tests whole groups.
 
-use super::{Engine, InputBatch, RepartitionMode, EngineOptions, OutputBatch, TaskId};
+use super::{Engine, EngineOptions, InputBatch, OutputBatch, RepartitionMode, TaskId};
 use crate::build::Builder;
 use crate::driver::{Piped, TestDriver};
 use crate::ops::Functions;
@@ -77,8 +77,13 @@ fn feed(
     offset: i64,
     (key, value, time): Piped<'_>,
 ) -> crate::Result<()> {
-    let input =
-        InputBatch { keys: &[key], values: &[value], times: &[time], offsets: &[offset], headers: None };
+    let input = InputBatch {
+        keys: &[key],
+        values: &[value],
+        times: &[time],
+        offsets: &[offset],
+        headers: None,
+    };
     engine.feed(topic, 0, &input, 0)?;
     engine.step(false, None)
 }
@@ -94,7 +99,9 @@ fn sent(moves: RepartitionMode) -> Vec<OutputBatch> {
 
 #[test]
 fn rows_count_with_their_marker_and_those_of_a_release_at_once() {
-    for (moves, counted) in [(RepartitionMode::Topics, &[0, 1][..]), (RepartitionMode::Legacy, &[1])] {
+    for (moves, counted) in
+        [(RepartitionMode::Topics, &[0, 1][..]), (RepartitionMode::Legacy, &[1])]
+    {
         let (mut receiver, mut results) = (half(1, RepartitionMode::Topics), Vec::new());
         for (offset, batch) in (0..).zip(sent(moves)) {
             feed(&mut receiver, &batch.topic, offset, (None, batch.value(0), batch.times[0]))

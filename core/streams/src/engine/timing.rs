@@ -311,7 +311,8 @@ impl Timing {
 
     fn connect_subtopologies(&mut self, plan: &Checked, feeding: &[BTreeSet<usize>]) {
         let mut sets = DisjointSets::new(feeding.len());
-        let repartitions: Vec<usize> = (0..plan.nodes.len()).filter(|at| is_repartition(plan, *at)).collect();
+        let repartitions: Vec<usize> =
+            (0..plan.nodes.len()).filter(|at| is_repartition(plan, *at)).collect();
         for &at in &repartitions {
             let n = &plan.nodes[at];
             let from = plan.nodes[n.inputs[0].node].subtopology;
@@ -430,7 +431,8 @@ impl Timing {
         if grace.is_some() && !sees_every_row {
             clock.lateness.push(lateness);
         }
-        let listener = WatermarkListener { node: at, waits, delay: if grace.is_some() { 0 } else { lag } };
+        let listener =
+            WatermarkListener { node: at, waits, delay: if grace.is_some() { 0 } else { lag } };
         self.domains.entry(input.domain).or_default().listeners.push(listener);
     }
 

@@ -1,7 +1,7 @@
 //! Watermarks within one task: how they rise with the rows, and how they reach the operators.
 
 use super::inbox::{DequeueMode, NEVER, Step};
-use super::task::{TaskContext, Task};
+use super::task::{Task, TaskContext};
 use super::timing::WatermarkListener;
 use crate::chunk::Chunk;
 use wellhead_base::Result;
@@ -14,8 +14,9 @@ impl Task {
     /// Processes what `mode` allows, and all volatile rows. Returns whether there was anything.
     pub(super) fn run(&mut self, env: &mut TaskContext<'_>, mode: DequeueMode) -> Result<bool> {
         let shared = env.shared;
-        let unordered =
-            |node: usize| !shared.timing.nodes[node].timed && shared.repartitions.contains_key(&node);
+        let unordered = |node: usize| {
+            !shared.timing.nodes[node].timed && shared.repartitions.contains_key(&node)
+        };
         let steps = self.inbox.take_all(unordered);
         let mut progressed = self.process(env, steps)?;
         for mode in [mode, DequeueMode::Volatile] {
@@ -93,7 +94,13 @@ impl Task {
     }
 
     /// Emits rows that raise the watermark to `time`.
-    fn emit_until(&mut self, env: &mut TaskContext<'_>, at: usize, rows: Chunk, time: i64) -> Result<()> {
+    fn emit_until(
+        &mut self,
+        env: &mut TaskContext<'_>,
+        at: usize,
+        rows: Chunk,
+        time: i64,
+    ) -> Result<()> {
         let timing = &env.shared.timing;
         let domain = timing.nodes[at].domain;
         // What other branches hold back must arrive downstream before these rows make it late.

@@ -55,9 +55,10 @@ fn match_stores(
         let upstream = upstream(plan, *at);
         let change = match (migration, rebuilt.iter().find(|(n, _)| upstream.contains(n))) {
             (None, _) => StoreChange::Rebuild(reason(&unclaimed, new)),
-            (_, Some((_, input))) => {
-                StoreChange::Rebuild(format!("it reads from store {}, which is rebuilt", input.name))
-            }
+            (_, Some((_, input))) => StoreChange::Rebuild(format!(
+                "it reads from store {}, which is rebuilt",
+                input.name
+            )),
             (Some(m), None) if m.from() == new.name && m.keeps_bytes() => StoreChange::Unchanged,
             (Some(m), None) => StoreChange::Migrate(m),
         };

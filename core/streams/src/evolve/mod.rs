@@ -15,5 +15,5 @@ mod migrate;
 mod tests;
 
 pub use compare::{StoreChange, compare, compare_plans};
-pub use layout::{StoreLayout, legacy_layouts, describe};
+pub use layout::{StoreLayout, describe, legacy_layouts};
 pub use migrate::Migration;

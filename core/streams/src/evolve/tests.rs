@@ -228,13 +228,17 @@ fn a_rebuild_reaches_the_stores_downstream() {
         sql("STREAM", "int", &format!("SELECT k, count(*) AS n{more} FROM a GROUP BY k; {next}"))
     };
     let found = changes(&plan(""), &plan(", sum(v)"));
-    assert!(matches!(&found[1].1, StoreChange::Rebuild(why) if why.contains(&found[0].0)), "{found:?}");
+    assert!(
+        matches!(&found[1].1, StoreChange::Rebuild(why) if why.contains(&found[0].0)),
+        "{found:?}"
+    );
 }
 
 #[test]
 fn a_damaged_entry_names_its_store() {
     let plan = |ty| sql("STREAM", ty, "SELECT k, max(v) FROM a GROUP BY k");
-    let (name, StoreChange::Migrate(migration)) = changes(&plan("int"), &plan("float")).remove(0) else {
+    let (name, StoreChange::Migrate(migration)) = changes(&plan("int"), &plan("float")).remove(0)
+    else {
         panic!("a wider type migrates")
     };
     for len in (0..25).chain(26..40) {

@@ -134,7 +134,10 @@ fn bind(expr: &Expr, schema: &Schema, depth: usize) -> Result<TypedNode> {
 
 fn column(name: &str, schema: &Schema) -> Result<TypedNode> {
     if let Some(i) = schema.index(name) {
-        return Ok(TypedNode { node: BoundNode::Column(i), ty: Some(schema.fields()[i].ty.clone()) });
+        return Ok(TypedNode {
+            node: BoundNode::Column(i),
+            ty: Some(schema.fields()[i].ty.clone()),
+        });
     }
     let node = match name {
         "_timestamp" => BoundNode::Time,
@@ -180,9 +183,11 @@ fn bind_case(conditions: Vec<TypedNode>, mut args: Args<'_>) -> Result<TypedNode
     let ty = args.unify(&all)?;
     let mut values: Vec<BoundNode> = args.list.into_iter().map(|a| a.node).collect();
     let otherwise = values.pop().expect("there is a value more than conditions");
-    let when: Vec<(BoundNode, BoundNode)> = conditions.into_iter().map(|c| c.node).zip(values).collect();
-    let fixed =
-        |n: &BoundNode| if let BoundNode::Const(a) = n { Some(Value::Scalar(a.clone())) } else { None };
+    let when: Vec<(BoundNode, BoundNode)> =
+        conditions.into_iter().map(|c| c.node).zip(values).collect();
+    let fixed = |n: &BoundNode| {
+        if let BoundNode::Const(a) = n { Some(Value::Scalar(a.clone())) } else { None }
+    };
     let folded = when
         .iter()
         .map(|(c, t)| Some((fixed(c)?, fixed(t)?)))

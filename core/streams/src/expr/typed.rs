@@ -7,7 +7,7 @@
 //! one too, and so is a constant with a point, by its digits; beside a column of floats a decimal
 //! is a float.
 
-use super::eval::{Kernel, BoundNode, Value, apply};
+use super::eval::{BoundNode, Kernel, Value, apply};
 use super::{Expr, Scalar, cast};
 use crate::decimal::{DIGITS_MAX, Decimal};
 use crate::types::{Type, nearest};
@@ -43,7 +43,10 @@ pub(super) fn name(ty: Option<&Type>) -> String {
 pub(crate) fn constant(s: &Scalar) -> TypedNode {
     let (array, ty): (ArrayRef, _) = match s {
         Scalar::Null => {
-            return TypedNode { node: BoundNode::Const(new_null_array(&Type::String.arrow(), 1)), ty: None };
+            return TypedNode {
+                node: BoundNode::Const(new_null_array(&Type::String.arrow(), 1)),
+                ty: None,
+            };
         }
         Scalar::Bool(b) => (Arc::new(BooleanArray::from(vec![*b])), Type::Bool),
         Scalar::Int(i) => (Arc::new(Int64Array::from(vec![*i])), Type::Int),
@@ -71,7 +74,9 @@ pub(super) fn node(
     let args: Vec<BoundNode> = list.into_iter().map(|a| a.node).collect();
     let fixed: Vec<Value> = args
         .iter()
-        .filter_map(|a| if let BoundNode::Const(c) = a { Some(Value::Scalar(c.clone())) } else { None })
+        .filter_map(
+            |a| if let BoundNode::Const(c) = a { Some(Value::Scalar(c.clone())) } else { None },
+        )
         .collect();
     let node = if deterministic && !args.is_empty() && fixed.len() == args.len() {
         BoundNode::Const(apply(&kernel, fixed, 1)?.array().clone())
@@ -84,9 +89,10 @@ pub(super) fn node(
 /// An explicit cast.
 pub(crate) fn convert(from: TypedNode, to: &Type) -> Result<TypedNode> {
     match &from.ty {
-        None => {
-            Ok(TypedNode { node: BoundNode::Const(new_null_array(&to.arrow(), 1)), ty: Some(to.clone()) })
-        }
+        None => Ok(TypedNode {
+            node: BoundNode::Const(new_null_array(&to.arrow(), 1)),
+            ty: Some(to.clone()),
+        }),
         Some(ty) if ty == to => Ok(from),
         Some(ty) => {
             let kernel = cast::kernel(ty, to)?;
@@ -199,7 +205,9 @@ impl Args<'_> {
         let Some(c) = self.list[i].constant().filter(|c| c.is_valid(0)) else { return };
         let exact = match self.ty(i) {
             Some(Type::Int) => Decimal::new(c.as_primitive::<Int64Type>().value(0).into(), 0),
-            Some(Type::Float) => Decimal::from_exact_float(c.as_primitive::<Float64Type>().value(0)),
+            Some(Type::Float) => {
+                Decimal::from_exact_float(c.as_primitive::<Float64Type>().value(0))
+            }
             Some(Type::String) => Decimal::parse(c.as_string::<i32>().value(0)),
             _ => return,
         };

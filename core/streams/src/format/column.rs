@@ -210,7 +210,8 @@ impl Column {
     /// The column of a struct's member, if it is declared. Append one value, which replaces an
     /// earlier one of this row, and call `end_struct` after the last member.
     pub(super) fn struct_field(&mut self, name: &[u8]) -> Option<&mut Column> {
-        let (Type::Struct(members), ColumnData::Struct(columns)) = (&self.ty, &mut self.data) else {
+        let (Type::Struct(members), ColumnData::Struct(columns)) = (&self.ty, &mut self.data)
+        else {
             unreachable!("a member of a column of {}", self.ty)
         };
         let column = &mut columns[members.iter().position(|m| m.name.as_bytes() == name)?];
@@ -231,7 +232,9 @@ impl Column {
         append: impl FnOnce(&mut Column, &mut Column) -> Result<(), String>,
     ) -> Result<(), String> {
         let entries = self.elements();
-        let ColumnData::Struct(pair) = &mut entries.data else { unreachable!("an entry of no map") };
+        let ColumnData::Struct(pair) = &mut entries.data else {
+            unreachable!("an entry of no map")
+        };
         let (key, value) = pair.split_at_mut(1);
         append(&mut key[0], &mut value[0])?;
         if key[0].valid.last() == Some(&false) {
@@ -304,7 +307,9 @@ impl Column {
                 columns.into_iter().map(Column::finish).collect(),
                 nulls,
             ),
-            (ColumnData::List(..) | ColumnData::Struct(_), ty) => unreachable!("children in a column of {ty}"),
+            (ColumnData::List(..) | ColumnData::Struct(_), ty) => {
+                unreachable!("children in a column of {ty}")
+            }
         }
     }
 }

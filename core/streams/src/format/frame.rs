@@ -82,7 +82,11 @@ impl FramedEncoder {
         })?;
         Ok(FramedEncoder::with_affixes([&header(id)[..], message_indexes].concat(), inner, b""))
     }
-    pub fn with_affixes(header: Vec<u8>, inner: Box<dyn Encoder>, trailer: &'static [u8]) -> FramedEncoder {
+    pub fn with_affixes(
+        header: Vec<u8>,
+        inner: Box<dyn Encoder>,
+        trailer: &'static [u8],
+    ) -> FramedEncoder {
         FramedEncoder { inner, header, trailer, plain: Default::default() }
     }
 }

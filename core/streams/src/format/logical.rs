@@ -69,7 +69,9 @@ impl LogicalType {
             "ZonedTimestamp" | "IsoTimestamp" | "IsoDate" => LogicalType::IsoTimestamp,
             "Decimal" => {
                 let scale = &parameters["scale"];
-                LogicalType::Decimal { scale: scale.as_i64().or_else(|| scale.as_str()?.parse().ok())? }
+                LogicalType::Decimal {
+                    scale: scale.as_i64().or_else(|| scale.as_str()?.parse().ok())?,
+                }
             }
             "VariableScaleDecimal" => LogicalType::VariableDecimal,
             "Json" => LogicalType::Json,
@@ -81,7 +83,9 @@ impl LogicalType {
     /// The column type when none is declared.
     pub fn column(self) -> Type {
         match self {
-            LogicalType::Date | LogicalType::Timestamp { .. } | LogicalType::IsoTimestamp => Type::Timestamp,
+            LogicalType::Date | LogicalType::Timestamp { .. } | LogicalType::IsoTimestamp => {
+                Type::Timestamp
+            }
             LogicalType::Json => Type::Json,
             LogicalType::Bits => Type::Bytes,
             _ => Type::String,
@@ -126,12 +130,15 @@ impl LogicalType {
     fn millis(self, raw: RawValue<'_>) -> Option<i64> {
         match (self, raw) {
             (LogicalType::Date, RawValue::Int(days)) => days.checked_mul(DAY_MS),
-            (LogicalType::Timestamp { per_ms } | LogicalType::Time { per_ms }, RawValue::Int(x)) => {
-                Some(x.div_euclid(per_ms))
-            }
+            (
+                LogicalType::Timestamp { per_ms } | LogicalType::Time { per_ms },
+                RawValue::Int(x),
+            ) => Some(x.div_euclid(per_ms)),
             // PostgreSQL's infinities, as Debezium writes them in a MicroTimestamp.
             (LogicalType::IsoTimestamp, RawValue::Text("infinity")) => Some(9_223_372_036_825_200),
-            (LogicalType::IsoTimestamp, RawValue::Text("-infinity")) => Some(-9_223_372_036_832_400),
+            (LogicalType::IsoTimestamp, RawValue::Text("-infinity")) => {
+                Some(-9_223_372_036_832_400)
+            }
             (LogicalType::IsoTimestamp, RawValue::Text(text)) => calendar::parse_typed(text),
             _ => None,
         }
@@ -148,9 +155,10 @@ impl LogicalType {
             (LogicalType::Time { per_ms }, RawValue::Int(x)) => clock(x, per_ms),
             (LogicalType::Decimal { scale }, RawValue::Bytes(bytes)) => decimal(bytes, scale)?,
             // JsonConverter with decimal.format=NUMERIC writes the digits.
-            (LogicalType::Decimal { .. } | LogicalType::Json | LogicalType::IsoTimestamp, RawValue::Text(text)) => {
-                text.to_owned()
-            }
+            (
+                LogicalType::Decimal { .. } | LogicalType::Json | LogicalType::IsoTimestamp,
+                RawValue::Text(text),
+            ) => text.to_owned(),
             (LogicalType::Bits, RawValue::Bytes(bytes)) => {
                 decimal(&bytes.iter().chain(&[0]).rev().copied().collect::<Vec<_>>(), 0)?
             }

@@ -22,10 +22,10 @@ mod number;
 mod protobuf;
 mod raw;
 mod registered;
+mod serialize;
 mod source;
 mod text;
 mod time_unit;
-mod serialize;
 
 #[cfg(test)]
 mod framed_tests;
@@ -148,9 +148,10 @@ impl Format {
             Format::Int32 => Box::new(number::NumberCodec::new(number::Width::Int32, fields)?),
             Format::Double => Box::new(number::NumberCodec::new(number::Width::Double, fields)?),
             Format::Csv { delimiter } => Box::new(csv::CsvCodec::new(*delimiter, fields)?),
-            Format::Avro { schema, framed, schema_id } => {
-                Box::new(avro::AvroDecoder::new(&avro_options(schema, *framed, *schema_id), fields)?)
-            }
+            Format::Avro { schema, framed, schema_id } => Box::new(avro::AvroDecoder::new(
+                &avro_options(schema, *framed, *schema_id),
+                fields,
+            )?),
             Format::AvroWith(options) => Box::new(avro::AvroDecoder::new(options, fields)?),
             Format::Protobuf { descriptors, message } => Box::new(protobuf::ProtobufDecoder::new(
                 protobuf::DescriptorSet::parse(descriptors, message)?,
@@ -195,9 +196,10 @@ impl Format {
             Format::Int32 => Box::new(number::NumberCodec::new(number::Width::Int32, fields)?),
             Format::Double => Box::new(number::NumberCodec::new(number::Width::Double, fields)?),
             Format::Csv { delimiter } => Box::new(csv::CsvCodec::new(*delimiter, fields)?),
-            Format::Avro { schema, framed, schema_id } => {
-                Box::new(avro::AvroEncoder::new(&avro_options(schema, *framed, *schema_id), fields)?)
-            }
+            Format::Avro { schema, framed, schema_id } => Box::new(avro::AvroEncoder::new(
+                &avro_options(schema, *framed, *schema_id),
+                fields,
+            )?),
             Format::AvroWith(options) => Box::new(avro::AvroEncoder::new(options, fields)?),
             Format::Protobuf { descriptors, message } => Box::new(protobuf::ProtobufEncoder::new(
                 protobuf::DescriptorSet::parse(descriptors, message)?,

@@ -2,7 +2,7 @@
 //! DoubleSerializer write.
 
 use super::column::RowBuilder;
-use super::{Decoded, Decoder, Encoder, single_column, check_single_field};
+use super::{Decoded, Decoder, Encoder, check_single_field, single_column};
 use crate::types::{Field, Type};
 use arrow_array::{Array, ArrayRef, cast::AsArray, types::Float64Type};
 use wellhead_base::{Error, Result};

@@ -1,7 +1,7 @@
 //! The bytes themselves, one column of type bytes.
 
 use super::column::RowBuilder;
-use super::{Decoded, Decoder, Encoder, single_column, check_single_field};
+use super::{Decoded, Decoder, Encoder, check_single_field, single_column};
 use crate::types::{Field, Type};
 use arrow_array::{Array, ArrayRef, cast::AsArray};
 use wellhead_base::Result;

@@ -34,11 +34,16 @@ impl SourceDecoder {
                 let keys = Registered::key(&values.registry, &source.topic);
                 let framed = Format::Registered(keys).decoder(fields)?;
                 (
-                    Box::new(EitherKey { framed, json: connect::ConnectDecoder::new(fields, Accept::Key) }),
+                    Box::new(EitherKey {
+                        framed,
+                        json: connect::ConnectDecoder::new(fields, Accept::Key),
+                    }),
                     format,
                 )
             }
-            Some(_) => (Box::new(connect::ConnectDecoder::new(fields, Accept::Key)), &Format::ConnectJson),
+            Some(_) => {
+                (Box::new(connect::ConnectDecoder::new(fields, Accept::Key)), &Format::ConnectJson)
+            }
             None => (source.key_format.decoder(fields)?, &source.key_format),
         };
         Ok(SourceDecoder { inner, probe: Probe::new(check, source, format, fields) })

@@ -5,7 +5,7 @@
 //! A byte-order mark before it is no part of it.
 
 use super::column::{Column, RowBuilder};
-use super::{Decoded, Decoder, Encoder, base64_text, json, single_column, check_single_field};
+use super::{Decoded, Decoder, Encoder, base64_text, check_single_field, json, single_column};
 use crate::types::{Field, Type};
 use crate::{calendar, decimal};
 use arrow_array::types::{Decimal128Type, Float64Type};

@@ -276,7 +276,8 @@ impl GroupBy {
         if fresh.is_empty() {
             return Ok(());
         }
-        let columns = window.columns.iter().map(|c| c.output(&fresh)).collect::<Result<Vec<_>>>()?;
+        let columns =
+            window.columns.iter().map(|c| c.output(&fresh)).collect::<Result<Vec<_>>>()?;
         let types: Vec<Type> = self.schema.value_fields().iter().map(|f| f.ty.clone()).collect();
         let mut out = Rows::default();
         rows::encode(&types, &columns, fresh.len(), Layout::Plain, &mut out);
@@ -375,14 +376,17 @@ impl GroupBy {
 
     /// Closes slices, with their results where those are final, and drops those that are over.
     fn close(&mut self, cx: &mut Cx<'_>) -> Result<()> {
-        while let Some(start) = self.open_windows.keys().next().copied().filter(|s| self.closed(*s)) {
+        while let Some(start) = self.open_windows.keys().next().copied().filter(|s| self.closed(*s))
+        {
             let mut slots: Vec<u32> = Vec::new();
             if self.spec.emit == Emit::Final {
                 let window = &self.open_windows[&start];
                 slots = window.keys.iter().collect();
                 slots.sort_unstable_by(|a, b| window.keys.key(*a).cmp(window.keys.key(*b)));
             } else {
-                slots.extend(self.open_windows.get_mut(&start).expect("it is the first").pending.take());
+                slots.extend(
+                    self.open_windows.get_mut(&start).expect("it is the first").pending.take(),
+                );
             }
             self.emit_results(start, &slots, cx)?;
             let window = self.open_windows.remove(&start).expect("it is the first");
@@ -413,7 +417,11 @@ impl GroupBy {
 
 impl WindowState {
     /// The one that begins at `start`, which is made where it is not there.
-    fn get_or_create<'a>(windows: &'a mut WindowStates, start: i64, columns: &AggregateColumns) -> Result<&'a mut WindowState> {
+    fn get_or_create<'a>(
+        windows: &'a mut WindowStates,
+        start: i64,
+        columns: &AggregateColumns,
+    ) -> Result<&'a mut WindowState> {
         let window: &mut WindowState = match windows.entry(start) {
             Entry::Occupied(at) => at.into_mut(),
             Entry::Vacant(at) => at.insert(Box::new(WindowState {
@@ -467,7 +475,13 @@ impl Operator for GroupBy {
         if chunk.is_empty() {
             return Ok(());
         }
-        rows::encode(&self.key_types, chunk.key_columns(), chunk.len(), Layout::Ordered, &mut self.keys);
+        rows::encode(
+            &self.key_types,
+            chunk.key_columns(),
+            chunk.len(),
+            Layout::Ordered,
+            &mut self.keys,
+        );
         let args = self.columns.eval(&chunk)?;
         if self.spec.window.is_none() {
             return self.add_to_window(0, &chunk, &args, None, cx);
@@ -587,7 +601,8 @@ impl Operator for GroupBy {
         let mut n = 0;
         for (start, rows) in by_window {
             let slots: Vec<u32> = rows.iter().map(|(_, slot)| *slot).collect();
-            let window = self.open_windows.get(&start).unwrap_or_else(|| &self.closed_windows[&start]);
+            let window =
+                self.open_windows.get(&start).unwrap_or_else(|| &self.closed_windows[&start]);
             parts.push(self.results(start, window, &slots)?);
             for (at, _) in rows {
                 order[at] = n;
@@ -691,7 +706,8 @@ impl Store for GroupBy {
                 + s.headers.bytes()
                 + s.columns.iter().map(|c| c.bytes()).sum::<usize>()
         };
-        self.all_windows().map(|(_, s)| one(s)).sum::<usize>() + self.columns.journals.lock().bytes()
+        self.all_windows().map(|(_, s)| one(s)).sum::<usize>()
+            + self.columns.journals.lock().bytes()
     }
     fn time(&self) -> Option<i64> {
         (self.spec.window.is_some() && self.stream_time != NEVER).then_some(self.stream_time)

@@ -42,14 +42,20 @@ pub(super) fn column(array: &ArrayRef, ty: &Type) -> Result<ArrayRef, String> {
     match ty {
         Type::Json => return json(array),
         _ if ty.is_nested() && Type::of_arrow(from) == Some(Type::String) => {
-            return format::from_json(cast(array, &DataType::Utf8)?.as_string(), ty)
-                .map_err(|(row, reason)| format!("{}: row {row}: {reason}", type_mismatch(from, ty)));
+            return format::from_json(cast(array, &DataType::Utf8)?.as_string(), ty).map_err(
+                |(row, reason)| format!("{}: row {row}: {reason}", type_mismatch(from, ty)),
+            );
         }
         Type::List(of) => return list(array, of),
         Type::Struct(members) => {
-            return structure(array.as_struct_opt().ok_or_else(|| type_mismatch(from, ty))?, members);
+            return structure(
+                array.as_struct_opt().ok_or_else(|| type_mismatch(from, ty))?,
+                members,
+            );
         }
-        Type::Map(key, value) => return map(array, key, value)?.ok_or_else(|| type_mismatch(from, ty)),
+        Type::Map(key, value) => {
+            return map(array, key, value)?.ok_or_else(|| type_mismatch(from, ty));
+        }
         _ if *from == ty.arrow() => return Ok(array.clone()),
         _ => {}
     }
@@ -63,8 +69,9 @@ pub(super) fn column(array: &ArrayRef, ty: &Type) -> Result<ArrayRef, String> {
     }
     let converted = cast(array, &ty.arrow())?;
     let lost = |i: &usize| array.is_valid(*i) && converted.is_null(*i);
-    let mut wrong =
-        (converted.null_count() > array.null_count()).then(|| (0..array.len()).find(lost)).flatten();
+    let mut wrong = (converted.null_count() > array.null_count())
+        .then(|| (0..array.len()).find(lost))
+        .flatten();
     if wrong.is_none() && *ty == Type::Int && !from.is_integer() {
         wrong = first_fractional_row(array, &converted)?;
     }
@@ -242,7 +249,9 @@ impl JsonTree {
                     Box::new(JsonTree::of(of.values())?),
                 )
             }
-            _ if is_untyped_null(array) => JsonTree::Leaf(Type::String, column(array, &Type::String)?),
+            _ if is_untyped_null(array) => {
+                JsonTree::Leaf(Type::String, column(array, &Type::String)?)
+            }
             DataType::Dictionary(_, of) => JsonTree::of(&cast(array, of)?)?,
             DataType::RunEndEncoded(_, of) => JsonTree::of(&cast(array, of.data_type())?)?,
             other => {

@@ -2,7 +2,9 @@
 //! late ones, the columns that are aggregated, and the headers that a result carries.
 
 use super::{Cx, NO_KEY, Passed, table::null_key, with_values};
-use crate::agg::journal::{JournaledAccumulator, JournaledColumn, Journals, SESSION_JOURNAL_AGE_MS_MAX};
+use crate::agg::journal::{
+    JournaledAccumulator, JournaledColumn, Journals, SESSION_JOURNAL_AGE_MS_MAX,
+};
 use crate::agg::{self, Accumulator, Argument};
 use crate::chunk::Chunk;
 use crate::headers::{Headers, is_well_formed};
@@ -75,7 +77,9 @@ impl AggregateColumns {
     fn accumulator(&self, index: usize) -> Result<Box<dyn Accumulator>> {
         let (name, a) = &self.specs[index];
         let inner = agg::accumulator(a, &self.input, self.table)?;
-        let (Some(arg), true) = (&self.args[index], agg::has_unbounded_state(&a.function, self.table)) else {
+        let (Some(arg), true) =
+            (&self.args[index], agg::has_unbounded_state(&a.function, self.table))
+        else {
             return Ok(inner);
         };
         let age_ms_max = match self.window {

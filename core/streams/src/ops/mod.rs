@@ -4,30 +4,30 @@
 //! context; it knows no topic, clock or thread. Tables that are looked up belong to the task and
 //! are reached through the context.
 
-mod coerce;
 pub mod aggregate;
 mod batched;
-mod window_slots;
+mod coerce;
 mod functions;
-#[cfg(test)]
-mod udf_tests;
 mod grouping;
 #[cfg(test)]
 mod headers_tests;
 mod join;
 #[cfg(test)]
 mod join_tests;
-mod retention;
-#[cfg(test)]
-mod retention_tests;
 #[cfg(test)]
 mod plan_tests;
 mod process;
+mod retention;
+#[cfg(test)]
+mod retention_tests;
 mod sessions;
 mod sliding;
 mod stateless;
 mod table;
 mod udf;
+#[cfg(test)]
+mod udf_tests;
+mod window_slots;
 #[cfg(test)]
 mod window_tests;
 
@@ -99,7 +99,12 @@ impl Cx<'_> {
             return;
         }
         let behind = stream_time.saturating_sub(rows.times[0]);
-        let why = || format!("it is {} older than a row before it, and {what}", told::format_duration(behind));
+        let why = || {
+            format!(
+                "it is {} older than a row before it, and {what}",
+                told::format_duration(behind)
+            )
+        };
         let name = self.name();
         let all = Passed { first: 0, count: rows.len() };
         record_dropped(self.told, fate, (rows, all), &name, why);
@@ -263,7 +268,9 @@ pub(crate) fn build_operator(
             Ok(Box::new(process::Process::new(node, function, make)?))
         }
         NodeKind::Plan(NodeOp::Join(j)) => join::build(node, plan, j),
-        NodeKind::ForeignLeft { on } => Ok(Box::new(join::SubscriptionSender::new(at, node, input, on)?)),
+        NodeKind::ForeignLeft { on } => {
+            Ok(Box::new(join::SubscriptionSender::new(at, node, input, on)?))
+        }
         NodeKind::ForeignRight { .. } => {
             Ok(Box::new(join::SubscriptionReceiver::new(node, &plan.nodes[node.inputs[1].node])))
         }

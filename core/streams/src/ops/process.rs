@@ -164,8 +164,7 @@ impl Process {
         let chunk = Chunk::new(self.timer_schema.clone(), columns, times);
         let mut state = State { keys: &keys, store: &mut self.store, event_time: self.event_time };
         let (rows, processor) = (chunk.to_record_batch()?, &mut self.processor);
-        if let Some(out) = udf::invoke(&self.name, || processor.timers(&rows, clock, &mut state))?
-        {
+        if let Some(out) = udf::invoke(&self.name, || processor.timers(&rows, clock, &mut state))? {
             cx.emit(udf::output_chunk(&self.name, &self.schema, &chunk, &out)?);
         }
         Ok(())

@@ -44,7 +44,11 @@ pub(crate) struct ClosedWindows {
 }
 impl ClosedWindows {
     pub fn new(max: usize) -> ClosedWindows {
-        ClosedWindows { slots: BTreeMap::new(), by_end: BTreeSet::new(), retention: WindowRetention::new(max) }
+        ClosedWindows {
+            slots: BTreeMap::new(),
+            by_end: BTreeSet::new(),
+            retention: WindowRetention::new(max),
+        }
     }
     pub fn insert(&mut self, window: WindowKey, slot: u32) {
         self.slots.insert(window, slot);

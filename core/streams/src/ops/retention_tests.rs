@@ -2,7 +2,7 @@
 
 use crate::build::{Builder, Source, count, hop, session, sliding, tumbling};
 use crate::driver::TestDriver;
-use crate::engine::{Engine, InputBatch, RepartitionMode, EngineOptions, TaskId};
+use crate::engine::{Engine, EngineOptions, InputBatch, RepartitionMode, TaskId};
 use crate::keys::Keys;
 use crate::ops::Functions;
 use crate::plan::{NodeId, Plan, Window};
@@ -136,8 +136,9 @@ fn the_earliest_windows_go_where_there_are_too_many() {
         let counts = BTreeMap::from([("in".to_owned(), 1)]);
         let options = EngineOptions { closed_results_max: 30, ..EngineOptions::new("t") };
         let checked = Arc::new(p.check().expect("a sound plan"));
-        let mut e = Engine::new(checked, Functions::default(), options, &counts, RepartitionMode::Local)
-            .expect("an engine");
+        let mut e =
+            Engine::new(checked, Functions::default(), options, &counts, RepartitionMode::Local)
+                .expect("an engine");
         e.open(TaskId { subtopology: 0, partition: 0 }).expect("a task");
         let mut rows = 0;
         for second in 0..100i64 {

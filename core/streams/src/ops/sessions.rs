@@ -10,15 +10,15 @@
 //! for readers for a day (`Past`). A row looks at the open sessions near it alone, however many its
 //! group has.
 
-use super::window_slots::{self, WindowSlots, WindowResult, ResultValue};
 use super::grouping::{AggregateColumns, emit_late_rows, with_keys};
 use super::retention::ClosedWindows;
+use super::window_slots::{self, ResultValue, WindowResult, WindowSlots};
 use super::{Cx, Operator, Readers};
 use crate::agg::journal::JOURNAL_PREFIX;
 use crate::chunk::{Chunk, Op};
 use crate::keys::KeyRange;
-use crate::search_steps::record;
 use crate::plan::{Aggregate, CheckedNode, Emit, Window};
+use crate::search_steps::record;
 use crate::state::rows::{self, Layout, Rows};
 use crate::state::{DirtySlots, KeyIndex, Store};
 use crate::types::{Schema, Type};
@@ -246,7 +246,9 @@ impl SessionWindows {
         let mut fresh: Vec<u32> = slots
             .iter()
             .copied()
-            .filter(|s| self.sessions[*s as usize].emitted.is_some() && !self.accumulators.has_old_value(*s))
+            .filter(|s| {
+                self.sessions[*s as usize].emitted.is_some() && !self.accumulators.has_old_value(*s)
+            })
             .collect();
         fresh.sort_unstable();
         fresh.dedup();
@@ -496,8 +498,9 @@ impl Operator for SessionWindows {
         let groups = window_slots::candidate_groups(&self.groups, keys, &self.schema);
         let mut results = Vec::new();
         let open = |g: u32| self.lists[g as usize].open.iter().copied();
-        for slot in
-            groups.iter().flat_map(|g| self.closed_windows.of_group(*g).map(|(_, slot)| slot).chain(open(*g)))
+        for slot in groups
+            .iter()
+            .flat_map(|g| self.closed_windows.of_group(*g).map(|(_, slot)| slot).chain(open(*g)))
         {
             let s = &self.sessions[slot as usize];
             let key = self.groups.key(s.group);
@@ -673,7 +676,8 @@ mod tests {
         let at = p.push(NodeOp::Aggregate(spec.clone()), vec![from]);
         let plan = p.check().expect("a plan");
         let (node, input) = (&plan.nodes[at], &plan.nodes[from].schema);
-        let made = || SessionWindows::new(node, &spec, input, Readers::default()).expect("an operator");
+        let made =
+            || SessionWindows::new(node, &spec, input, Readers::default()).expect("an operator");
         let mut first = made();
         let slot = first.open_session(b"a", 5, 9);
         first.dirty.mark(slot);

@@ -13,9 +13,9 @@
 //! The rows alone are kept in the changelog, as the open windows follow from them. A closed window
 //! stays for readers for a day (`Past`), in memory alone.
 
-use super::window_slots::{self, WindowSlots, WindowResult, ResultValue};
 use super::grouping::{AggregateColumns, emit_late_rows, with_keys};
 use super::retention::ClosedWindows;
+use super::window_slots::{self, ResultValue, WindowResult, WindowSlots};
 use super::{Cx, Operator, Readers};
 use crate::chunk::{Chunk, Op};
 use crate::keys::KeyRange;
@@ -217,7 +217,8 @@ impl SlidingWindows {
     }
     fn rebuild_outdated(&mut self) -> Result<()> {
         while let Some(group) = self.outdated.pop_first() {
-            let times: Vec<i64> = self.group_states[group as usize].rows.keys().map(|at| at.0).collect();
+            let times: Vec<i64> =
+                self.group_states[group as usize].rows.keys().map(|at| at.0).collect();
             for time in times {
                 for start in self.missing_windows(group, time) {
                     let slot = self.create_window(group, start)?;
@@ -256,7 +257,12 @@ impl SlidingWindows {
             .map(|(_, slot)| *slot)
             .collect();
         self.save_old_values(&slots)?;
-        self.accumulators.update(&slots, args, &vec![i as u32; slots.len()], &vec![time; slots.len()])?;
+        self.accumulators.update(
+            &slots,
+            args,
+            &vec![i as u32; slots.len()],
+            &vec![time; slots.len()],
+        )?;
         self.seq += 1;
         for s in &slots {
             let p = &mut self.windows[*s as usize];
@@ -362,7 +368,9 @@ impl SlidingWindows {
     /// A group goes with the last that is kept of it. A window is closed before its last row is of
     /// no use.
     fn remove_group_if_empty(&mut self, group: u32) {
-        if self.group_states[group as usize].rows.is_empty() && self.closed_windows.of_group(group).next().is_none() {
+        if self.group_states[group as usize].rows.is_empty()
+            && self.closed_windows.of_group(group).next().is_none()
+        {
             self.groups.remove(group);
         }
     }
@@ -431,7 +439,8 @@ impl Operator for SlidingWindows {
         let groups = window_slots::candidate_groups(&self.groups, keys, &self.schema);
         let mut results = Vec::new();
         for g in groups {
-            let open = self.group_states[g as usize].windows.iter().map(|(start, slot)| (*start, *slot));
+            let open =
+                self.group_states[g as usize].windows.iter().map(|(start, slot)| (*start, *slot));
             for (start, slot) in self.closed_windows.of_group(g).chain(open) {
                 let time = self.windows[slot as usize].time;
                 let key = self.groups.key(g);
@@ -486,8 +495,11 @@ impl Store for SlidingWindows {
         // Rows come back in the order of their arrival; where one does not, the windows that it is
         // in are made again.
         let from = self.left_window_start(time);
-        let windows: Vec<(i64, u32)> =
-            self.group_states[group as usize].windows.range(from..=time).map(|(s, w)| (*s, *w)).collect();
+        let windows: Vec<(i64, u32)> = self.group_states[group as usize]
+            .windows
+            .range(from..=time)
+            .map(|(s, w)| (*s, *w))
+            .collect();
         let (behind, before): (Vec<_>, Vec<_>) =
             windows.into_iter().partition(|(_, w)| self.windows[*w as usize].seq < seq);
         let slots: Vec<u32> = behind.iter().map(|w| w.1).collect();
@@ -514,7 +526,8 @@ impl Store for SlidingWindows {
         Ok(())
     }
     fn scan(&self, each: &mut dyn FnMut(&[u8], &[u8])) {
-        let groups = self.groups.iter().map(|g| (self.groups.key(g), &self.group_states[g as usize].rows));
+        let groups =
+            self.groups.iter().map(|g| (self.groups.key(g), &self.group_states[g as usize].rows));
         let mut all: Vec<_> = groups
             .flat_map(|(key, rows)| {
                 rows.iter().map(move |((time, seq), row)| (*seq, *time, key, row))
@@ -528,7 +541,8 @@ impl Store for SlidingWindows {
     fn clear(&mut self) {
         // The accumulators were made once before from the same plan.
         self.accumulators.clear().expect("the aggregates are those that were made before");
-        (self.groups, self.group_states, self.windows) = (KeyIndex::default(), Vec::new(), Vec::new());
+        (self.groups, self.group_states, self.windows) =
+            (KeyIndex::default(), Vec::new(), Vec::new());
         self.starts.clear();
         self.times.clear();
         self.closed_windows.clear();
@@ -538,8 +552,12 @@ impl Store for SlidingWindows {
         (self.seq, self.stream_time) = (0, NEVER);
     }
     fn bytes(&self) -> usize {
-        let rows: usize =
-            self.group_states.iter().flat_map(|g| g.rows.values()).map(|r| r.capacity() + 120).sum();
+        let rows: usize = self
+            .group_states
+            .iter()
+            .flat_map(|g| g.rows.values())
+            .map(|r| r.capacity() + 120)
+            .sum();
         self.accumulators.bytes()
             + self.groups.bytes()
             + rows

@@ -67,7 +67,9 @@ pub fn build(
                 .ok_or_else(|| unknown_function(function, functions.foreach.keys()))?;
             Box::new(Foreach { name: function.clone(), f })
         }
-        NodeOp::Merge | NodeOp::DeadLetters | NodeOp::Late | NodeOp::ToTable => Box::new(PassThrough),
+        NodeOp::Merge | NodeOp::DeadLetters | NodeOp::Late | NodeOp::ToTable => {
+            Box::new(PassThrough)
+        }
         NodeOp::ToStream => Box::new(ToStream),
         _ => return Ok(None),
     }))

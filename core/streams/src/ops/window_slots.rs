@@ -113,7 +113,8 @@ impl WindowSlots {
     }
     pub fn clear(&mut self) -> Result<()> {
         self.columns = self.args.new_accumulators()?;
-        (self.free, self.len, self.capacity, self.headers) = (Vec::new(), 0, 0, LatestHeaders::default());
+        (self.free, self.len, self.capacity, self.headers) =
+            (Vec::new(), 0, 0, LatestHeaders::default());
         self.old_values.clear();
         self.args.journals.lock().clear();
         Ok(())
@@ -160,13 +161,18 @@ pub(crate) struct WindowResult<'a> {
 }
 
 /// The results as a chunk of the aggregate's schema: key, window, values.
-pub(crate) fn results(schema: &Arc<Schema>, accumulators: &WindowSlots, results: &[WindowResult<'_>]) -> Result<Chunk> {
+pub(crate) fn results(
+    schema: &Arc<Schema>,
+    accumulators: &WindowSlots,
+    results: &[WindowResult<'_>],
+) -> Result<Chunk> {
     let types: Vec<Type> = schema.fields().iter().map(|f| f.ty.clone()).collect();
     let key = schema.key_len();
     let mut columns =
         rows::decode(&types[..key - 2], results.iter().map(|g| Some(g.key)), Layout::Ordered)?;
-    columns
-        .push(Arc::new(TimestampMillisecondArray::from_iter_values(results.iter().map(|g| g.start))));
+    columns.push(Arc::new(TimestampMillisecondArray::from_iter_values(
+        results.iter().map(|g| g.start),
+    )));
     columns
         .push(Arc::new(TimestampMillisecondArray::from_iter_values(results.iter().map(|g| g.end))));
     let (mut slots, mut olds, mut picks) =
@@ -193,9 +199,9 @@ pub(crate) fn results(schema: &Arc<Schema>, accumulators: &WindowSlots, results:
         }
     }
     let times: Vec<i64> = results.iter().map(|g| g.time).collect();
-    let headers = accumulators
-        .headers
-        .pick(results.iter().map(|g| if let ResultValue::Slot(s) = g.value { Some(s) } else { None }));
+    let headers = accumulators.headers.pick(
+        results.iter().map(|g| if let ResultValue::Slot(s) = g.value { Some(s) } else { None }),
+    );
     Ok(Chunk::new(schema.clone(), columns, times)
         .with_ops(Some(results.iter().map(|g| g.op).collect()))
         .with_headers(headers))

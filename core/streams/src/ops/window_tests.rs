@@ -5,8 +5,8 @@ use super::Functions;
 use crate::driver::{Record, TestDriver};
 use crate::expr::Expr;
 use crate::format::Format;
-use crate::search_steps;
 use crate::plan::{Agg, Aggregate, Emit, NodeId, NodeOp, Plan, Sink, Source, SourceKind, Window};
+use crate::search_steps;
 use crate::types::{Field, Type};
 use arrow_array::cast::AsArray;
 use arrow_array::types::TimestampMillisecondType;
@@ -110,7 +110,9 @@ fn a_row_looks_at_its_own_task() {
             &BTreeMap::from([("in".to_owned(), partitions)]),
         )
         .unwrap();
-        search_steps::count_during(|| (0..500).for_each(|i| pipe(&mut d, &format!("key{i}"), "x", i)))
+        search_steps::count_during(|| {
+            (0..500).for_each(|i| pipe(&mut d, &format!("key{i}"), "x", i))
+        })
     };
     let (few, many) = (looks(3), looks(300));
     assert!(many <= 2 * few, "{few} looks with 3 partitions, {many} with 300");

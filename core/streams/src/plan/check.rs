@@ -3,8 +3,8 @@
 //! named. Pure; every mistake in a plan is found here.
 
 mod aggregate;
-mod subtopologies;
 mod joins;
+mod subtopologies;
 
 use super::checked::{Checked, CheckedNode, Edge, Kind, NodeKind, StoreSpec};
 use super::{NOT_WHOLE, Node, NodeId, NodeOp, Plan, RENAMED_KEY, SourceKind, names};

@@ -278,7 +278,8 @@ impl Plan {
             let join = &json["nodes"][id]["op"]["join"];
             join.is_object() && join.get("before_ms").is_none() && join.get("after_ms").is_none()
         };
-        let unspecified: Vec<NodeId> = (0..self.nodes.len()).filter(|id| unspecified(*id)).collect();
+        let unspecified: Vec<NodeId> =
+            (0..self.nodes.len()).filter(|id| unspecified(*id)).collect();
         // Which inputs are streams is known of a plan that is right otherwise; any other mistake is
         // told by who checks it.
         let Some(checked) = (!unspecified.is_empty()).then(|| self.check().ok()).flatten() else {

@@ -71,7 +71,13 @@ impl StoreNames {
         }
         let explicit: Vec<Option<String>> = plan.nodes.iter().map(|n| n.name.clone()).collect();
         let operators = plan.nodes.iter().map(|n| n.op.word()).collect();
-        StoreNames { content, explicit, operators, taken: HashSet::new(), occurrences: HashMap::new() }
+        StoreNames {
+            content,
+            explicit,
+            operators,
+            taken: HashSet::new(),
+            occurrences: HashMap::new(),
+        }
     }
 
     /// A name for what node `id` keeps; `what` tells its several things apart.

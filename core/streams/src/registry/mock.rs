@@ -57,7 +57,8 @@ impl MockRegistry {
             stopped: Arc::default(),
             requests: Arc::default(),
         };
-        let (state, stopped, requests) = (mock.state.clone(), mock.stopped.clone(), mock.requests.clone());
+        let (state, stopped, requests) =
+            (mock.state.clone(), mock.stopped.clone(), mock.requests.clone());
         std::thread::spawn(move || {
             for stream in listener.incoming().flatten() {
                 if stopped.load(Ordering::Acquire) {

@@ -150,7 +150,12 @@ impl Registry {
     }
 
     /// What is said, or why it is refused. Who does not answer, or is overburdened, is asked again.
-    fn request(&self, method: &str, path: &str, body: &str) -> Result<Result<Value, ErrorResponse>> {
+    fn request(
+        &self,
+        method: &str,
+        path: &str,
+        body: &str,
+    ) -> Result<Result<Value, ErrorResponse>> {
         let auth = self.auth.lock().clone().unwrap_or_default();
         let authorization = auth.header()?;
         let mut headers = vec![
@@ -190,14 +195,14 @@ impl Registry {
                     Ok(reply) if reply.status / 100 == 2 => {
                         let value = serde_json::from_slice(&reply.body);
                         return value.map(Ok).map_err(|_| {
-                            self.error(
-                                Code::BAD_MSG,
-                                "it does not speak as a schema registry does",
-                            )
+                            self.error(Code::BAD_MSG, "it does not speak as a schema registry does")
                         });
                     }
                     Ok(reply) => {
-                        return Ok(Err(ErrorResponse { status: reply.status, message: error_message(&reply.body) }));
+                        return Ok(Err(ErrorResponse {
+                            status: reply.status,
+                            message: error_message(&reply.body),
+                        }));
                     }
                     Err(e) => why = e,
                 }

@@ -1,10 +1,10 @@
 //! Lists, describes and resets the streams applications of a cluster.
 
 use super::client_config::ClientConfig;
-use super::shutdown::{ShutdownTrigger, ShutdownSignal, shutdown_channel};
 use super::manifest::{self, CommittedOffsets, ManifestHistory, TOPIC_SUFFIX, checkpoint};
 use super::port::{Cluster, KafkaCluster};
 use super::ranges::Connection;
+use super::shutdown::{ShutdownSignal, ShutdownTrigger, shutdown_channel};
 use super::topics;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -78,8 +78,11 @@ fn find(connection: Connection<'_>, application: &str) -> Result<ApplicationReso
     let committed: CommittedOffsets =
         offsets.filter(|o| internal.contains_key(&*o.topic)).map(|o| (o.tp(), o)).collect();
     let has_plan = internal.contains_key(&*manifest::partition(application).topic);
-    let history =
-        if has_plan { ManifestHistory::read(connection, application) } else { Ok(ManifestHistory::default()) };
+    let history = if has_plan {
+        ManifestHistory::read(connection, application)
+    } else {
+        Ok(ManifestHistory::default())
+    };
     // The name alone proves nothing: `shop-eu-totals-changelog` may belong to `shop-eu`.
     let entries = history.iter().flat_map(|history| history.0.values());
     let mut own: BTreeSet<String> = entries.flat_map(|e| e.manifest.topics(application)).collect();
@@ -109,7 +112,12 @@ impl Applications {
     pub fn new(client: &[(String, String)], timeout: Duration) -> Result<Applications> {
         let (trigger, shutdown) = shutdown_channel();
         let cluster = KafkaCluster::new(ClientConfig::new(client)?, timeout, shutdown.clone())?;
-        Ok(Applications { cluster, clock: Arc::new(SystemClock::default()), shutdown, _shutdown_trigger: trigger })
+        Ok(Applications {
+            cluster,
+            clock: Arc::new(SystemClock::default()),
+            shutdown,
+            _shutdown_trigger: trigger,
+        })
     }
 
     fn connection(&self) -> Connection<'_> {

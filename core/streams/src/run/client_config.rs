@@ -102,8 +102,10 @@ impl ClientConfig {
         self.properties.iter().rev().find(|(k, _)| k == name).map(|(_, v)| v.as_str())
     }
     fn with_overrides(&self, ours: &[(&str, &str)]) -> Pairs {
-        let others =
-            self.properties.iter().filter(|(k, _)| k != "group.id" && ours.iter().all(|(o, _)| o != k));
+        let others = self
+            .properties
+            .iter()
+            .filter(|(k, _)| k != "group.id" && ours.iter().all(|(o, _)| o != k));
         others
             .cloned()
             .chain(ours.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())))
@@ -131,7 +133,11 @@ impl ClientConfig {
             .chain([&partitioner])
             .map(|(k, v)| ((*k).to_owned(), (*v).to_owned()));
         defaults
-            .chain(self.with_overrides(PRODUCER_OVERRIDES).into_iter().filter(|(k, v)| !conflicts_with_idempotence(k, v)))
+            .chain(
+                self.with_overrides(PRODUCER_OVERRIDES)
+                    .into_iter()
+                    .filter(|(k, v)| !conflicts_with_idempotence(k, v)),
+            )
             .collect()
     }
     /// The group that was given beside the application's own. An earlier release had the offsets in
@@ -147,7 +153,9 @@ impl ClientConfig {
     /// A sentence for each property that was given and does not count.
     pub fn ignored(&self, application: &str) -> Vec<String> {
         let mut out = Vec::new();
-        for (k, ours) in CONSUMER_OVERRIDES.iter().chain([&MEMBER_OVERRIDE]).chain(PRODUCER_OVERRIDES) {
+        for (k, ours) in
+            CONSUMER_OVERRIDES.iter().chain([&MEMBER_OVERRIDE]).chain(PRODUCER_OVERRIDES)
+        {
             let same =
                 |v: &str| find(TABLE, k).and_then(|p| p.check(ours).ok()).is_some_and(|o| o == v);
             // The worker applies it.
@@ -188,7 +196,8 @@ mod tests {
     use super::*;
 
     fn clients(properties: &[(&str, &str)]) -> ClientConfig {
-        let properties: Pairs = properties.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect();
+        let properties: Pairs =
+            properties.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect();
         ClientConfig::new(&properties).expect("they are known")
     }
     /// The value that a client would have.

@@ -36,7 +36,11 @@ pub(super) fn pause_waiting(
 }
 
 /// The first `n` records of a set as the engine takes them.
-pub(super) fn with_input_batch<R>(set: &RecordSet, n: usize, f: impl FnOnce(&InputBatch<'_>) -> R) -> R {
+pub(super) fn with_input_batch<R>(
+    set: &RecordSet,
+    n: usize,
+    f: impl FnOnce(&InputBatch<'_>) -> R,
+) -> R {
     let (mut keys, mut values) = (Vec::with_capacity(n), Vec::with_capacity(n));
     let (mut times, mut offsets) = (Vec::with_capacity(n), Vec::with_capacity(n));
     for r in set.iter().take(n) {

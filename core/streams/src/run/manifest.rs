@@ -90,7 +90,9 @@ impl Manifest {
     pub fn topics(&self, application: &str) -> Vec<String> {
         let options = self.options(application);
         let changelogs = self.stores.keys().map(|name| options.changelog_topic(name));
-        changelogs.chain(self.repartitions.keys().map(|name| options.repartition_topic(name))).collect()
+        changelogs
+            .chain(self.repartitions.keys().map(|name| options.repartition_topic(name)))
+            .collect()
     }
 
     pub fn assign_generation(&mut self, generation: i64) {
@@ -121,7 +123,10 @@ impl ManifestEntry {
     }
 
     pub fn amendment(manifest: &Manifest, generation: i64, replaces: i64) -> ManifestEntry {
-        ManifestEntry { amends: Some((generation, replaces)), ..ManifestEntry::proposal(manifest, &[]) }
+        ManifestEntry {
+            amends: Some((generation, replaces)),
+            ..ManifestEntry::proposal(manifest, &[])
+        }
     }
 }
 
@@ -140,7 +145,8 @@ impl ManifestHistory {
         let mut history = ManifestHistory::default();
         connection.read(connection.extents([partition(application)])?, |set| {
             for record in set.iter() {
-                let entry = serde_json::from_slice::<ManifestEntry>(record.value.unwrap_or_default());
+                let entry =
+                    serde_json::from_slice::<ManifestEntry>(record.value.unwrap_or_default());
                 let mut entry = entry.ok().filter(|e| e.version == VERSION).ok_or_else(|| {
                     let text = format!(
                         "offset {} of {} is damaged or from a later version of Wellhead. Use that \
@@ -163,7 +169,11 @@ impl ManifestHistory {
 
     /// The manifest that belongs to these offsets. An amendment proves that its generation took
     /// effect, also after another tool has replaced the offsets.
-    pub fn active(&self, application: &str, committed: &CommittedOffsets) -> Result<Option<ActiveManifest>> {
+    pub fn active(
+        &self,
+        application: &str,
+        committed: &CommittedOffsets,
+    ) -> Result<Option<ActiveManifest>> {
         let amended = self.0.values().filter_map(|entry| Some(entry.amends?.0)).max();
         let generation = committed_generation(committed).max(amended).unwrap_or(0);
         let mut offset = generation;

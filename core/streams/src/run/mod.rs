@@ -9,14 +9,9 @@
 
 pub mod admin;
 mod aio;
-mod writer;
 mod client_config;
 mod dead_members;
 mod deploy;
-mod shutdown;
-#[cfg(test)]
-mod shutdown_tests;
-mod sink_ownership;
 mod fragments;
 mod input;
 mod manifest;
@@ -25,11 +20,16 @@ mod port;
 mod query;
 mod ranges;
 mod restore;
+mod shutdown;
+#[cfg(test)]
+mod shutdown_tests;
 #[cfg(test)]
 mod sim;
+mod sink_ownership;
 mod snapshot;
 mod topics;
 mod worker;
+mod writer;
 
 pub use crate::told::{self, Told};
 pub use aio::AsyncApp;
@@ -42,7 +42,7 @@ use crate::ops::{self, Counters, Functions};
 use crate::plan::{Checked, NodeOp, Plan, SourceKind};
 use client_config::ClientConfig;
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
-use shutdown::{ShutdownTrigger, ShutdownSignal, shutdown_channel};
+use shutdown::{ShutdownSignal, ShutdownTrigger, shutdown_channel};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -288,7 +288,8 @@ impl SharedStatus {
             match deadline {
                 None => self.changed.wait(&mut s),
                 Some(at) if self.changed.wait_until(&mut s, at).timed_out() => {
-                    return done(&s).unwrap_or_else(|| Err(Error::new(Code::TIMED_OUT, timed_out(&s))));
+                    return done(&s)
+                        .unwrap_or_else(|| Err(Error::new(Code::TIMED_OUT, timed_out(&s))));
                 }
                 Some(_) => {}
             }
@@ -336,9 +337,11 @@ impl App {
         }
         // At most so many questions wait; whoever asks then waits for room.
         let (requests, inbox): (Sender<WorkerRequest>, Receiver<WorkerRequest>) = bounded(64);
-        let ((trigger, shutdown), (exit_guard, terminated)) = (shutdown_channel(), shutdown_channel());
+        let ((trigger, shutdown), (exit_guard, terminated)) =
+            (shutdown_channel(), shutdown_channel());
         let status = SharedStatus::new(shutdown.clone());
-        let (thread_status, worker_status, checked) = (status.clone(), status.clone(), plan.clone());
+        let (thread_status, worker_status, checked) =
+            (status.clone(), status.clone(), plan.clone());
         let thread = std::thread::Builder::new()
             .name("wellhead-streams".to_owned())
             .spawn(move || {
@@ -419,7 +422,11 @@ impl App {
             },
         )
     }
-    fn request<T>(&self, make: impl FnOnce(Sender<T>) -> WorkerRequest, timeout: Duration) -> Result<T> {
+    fn request<T>(
+        &self,
+        make: impl FnOnce(Sender<T>) -> WorkerRequest,
+        timeout: Duration,
+    ) -> Result<T> {
         self.outside()?;
         let (to, from) = bounded(1);
         let ended = || {

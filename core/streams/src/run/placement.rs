@@ -2,7 +2,9 @@
 //! equal keys meet. Pure: the caller reads the records.
 
 use super::manifest::Placement;
-use crate::engine::{KeyEncoding, KeyGroup, upstream_subtopologies, key_groups, partition_of, short_name};
+use crate::engine::{
+    KeyEncoding, KeyGroup, key_groups, partition_of, short_name, upstream_subtopologies,
+};
 use crate::format::{Decoder, Encoder, Format, InputCheck, SourceDecoder};
 use crate::plan::{Checked, Kind, NodeKind, NodeOp, Source};
 use crate::state::rows::{self, Rows};
@@ -46,7 +48,12 @@ pub fn repartitioned(plan: &Checked, chosen: impl Fn(&str) -> bool) -> Checked {
     for (at, encodes) in sources.into_iter().rev() {
         let Source { topic, key_format, .. } = source(plan, at);
         if chosen(topic) {
-            out.insert_repartition(at, None, repartition_name(topic), encodes.then(|| key_format.clone()));
+            out.insert_repartition(
+                at,
+                None,
+                repartition_name(topic),
+                encodes.then(|| key_format.clone()),
+            );
         }
     }
     out
@@ -162,7 +169,11 @@ pub struct PlacementDecision {
     pub misplaced: bool,
 }
 
-pub fn decide(group: &KeyGroup, sources: &[SourceSample<'_>], needs: &PlacementConstraints) -> PlacementDecision {
+pub fn decide(
+    group: &KeyGroup,
+    sources: &[SourceSample<'_>],
+    needs: &PlacementConstraints,
+) -> PlacementDecision {
     let hashable = can_encode(group) || needs.partitions == 1;
     let fits =
         |p, k: &SampledKey| hashable && partition_of(p, &k.key, needs.partitions) == k.partition;
@@ -196,7 +207,10 @@ pub fn decide(group: &KeyGroup, sources: &[SourceSample<'_>], needs: &PlacementC
             changes,
         )
     };
-    let best = needs.partitioner.or(KNOWN_PARTITIONERS.into_iter().min_by_key(cost)).unwrap_or(KNOWN_PARTITIONERS[0]);
+    let best = needs
+        .partitioner
+        .or(KNOWN_PARTITIONERS.into_iter().min_by_key(cost))
+        .unwrap_or(KNOWN_PARTITIONERS[0]);
     let repartitioned: Vec<bool> = sources.iter().map(|s| must_repartition(best, s)).collect();
 
     let mut seen = HashMap::new();
@@ -246,7 +260,8 @@ impl PlacementMonitor {
                 let (source, table) = (source(plan, at), plan.nodes[at].shape == Kind::Table);
                 if let Some(placement) = sources.get(&source.topic).filter(|p| p.partitions > 1) {
                     let (reader, placement) = (KeyReader::new(source, &group)?, placement.clone());
-                    let monitor = PlacementMonitor { reader, placement, table, records: 0, quiet_until: 0 };
+                    let monitor =
+                        PlacementMonitor { reader, placement, table, records: 0, quiet_until: 0 };
                     out.insert(source.topic.clone(), monitor);
                 }
             }

@@ -6,7 +6,7 @@
 
 use super::client_config::ClientConfig;
 use super::dead_members;
-use super::shutdown::{REQUEST_GRACE, COMMIT_GRACE, ShutdownSignal, stopped};
+use super::shutdown::{COMMIT_GRACE, REQUEST_GRACE, ShutdownSignal, stopped};
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client as client;
@@ -105,7 +105,11 @@ pub struct KafkaCluster {
 }
 
 impl KafkaCluster {
-    pub fn new(clients: ClientConfig, timeout: Duration, shutdown: ShutdownSignal) -> Result<KafkaCluster> {
+    pub fn new(
+        clients: ClientConfig,
+        timeout: Duration,
+        shutdown: ShutdownSignal,
+    ) -> Result<KafkaCluster> {
         let admin = Admin::new(clients.admin().iter().cloned())?;
         Ok(KafkaCluster { clients, admin, timeout, shutdown })
     }
@@ -123,8 +127,10 @@ impl KafkaCluster {
                 .into_iter()
                 .filter_map(|(_, g)| g.ok())
                 .flat_map(|g| g.members);
-            let removed: Vec<String> =
-                known.filter(|m| dead_members::is_dead(&m.client_id)).map(|m| m.member_id).collect();
+            let removed: Vec<String> = known
+                .filter(|m| dead_members::is_dead(&m.client_id))
+                .map(|m| m.member_id)
+                .collect();
             if removed.is_empty() {
                 Ok(Vec::new())
             } else {
@@ -168,7 +174,11 @@ impl Cluster for KafkaCluster {
             group: group.to_owned(),
             topic_prefix: format!("{application}-"),
         });
-        Ok(Box::new(InterruptibleConsumer { consumer, legacy_group, shutdown: self.shutdown.clone() }))
+        Ok(Box::new(InterruptibleConsumer {
+            consumer,
+            legacy_group,
+            shutdown: self.shutdown.clone(),
+        }))
     }
     fn standalone_consumer(&self) -> Result<Box<dyn Consumer>> {
         Ok(Box::new(InterruptibleConsumer {
@@ -200,18 +210,23 @@ impl Cluster for KafkaCluster {
     }
     fn delete_topic(&self, topic: &str) -> Result<()> {
         let topic = topic.to_owned();
-        let removed = self.admin_request(move |admin, timeout| admin.delete_topics(&[&topic], timeout))?;
-        removed.into_iter().try_for_each(|(_, outcome)| ignore_code(Code::UNKNOWN_TOPIC_OR_PART, outcome))
+        let removed =
+            self.admin_request(move |admin, timeout| admin.delete_topics(&[&topic], timeout))?;
+        removed
+            .into_iter()
+            .try_for_each(|(_, outcome)| ignore_code(Code::UNKNOWN_TOPIC_OR_PART, outcome))
     }
     fn groups(&self) -> Result<Vec<String>> {
-        let (found, errors) = self.admin_request(|admin, timeout| admin.list_groups(&[], &[], timeout))?;
+        let (found, errors) =
+            self.admin_request(|admin, timeout| admin.list_groups(&[], &[], timeout))?;
         errors.into_iter().next().map_or(Ok(()), Err)?;
         Ok(found.into_iter().map(|g| g.group_id).collect())
     }
     fn group_offsets(&self, group: &str) -> Result<Vec<TopicPartitionOffset>> {
         let list = |group: String| {
-            let mut found = self
-                .admin_request(move |admin, timeout| admin.list_group_offsets(&group, None, true, timeout))?;
+            let mut found = self.admin_request(move |admin, timeout| {
+                admin.list_group_offsets(&group, None, true, timeout)
+            })?;
             found.retain(|o| o.offset >= 0);
             Ok::<_, Error>(found)
         };
@@ -228,7 +243,10 @@ impl Cluster for KafkaCluster {
     fn members(&self, group: &str) -> Result<Vec<String>> {
         self.remove_dead_members(group)?;
         let group = group.to_owned();
-        match self.admin_request(move |admin, timeout| admin.describe_groups(&[&group], timeout))?.pop() {
+        match self
+            .admin_request(move |admin, timeout| admin.describe_groups(&[&group], timeout))?
+            .pop()
+        {
             Some((_, Ok(group))) => Ok(group.members.into_iter().map(|m| m.client_id).collect()),
             Some((_, Err(e))) if e.code != Code::GROUP_ID_NOT_FOUND => Err(e),
             _ => Ok(Vec::new()),
@@ -236,14 +254,16 @@ impl Cluster for KafkaCluster {
     }
     fn commit_idle(&self, group: &str, offsets: &[TopicPartitionOffset]) -> Result<()> {
         let (group, offsets) = (group.to_owned(), offsets.to_vec());
-        let done =
-            self.admin_request(move |admin, timeout| admin.alter_group_offsets(&group, &offsets, timeout))?;
+        let done = self.admin_request(move |admin, timeout| {
+            admin.alter_group_offsets(&group, &offsets, timeout)
+        })?;
         done.into_iter().find_map(|o| o.error).map_or(Ok(()), Err)
     }
     fn is_compacted(&self, topic: &str) -> Result<bool> {
         let topic = ConfigResource { kind: ResourceType::Topic, name: topic.to_owned() };
-        let found =
-            self.admin_request(move |admin, timeout| admin.describe_configs(&[topic], timeout))?.pop();
+        let found = self
+            .admin_request(move |admin, timeout| admin.describe_configs(&[topic], timeout))?
+            .pop();
         let mut entries = found.map(|(_, entries)| entries).transpose()?.into_iter().flatten();
         Ok(entries
             .any(|e| e.name == "cleanup.policy" && e.value.is_some_and(|v| v.contains("compact"))))
@@ -255,8 +275,11 @@ impl Cluster for KafkaCluster {
     }
     fn delete_group(&self, group: &str) -> Result<()> {
         let group = group.to_owned();
-        let removed = self.admin_request(move |admin, timeout| admin.delete_groups(&[&group], timeout))?;
-        removed.into_iter().try_for_each(|(_, outcome)| ignore_code(Code::GROUP_ID_NOT_FOUND, outcome))
+        let removed =
+            self.admin_request(move |admin, timeout| admin.delete_groups(&[&group], timeout))?;
+        removed
+            .into_iter()
+            .try_for_each(|(_, outcome)| ignore_code(Code::GROUP_ID_NOT_FOUND, outcome))
     }
     fn list_offsets(
         &self,
@@ -306,7 +329,9 @@ impl LegacyGroup {
     ) -> Result<Option<Vec<TopicPartitionOffset>>> {
         let found = self.admin.list_group_offsets(&self.group, Some(partitions), true, TIMEOUT)?;
         let ours = |o: &TopicPartitionOffset| {
-            o.offset >= 0 && o.topic.starts_with(&self.topic_prefix) && o.topic.ends_with("-changelog")
+            o.offset >= 0
+                && o.topic.starts_with(&self.topic_prefix)
+                && o.topic.ends_with("-changelog")
         };
         if !found.iter().any(ours) {
             return Ok(None);
@@ -373,7 +398,11 @@ impl Consumer for InterruptibleConsumer {
             .unwrap_or_else(|| Err(timed_out()))
     }
     fn close(&self) -> Result<()> {
-        self.consumer.close(if self.shutdown.is_requested() { COMMIT_GRACE / 2 } else { COMMIT_GRACE })
+        self.consumer.close(if self.shutdown.is_requested() {
+            COMMIT_GRACE / 2
+        } else {
+            COMMIT_GRACE
+        })
     }
 }
 

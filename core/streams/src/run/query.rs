@@ -7,13 +7,13 @@
 
 use super::client_config::ClientConfig;
 use super::deploy::sample;
-use super::shutdown::{ShutdownTrigger, shutdown_channel};
 use super::placement::{self, PlacementConstraints, SourceSample};
 use super::port::{Cluster, KafkaCluster, is_fatal};
 use super::ranges::Connection;
+use super::shutdown::{ShutdownTrigger, shutdown_channel};
 use super::{Config, Told, input::with_input_batch, topics};
 use crate::chunk::{Chunk, Op};
-use crate::engine::{Engine, RepartitionMode, EngineOptions, key_groups};
+use crate::engine::{Engine, EngineOptions, RepartitionMode, key_groups};
 use crate::ops::Functions;
 use crate::plan::{Checked, Kind, NodeId, NodeOp, Plan};
 use crate::state::rows::{self, Layout, Rows};
@@ -102,8 +102,12 @@ fn copartitioned(
                     recorded: None,
                     keys,
                 }];
-                let needs =
-                    PlacementConstraints { partitions, partitioner: None, has_state: false, joined: false };
+                let needs = PlacementConstraints {
+                    partitions,
+                    partitioner: None,
+                    has_state: false,
+                    joined: false,
+                };
                 placement::decide(&group, &evidence, &needs).repartitioned[0]
             }
             _ => true,
@@ -293,7 +297,11 @@ impl Query {
     /// The whole answer of a query until now: a table's rows as they are at the end, sorted by key;
     /// a stream's in their order, `limit` of them at most. None when `go_on`, which is asked now
     /// and then, says no.
-    pub fn answer(mut self, limit: usize, should_continue: impl FnMut() -> bool) -> Result<Option<Chunk>> {
+    pub fn answer(
+        mut self,
+        limit: usize,
+        should_continue: impl FnMut() -> bool,
+    ) -> Result<Option<Chunk>> {
         self.finish(limit, should_continue)
     }
     /// The same for those who ask behind it what was left out (`told`).
@@ -342,7 +350,13 @@ struct LatestRows {
 impl LatestRows {
     fn new(schema: &Arc<Schema>) -> LatestRows {
         let key = schema.key_fields().iter().map(|f| f.ty.clone()).collect();
-        LatestRows { schema: schema.clone(), key, chunks: Vec::new(), rows: 0, latest: BTreeMap::new() }
+        LatestRows {
+            schema: schema.clone(),
+            key,
+            chunks: Vec::new(),
+            rows: 0,
+            latest: BTreeMap::new(),
+        }
     }
     fn apply(&mut self, c: Chunk) -> Result<()> {
         let mut keys = Rows::default();
@@ -410,27 +424,30 @@ mod tests {
             Chunk::new(schema.clone(), columns, times).with_ops(Some(ops.into()))
         };
         let mut latest = LatestRows::new(&schema);
-        latest.apply(chunk(
-            vec!["b".into(), "a".into(), "c".into()],
-            vec![1, 2, 3],
-            vec![Op::Insert; 3],
-        ))
-        .unwrap();
-        latest.apply(chunk(
-            vec!["b".into(), "b".into(), "c".into()],
-            vec![1, 4, 3],
-            vec![Op::Before, Op::After, Op::Delete],
-        ))
-        .unwrap();
+        latest
+            .apply(chunk(
+                vec!["b".into(), "a".into(), "c".into()],
+                vec![1, 2, 3],
+                vec![Op::Insert; 3],
+            ))
+            .unwrap();
+        latest
+            .apply(chunk(
+                vec!["b".into(), "b".into(), "c".into()],
+                vec![1, 4, 3],
+                vec![Op::Before, Op::After, Op::Delete],
+            ))
+            .unwrap();
         for round in 0..300 {
             let n = 1000;
             let keys = (0..n).map(|i| format!("k{:02}", i % 50)).collect();
-            latest.apply(chunk(
-                keys,
-                (0..n).map(|i| round * n + i).collect(),
-                vec![Op::Insert; n as usize],
-            ))
-            .unwrap();
+            latest
+                .apply(chunk(
+                    keys,
+                    (0..n).map(|i| round * n + i).collect(),
+                    vec![Op::Insert; n as usize],
+                ))
+                .unwrap();
         }
         assert!(latest.rows <= 2 * 52 + 101_000, "{}", latest.rows);
         let whole = latest.finish().unwrap();

@@ -1,7 +1,7 @@
 //! Reads bounded offset ranges of several partitions, outside the consumer group.
 
-use super::shutdown::{ShutdownSignal, stopped};
 use super::port::{Cluster, Consumer, TIMEOUT, is_fatal};
+use super::shutdown::{ShutdownSignal, stopped};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
@@ -32,7 +32,10 @@ pub struct Connection<'a> {
 
 impl<'a> Connection<'a> {
     /// From the log start offset to the last stable offset.
-    pub fn extents(self, partitions: impl IntoIterator<Item = TopicPartition>) -> Result<OffsetRanges> {
+    pub fn extents(
+        self,
+        partitions: impl IntoIterator<Item = TopicPartition>,
+    ) -> Result<OffsetRanges> {
         let partitions: Vec<TopicPartition> = partitions.into_iter().collect();
         if partitions.is_empty() {
             return Ok(OffsetRanges::new());
@@ -45,7 +48,8 @@ impl<'a> Connection<'a> {
     pub fn open(self, mut remaining: OffsetRanges) -> Result<RangeReader<'a>> {
         remaining.retain(|_, range| !range.is_empty());
         let consumer = self.cluster.standalone_consumer()?;
-        consumer.assign(&remaining.iter().map(|(tp, range)| tp.at(range.start)).collect::<Vec<_>>())?;
+        consumer
+            .assign(&remaining.iter().map(|(tp, range)| tp.at(range.start)).collect::<Vec<_>>())?;
         Ok(RangeReader { connection: self, consumer, remaining })
     }
 

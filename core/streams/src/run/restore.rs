@@ -2,10 +2,10 @@
 //! What lies behind that was written by a program that ended before its commit; the keys it names
 //! are given back, to be written again with what they have now.
 
-use super::shutdown::{ShutdownSignal, stopped};
 use super::fragments::{FragmentAssembler, entry_key};
 use super::input::with_input_batch;
 use super::port::{Cluster, is_fatal};
+use super::shutdown::{ShutdownSignal, stopped};
 use super::snapshot;
 use crate::engine::{Checkpoint, Engine, TaskId};
 use crate::plan::StoreSpec;
@@ -115,7 +115,11 @@ impl StateRestorer<'_> {
                 engine.set_time(w.task, &w.spec.name, t, w.since)?;
             }
             let trimmed = start > 0 && committed > 0 && w.spec.retention_ms.is_none();
-            if !is_source && !w.in_memory && self.repair_uncommitted && (trimmed || w.committed > Some(end)) {
+            if !is_source
+                && !w.in_memory
+                && self.repair_uncommitted
+                && (trimmed || w.committed > Some(end))
+            {
                 tracing::warn!(
                     "{} has lost records, so the store {} may be incomplete. Stop the program and \
                      delete that topic to rebuild the store from its sources",
@@ -138,7 +142,10 @@ impl StateRestorer<'_> {
                 outcome.ends.push((w.topic.clone(), w.task.partition, end));
             }
             if from < end {
-                reading.insert(tps[i].clone(), ChangelogProgress { store: i, next: from, committed, end });
+                reading.insert(
+                    tps[i].clone(),
+                    ChangelogProgress { store: i, next: from, committed, end },
+                );
             }
         }
         if !reading.is_empty() {
@@ -208,8 +215,9 @@ impl StateRestorer<'_> {
         consumer.assign(&offsets)?;
         let mut repair: BTreeSet<(TaskId, String, Vec<u8>)> = BTreeSet::new();
         let mut assemblers: BTreeMap<usize, FragmentAssembler> = BTreeMap::new();
-        let failed =
-            |w: &StoreToRestore, e: Error| restore_error(self.application, &w.spec.name, &w.changelog(), &e);
+        let failed = |w: &StoreToRestore, e: Error| {
+            restore_error(self.application, &w.spec.name, &w.changelog(), &e)
+        };
         let mut last_progress_ms = self.clock.mono_ms();
         while !reading.is_empty() {
             // All that is read here is committed, and will be read again.

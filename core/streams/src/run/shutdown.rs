@@ -41,7 +41,11 @@ impl ShutdownSignal {
     /// What comes within `timeout`; Disconnected once the bell rang and nothing is there. A channel
     /// alone would not tell of an answer that nobody gives any more: a question that lies in a
     /// queue when its reader goes keeps the way of its answer open.
-    pub fn recv_timeout<T>(&self, from: &Receiver<T>, timeout: Duration) -> Result<T, RecvTimeoutError> {
+    pub fn recv_timeout<T>(
+        &self,
+        from: &Receiver<T>,
+        timeout: Duration,
+    ) -> Result<T, RecvTimeoutError> {
         select! {
             recv(from) -> result => result.map_err(|_| RecvTimeoutError::Disconnected),
             recv(self.0) -> _ => from.try_recv().map_err(|_| RecvTimeoutError::Disconnected),
@@ -92,7 +96,9 @@ mod tests {
         let (never, stuck) = bounded::<()>(0);
         bell.trigger();
         assert!(ending.is_requested());
-        assert!(ending.run_interruptible(Duration::ZERO, move || Ok(stuck.recv().is_ok())).is_none());
+        assert!(
+            ending.run_interruptible(Duration::ZERO, move || Ok(stuck.recv().is_ok())).is_none()
+        );
         // One that answers in its time is heard.
         assert_eq!(ending.run_interruptible(Duration::MAX, || Ok(8)).map(Result::unwrap), Some(8));
         drop(never);

@@ -20,8 +20,9 @@ const SINK_IDS_PREFIX: &str = "into=";
 
 /// The metadata of a commit of inputs.
 pub fn encode_sink_ids(ids: &BTreeSet<String>) -> Option<String> {
-    (!ids.is_empty())
-        .then(|| format!("{SINK_IDS_PREFIX}{}", ids.iter().map(String::as_str).collect::<Vec<_>>().join(",")))
+    (!ids.is_empty()).then(|| {
+        format!("{SINK_IDS_PREFIX}{}", ids.iter().map(String::as_str).collect::<Vec<_>>().join(","))
+    })
 }
 /// An offset to commit. The mark comes last, as release 0.2 takes all that follows it for ids.
 pub fn offset_with_metadata(
@@ -40,7 +41,8 @@ pub fn offset_with_metadata(
 pub fn committed_sink_ids<'a>(
     committed: impl IntoIterator<Item = &'a TopicPartitionOffset>,
 ) -> BTreeSet<String> {
-    let of = |o: &'a TopicPartitionOffset| Some(o.metadata.as_deref()?.split_once(SINK_IDS_PREFIX)?.1);
+    let of =
+        |o: &'a TopicPartitionOffset| Some(o.metadata.as_deref()?.split_once(SINK_IDS_PREFIX)?.1);
     committed
         .into_iter()
         .filter_map(of)
@@ -67,7 +69,11 @@ enum Ownership {
     /// no more.
     Outdated,
 }
-fn ownership(committed: &[TopicPartitionOffset], existing: &[TopicInfo], sinks: usize) -> Ownership {
+fn ownership(
+    committed: &[TopicPartitionOffset],
+    existing: &[TopicInfo],
+    sinks: usize,
+) -> Ownership {
     let into = committed_sink_ids(committed);
     match committed {
         [] => Ownership::None,
@@ -136,13 +142,20 @@ mod tests {
     fn a_program_goes_on_while_its_topic_is_the_one_that_it_filled() {
         let mark = encode_sink_ids(&BTreeSet::from(["a".to_owned(), "b".to_owned()]));
         assert_eq!(ownership(&[], &[topic("a")], 1), Ownership::None);
-        assert_eq!(ownership(&offset_with_metadata(mark.as_deref()), &[topic("a")], 1), Ownership::Same);
+        assert_eq!(
+            ownership(&offset_with_metadata(mark.as_deref()), &[topic("a")], 1),
+            Ownership::Same
+        );
         assert_eq!(
             ownership(&offset_with_metadata(mark.as_deref()), &[topic("c")], 1),
             Ownership::Outdated,
             "somebody made it anew"
         );
-        assert_eq!(ownership(&offset_with_metadata(mark.as_deref()), &[], 1), Ownership::Outdated, "somebody deleted it");
+        assert_eq!(
+            ownership(&offset_with_metadata(mark.as_deref()), &[], 1),
+            Ownership::Outdated,
+            "somebody deleted it"
+        );
         assert_eq!(
             ownership(&offset_with_metadata(None), &[topic("a")], 1),
             Ownership::Same,

@@ -37,7 +37,10 @@ pub fn settings_of(table: bool) -> Vec<(String, String)> {
 const EVENT_TIME: (&str, &str) = ("message.timestamp.type", "CreateTime");
 
 /// Settings under which others count more.
-fn with_overrides(mut settings: Vec<(String, String)>, first: &[(String, String)]) -> Vec<(String, String)> {
+fn with_overrides(
+    mut settings: Vec<(String, String)>,
+    first: &[(String, String)],
+) -> Vec<(String, String)> {
     settings.retain(|(k, _)| first.iter().all(|(o, _)| o != k));
     settings.extend(first.iter().cloned());
     settings
@@ -185,7 +188,10 @@ pub fn plan_topic(config: &Config) -> NewTopic {
         name: super::manifest::partition(&config.application).topic.to_string(),
         partitions: 1,
         replication: config.replication,
-        configs: with_overrides(config.topics.clone(), &kept.map(|(k, v)| (k.to_owned(), v.to_owned()))),
+        configs: with_overrides(
+            config.topics.clone(),
+            &kept.map(|(k, v)| (k.to_owned(), v.to_owned())),
+        ),
         ..NewTopic::default()
     }
 }

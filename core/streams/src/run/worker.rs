@@ -1,19 +1,21 @@
 //! The program's thread: poll, process, write, commit; and what a rebalance asks for.
 
 mod commit;
-mod inputs;
 mod idle_member;
+mod inputs;
 mod rebalance;
 
-use super::writer::RecordWriter;
 use super::deploy::{Deployer, Deployment, StartOutcome};
-use super::shutdown::stopped;
-use super::input::{with_input_batch, pause_waiting};
+use super::input::{pause_waiting, with_input_batch};
 use super::manifest::{CommittedOffsets, MisplacedRecord};
 use super::placement::{PlacementMonitor, without_self_joins};
 use super::port::{Cluster, Consumer, is_fatal};
 use super::ranges::{Connection, partitions_of};
-use super::{WorkerRequest, Config, Former, Metrics, State, SharedStatus, Told, sink_ownership, topics};
+use super::shutdown::stopped;
+use super::writer::RecordWriter;
+use super::{
+    Config, Former, Metrics, SharedStatus, State, Told, WorkerRequest, sink_ownership, topics,
+};
 use crate::engine::{Engine, EngineOptions, TaskId};
 use crate::ops::{self, Functions};
 use crate::plan::{Checked, Kind, NodeKind};
@@ -173,7 +175,8 @@ impl Worker {
         status: Arc<SharedStatus>,
     ) -> Worker {
         let options = EngineOptions::new(config.application.clone());
-        let (declared_plan, suspects, waiting_since) = (without_self_joins(&plan), Vec::new(), None);
+        let (declared_plan, suspects, waiting_since) =
+            (without_self_joins(&plan), Vec::new(), None);
         Worker {
             cluster,
             declared_plan,
@@ -204,8 +207,10 @@ impl Worker {
                 std::thread::sleep(MEMBERS_POLL);
                 continue;
             };
-            r.catch_up_waiters =
-                waiters.into_iter().map(|b| CatchUpWaiter { stamp: None, ends: None, ..b }).collect();
+            r.catch_up_waiters = waiters
+                .into_iter()
+                .map(|b| CatchUpWaiter { stamp: None, ends: None, ..b })
+                .collect();
             r.logged_drops = self.status.dropped_records.lock().clone();
             r.engine.dropped_records_mut().merge(&r.logged_drops);
             let end = ops::catch_panic(|| {
@@ -230,7 +235,13 @@ impl Worker {
 
     fn deployer(&self) -> Deployer<'_> {
         let Worker { declared_plan, functions, config, suspects, .. } = self;
-        Deployer { connection: self.connection(), program: declared_plan, functions, config, suspects }
+        Deployer {
+            connection: self.connection(),
+            program: declared_plan,
+            functions,
+            config,
+            suspects,
+        }
     }
 
     /// None while other members use state that has to change.
@@ -285,15 +296,19 @@ impl Worker {
             sink_ownership::claim_sinks(self.connection(), &self.plan, &self.config)?;
         }
         let producer = self.cluster.producer(self.options.partitioner.name())?;
-        let mut writer = RecordWriter::new(producer, self.clock.clone(), self.status.shutdown.clone());
+        let mut writer =
+            RecordWriter::new(producer, self.clock.clone(), self.status.shutdown.clone());
         let Some((deployment, engine)) = self.deploy(&mut writer)? else { return Ok(None) };
         (self.plan, self.options) = (deployment.plan.clone(), deployment.options.clone());
         let counts = deployment.counts.clone();
         let topic_ids: BTreeMap<String, String> =
             self.cluster.topics()?.into_iter().map(|t| (t.name, t.id)).collect();
-        let into =
-            sink_ownership::sinks(&self.plan).into_iter().filter(|_| self.config.former != Former::Joined);
-        let sink_ids = sink_ownership::encode_sink_ids(&into.filter_map(|t| topic_ids.get(t).cloned()).collect());
+        let into = sink_ownership::sinks(&self.plan)
+            .into_iter()
+            .filter(|_| self.config.former != Former::Joined);
+        let sink_ids = sink_ownership::encode_sink_ids(
+            &into.filter_map(|t| topic_ids.get(t).cloned()).collect(),
+        );
         let mut all_partitions = BTreeSet::new();
         let mut repartition_topics = BTreeSet::new();
         for n in &self.plan.nodes {
@@ -353,14 +368,19 @@ impl Worker {
             logged_drops: Told::default(),
         };
         self.load_global_tables(&mut running, &counts)?;
-        let topics: BTreeSet<String> = running.all_partitions.iter().map(|t| t.topic.to_string()).collect();
+        let topics: BTreeSet<String> =
+            running.all_partitions.iter().map(|t| t.topic.to_string()).collect();
         let topics: Vec<&str> = topics.iter().map(String::as_str).collect();
         running.consumer.subscribe(&topics)?;
         Ok(Some(running))
     }
 
     /// Global tables are read to their ends before anything that looks them up.
-    fn load_global_tables(&self, r: &mut WorkerState, counts: &BTreeMap<String, i32>) -> Result<()> {
+    fn load_global_tables(
+        &self,
+        r: &mut WorkerState,
+        counts: &BTreeMap<String, i32>,
+    ) -> Result<()> {
         let mut tps: Vec<TopicPartition> = Vec::new();
         for (at, s) in self.plan.sources() {
             if self.plan.nodes[at].shape == Kind::Global {
@@ -478,10 +498,13 @@ impl Worker {
                 }
                 WorkerRequest::Commit(reply) => {
                     let done = self.commit(r);
-                    let _ = reply.send(done.clone().and_then(|refused| refused.map_or(Ok(()), Err)));
+                    let _ =
+                        reply.send(done.clone().and_then(|refused| refused.map_or(Ok(()), Err)));
                     done?;
                 }
-                WorkerRequest::CatchUp(reply) => r.catch_up_waiters.push(CatchUpWaiter { stamp: None, ends: None, reply }),
+                WorkerRequest::CatchUp(reply) => {
+                    r.catch_up_waiters.push(CatchUpWaiter { stamp: None, ends: None, reply })
+                }
             }
         }
         if self.status.shutdown.is_requested() || r.needs_restart {
@@ -534,10 +557,9 @@ impl Worker {
     /// there were; what a program asked for is not.
     fn log_dropped_records(&self, r: &mut WorkerState, ends: bool) {
         let dropped = r.engine.dropped_records();
-        for e in dropped
-            .lost()
-            .filter(|e| if ends { !r.logged_drops.entries().contains(e) } else { !r.logged_drops.has(e) })
-        {
+        for e in dropped.lost().filter(|e| {
+            if ends { !r.logged_drops.entries().contains(e) } else { !r.logged_drops.has(e) }
+        }) {
             tracing::warn!("{}: {e}", self.config.application);
         }
         r.logged_drops = dropped;
@@ -546,7 +568,10 @@ impl Worker {
     /// Answers those who waited until the program has processed what there was when they asked.
     fn complete_catch_ups(&mut self, r: &mut WorkerState) -> Result<()> {
         // Whoever waits for a program that ends is told so by its end.
-        if r.is_idle_member && !r.catch_up_waiters.is_empty() && !self.status.shutdown.is_requested() {
+        if r.is_idle_member
+            && !r.catch_up_waiters.is_empty()
+            && !self.status.shutdown.is_requested()
+        {
             return self.complete_idle_catch_ups(r);
         }
         if r.catch_up_waiters.is_empty()

@@ -5,9 +5,9 @@
 //! acknowledged; one failed record fails the program, since a commit behind it would claim what is
 //! not true.
 
-use super::shutdown::{COMMIT_GRACE, ShutdownSignal};
 use super::fragments::{self, VALUE_BYTES_MAX};
 use super::port::{Producer, TIMEOUT};
+use super::shutdown::{COMMIT_GRACE, ShutdownSignal};
 use crate::engine::OutputBatch;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -37,14 +37,26 @@ struct ChangelogEnd {
 const TRACKED: u64 = 1;
 
 impl RecordWriter {
-    pub fn new(producer: Box<dyn Producer>, clock: Arc<dyn Clock>, shutdown: ShutdownSignal) -> RecordWriter {
-        RecordWriter { producer, clock, shutdown, ends: BTreeMap::new(), fragmented: BTreeMap::new() }
+    pub fn new(
+        producer: Box<dyn Producer>,
+        clock: Arc<dyn Clock>,
+        shutdown: ShutdownSignal,
+    ) -> RecordWriter {
+        RecordWriter {
+            producer,
+            clock,
+            shutdown,
+            ends: BTreeMap::new(),
+            fragmented: BTreeMap::new(),
+        }
     }
     /// Whether the cluster has taken nothing for longer than anybody waits, since `heard_ms`. Once
     /// the program is to end that is soon.
     fn timed_out(&self, last_progress_ms: i64, timeout: Duration) -> bool {
-        let timeout = if self.shutdown.is_requested() { COMMIT_GRACE.min(timeout) } else { timeout };
-        self.clock.mono_ms() - last_progress_ms > i64::try_from(timeout.as_millis()).unwrap_or(i64::MAX)
+        let timeout =
+            if self.shutdown.is_requested() { COMMIT_GRACE.min(timeout) } else { timeout };
+        self.clock.mono_ms() - last_progress_ms
+            > i64::try_from(timeout.as_millis()).unwrap_or(i64::MAX)
     }
 
     /// Sends; waits while the producer's queue is full.

@@ -5,7 +5,6 @@
 //! A column with its stream's name before it, `b.price`, is the column `b.price` in an expression
 //! here; of two streams that are joined it has to be written so where both have it.
 
-mod one_off;
 mod catalog;
 #[doc(hidden)]
 pub mod clauses;
@@ -17,6 +16,7 @@ mod lower;
 pub mod memory;
 #[doc(hidden)]
 pub mod names;
+mod one_off;
 mod options;
 mod parse;
 #[cfg(test)]
@@ -30,8 +30,8 @@ mod writers_tests;
 
 #[doc(hidden)]
 pub use crate::expr::text::Sql as Dialect;
-pub use one_off::{Question, WINDOWS, aggregates, like_pattern, type_of};
 pub use catalog::{Answer, Catalog, Entry};
+pub use one_off::{Question, WINDOWS, aggregates, like_pattern, type_of};
 pub use parse::{ended, parse, parse_one, parse_placed, parse_script};
 pub(crate) use session::run;
 pub use session::{Session, run_json};

@@ -119,12 +119,17 @@ pub fn run_json(plan: &str, catalog: &str, text: &str) -> Result<String> {
         })
     };
     let answers = answers.iter().map(|answer| match answer {
-        Answer::Query(node) | Answer::Made { node, .. } => ResultWithKind { answer, kind: kind(*node) },
+        Answer::Query(node) | Answer::Made { node, .. } => {
+            ResultWithKind { answer, kind: kind(*node) }
+        }
         _ => ResultWithKind { answer, kind: None },
     });
     let saved = |e: &Entry| SavedEntry { entry: e.clone(), queried: c.is_queried(&e.name) };
-    let output =
-        RunOutput { plan: &plan, catalog: c.entries().map(saved).collect(), answers: answers.collect() };
+    let output = RunOutput {
+        plan: &plan,
+        catalog: c.entries().map(saved).collect(),
+        answers: answers.collect(),
+    };
     serde_json::to_string(&output)
         .map_err(|e| Error::new(Code::FAIL, format!("an answer as JSON: {e}")))
 }

@@ -170,7 +170,13 @@ fn check_round_trip(
     let read = reader.read(
         &source.topic,
         0,
-        &InputBatch { keys: &keys, values: &values, times: &times, offsets: &offsets, headers: None },
+        &InputBatch {
+            keys: &keys,
+            values: &values,
+            times: &times,
+            offsets: &offsets,
+            headers: None,
+        },
     )?;
     let refused = |row: i64, why: String| {
         Err(Error::invalid_arg(format!(

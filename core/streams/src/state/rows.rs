@@ -193,18 +193,26 @@ impl TypedColumn<'_> {
         };
         match self {
             TypedColumn::Bool(a) => out.push(u8::from(a.value(row))),
-            TypedColumn::Int(a) => out.extend_from_slice(&(a.value(row) as u64 ^ SIGN).to_be_bytes()),
-            TypedColumn::Time(a) => out.extend_from_slice(&(a.value(row) as u64 ^ SIGN).to_be_bytes()),
+            TypedColumn::Int(a) => {
+                out.extend_from_slice(&(a.value(row) as u64 ^ SIGN).to_be_bytes())
+            }
+            TypedColumn::Time(a) => {
+                out.extend_from_slice(&(a.value(row) as u64 ^ SIGN).to_be_bytes())
+            }
             TypedColumn::Float(a) if layout == Layout::Ordered => {
                 out.extend_from_slice(&float_ordered(canonical_float(a.value(row))).to_be_bytes());
             }
-            TypedColumn::Float(a) => out.extend_from_slice(&float_ordered(a.value(row)).to_be_bytes()),
+            TypedColumn::Float(a) => {
+                out.extend_from_slice(&float_ordered(a.value(row)).to_be_bytes())
+            }
             TypedColumn::Decimal(a) => {
                 out.extend_from_slice(&(a.value(row) as u128 ^ WIDE_SIGN).to_be_bytes());
             }
             TypedColumn::Text(a) => text(out, a.value(row).as_bytes()),
             TypedColumn::Bytes(a) => text(out, a.value(row)),
-            TypedColumn::Nested(_, None, members) => members.iter().for_each(|m| m.put(row, layout, out)),
+            TypedColumn::Nested(_, None, members) => {
+                members.iter().for_each(|m| m.put(row, layout, out))
+            }
             TypedColumn::Nested(_, Some(offsets), children) => {
                 let entries = nested::range(offsets, row);
                 put_len(out, entries.len());
@@ -291,10 +299,12 @@ impl ColumnBuilder {
             Type::Int => ColumnBuilder::Int(Int64Builder::with_capacity(len)),
             Type::Timestamp => ColumnBuilder::Time(Int64Builder::with_capacity(len)),
             Type::Float => ColumnBuilder::Float(Float64Builder::with_capacity(len)),
-            Type::Decimal { .. } => {
-                ColumnBuilder::Decimal(Decimal128Builder::with_capacity(len).with_data_type(t.arrow()))
+            Type::Decimal { .. } => ColumnBuilder::Decimal(
+                Decimal128Builder::with_capacity(len).with_data_type(t.arrow()),
+            ),
+            Type::String | Type::Json => {
+                ColumnBuilder::Text(StringBuilder::with_capacity(len, len * 8))
             }
-            Type::String | Type::Json => ColumnBuilder::Text(StringBuilder::with_capacity(len, len * 8)),
             Type::Bytes => ColumnBuilder::Bytes(BinaryBuilder::with_capacity(len, len * 8)),
             Type::List(of) => NestedBuilder::start(t, [&**of]),
             Type::Map(key, value) => NestedBuilder::start(t, [&**key, &**value]),
@@ -323,7 +333,9 @@ impl ColumnBuilder {
         }
         match self {
             ColumnBuilder::Bool(b) => b.append_value(take(from, 1)?[0] != 0),
-            ColumnBuilder::Int(b) | ColumnBuilder::Time(b) => b.append_value((take_u64(from)? ^ SIGN) as i64),
+            ColumnBuilder::Int(b) | ColumnBuilder::Time(b) => {
+                b.append_value((take_u64(from)? ^ SIGN) as i64)
+            }
             ColumnBuilder::Float(b) => b.append_value(float_from(take_u64(from)?)),
             ColumnBuilder::Decimal(b) => {
                 let units = u128::from_be_bytes(
@@ -343,7 +355,9 @@ impl ColumnBuilder {
         match &mut self {
             ColumnBuilder::Bool(b) => Arc::new(b.finish()),
             ColumnBuilder::Int(b) => Arc::new(b.finish()),
-            ColumnBuilder::Time(b) => Arc::new(b.finish().reinterpret_cast::<TimestampMillisecondType>()),
+            ColumnBuilder::Time(b) => {
+                Arc::new(b.finish().reinterpret_cast::<TimestampMillisecondType>())
+            }
             ColumnBuilder::Float(b) => Arc::new(b.finish()),
             ColumnBuilder::Decimal(b) => Arc::new(b.finish()),
             ColumnBuilder::Text(b) => Arc::new(b.finish()),
@@ -386,7 +400,8 @@ impl NestedBuilder {
         Ok(())
     }
     fn finish(&mut self) -> ArrayRef {
-        let mut children: Vec<ArrayRef> = self.children.drain(..).map(ColumnBuilder::finish).collect();
+        let mut children: Vec<ArrayRef> =
+            self.children.drain(..).map(ColumnBuilder::finish).collect();
         let offsets = OffsetBuffer::from_lengths(self.lengths.drain(..));
         let nulls = self.valid.finish();
         match &self.ty {
@@ -423,7 +438,8 @@ pub fn decode<'a>(
     layout: Layout,
 ) -> Result<Vec<ArrayRef>> {
     let rows = rows.into_iter();
-    let mut builds: Vec<ColumnBuilder> = types.iter().map(|t| ColumnBuilder::new(t, rows.size_hint().0)).collect();
+    let mut builds: Vec<ColumnBuilder> =
+        types.iter().map(|t| ColumnBuilder::new(t, rows.size_hint().0)).collect();
     let mut scratch = Vec::new();
     for row in rows {
         match row {

@@ -32,7 +32,11 @@ impl VoterRetirement {
             voters.len() == status.voters.len() && voters.iter().all(|v| status.voters.contains(v));
         let quorum = quorum.clone();
         self.running = Some(tokio::spawn(async move {
-            let done = if reached { quorum.transfer_leadership().await } else { quorum.change_voters(voters).await };
+            let done = if reached {
+                quorum.transfer_leadership().await
+            } else {
+                quorum.change_voters(voters).await
+            };
             if let Err(e) = done {
                 tracing::debug!("a decommissioning node keeps its vote for now: {e}");
             }

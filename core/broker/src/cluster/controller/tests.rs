@@ -8,7 +8,7 @@ use bytes::{Bytes, BytesMut};
 use std::net::TcpListener;
 use std::time::Instant;
 use wellhead_base::TopicId;
-use wellhead_net::{ServiceReply, Endpoint, Peer};
+use wellhead_net::{Endpoint, Peer, ServiceReply};
 use wellhead_state::image::levels;
 use wellhead_wire::Request;
 use wellhead_wire::headers::{decode_response, encode_request};
@@ -46,7 +46,9 @@ async fn bytes(mut response: ServiceReply) -> Option<Bytes> {
         response = match response {
             ServiceReply::Now(frame) => return frame.into_bytes().ok(),
             ServiceReply::Later(next) | ServiceReply::Exclusive(next) => next.await,
-            ServiceReply::NoResponse | ServiceReply::Close(_) | ServiceReply::Last(..) => return None,
+            ServiceReply::NoResponse | ServiceReply::Close(_) | ServiceReply::Last(..) => {
+                return None;
+            }
         };
     }
 }
@@ -69,7 +71,8 @@ impl First {
             let response =
                 node.runtime.block_on(node.join(peer(None), r#"{"ask":"who","node":null}"#.into()));
             assert!(
-                response.starts_with(br#"{"told":"you""#) || response.starts_with(br#"{"told":"wait""#),
+                response.starts_with(br#"{"told":"you""#)
+                    || response.starts_with(br#"{"told":"wait""#),
                 "{response:?}"
             );
             response.starts_with(br#"{"told":"you""#)

@@ -2,8 +2,8 @@
 //! cannot show that it was removed or replaced while it was down.
 
 use super::{
-    Applicant, Concurrent, JoinRequest, JoinResponse, AddressChanges, addresses, inter_broker, member,
-    shared_settings,
+    AddressChanges, Applicant, Concurrent, JoinRequest, JoinResponse, addresses, inter_broker,
+    member, shared_settings,
 };
 use crate::cluster::Cluster;
 use crate::inter_broker::address_file;
@@ -27,8 +27,9 @@ const STRAGGLER_TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) fn is_admitted(local: &LocalNode, cluster: &Cluster) -> bool {
     let endpoints = local.endpoints();
     // A controller of release 2 records all listeners.
-    let forms = [inter_broker(&endpoints, local.config.inter_broker_listener.as_deref()), &endpoints]
-        .map(|endpoints| member(cluster.node_id, cluster.directory, endpoints));
+    let forms =
+        [inter_broker(&endpoints, local.config.inter_broker_listener.as_deref()), &endpoints]
+            .map(|endpoints| member(cluster.node_id, cluster.directory, endpoints));
     cluster.broker_epoch() >= 0 && cluster.quorum.status().members().any(|m| forms.contains(m))
 }
 
@@ -44,7 +45,10 @@ pub(crate) async fn request_admission(local: &LocalNode, cluster: &Cluster) -> R
     if status.is_leader {
         if endpoints.iter().any(|s| s.host.is_none()) {
             let host = own_host(local, recorded, &targets).await;
-            endpoints.iter_mut().filter(|s| s.host.is_none()).for_each(|s| s.host.clone_from(&host));
+            endpoints
+                .iter_mut()
+                .filter(|s| s.host.is_none())
+                .for_each(|s| s.host.clone_from(&host));
         }
         targets = vec![Address::Embedded(local.embedded_name().to_owned())];
     }
@@ -65,7 +69,11 @@ pub(crate) async fn request_admission(local: &LocalNode, cluster: &Cluster) -> R
 /// The host of a wildcard listener on the quorum's leader. Other nodes learn theirs from their
 /// connection to the controller, but the leader admits itself in process. It keeps its recorded
 /// host while the machine has that address, and otherwise takes the one that routes to its peers.
-async fn own_host(local: &LocalNode, recorded: Option<&Member>, peers: &[Address]) -> Option<String> {
+async fn own_host(
+    local: &LocalNode,
+    recorded: Option<&Member>,
+    peers: &[Address],
+) -> Option<String> {
     let recorded = recorded?;
     let own = NodeAddress::of_member(recorded).addresses;
     for (address, entry) in own.iter().zip(&recorded.addresses) {
@@ -161,7 +169,8 @@ impl Cluster {
         let status = self.quorum.status();
         let mut moved = self.pending_addresses.lock();
         moved.retain(|(known, _)| status.members().any(|m| m == known));
-        let known_changes = moved.iter().map(|(m, endpoints)| (m.directory_id.to_string(), endpoints.clone()));
+        let known_changes =
+            moved.iter().map(|(m, endpoints)| (m.directory_id.to_string(), endpoints.clone()));
         known_changes.chain([(self.directory.to_string(), here)]).collect()
     }
     /// Where this member was said to be; nowhere once the metadata have another address of it.

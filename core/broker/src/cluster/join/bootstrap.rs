@@ -11,10 +11,10 @@ use super::{
     Concurrent, JoinRequest, JoinResponse, addresses, find_running, inter_broker, serve_joins,
 };
 use crate::config::Config;
-use crate::inter_broker::handshake::{NodeCredentials, AuthenticatedNode};
-use crate::inter_broker::links::{LinkError, ConnectionPool};
+use crate::inter_broker::handshake::{AuthenticatedNode, NodeCredentials};
+use crate::inter_broker::links::{ConnectionPool, LinkError};
 use crate::inter_broker::secret::Token;
-use crate::listeners::{Listener, AdvertisedEndpoint};
+use crate::listeners::{AdvertisedEndpoint, Listener};
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -70,8 +70,10 @@ struct Survey {
 
 impl Bootstrap {
     pub fn new(config: &Config, token: &Token, incarnation: TopicId) -> Self {
-        let endpoint = |(n, l): (usize, &Listener)| Some(AdvertisedEndpoint::of(n, l, *l.addresses.first()?));
-        let endpoints: Vec<AdvertisedEndpoint> = config.listeners.iter().enumerate().filter_map(endpoint).collect();
+        let endpoint =
+            |(n, l): (usize, &Listener)| Some(AdvertisedEndpoint::of(n, l, *l.addresses.first()?));
+        let endpoints: Vec<AdvertisedEndpoint> =
+            config.listeners.iter().enumerate().filter_map(endpoint).collect();
         let bootstrap = Self {
             links: ConnectionPool::for_token(token),
             incarnation,
@@ -128,7 +130,8 @@ impl Bootstrap {
             if !is_seed
                 && !exists
                 && survey.empty.is_empty()
-                && let Some(e) = survey.errors.iter().find(|e| matches!(e, LinkError::Authentication(_)))
+                && let Some(e) =
+                    survey.errors.iter().find(|e| matches!(e, LinkError::Authentication(_)))
             {
                 return Err(Error::invalid_arg(e.to_string()));
             }
@@ -184,7 +187,9 @@ impl Bootstrap {
                 Ok(JoinResponse::Empty { node, vote }) if peer.node < 0 => {
                     survey.empty.push((peer.directory, Ballot { node, vote }));
                 }
-                Ok(JoinResponse::Refused { why: reason, .. }) => return Err(Error::invalid_arg(reason)),
+                Ok(JoinResponse::Refused { why: reason, .. }) => {
+                    return Err(Error::invalid_arg(reason));
+                }
                 Ok(JoinResponse::Wait { why: reason, .. }) => {
                     survey.errors.push(LinkError::Lost(format!("{seed}: {reason}")));
                 }

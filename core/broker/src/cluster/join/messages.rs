@@ -3,7 +3,7 @@
 
 use crate::cluster::rotation::Phase;
 use crate::config::Config;
-use crate::inter_broker::links::{LinkError, ConnectionPool, address, encode_listener_name};
+use crate::inter_broker::links::{ConnectionPool, LinkError, address, encode_listener_name};
 use crate::listeners::AdvertisedEndpoint;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -104,7 +104,11 @@ pub(crate) enum JoinResponse {
 }
 
 impl JoinRequest {
-    pub async fn send(&self, links: &ConnectionPool, to: &Address) -> Result<JoinResponse, LinkError> {
+    pub async fn send(
+        &self,
+        links: &ConnectionPool,
+        to: &Address,
+    ) -> Result<JoinResponse, LinkError> {
         let request = serde_json::to_vec(self).expect("all map keys are strings");
         let response = links.join(std::slice::from_ref(to), request.into()).await?;
         serde_json::from_slice(&response).map_err(|e| {
@@ -138,7 +142,10 @@ pub(crate) fn shared_settings(config: &Config) -> BTreeMap<String, String> {
 }
 
 /// The listeners that other nodes connect to: the one of this name, or else all.
-pub(crate) fn inter_broker<'a>(endpoints: &'a [AdvertisedEndpoint], name: Option<&str>) -> &'a [AdvertisedEndpoint] {
+pub(crate) fn inter_broker<'a>(
+    endpoints: &'a [AdvertisedEndpoint],
+    name: Option<&str>,
+) -> &'a [AdvertisedEndpoint] {
     endpoints.iter().find(|s| Some(&*s.listener) == name).map_or(endpoints, std::slice::from_ref)
 }
 
@@ -147,7 +154,11 @@ pub(crate) fn addresses(endpoints: &[AdvertisedEndpoint]) -> Vec<Address> {
 }
 
 /// The member that a node with these listeners is.
-pub(crate) fn member(node_id: i32, directory_id: TopicId, endpoints: &[AdvertisedEndpoint]) -> Member {
+pub(crate) fn member(
+    node_id: i32,
+    directory_id: TopicId,
+    endpoints: &[AdvertisedEndpoint],
+) -> Member {
     let addresses = endpoints.iter().filter_map(|s| {
         Some(wellhead_quorum::Address {
             listener: encode_listener_name(&s.listener, s.tls()),

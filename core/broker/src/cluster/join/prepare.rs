@@ -3,14 +3,14 @@
 
 use super::bootstrap::{Bootstrap, BootstrapRole};
 use super::{addresses, copy_refusal, find_running};
-use crate::cluster::{kafka, check_supported};
+use crate::cluster::{check_supported, kafka};
 use crate::config::{Config, seeds};
+use crate::identity::{MEMBER_FORMAT, backup, data_format, new_id};
 use crate::inter_broker::handshake::{self, AuthenticatedNode};
 use crate::inter_broker::links::ConnectionPool;
 use crate::inter_broker::secret::{Secret, Token};
 use crate::inter_broker::{address_file, secret_file};
 use crate::log_dirs::{LogDirPaths, open_error};
-use crate::identity::{MEMBER_FORMAT, backup, data_format, new_id};
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, Write};
@@ -44,7 +44,8 @@ pub(crate) fn prepare(dir: &Path, config: &mut Config, runtime: &Handle) -> Resu
     if !config.kafka_controllers.is_empty() {
         return kafka::prepare::prepare(&metadata_dir, &meta, &*disk, config, runtime);
     }
-    let token = configured_token(config)?.map(|t| reconcile(&metadata_dir, &meta, t)).transpose()?;
+    let token =
+        configured_token(config)?.map(|t| reconcile(&metadata_dir, &meta, t)).transpose()?;
     // Opening the directory explains that it has lost its identity.
     if meta.is_empty() && is_initialized(&*disk, &metadata_dir) {
         return Ok(());
@@ -193,7 +194,8 @@ fn check_standalone(metadata_dir: &Path, config: &Config) -> Result<()> {
         return Ok(());
     };
     // A directory that Kafka's tool has only formatted has no log segment yet.
-    let files = real_disk().read_dir(&metadata_dir.join("__cluster_metadata-0")).unwrap_or_default();
+    let files =
+        real_disk().read_dir(&metadata_dir.join("__cluster_metadata-0")).unwrap_or_default();
     if !files.iter().any(|(name, _)| name.extension().is_some_and(|e| e == "log")) {
         return Err(Error::invalid_arg(reason));
     }
@@ -268,13 +270,19 @@ fn has_own_secret(metadata_dir: &Path) -> bool {
 }
 
 fn is_retired(metadata_dir: &Path, secret: &Secret) -> bool {
-    let read = |n| fs::read_to_string(metadata_dir.join(format!("cluster.secret.retired-{n}"))).ok();
+    let read =
+        |n| fs::read_to_string(metadata_dir.join(format!("cluster.secret.retired-{n}"))).ok();
     let mut retired = (1..u32::MAX).map_while(read).filter_map(|text| Secret::from_text(&text));
     retired.any(|retired| secret.rotations_since(&retired).is_some())
 }
 
 /// A standalone node with the token's cluster id, which the other seeds have yet to join.
-fn prepare_founder(metadata_dir: &Path, config: &Config, token: &Token, runtime: &Handle) -> Result<()> {
+fn prepare_founder(
+    metadata_dir: &Path,
+    config: &Config,
+    token: &Token,
+    runtime: &Handle,
+) -> Result<()> {
     match find_node(token, config.seeds.clone(), |peer| peer.node >= 0, runtime)? {
         Some((node, address)) => Err(Error::invalid_arg(format!(
             "the data directory {} is from before its cluster had other nodes, and node {node} is \
@@ -285,15 +293,25 @@ fn prepare_founder(metadata_dir: &Path, config: &Config, token: &Token, runtime:
     }
 }
 
-fn prepare_empty(metadata_dir: &Path, config: &mut Config, token: &Token, runtime: &Handle) -> Result<()> {
+fn prepare_empty(
+    metadata_dir: &Path,
+    config: &mut Config,
+    token: &Token,
+    runtime: &Handle,
+) -> Result<()> {
     let failed = |e: io::Error| {
-        Error::new(Code::FS, format!("cannot make the data directory {}: {e}", metadata_dir.display()))
+        Error::new(
+            Code::FS,
+            format!("cannot make the data directory {}: {e}", metadata_dir.display()),
+        )
     };
     let role = block_on(runtime, Bootstrap::new(config, token, random_id()?).run())?;
     real_disk().create_dir_all(metadata_dir).map_err(failed)?;
     secret_file::store(metadata_dir, token)?;
     match role {
-        BootstrapRole::Joiner(id) => (config.node_id, config.joining_cluster_id) = (id, Some(token.cluster.clone())),
+        BootstrapRole::Joiner(id) => {
+            (config.node_id, config.joining_cluster_id) = (id, Some(token.cluster.clone()))
+        }
         BootstrapRole::Founder(id) => {
             tracing::info!("all seeds are empty: node {id} founds cluster {}", token.cluster);
             config.node_id = id;

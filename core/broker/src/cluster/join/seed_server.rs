@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::runtime::Handle;
 use wellhead_base::{Code, Result};
-use wellhead_net::{ServiceReply, Frame, Peer, Server, ServerOptions, Service, tls};
+use wellhead_net::{Frame, Peer, Server, ServerOptions, Service, ServiceReply, tls};
 use wellhead_wire::headers::encode_response;
 use wellhead_wire::messages::{
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
@@ -91,7 +91,9 @@ impl<H: Fn(Arc<Peer>, Bytes) -> BoxFuture<'static, Bytes>> SeedService<H> {
             let task = tokio::spawn((self.handler)(peer.clone(), frame.slice(reader.position()..)));
             return Some(ServiceReply::Later(Box::pin(async move {
                 match task.await {
-                    Ok(body) => ServiceReply::Now(Frame::from([&id.to_be_bytes()[..], &body].concat())),
+                    Ok(body) => {
+                        ServiceReply::Now(Frame::from([&id.to_be_bytes()[..], &body].concat()))
+                    }
                     Err(e) => ServiceReply::Close(format!("a join request failed: {e}").into()),
                 }
             })));
@@ -110,7 +112,9 @@ impl<H: Fn(Arc<Peer>, Bytes) -> BoxFuture<'static, Bytes>> SeedService<H> {
                 let response = self.authenticate(peer, *peer.nonce.get()?, &request.auth_bytes);
                 let frame = encode_response(&response, version, id).ok()?.into();
                 Some(match response.error_message {
-                    Some(reason) => ServiceReply::Last(frame, format!("a node was refused: {reason}").into()),
+                    Some(reason) => {
+                        ServiceReply::Last(frame, format!("a node was refused: {reason}").into())
+                    }
                     None => ServiceReply::Now(frame),
                 })
             }

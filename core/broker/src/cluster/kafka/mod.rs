@@ -3,8 +3,8 @@
 //! (`security::kafka_nodes`), the rules that hold for every broker (`state::controller`), what
 //! replicas say to each other (`replication`).
 
-pub(crate) mod prepare;
 pub(crate) mod observer;
+pub(crate) mod prepare;
 pub(crate) mod takeover;
 
 pub use crate::security::kafka_nodes::{CONTROLLERS, KafkaNodes, PROPERTY};

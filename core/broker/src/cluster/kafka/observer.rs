@@ -9,8 +9,8 @@
 
 use crate::cluster::Membership;
 use crate::cluster::publisher::MetadataPublisher;
+use crate::inter_broker::links::{ConnectionPool, Lane, LinkError, NodeAddress};
 use crate::inter_broker::quorum::Observer;
-use crate::inter_broker::links::{Lane, LinkError, ConnectionPool, NodeAddress};
 use bytes::{Bytes, BytesMut};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep};
 use wellhead_base::limits::METADATA_SNAPSHOT_BYTES_MAX;
 use wellhead_base::{Code, Error, Result, TopicId};
 use wellhead_net::Address;
-use wellhead_quorum::{Address as Reach, ReplicatedState as _, Member, QuorumStatus};
+use wellhead_quorum::{Address as Reach, Member, QuorumStatus, ReplicatedState as _};
 use wellhead_record::{BatchRef, Batches};
 use wellhead_state::image::{METADATA_TOPIC, Record};
 use wellhead_wire::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
@@ -47,7 +47,10 @@ const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Observer {
     /// Reads all that the controllers have by now, and follows them from there on.
-    pub(crate) async fn open(membership: &Arc<Membership>, links: ConnectionPool) -> Result<Observer> {
+    pub(crate) async fn open(
+        membership: &Arc<Membership>,
+        links: ConnectionPool,
+    ) -> Result<Observer> {
         let local = &membership.local;
         let (sender, status) = watch::channel(initial_status());
         let mut reading = MetadataFetcher {
@@ -207,14 +210,17 @@ impl MetadataFetcher {
             }],
             ..FetchRequest::default()
         };
-        let response =
-            match self.links.request(&self.target(), Lane::Entries, &request, FETCH, REQUEST_TIMEOUT).await {
-                Ok(response) => response,
-                Err(e) => {
-                    self.forget_leader();
-                    return Err(e.into());
-                }
-            };
+        let response = match self
+            .links
+            .request(&self.target(), Lane::Entries, &request, FETCH, REQUEST_TIMEOUT)
+            .await
+        {
+            Ok(response) => response,
+            Err(e) => {
+                self.forget_leader();
+                return Err(e.into());
+            }
+        };
         if response.error_code != 0 {
             self.forget_leader();
             let code = Code(response.error_code);
@@ -270,7 +276,12 @@ impl MetadataFetcher {
     }
 
     /// Takes on who leads; false where the answer is older than what is known.
-    fn update_leader(&mut self, found: &PartitionData, endpoints: &[NodeEndpoint], epoch: i32) -> bool {
+    fn update_leader(
+        &mut self,
+        found: &PartitionData,
+        endpoints: &[NodeEndpoint],
+        epoch: i32,
+    ) -> bool {
         let (id, theirs) = (found.current_leader.leader_id, found.current_leader.leader_epoch);
         if theirs < epoch {
             return false;

@@ -4,8 +4,8 @@
 
 use super::CONTROLLERS;
 use crate::config::Config;
-use crate::inter_broker::links::{Lane, ConnectionPool, NodeAddress};
 use crate::identity::{MEMBER_FORMAT, data_format};
+use crate::inter_broker::links::{ConnectionPool, Lane, NodeAddress};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
@@ -89,7 +89,9 @@ async fn cluster_id(controllers: &[Address]) -> Result<String> {
                 Ok(response) => {
                     reason = format!(
                         "{address}: {}",
-                        response.error_message.unwrap_or_else(|| Code(response.error_code).to_string())
+                        response
+                            .error_message
+                            .unwrap_or_else(|| Code(response.error_code).to_string())
                     );
                 }
                 Err(e) => reason = e.to_string(),

@@ -12,7 +12,7 @@ use super::{CONTROLLERS, KafkaNodes, PROPERTY, TAKEOVER};
 use crate::cluster::Membership;
 use crate::cluster::publisher::MetadataPublisher;
 use crate::config::Config;
-use crate::inter_broker::links::{Lane, LinkError, ConnectionPool, NodeAddress};
+use crate::inter_broker::links::{ConnectionPool, Lane, LinkError, NodeAddress};
 use crate::inter_broker::secret_file;
 use crate::local::LocalNode;
 use std::collections::BTreeSet;
@@ -218,14 +218,19 @@ fn state(topic: TopicId, partition: i32, epoch: i32, isr: &[i32]) -> PartitionSt
 }
 
 /// The same, as another broker knows it.
-async fn fetch_partition_states(links: &ConnectionPool, other: &NodeAddress) -> std::result::Result<BTreeSet<PartitionState>, String> {
+async fn fetch_partition_states(
+    links: &ConnectionPool,
+    other: &NodeAddress,
+) -> std::result::Result<BTreeSet<PartitionState>, String> {
     let all = MetadataRequest {
         topics: None,
         allow_auto_topic_creation: false,
         ..MetadataRequest::default()
     };
-    let response =
-        links.request(other, Lane::Control, &all, 12, REQUEST_TIMEOUT).await.map_err(|e| e.to_string())?;
+    let response = links
+        .request(other, Lane::Control, &all, 12, REQUEST_TIMEOUT)
+        .await
+        .map_err(|e| e.to_string())?;
     let partitions = response.topics.iter().flat_map(|t| {
         t.partitions
             .iter()
@@ -237,7 +242,11 @@ async fn fetch_partition_states(links: &ConnectionPool, other: &NodeAddress) -> 
 /// The controllers write something twice a second, also when nothing happens, so that one broker
 /// has often heard of a later record than another. It matters only where their partitions are not
 /// the same.
-async fn check_agreement(links: &ConnectionPool, other: &NodeAddress, partitions: &BTreeSet<PartitionState>) -> Result<()> {
+async fn check_agreement(
+    links: &ConnectionPool,
+    other: &NodeAddress,
+    partitions: &BTreeSet<PartitionState>,
+) -> Result<()> {
     let id = other.node;
     match fetch_partition_states(links, other).await {
         Ok(theirs) if theirs == *partitions => Ok(()),

@@ -1,7 +1,7 @@
 //! The message in which a node reports its replicas, and the controller's handler for it. JSON,
 //! like the other rare messages between nodes.
 use crate::cluster::Cluster;
-use crate::inter_broker::links::{RpcKind, Lane};
+use crate::inter_broker::links::{Lane, RpcKind};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -62,8 +62,13 @@ impl Report {
     pub async fn send(&self, cluster: &Cluster) -> Result<Response, String> {
         let controller = cluster.controller().ok_or("there is no controller")?;
         let request = serde_json::to_vec(self).map_err(|e| e.to_string())?.into();
-        let sent =
-            cluster.links.send_internal(RpcKind::ReplicaReport, &controller, Lane::Control, request, TIMEOUT);
+        let sent = cluster.links.send_internal(
+            RpcKind::ReplicaReport,
+            &controller,
+            Lane::Control,
+            request,
+            TIMEOUT,
+        );
         serde_json::from_slice(&sent.await.map_err(|e| e.to_string())?)
             .map_err(|e| e.to_string())?
     }

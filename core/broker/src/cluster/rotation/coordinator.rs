@@ -101,7 +101,12 @@ async fn survey(dir: &Path, skip: &[i32]) -> Result<Members> {
 }
 
 /// Sends the request to node `id`; None stands for the node of `dir`.
-async fn send(dir: &Path, id: Option<i32>, to: &[Address], request: &JoinRequest) -> Result<Status> {
+async fn send(
+    dir: &Path,
+    id: Option<i32>,
+    to: &[Address],
+    request: &JoinRequest,
+) -> Result<Status> {
     let links = ConnectionPool::of(identity(dir)?);
     let mut reason = "its address is unknown".to_owned();
     for address in to {
@@ -109,7 +114,8 @@ async fn send(dir: &Path, id: Option<i32>, to: &[Address], request: &JoinRequest
             Ok(JoinResponse::Rotation { node, under_way: in_progress, members })
                 if id.is_none_or(|id| id == node) =>
             {
-                let members = members.iter().map(|(id, endpoints)| (*id, addresses(endpoints))).collect();
+                let members =
+                    members.iter().map(|(id, endpoints)| (*id, addresses(endpoints))).collect();
                 return Ok(Status { node, in_progress, members });
             }
             Ok(JoinResponse::Refused { why, .. } | JoinResponse::Wait { why, .. }) => why,

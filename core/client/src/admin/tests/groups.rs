@@ -170,7 +170,8 @@ fn a_groups_offsets_are_listed_once_they_are_stable() {
             error_code: if n == 0 && p == 0 { Code::UNSTABLE_OFFSET_COMMIT.get() } else { 0 },
         };
         let requested = &r.groups[0];
-        let partitions = requested.topics.as_ref().map_or(vec![0], |t| t[0].partition_indexes.clone());
+        let partitions =
+            requested.topics.as_ref().map_or(vec![0], |t| t[0].partition_indexes.clone());
         let topics = vec![OffsetFetchResponseTopics {
             name: "t".into(),
             partitions: partitions.into_iter().map(row).collect(),

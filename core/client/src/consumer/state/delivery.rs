@@ -4,10 +4,10 @@
 //! Invariant: what is taken out to be opened is put back, or given, only as long as its partition's
 //! version stands.
 
-use super::{Done, ConsumerState};
+use super::{ConsumerState, Done};
 use crate::config::ConsumerConfig;
 use crate::consumer::borrowed_batch::{Loan, TakenCounter};
-use crate::consumer::queue::{QueueItem, LeasedFetch, CompletedFetch};
+use crate::consumer::queue::{CompletedFetch, LeasedFetch, QueueItem};
 use crate::consumer::records::{Corruption, RecordSet};
 use crate::consumer::{Event, cursor::FetchPosition};
 use crate::types::TopicPartition;
@@ -37,7 +37,8 @@ impl ConsumerState {
     /// Whether `records` are there, or something wants the application before.
     pub fn readiness(&mut self, records: usize, cfg: &ConsumerConfig) -> Readiness {
         self.end_leases();
-        if !self.queue.events.is_empty() || matches!(self.queue.items.front(), Some(QueueItem::Error(_)))
+        if !self.queue.events.is_empty()
+            || matches!(self.queue.items.front(), Some(QueueItem::Error(_)))
         {
             return Readiness::Known(Ready::Event);
         }
@@ -50,18 +51,26 @@ impl ConsumerState {
         let mut seen = self.queue.decoded;
         while seen.records < records && seen.decompressed_bytes < FETCH_DECOMPRESSED_BYTES {
             match self.queue.items.get(seen.items) {
-                None => return Readiness::Known(if backpressure { Ready::Records } else { Ready::No }),
+                None => {
+                    return Readiness::Known(if backpressure { Ready::Records } else { Ready::No });
+                }
                 Some(QueueItem::Error(_)) => break,
                 Some(QueueItem::Eof { .. }) => seen.records += 1,
                 Some(QueueItem::CompletedFetch(l)) if l.needs_decoding() => {
                     self.queue.decoded = seen;
                     match self.take_out(seen.items) {
-                        Some(QueueItem::CompletedFetch(l)) => return Readiness::NeedsDecoding(seen.items, l),
+                        Some(QueueItem::CompletedFetch(l)) => {
+                            return Readiness::NeedsDecoding(seen.items, l);
+                        }
                         _ => break,
                     }
                 }
                 // The rest of it comes behind what is open.
-                Some(QueueItem::CompletedFetch(l)) if l.fetched.is_some() || l.corruption.is_some() => break,
+                Some(QueueItem::CompletedFetch(l))
+                    if l.fetched.is_some() || l.corruption.is_some() =>
+                {
+                    break;
+                }
                 Some(QueueItem::CompletedFetch(l)) => {
                     seen.records += l.decoded_records();
                     seen.decompressed_bytes += l.decompressed_bytes;
@@ -118,9 +127,9 @@ impl ConsumerState {
     /// What is first, taken off, where that is records. Loans go on.
     pub fn pop_fetch(&mut self) -> Option<CompletedFetch> {
         match self.queue.items.front()? {
-            QueueItem::CompletedFetch(_) => {
-                self.take_out(0).and_then(|i| if let QueueItem::CompletedFetch(l) = i { Some(l) } else { None })
-            }
+            QueueItem::CompletedFetch(_) => self
+                .take_out(0)
+                .and_then(|i| if let QueueItem::CompletedFetch(l) = i { Some(l) } else { None }),
             _ => None,
         }
     }
@@ -193,7 +202,12 @@ impl ConsumerState {
         Some(Loan::new(set, first))
     }
     /// Lends sets of a load that was read beside what is lent already: at most `max` records.
-    pub fn lease_more(&mut self, mut fetch: CompletedFetch, max: usize, cfg: &ConsumerConfig) -> Vec<Loan> {
+    pub fn lease_more(
+        &mut self,
+        mut fetch: CompletedFetch,
+        max: usize,
+        cfg: &ConsumerConfig,
+    ) -> Vec<Loan> {
         let (mut batches, mut counters, mut n) = (Vec::new(), Vec::new(), 0);
         if !self.is_deliverable(&fetch) {
             return batches;
@@ -355,18 +369,37 @@ impl ConsumerState {
 
     /// What follows this load's records is damaged: nothing of it is given, it is told once, and
     /// asked for again after a pause.
-    fn halt_on_corruption(&mut self, fetch: &CompletedFetch, corruption: Corruption, now_ms: i64, backoff_ms: i64) {
+    fn halt_on_corruption(
+        &mut self,
+        fetch: &CompletedFetch,
+        corruption: Corruption,
+        now_ms: i64,
+        backoff_ms: i64,
+    ) {
         let version = self.next_version();
         let is_new = self.cursors.get_mut(&fetch.tp).is_some_and(|c| {
             c.rewind(version);
-            debug_assert!(matches!(c.fetch_position, FetchPosition::At(_)), "it gave records of a place");
-            c.record_halt(corruption.at, corruption.resume_offset, corruption.error.code, now_ms, backoff_ms)
+            debug_assert!(
+                matches!(c.fetch_position, FetchPosition::At(_)),
+                "it gave records of a place"
+            );
+            c.record_halt(
+                corruption.at,
+                corruption.resume_offset,
+                corruption.error.code,
+                now_ms,
+                backoff_ms,
+            )
         });
         self.purge_orphans();
         if is_new {
             self.queue.put(
                 0,
-                QueueItem::Error(corruption.error.at(fetch.tp.topic.clone(), fetch.tp.partition, corruption.at)),
+                QueueItem::Error(corruption.error.at(
+                    fetch.tp.topic.clone(),
+                    fetch.tp.partition,
+                    corruption.at,
+                )),
             );
         }
     }

@@ -8,8 +8,8 @@ use super::ConsumerState;
 use super::faults::Fault;
 use crate::config::{ConsumerConfig, OffsetReset};
 use crate::consumer::cursor::{Cursor, FetchPosition, OffsetLookup};
-use crate::consumer::queue::{QueueItem, CompletedFetch, FetchBuffer};
-use crate::consumer::records::{Corruption, BatchExtent, FetchedBatches};
+use crate::consumer::queue::{CompletedFetch, FetchBuffer, QueueItem};
+use crate::consumer::records::{BatchExtent, Corruption, FetchedBatches};
 use crate::types::TopicPartition;
 use wellhead_base::{Code, Error};
 
@@ -60,7 +60,10 @@ impl ConsumerState {
     ) -> FetchActions {
         let mut actions = FetchActions::default();
         let stores = self.has(Fault::StoresWhatIsQueued);
-        let Some(c) = self.cursors.get_mut(tp).filter(|c| c.fetch_position == FetchPosition::At(fetch_offset) && c.is_fetchable())
+        let Some(c) = self
+            .cursors
+            .get_mut(tp)
+            .filter(|c| c.fetch_position == FetchPosition::At(fetch_offset) && c.is_fetchable())
         else {
             return actions;
         };
@@ -75,7 +78,10 @@ impl ConsumerState {
                 ..actions
             };
         }
-        if answer.code.is_ok() && answer.preferred_read_replica >= 0 && answer.preferred_read_replica != answer.node {
+        if answer.code.is_ok()
+            && answer.preferred_read_replica >= 0
+            && answer.preferred_read_replica != answer.node
+        {
             Self::use_preferred_replica(c, answer.preferred_read_replica, cfg, now_ms);
             return FetchActions { moved: true, ..actions };
         }
@@ -180,13 +186,19 @@ fn newly_at_end(c: &mut Cursor, read_committed: bool) -> Option<i64> {
 }
 
 /// Where a partition goes on whose log does not have `asked`.
-fn out_of_range(tp: &TopicPartition, fetch_offset: i64, reset: OffsetReset, queue: &mut FetchBuffer) -> FetchPosition {
+fn out_of_range(
+    tp: &TopicPartition,
+    fetch_offset: i64,
+    reset: OffsetReset,
+    queue: &mut FetchBuffer,
+) -> FetchPosition {
     match reset {
         OffsetReset::Earliest => FetchPosition::Lookup(OffsetLookup::Earliest),
         OffsetReset::Latest => FetchPosition::Lookup(OffsetLookup::Latest),
         OffsetReset::Error => {
-            let reason =
-                format!("{tp}: offset {fetch_offset} is out of range and auto.offset.reset is error");
+            let reason = format!(
+                "{tp}: offset {fetch_offset} is out of range and auto.offset.reset is error"
+            );
             let e = Error::new(Code::AUTO_OFFSET_RESET, reason);
             queue.push(QueueItem::Error(e.at(tp.topic.clone(), tp.partition, fetch_offset)));
             FetchPosition::Unset
@@ -195,11 +207,23 @@ fn out_of_range(tp: &TopicPartition, fetch_offset: i64, reset: OffsetReset, queu
 }
 
 /// What the application hears of a broker's error. `passing`: new metadata may cure it.
-fn broker_error(tp: &TopicPartition, code: Code, fetch_offset: i64, transient: bool) -> Option<PartitionError> {
+fn broker_error(
+    tp: &TopicPartition,
+    code: Code,
+    fetch_offset: i64,
+    transient: bool,
+) -> Option<PartitionError> {
     if code == Code::INVALID_MSG {
         // The broker found the damage itself.
-        let d = Corruption::new(&tp.topic, tp.partition, fetch_offset, None, "it is damaged on the broker");
+        let d = Corruption::new(
+            &tp.topic,
+            tp.partition,
+            fetch_offset,
+            None,
+            "it is damaged on the broker",
+        );
         return Some((fetch_offset, None, d.error));
     }
-    (!transient).then(|| (fetch_offset, None, Error::new(code, format!("{tp}: {}", code.description()))))
+    (!transient)
+        .then(|| (fetch_offset, None, Error::new(code, format!("{tp}: {}", code.description()))))
 }

@@ -9,7 +9,7 @@
 use super::ConsumerState;
 use crate::cluster::{MetadataCache, PartitionInfo};
 use crate::config::{ConsumerConfig, OffsetReset};
-use crate::consumer::cursor::{Cursor, PreferredReplica, FetchPosition, OffsetLookup};
+use crate::consumer::cursor::{Cursor, FetchPosition, OffsetLookup, PreferredReplica};
 use crate::consumer::queue::QueueItem;
 use crate::types::{OFFSET_INVALID, TopicPartition};
 use std::collections::BTreeSet;
@@ -31,17 +31,27 @@ pub(crate) struct PositionValidation {
 impl Cursor {
     /// Whether an error holds it back. A leader that is news since then is asked at once.
     pub(super) fn is_backing_off(&self, leader: PartitionInfo, now_ms: i64) -> bool {
-        self.retry_at_ms > now_ms && self.rejected_epoch.is_none_or(|epoch| leader.leader_epoch <= epoch)
+        self.retry_at_ms > now_ms
+            && self.rejected_epoch.is_none_or(|epoch| leader.leader_epoch <= epoch)
     }
     /// Who is asked for its records.
-    pub(super) fn fetch_node(&self, leader: PartitionInfo, cache: &MetadataCache, now_ms: i64) -> i32 {
+    pub(super) fn fetch_node(
+        &self,
+        leader: PartitionInfo,
+        cache: &MetadataCache,
+        now_ms: i64,
+    ) -> i32 {
         let near = self.preferred_replica.filter(|n| {
             n.until_ms > now_ms && leader.leader >= 0 && cache.address(n.node).is_some()
         });
         near.map_or(leader.leader, |n| n.node)
     }
     /// What the leader must prove before it is asked for records from `offset` on.
-    pub(super) fn needed_validation(&mut self, offset: i64, leader: PartitionInfo) -> Option<PositionValidation> {
+    pub(super) fn needed_validation(
+        &mut self,
+        offset: i64,
+        leader: PartitionInfo,
+    ) -> Option<PositionValidation> {
         if leader.leader_epoch <= self.validated_epoch {
             return None;
         }
@@ -96,14 +106,27 @@ impl ConsumerState {
     }
 
     /// The leader could not be asked, or did not say.
-    pub fn retry_validation(&mut self, tp: &TopicPartition, validation: PositionValidation, retry_at_ms: i64) {
-        if let Some(c) = self.cursors.get_mut(tp).filter(|c| c.fetch_position == FetchPosition::At(validation.offset)) {
+    pub fn retry_validation(
+        &mut self,
+        tp: &TopicPartition,
+        validation: PositionValidation,
+        retry_at_ms: i64,
+    ) {
+        if let Some(c) = self
+            .cursors
+            .get_mut(tp)
+            .filter(|c| c.fetch_position == FetchPosition::At(validation.offset))
+        {
             (c.retry_at_ms, c.rejected_epoch) = (retry_at_ms, Some(validation.leader_epoch));
         }
     }
     /// The broker is too old to prove anything.
     pub fn skip_validation(&mut self, tp: &TopicPartition, validation: PositionValidation) {
-        if let Some(c) = self.cursors.get_mut(tp).filter(|c| c.fetch_position == FetchPosition::At(validation.offset)) {
+        if let Some(c) = self
+            .cursors
+            .get_mut(tp)
+            .filter(|c| c.fetch_position == FetchPosition::At(validation.offset))
+        {
             c.validated_epoch = c.validated_epoch.max(validation.leader_epoch);
         }
     }
@@ -120,7 +143,8 @@ impl ConsumerState {
         self.end_leases();
         let version = self.next_version();
         let Some(c) = self.cursors.get_mut(tp).filter(|c| {
-            c.fetch_position == FetchPosition::At(validation.offset) && c.epochs.epoch_before(validation.offset) == validation.epoch
+            c.fetch_position == FetchPosition::At(validation.offset)
+                && c.epochs.epoch_before(validation.offset) == validation.epoch
         }) else {
             return false;
         };
@@ -162,7 +186,11 @@ impl ConsumerState {
                     Code::LOG_TRUNCATION,
                     format!("{gone}, and auto.offset.reset is error{past}"),
                 );
-                error = Some(e.at(tp.topic.clone(), tp.partition, divergence.unwrap_or(OFFSET_INVALID)));
+                error = Some(e.at(
+                    tp.topic.clone(),
+                    tp.partition,
+                    divergence.unwrap_or(OFFSET_INVALID),
+                ));
             }
             (Some(at), _) => {
                 tracing::warn!("{gone}; reading goes on at {at}");
@@ -195,8 +223,16 @@ impl ConsumerState {
     }
 
     /// The leader named a nearer replica.
-    pub(super) fn use_preferred_replica(c: &mut Cursor, node: i32, cfg: &ConsumerConfig, now_ms: i64) {
-        c.preferred_replica = Some(PreferredReplica { node, until_ms: now_ms.saturating_add(cfg.preferred_replica_ttl_ms) });
+    pub(super) fn use_preferred_replica(
+        c: &mut Cursor,
+        node: i32,
+        cfg: &ConsumerConfig,
+        now_ms: i64,
+    ) {
+        c.preferred_replica = Some(PreferredReplica {
+            node,
+            until_ms: now_ms.saturating_add(cfg.preferred_replica_ttl_ms),
+        });
     }
     /// What a nearer replica cannot serve is asked of the leader, who names none for a while. False
     /// when it was the leader that was asked.

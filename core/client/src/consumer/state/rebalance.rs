@@ -108,14 +108,16 @@ impl ConsumerState {
         if let Stage::Commits(begun) | Stage::Last(begun) = l.stage
             && !l.lost
             && now_ms < l.until_ms
-            && (self.has_pending_commits(begun) || self.unassigned.values().any(|l| l.commit_in_flight))
+            && (self.has_pending_commits(begun)
+                || self.unassigned.values().any(|l| l.commit_in_flight))
         {
             self.revocation = Some(l);
             return RevocationStep::Wait;
         }
         if let Stage::Commits(_) = l.stage {
-            let nothing =
-                l.lost || !self.auto_commit || l.partitions.is_empty() && self.unassigned.is_empty();
+            let nothing = l.lost
+                || !self.auto_commit
+                || l.partitions.is_empty() && self.unassigned.is_empty();
             let last = if nothing { Vec::new() } else { self.uncommitted() };
             if !last.is_empty() {
                 for p in l

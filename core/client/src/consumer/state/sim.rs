@@ -8,9 +8,9 @@
 //! come in order and without a gap; in the end everything is read. The faults of before are planted
 //! again (`Fault`), and each must be found.
 
+mod application;
 mod broker;
 mod member;
-mod application;
 
 use super::faults::Fault;
 use crate::types::TopicPartition;

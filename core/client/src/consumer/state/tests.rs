@@ -4,7 +4,7 @@ use super::fetched::FetchActions;
 use super::*;
 use crate::cluster::{PartitionInfo, TopicInfo};
 use crate::config::Config;
-use crate::consumer::records::{AbortedTransactions, FetchedBatches, TransactionState, RecordSet};
+use crate::consumer::records::{AbortedTransactions, FetchedBatches, RecordSet, TransactionState};
 use crate::consumer::{Event, Loan};
 use crate::types::{OFFSET_BEGINNING, OFFSET_END, OFFSET_STORED};
 use std::sync::Arc;
@@ -49,7 +49,12 @@ fn answer(code: Code, base_offset: i64, n: usize) -> PartitionResponse {
 fn poll(s: &mut ConsumerState, max: usize, cfg: &ConsumerConfig) -> Vec<(i64, usize)> {
     poll_until(s, max, Done::Given, cfg)
 }
-fn poll_until(s: &mut ConsumerState, max: usize, done: Done, cfg: &ConsumerConfig) -> Vec<(i64, usize)> {
+fn poll_until(
+    s: &mut ConsumerState,
+    max: usize,
+    done: Done,
+    cfg: &ConsumerConfig,
+) -> Vec<(i64, usize)> {
     let mut out = Vec::new();
     let Some(QueueItem::CompletedFetch(mut l)) = s.pop() else { return Vec::new() };
     l.read();
@@ -344,7 +349,10 @@ fn a_topic_that_was_taken_for_deleted_is_read_again_when_nobody_tells_another() 
         s.cursors[&tp()].topic_id.0[0]
     };
     assert_eq!([reads(2, 0), reads(1, 0), reads(2, 0), reads(1, 5)], [2, 1, 1, 1]);
-    assert_eq!([reads(2, 10), reads(2, 9 + STALE_TOPIC_ID_MS), reads(2, 10 + STALE_TOPIC_ID_MS)], [1, 1, 2]);
+    assert_eq!(
+        [reads(2, 10), reads(2, 9 + STALE_TOPIC_ID_MS), reads(2, 10 + STALE_TOPIC_ID_MS)],
+        [1, 1, 2]
+    );
 }
 
 /// What was lent of the old topic moved the place in the new one.
@@ -566,13 +574,25 @@ fn whichever_way_a_partition_goes_what_was_read_is_committed() {
             s.fetched(&tp(), 0, answer(Code::NO_ERROR, 0, 10), &cfg, 0);
             assert_eq!(poll(&mut s, 3, &cfg), [(0, 3)]);
             way(&mut s);
-            assert_eq!((offsets(&mut s), !s.unassigned.is_empty()), (want.clone(), auto_commit), "{what}");
+            assert_eq!(
+                (offsets(&mut s), !s.unassigned.is_empty()),
+                (want.clone(), auto_commit),
+                "{what}"
+            );
             // Assigned again before the commit was answered, it goes on there.
             let mut again = ConsumerState { auto_commit, ..member() };
             std::mem::swap(&mut again, &mut s);
             again.assign(&[tp().at(OFFSET_INVALID)]);
-            let place = if auto_commit { FetchPosition::At(3) } else { FetchPosition::Lookup(OffsetLookup::Committed) };
-            assert_eq!((again.cursors[&tp()].fetch_position, offsets(&mut again)), (place, want), "{what}");
+            let place = if auto_commit {
+                FetchPosition::At(3)
+            } else {
+                FetchPosition::Lookup(OffsetLookup::Committed)
+            };
+            assert_eq!(
+                (again.cursors[&tp()].fetch_position, offsets(&mut again)),
+                (place, want),
+                "{what}"
+            );
             again.committed(&[tp().at(3)]);
             assert!(offsets(&mut again).is_empty() && again.unassigned.is_empty(), "{what}");
         }
@@ -590,7 +610,9 @@ fn whichever_way_a_partition_goes_what_was_read_is_committed() {
 /// A program returns to its last commit by assigning the same partitions again.
 #[test]
 fn a_new_assignment_of_a_group_begins_where_it_committed() {
-    for (grouped, place) in [(true, FetchPosition::Lookup(OffsetLookup::Committed)), (false, FetchPosition::At(10))] {
+    for (grouped, place) in
+        [(true, FetchPosition::Lookup(OffsetLookup::Committed)), (false, FetchPosition::At(10))]
+    {
         let (mut s, cfg) = (ConsumerState { grouped, ..ConsumerState::default() }, cfg(&[]));
         s.assign(&[tp().at(0)]);
         s.fetched(&tp(), 0, answer(Code::NO_ERROR, 0, 10), &cfg, 0);
@@ -660,7 +682,10 @@ fn a_pause_goes_back_behind_what_was_given_whoever_has_the_rest() {
     s.pause(&[tp()]);
     s.resume(&[tp()]);
     assert_eq!(
-        (s.deliver(load, 9, Done::Given, &cfg, || 0, &mut Vec::new()), s.cursors[&tp()].fetch_position),
+        (
+            s.deliver(load, 9, Done::Given, &cfg, || 0, &mut Vec::new()),
+            s.cursors[&tp()].fetch_position
+        ),
         (0, FetchPosition::At(4))
     );
 }
@@ -674,7 +699,9 @@ fn a_new_subscription_outdates_what_was_fetched_of_former_topics() {
     s.fetched(&tp(), 0, answer(Code::NO_ERROR, 0, 10), &cfg, 0);
     poll(&mut s, 2, &cfg);
     s.subscribe(&["^u"]).expect("a pattern");
-    assert!(s.queue.is_empty() && !s.cursors[&tp()].is_fetchable() && s.cursors[&other].is_fetchable());
+    assert!(
+        s.queue.is_empty() && !s.cursors[&tp()].is_fetchable() && s.cursors[&other].is_fetchable()
+    );
     assert_eq!(offsets(&mut s), [2], "what was read stays read");
     s.subscribe(&[]).expect("nothing");
     assert!(s.cursors.values().all(|c| !c.is_fetchable()));
@@ -723,7 +750,8 @@ fn what_is_assigned_after_unsubscribing_stays() {
         }
         assert_eq!(s.next_step(0, &cfg), RevocationStep::Done);
         assert!(
-            s.cursors[&tp()].is_fetchable() && s.cursors[&tp()].fetch_position == FetchPosition::At(20),
+            s.cursors[&tp()].is_fetchable()
+                && s.cursors[&tp()].fetch_position == FetchPosition::At(20),
             "{taken_before}"
         );
     }

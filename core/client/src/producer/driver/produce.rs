@@ -54,7 +54,8 @@ pub(super) fn encode(
         }
     }
     let by_id = topics.iter().all(|t| !t.1.is_zero());
-    let version = connection.versions.newest::<ProduceRequest>(if by_id { i16::MAX } else { 12 })?;
+    let version =
+        connection.versions.newest::<ProduceRequest>(if by_id { i16::MAX } else { 12 })?;
     let refused = |e: wellhead_wire::EncodeError| Error::new(Code::INVALID_ARG, e.to_string());
     let cluster = &core.cluster;
     let acks = core.cfg.acks;
@@ -100,14 +101,22 @@ fn without_zstd(bytes: Bytes) -> Result<Bytes> {
         .map_err(unreadable)
 }
 
-pub(super) fn decode(connection: &BrokerConnection, bytes: &Bytes, version: i16, indexes: AccumulatorIndexes) -> Result<ProduceOutcome> {
+pub(super) fn decode(
+    connection: &BrokerConnection,
+    bytes: &Bytes,
+    version: i16,
+    indexes: AccumulatorIndexes,
+) -> Result<ProduceOutcome> {
     let (_, r) = wellhead_wire::headers::decode_response::<ProduceResponse>(bytes, version)
         .map_err(|e| connection.decode_failed("Produce", &e))?;
     connection.throttled(ProduceRequest::API_KEY, version, r.throttle_ms());
     let mut out = ProduceOutcome::default();
     for t in r.responses {
-        let key =
-            if version >= 13 { TopicKey::Id(t.topic_id) } else { TopicKey::Name(t.name.as_str().into()) };
+        let key = if version >= 13 {
+            TopicKey::Id(t.topic_id)
+        } else {
+            TopicKey::Name(t.name.as_str().into())
+        };
         for p in t.partition_responses {
             let Some(&i) = indexes.get(&(key.clone(), p.index)) else { continue };
             if p.current_leader.leader_id >= 0 {

@@ -3,7 +3,7 @@
 
 use super::{Completion, Driver};
 use crate::producer::accumulator::{Accumulator, BatchQueue};
-use crate::producer::topic::{TopicState, Topic, PendingRecord};
+use crate::producer::topic::{PendingRecord, Topic, TopicState};
 use crate::producer::{DeliveryReport, Persisted};
 use crate::types::TimestampType;
 use parking_lot::Mutex;
@@ -198,8 +198,11 @@ impl Driver {
         }
         if tracked.partitions != before || self.unknown.contains(name) {
             let parts = tracked.accumulators[..tracked.partitions].to_vec();
-            let (begun, lost) =
-                tracked.topic.set_partitions(parts, &self.core.partitioning(), self.core.cluster.clock.wall_ms());
+            let (begun, lost) = tracked.topic.set_partitions(
+                parts,
+                &self.core.partitioning(),
+                self.core.cluster.clock.wall_ms(),
+            );
             for i in begun {
                 self.sender.on_wake(now, i);
             }
@@ -214,7 +217,8 @@ impl Driver {
     /// A topic that is not there: perhaps it is being made; after a while its records fail.
     fn without_partitions(&mut self, name: &Arc<str>, code: Code, now: i64) {
         let Some(tracked) = self.topics.get_mut(name) else { return };
-        let propagation_us = propagation_timeout_us(self.core.cfg.propagation_max_ms * 1000, tracked.known_missing);
+        let propagation_us =
+            propagation_timeout_us(self.core.cfg.propagation_max_ms * 1000, tracked.known_missing);
         let given_up_since = |since: i64| {
             let transient = code.is_ok() || code.retriable();
             if transient && now - since < propagation_us {

@@ -6,7 +6,7 @@
 //! not waited for any more; its batches count as those of a lost connection then, and go to the new
 //! one. Who is merely slow keeps its partitions, and is waited for as long as before.
 
-use super::{PartitionResponse, Effect, Sender, Sink};
+use super::{Effect, PartitionResponse, Sender, Sink};
 use crate::cluster::UNRESPONSIVE_AFTER;
 use std::sync::Arc;
 use wellhead_base::Code;
@@ -39,7 +39,8 @@ impl Sender {
             let connecting = sink.connecting;
             sink.checked_us = now_us;
             out.push(Effect::Unresponsive(*node));
-            let open = sink.requests.values().filter(|r| late(r.sent_us)).flat_map(|r| &r.partitions);
+            let open =
+                sink.requests.values().filter(|r| late(r.sent_us)).flat_map(|r| &r.partitions);
             let waiting =
                 self.active.iter().filter(|i| connecting && self.partitions[**i].leader == *node);
             let mut topics: Vec<&Arc<str>> =

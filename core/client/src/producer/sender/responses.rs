@@ -1,7 +1,7 @@
 //! What an answer means for a batch: it is written, cut, sent again, numbered anew, or refused.
 //! Pure.
 
-use super::{PartitionResponse, Effect, InFlight, Partition, Request, RequestMax, Sender};
+use super::{Effect, InFlight, Partition, PartitionResponse, Request, RequestMax, Sender};
 use crate::producer::Persisted;
 use crate::producer::accumulator::ProducerBatch;
 use std::collections::HashMap;
@@ -213,9 +213,10 @@ impl Partition {
 fn delivery_error(response: &PartitionResponse, topic: &str, bytes: usize) -> Error {
     let code = response.code;
     match (limit_of_size(code), response.message.as_deref().filter(|m| !m.is_empty())) {
-        (Some(_), Some(message)) => {
-            Error::new(code, format!("a record of {bytes} bytes is too large for {topic}: {message}"))
-        }
+        (Some(_), Some(message)) => Error::new(
+            code,
+            format!("a record of {bytes} bytes is too large for {topic}: {message}"),
+        ),
         (Some(limit), None) => Error::new(
             code,
             format!("a record of {bytes} bytes is larger than {limit} of {topic} allows"),

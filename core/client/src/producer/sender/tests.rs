@@ -131,15 +131,20 @@ impl Rig {
     fn answer(&mut self, code: Code) -> Vec<Sent> {
         let (request, node, sent) = self.out.pop_front().expect("a request is under way");
         let a = |s: &Sent| {
-            (s.partition, PartitionResponse { code, message: None, base_offset: 7, log_append_time_ms: -1 })
+            (
+                s.partition,
+                PartitionResponse { code, message: None, base_offset: 7, log_append_time_ms: -1 },
+            )
         };
-        let effects = self.sender.on_responses(self.now, node, request, sent.iter().map(a).collect());
+        let effects =
+            self.sender.on_responses(self.now, node, request, sent.iter().map(a).collect());
         self.take(effects);
         sent
     }
     fn break_oldest(&mut self) -> Vec<Sent> {
         let (request, node, sent) = self.out.pop_front().expect("a request is under way");
-        let effects = self.sender.on_request_failed(self.now, node, request, &Error::code(Code::TRANSPORT));
+        let effects =
+            self.sender.on_request_failed(self.now, node, request, &Error::code(Code::TRANSPORT));
         self.take(effects);
         sent
     }

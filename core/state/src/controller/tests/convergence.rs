@@ -4,8 +4,11 @@ use super::*;
 use crate::controller::reconcile::ReconcilePolicy;
 use crate::image::GrowTopic;
 
-const POLICY: ReconcilePolicy =
-    ReconcilePolicy { is_internal: |name| name == "internal", internal_factor: 3, return_leaders: true };
+const POLICY: ReconcilePolicy = ReconcilePolicy {
+    is_internal: |name| name == "internal",
+    internal_factor: 3,
+    return_leaders: true,
+};
 
 impl Cluster {
     /// Raises the feature level; the brokers of these tests cannot register after that.
@@ -61,7 +64,8 @@ fn a_partition_gets_its_factor_back_unless_it_was_reassigned() {
     c.run(|c, _, image| c.remove(image, 3)).unwrap();
     assert!(!c.image.decommissioning(3));
     c.reassign("lowered", Some(&[1, 2])).unwrap();
-    let rebalance = [PartitionReassignment { topic: "kept".into(), partition: 0, replicas: Some(vec![2, 1]) }];
+    let rebalance =
+        [PartitionReassignment { topic: "kept".into(), partition: 0, replicas: Some(vec![2, 1]) }];
     c.run(|c, _, image| c.reassign(image, &rebalance, true)).remove(0).unwrap();
     let grow = [GrowTopic { name: "kept".into(), count: 2, assignments: None }];
     c.run(|_, _, image| image.create_partitions(&grow, false)).remove(0).result.unwrap();
@@ -143,7 +147,10 @@ fn leadership_returns_promptly_and_backs_off_from_a_flapping_node() {
     c.now += 60_000;
     c.step(POLICY);
     assert_eq!(seconds_until_return(&mut c, 14, POLICY), Some(1));
-    assert_eq!(seconds_until_return(&mut c, 15, ReconcilePolicy { return_leaders: false, ..POLICY }), None);
+    assert_eq!(
+        seconds_until_return(&mut c, 15, ReconcilePolicy { return_leaders: false, ..POLICY }),
+        None
+    );
 }
 
 #[test]

@@ -63,7 +63,13 @@ fn the_longest_names_fit_the_log_and_the_answers() {
         w.groups = GroupMetadataManager::new(GroupConfig::default());
         w.groups.join(
             w.now,
-            &JoinContext { token, request: &request, version, client: &client, others_starting: false },
+            &JoinContext {
+                token,
+                request: &request,
+                version,
+                client: &client,
+                others_starting: false,
+            },
             &mut rng,
             &mut fx,
         );
@@ -212,7 +218,11 @@ fn silence_ends_a_session_and_beats_keep_it() {
         w.pass(3_000);
         w.beat(&ids[0], generation);
     }
-    assert_eq!(w.state(), GroupState::PreparingRebalance, "the silent one is gone, the other must join");
+    assert_eq!(
+        w.state(),
+        GroupState::PreparingRebalance,
+        "the silent one is gone, the other must join"
+    );
     assert_eq!(w.beat(&ids[1], generation), Code::UNKNOWN_MEMBER_ID);
     w.pass(60_000);
     assert_eq!(w.state(), GroupState::Empty);

@@ -2,9 +2,9 @@
 //! script says so.
 
 mod classic;
+mod embedded_members;
 mod model;
 mod offsets;
-mod embedded_members;
 
 use super::*;
 use std::collections::VecDeque;

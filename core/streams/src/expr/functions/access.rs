@@ -19,7 +19,9 @@ pub(super) fn path(mut value: TypedNode, steps: &[PathStep]) -> Result<TypedNode
     for (i, step) in steps.iter().enumerate() {
         value = match (value.ty.clone().unwrap_or(Type::Json), step) {
             (Type::Struct(members), PathStep::Key(name)) => member(value, &members, name)?,
-            (Type::Map(..), PathStep::Key(key)) => call(list_get, value, &Scalar::String(key.clone()))?,
+            (Type::Map(..), PathStep::Key(key)) => {
+                call(list_get, value, &Scalar::String(key.clone()))?
+            }
             (Type::List(_) | Type::Map(..), PathStep::Index(n)) => {
                 call(list_get, value, &Scalar::Int(*n))?
             }
@@ -43,7 +45,9 @@ fn call(
 ) -> Result<TypedNode> {
     let source = [crate::expr::col("value"), crate::expr::Expr::Lit(argument.clone())];
     let mut args = Args { function: "[]", list: vec![value, constant(argument)], source: &source };
-    let BoundCall::Kernel(ty, kernel) = bind(&mut args)? else { unreachable!("a step is a kernel") };
+    let BoundCall::Kernel(ty, kernel) = bind(&mut args)? else {
+        unreachable!("a step is a kernel")
+    };
     node(args.list, ty, kernel, true)
 }
 

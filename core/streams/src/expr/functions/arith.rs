@@ -2,7 +2,7 @@
 //! negative number) is null: one row must not fail its chunk. `/` of ints gives a float; `div` and
 //! `%` of ints give ints. Decimals have rules of their own: `exact`.
 
-use super::{Args, Function, BoundCall, decimal_arith, row};
+use super::{Args, BoundCall, Function, decimal_arith, row};
 use crate::expr::eval::{Kernel, NumberArg, Value, int_column, strict};
 use crate::types::Type;
 use arrow_array::types::Float64Type;
@@ -156,7 +156,10 @@ fn bind_add_sub(
                 )));
             }
         };
-        return Ok(BoundCall::Kernel(result.clone(), ints2(result, move |a, b| null_on_overflow(int(a, b)))));
+        return Ok(BoundCall::Kernel(
+            result.clone(),
+            ints2(result, move |a, b| null_on_overflow(int(a, b))),
+        ));
     }
     bind_binary(args, move |a, b| null_on_overflow(int(a, b)), move |a, b| (float(a, b), true))
 }

@@ -9,7 +9,7 @@
 //! that it differs from an empty text. So `hash('abc')` is the XXH64 that other tools print for
 //! those bytes.
 
-use super::{Args, Function, VARIADIC, BoundCall, row};
+use super::{Args, BoundCall, Function, VARIADIC, row};
 use crate::decimal;
 use crate::expr::eval::{BytesArg, NumberArg, Value, int_column, strict};
 use crate::types::Type;
@@ -138,7 +138,9 @@ pub(super) const TABLE: &[Function] = &[
         |a| {
             a.coerce(0, &Type::String)?;
             Ok(decode(|s, out| {
-                (if s.contains(['-', '_']) { URL_SAFE } else { STANDARD_LENIENT }).decode_vec(s, out).is_ok()
+                (if s.contains(['-', '_']) { URL_SAFE } else { STANDARD_LENIENT })
+                    .decode_vec(s, out)
+                    .is_ok()
             }))
         },
     ),

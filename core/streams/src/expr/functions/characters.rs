@@ -2,7 +2,7 @@
 //! DataFusion share.
 
 use super::strings::{coerce_strings, write_text};
-use super::{Function, VARIADIC, BoundCall, row};
+use super::{BoundCall, Function, VARIADIC, row};
 use crate::expr::eval::{BytesArg, NumberArg, StringArg, int_column, strict};
 use crate::types::Type;
 use arrow_array::Array;
@@ -72,7 +72,8 @@ pub(super) const TABLE: &[Function] = &[
             Ok(BoundCall::Kernel(
                 Type::String,
                 write_text(|args, row, out| {
-                    let (from, to) = (StringArg::of(&args[1]).at(row), StringArg::of(&args[2]).at(row));
+                    let (from, to) =
+                        (StringArg::of(&args[1]).at(row), StringArg::of(&args[2]).at(row));
                     for c in StringArg::of(&args[0]).at(row).chars() {
                         match from.chars().position(|f| f == c) {
                             None => out.push(c),
@@ -96,7 +97,8 @@ pub(super) const TABLE: &[Function] = &[
             Ok(BoundCall::Kernel(
                 Type::String,
                 write_text(|args, row, out| {
-                    let (s, other) = (StringArg::of(&args[0]).at(row), StringArg::of(&args[1]).at(row));
+                    let (s, other) =
+                        (StringArg::of(&args[0]).at(row), StringArg::of(&args[1]).at(row));
                     let start = NumberArg::ints(&args[2]).get(row);
                     // As long as what takes its place, where nothing is said.
                     let count = args.get(3).map_or_else(

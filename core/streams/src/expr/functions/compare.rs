@@ -1,7 +1,7 @@
 //! Comparisons. Null beside anything is null, but for is_null, is_not_null and is_distinct. Floats
 //! compare as SQL has it: zero equals minus zero, NaN equals NaN and is the largest.
 
-use super::{Args, Function, VARIADIC, BoundCall, row};
+use super::{Args, BoundCall, Function, VARIADIC, row};
 use crate::chunk::kernel as arrow_error;
 use crate::expr::eval::{Kernel, NumberArg, StringArg, Value, apply, nulls, strict};
 use crate::expr::json_order;
@@ -111,7 +111,8 @@ fn less(a: f64, b: f64) -> bool {
 }
 fn floats(f: impl Fn(f64, f64) -> bool + Send + Sync + 'static) -> Kernel {
     strict(Type::Bool, move |args, rows, nulls| {
-        let (a, b) = (NumberArg::of::<Float64Type>(&args[0]), NumberArg::of::<Float64Type>(&args[1]));
+        let (a, b) =
+            (NumberArg::of::<Float64Type>(&args[0]), NumberArg::of::<Float64Type>(&args[1]));
         let bits = match (a.scalar(), b.scalar()) {
             (false, true) => {
                 let y = b.get(0);
@@ -174,9 +175,9 @@ fn is_in(args: &mut Args<'_>) -> Result<BoundCall> {
     let ty = comparable(args, &all)?;
     let constants: Option<Vec<ArrayRef>> =
         args.list[1..].iter().map(|a| a.constant().cloned()).collect();
-    if let Some(list) = constants
-        .filter(|l| l.len() > LINEAR_SEARCH_MAX && matches!(ty, Type::Int | Type::Timestamp | Type::String))
-    {
+    if let Some(list) = constants.filter(|l| {
+        l.len() > LINEAR_SEARCH_MAX && matches!(ty, Type::Int | Type::Timestamp | Type::String)
+    }) {
         let has_null = list.iter().any(|a| a.is_null(0));
         let list: Vec<Value> =
             list.into_iter().filter(|a| a.is_valid(0)).map(Value::Scalar).collect();

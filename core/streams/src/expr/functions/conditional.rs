@@ -1,7 +1,7 @@
 //! Functions that choose among their arguments.
 
 use super::compare::{self, CompareOp};
-use super::{Args, Function, VARIADIC, BoundCall, row};
+use super::{Args, BoundCall, Function, VARIADIC, row};
 use crate::chunk::kernel as arrow_error;
 use crate::expr::eval::{BoundNode, Value, apply};
 use crate::expr::typed::TypedNode;
@@ -40,9 +40,13 @@ pub(super) const TABLE: &[Function] = &[
         "greatest(a, b, ...): the largest; nulls are passed over",
         |a| extreme(a, CompareOp::Gt),
     ),
-    row("least", &[], (1, VARIADIC), "least(a, b, ...): the smallest; nulls are passed over", |a| {
-        extreme(a, CompareOp::Lt)
-    }),
+    row(
+        "least",
+        &[],
+        (1, VARIADIC),
+        "least(a, b, ...): the smallest; nulls are passed over",
+        |a| extreme(a, CompareOp::Lt),
+    ),
 ];
 
 fn coalesce(args: &mut Args<'_>) -> Result<BoundCall> {

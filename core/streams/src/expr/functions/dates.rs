@@ -2,8 +2,8 @@
 //! by a pattern.
 
 use super::strings::write_text;
-use super::time::{timestamp_kernel, part};
-use super::{Args, Function, BoundCall, row};
+use super::time::{part, timestamp_kernel};
+use super::{Args, BoundCall, Function, row};
 use crate::expr::datetime::{DAY_MS, date_of, unit_millis};
 use crate::expr::eval::{NumberArg, StringArg, int_column, strict};
 use crate::types::Type;
@@ -76,7 +76,11 @@ pub(super) const TABLE: &[Function] = &[
             Ok(BoundCall::Kernel(
                 Type::String,
                 write_text(|args, row, out| {
-                    write_strftime(NumberArg::ints(&args[0]).get(row), StringArg::of(&args[1]).at(row), out)
+                    write_strftime(
+                        NumberArg::ints(&args[0]).get(row),
+                        StringArg::of(&args[1]).at(row),
+                        out,
+                    )
                 }),
             ))
         },

@@ -38,8 +38,12 @@ pub(super) fn binary(args: &mut Args<'_>) -> Result<Option<BoundCall>> {
     let at = |x: i128, up: u8| x.checked_mul(pow10(up));
     let whole = (p1 - s1).max(p2 - s2);
     Ok(Some(match args.function {
-        "+" => binary_kernel(whole + places + 1, places, move |a, b| at(a, up1)?.checked_add(at(b, up2)?)),
-        "-" => binary_kernel(whole + places + 1, places, move |a, b| at(a, up1)?.checked_sub(at(b, up2)?)),
+        "+" => binary_kernel(whole + places + 1, places, move |a, b| {
+            at(a, up1)?.checked_add(at(b, up2)?)
+        }),
+        "-" => binary_kernel(whole + places + 1, places, move |a, b| {
+            at(a, up1)?.checked_sub(at(b, up2)?)
+        }),
         "*" if s1 + s2 > DIGITS_MAX => {
             return Err(args.error(format!(
                 "{} and {} give {} digits behind the point, and {DIGITS_MAX} are the most: cast \
@@ -53,7 +57,9 @@ pub(super) fn binary(args: &mut Args<'_>) -> Result<Option<BoundCall>> {
         "/" => {
             let scale = (s1 + 4).min(DIGITS_MAX);
             let up = scale - s1 + s2;
-            binary_kernel(p1.saturating_add(up).max(scale), scale, move |a, b| decimal::ratio(a, up, b))
+            binary_kernel(p1.saturating_add(up).max(scale), scale, move |a, b| {
+                decimal::ratio(a, up, b)
+            })
         }
         _ => binary_kernel((p1 - s1).min(p2 - s2) + places, places, move |a, b| {
             decimal::remainder(a, up1, b, up2)
@@ -86,7 +92,8 @@ pub(super) fn unary(args: &mut Args<'_>) -> Result<Option<BoundCall>> {
         "round" | "trunc" => {
             let to = if args.function == "round" { round } else { truncate };
             let constant = args.list.get(1).map(|d| {
-                d.constant().map(|d| NumberArg::ints(&super::super::Value::Scalar(d.clone())).get(0))
+                d.constant()
+                    .map(|d| NumberArg::ints(&super::super::Value::Scalar(d.clone())).get(0))
             });
             match constant {
                 // A number of digits that is the same for all rows is that of the result, too.

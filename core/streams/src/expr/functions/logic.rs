@@ -1,7 +1,7 @@
 //! and, or, not with three values: null is unknown, so `null AND false` is false and `null OR true`
 //! is true.
 
-use super::{Args, Function, VARIADIC, BoundCall, row};
+use super::{Args, BoundCall, Function, VARIADIC, row};
 use crate::chunk::kernel as arrow_error;
 use crate::types::Type;
 use arrow_arith::boolean::{and_kleene, not, or_kleene};
@@ -44,7 +44,8 @@ fn fold(args: &mut Args<'_>, absorbing: bool) -> Result<BoundCall> {
     }
     // Constants either settle it or say nothing.
     let value = |a: &BooleanArray| a.is_valid(0).then(|| a.value(0));
-    let known = |a: &super::super::typed::TypedNode| a.constant().and_then(|c| value(c.as_boolean()));
+    let known =
+        |a: &super::super::typed::TypedNode| a.constant().and_then(|c| value(c.as_boolean()));
     if let Some(i) = args.list.iter().position(|a| known(a) == Some(absorbing)) {
         return Ok(BoundCall::Done(args.list.swap_remove(i)));
     }

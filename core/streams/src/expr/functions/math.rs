@@ -2,7 +2,7 @@
 //! DataFusion share. What has no result is null.
 
 use super::arith::{float, floats2};
-use super::{Args, Function, BoundCall, row};
+use super::{Args, BoundCall, Function, row};
 use crate::expr::eval::{Kernel, NumberArg, int_column, strict};
 use crate::types::Type;
 use wellhead_base::Result;

@@ -5,16 +5,16 @@
 mod access;
 mod arith;
 mod bytes;
+mod characters;
 mod compare;
 mod conditional;
 mod dates;
 mod decimal_arith;
-mod characters;
 mod logic;
 mod math;
-mod substrings;
 mod nested;
 mod strings;
+mod substrings;
 mod time;
 
 use super::typed::{Args, BoundCall};

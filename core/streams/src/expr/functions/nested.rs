@@ -2,7 +2,7 @@
 //! count from the end.
 
 use super::compare::{self, CompareOp};
-use super::{Args, Function, BoundCall, access, row};
+use super::{Args, BoundCall, Function, access, row};
 use crate::chunk::kernel as arrow_error;
 use crate::expr::eval::{Kernel, NumberArg, StringArg, Value, strict};
 use crate::expr::json::{self, PathStep};

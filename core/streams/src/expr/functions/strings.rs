@@ -1,6 +1,6 @@
 //! Texts. Places count characters and begin at 1, as SQL has it.
 
-use super::{Args, Function, VARIADIC, BoundCall, row};
+use super::{Args, BoundCall, Function, VARIADIC, row};
 use crate::chunk::kernel as arrow_error;
 use crate::expr::eval::{Kernel, StringArg, Value, int_column, strict};
 use crate::types::Type;
@@ -182,7 +182,11 @@ fn join(args: &mut Args<'_>, propagate_null: bool) -> Result<BoundCall> {
     ))
 }
 /// A column of texts that lie one behind the other.
-fn string_column(data: Vec<u8>, lengths: Vec<usize>, nulls: Option<NullBuffer>) -> Result<ArrayRef> {
+fn string_column(
+    data: Vec<u8>,
+    lengths: Vec<usize>,
+    nulls: Option<NullBuffer>,
+) -> Result<ArrayRef> {
     let offsets = arrow_buffer::OffsetBuffer::<i32>::from_lengths(lengths);
     Ok(Arc::new(StringArray::try_new(offsets, data.into(), nulls).map_err(arrow_error)?))
 }

@@ -2,7 +2,7 @@
 //! 1; negative ones count from the end.
 
 use super::strings::{coerce_strings, write_text, write_text_with};
-use super::{Args, Function, BoundCall, row};
+use super::{Args, BoundCall, Function, row};
 use crate::expr::eval::{NumberArg, StringArg, Value, int_column, strict};
 use crate::types::Type;
 use arrow_array::BooleanArray;
@@ -59,7 +59,8 @@ pub(super) const TABLE: &[Function] = &[
         a.coerce(1, &Type::Int)?;
         Ok(text(|args, row, out| {
             let (s, n) = (StringArg::of(&args[0]).at(row), NumberArg::ints(&args[1]).get(row));
-            let from = if n < 0 { n.saturating_neg() } else { char_count(s).saturating_sub(n).max(0) };
+            let from =
+                if n < 0 { n.saturating_neg() } else { char_count(s).saturating_sub(n).max(0) };
             out.push_str(char_range(s, from, i64::MAX));
             true
         }))
@@ -104,7 +105,8 @@ pub(super) const TABLE: &[Function] = &[
             coerce_strings(a, 1)?;
             a.coerce(1, &Type::Int)?;
             Ok(text(|args, row, out| {
-                let (s, n) = (StringArg::of(&args[0]).at(row), NumberArg::ints(&args[1]).get(row).max(0));
+                let (s, n) =
+                    (StringArg::of(&args[0]).at(row), NumberArg::ints(&args[1]).get(row).max(0));
                 if n.checked_mul(s.len() as i64).is_none_or(|bytes| bytes > BYTES_MAX) {
                     return false;
                 }
@@ -231,7 +233,8 @@ pub(super) const TABLE: &[Function] = &[
                 Type::String,
                 write_text_with(move |cache: &mut RegexCache, args, row, out| {
                     let group = args.get(2).map_or(0, |g| NumberArg::ints(g).get(row));
-                    let Some(r) = cache.get(fixed.as_ref(), "", StringArg::of(&args[1]).at(row)) else {
+                    let Some(r) = cache.get(fixed.as_ref(), "", StringArg::of(&args[1]).at(row))
+                    else {
                         return false;
                     };
                     let s = StringArg::of(&args[0]).at(row);
@@ -259,7 +262,8 @@ pub(super) const TABLE: &[Function] = &[
             Ok(BoundCall::Kernel(
                 Type::String,
                 write_text_with(move |cache: &mut RegexCache, args, row, out| {
-                    let Some(r) = cache.get(fixed.as_ref(), &flags, StringArg::of(&args[1]).at(row))
+                    let Some(r) =
+                        cache.get(fixed.as_ref(), &flags, StringArg::of(&args[1]).at(row))
                     else {
                         return false;
                     };

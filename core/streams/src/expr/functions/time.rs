@@ -1,7 +1,7 @@
 //! Times: milliseconds since the epoch in UTC. A length of time is an int of milliseconds, which
 //! `INTERVAL '10' SECOND` is too.
 
-use super::{Args, Function, BoundCall, row};
+use super::{Args, BoundCall, Function, row};
 use crate::calendar::days_in;
 use crate::expr::datetime::{DAY_MS, date_of, days_of, unit_millis};
 use crate::expr::eval::{NumberArg, Value, int_column, strict};
@@ -213,7 +213,10 @@ fn bind_unit_function(
     Ok(timestamp_kernel(result, f))
 }
 /// A function of the only argument, a time.
-pub(super) fn timestamp_kernel(result: Type, f: Box<dyn Fn(i64) -> i64 + Send + Sync>) -> BoundCall {
+pub(super) fn timestamp_kernel(
+    result: Type,
+    f: Box<dyn Fn(i64) -> i64 + Send + Sync>,
+) -> BoundCall {
     let ty = result.clone();
     BoundCall::Kernel(
         result,

@@ -46,12 +46,17 @@ impl<'a> ExprConverter<'a> {
 
     fn convert(&self, e: &ast::Expr, depth: usize) -> Result<Expr> {
         if depth > DEPTH_MAX {
-            return Err(self.error_at(e, format!("the expression is nested more than {DEPTH_MAX} deep")));
+            return Err(
+                self.error_at(e, format!("the expression is nested more than {DEPTH_MAX} deep"))
+            );
         }
         let sub = |e: &ast::Expr| self.convert(e, depth + 1);
         Ok(match e {
             ast::Expr::Identifier(i) => {
-                self.names.column(&[&i.value], i.span.start).map_err(|x| self.error_at(e, x.message()))?.1
+                self.names
+                    .column(&[&i.value], i.span.start)
+                    .map_err(|x| self.error_at(e, x.message()))?
+                    .1
             }
             ast::Expr::CompoundIdentifier(parts) => self.path(e, parts, &[], depth)?,
             ast::Expr::CompoundFieldAccess { root, access_chain } => match &**root {
@@ -116,7 +121,8 @@ impl<'a> ExprConverter<'a> {
             ast::Expr::Like { negated, any: false, expr, pattern, escape_char: Some(by) }
             | ast::Expr::ILike { negated, any: false, expr, pattern, escape_char: Some(by) } => {
                 let name = if matches!(e, ast::Expr::Like { .. }) { "like" } else { "ilike" };
-                let pattern = like_pattern(pattern, by).map_err(|x| self.error_at(e, x.message()))?;
+                let pattern =
+                    like_pattern(pattern, by).map_err(|x| self.error_at(e, x.message()))?;
                 negate(*negated, call(name, [sub(expr)?, pattern.into()]))
             }
             ast::Expr::RLike { negated, expr, pattern, .. } => negate(
@@ -273,7 +279,11 @@ impl<'a> ExprConverter<'a> {
                         json::parse_path(&s).map_err(|x| self.error_at(right, x))?
                     }
                     Expr::Lit(Scalar::String(s)) => vec![json::PathStep::Key(s)],
-                    _ => return Err(self.error_at(right, "after -> and ->> stands a text or a number")),
+                    _ => {
+                        return Err(
+                            self.error_at(right, "after -> and ->> stands a text or a number")
+                        );
+                    }
                 };
                 let found = into_json(sub(left)?, steps);
                 return Ok(if let (B::LongArrow, Expr::Call { args, .. }) = (op, &found) {
@@ -343,7 +353,9 @@ impl<'a> ExprConverter<'a> {
     ) -> Result<Expr> {
         for a in chain {
             let step = match a {
-                ast::AccessExpr::Dot(ast::Expr::Identifier(i)) => json::PathStep::Key(i.value.clone()),
+                ast::AccessExpr::Dot(ast::Expr::Identifier(i)) => {
+                    json::PathStep::Key(i.value.clone())
+                }
                 ast::AccessExpr::Subscript(ast::Subscript::Index { index }) => match self
                     .convert(index, depth + 1)?
                 {
@@ -357,10 +369,14 @@ impl<'a> ExprConverter<'a> {
                         continue;
                     }
                 },
-                ast::AccessExpr::Dot(e) => return Err(self.error_at(e, "after a dot stands a name")),
+                ast::AccessExpr::Dot(e) => {
+                    return Err(self.error_at(e, "after a dot stands a name"));
+                }
                 ast::AccessExpr::Subscript(s) => {
-                    return Err(self
-                        .error_at(e, format!("[{s}] is not known here: one item is taken, as in [0]")));
+                    return Err(self.error_at(
+                        e,
+                        format!("[{s}] is not known here: one item is taken, as in [0]"),
+                    ));
                 }
             };
             base = into_json(base, vec![step]);
@@ -374,8 +390,9 @@ impl<'a> ExprConverter<'a> {
             ast::Value::Boolean(b) => (*b).into(),
             ast::Value::Null => Expr::Lit(Scalar::Null),
             ast::Value::HexStringLiteral(h) => {
-                let no =
-                    |_| self.error_at(e, format!("X'{h}' is not an even number of hexadecimal digits"));
+                let no = |_| {
+                    self.error_at(e, format!("X'{h}' is not an even number of hexadecimal digits"))
+                };
                 data_encoding::HEXLOWER_PERMISSIVE.decode(h.as_bytes()).map_err(no)?.into()
             }
             other => match string(other) {
@@ -405,7 +422,9 @@ impl<'a> ExprConverter<'a> {
         calendar: bool,
     ) -> Result<(i64, i64)> {
         if i.last_field.is_some() {
-            return Err(self.error_at(e, "an interval has one unit here, as in INTERVAL '90' MINUTE"));
+            return Err(
+                self.error_at(e, "an interval has one unit here, as in INTERVAL '90' MINUTE")
+            );
         }
         let text = match &*i.value {
             ast::Expr::Value(v) => match &v.value {
@@ -445,28 +464,33 @@ impl<'a> ExprConverter<'a> {
             || !f.within_group.is_empty()
             || f.null_treatment.is_some()
         {
-            return Err(
-                self.error_at(e, format!("{name} is called with its arguments and nothing else here"))
-            );
+            return Err(self.error_at(
+                e,
+                format!("{name} is called with its arguments and nothing else here"),
+            ));
         }
         let args = self.args(e, f)?;
-        let args = args.into_iter().map(|a| self.convert(a, depth + 1)).collect::<Result<Vec<_>>>()?;
+        let args =
+            args.into_iter().map(|a| self.convert(a, depth + 1)).collect::<Result<Vec<_>>>()?;
         self.scalar_call(e, &name.value, args)
     }
     /// The arguments of a function, which are expressions.
     fn args<'e>(&self, e: &ast::Expr, f: &'e ast::Function) -> Result<Vec<&'e ast::Expr>> {
         let list = match &f.args {
             ast::FunctionArguments::None => {
-                return Err(
-                    self.error_at(e, format!("{} is a function: call it as {}(...)", f.name, f.name))
-                );
+                return Err(self
+                    .error_at(e, format!("{} is a function: call it as {}(...)", f.name, f.name)));
             }
             ast::FunctionArguments::List(l)
                 if l.duplicate_treatment.is_none() && l.clauses.is_empty() =>
             {
                 &l.args
             }
-            _ => return Err(self.error_at(e, format!("{} takes expressions and nothing else", f.name))),
+            _ => {
+                return Err(
+                    self.error_at(e, format!("{} takes expressions and nothing else", f.name))
+                );
+            }
         };
         let one = |a: &'e ast::FunctionArg| match a {
             ast::FunctionArg::Unnamed(ast::FunctionArgExpr::Expr(x)) => Ok(x),

@@ -2,14 +2,14 @@
 //! the place from `source`, to what has no meaning here. In the `dialect`, quotes are for
 //! names, apostrophes for texts without backslashes, `a.b` and `a['b']` look into JSON.
 
+mod convert;
 mod dialect;
 pub(crate) mod nested_type;
-mod convert;
 mod source;
 mod unicode;
 
-pub use dialect::Sql;
 pub(crate) use convert::{ExprConverter, ParsedExpr, like_pattern, type_of};
+pub use dialect::Sql;
 pub(crate) use source::SourceText;
 
 use super::{DEPTH_MAX, Expr};
@@ -147,7 +147,12 @@ pub(crate) trait NameResolver {
     /// How many of the parts of `a.b.c` name a column, and the column.
     fn column(&self, parts: &[&str], at: Location) -> Result<(usize, Expr)>;
     /// A function that is no function of a row. None: look for it in the table.
-    fn function(&self, reader: &ExprConverter<'_>, name: &str, f: &ast::Function) -> Option<Result<Expr>>;
+    fn function(
+        &self,
+        reader: &ExprConverter<'_>,
+        name: &str,
+        f: &ast::Function,
+    ) -> Option<Result<Expr>>;
 }
 pub(crate) struct DefaultResolver;
 impl NameResolver for DefaultResolver {

@@ -29,14 +29,16 @@ impl SourceText<'_> {
     /// The parser's own error; it names the place itself, or it is where the parser stopped.
     pub fn parser(&self, e: ParserError, stopped: Location) -> Error {
         match e {
-            ParserError::TokenizerError(m) | ParserError::ParserError(m) => match split_location(&m) {
-                Some((what, at)) => self.error(at, what),
-                // The parser knows no place for what is missing at the end.
-                None if m.ends_with("found: EOF") => {
-                    Error::invalid_arg(format!("{m} (at the end)"))
+            ParserError::TokenizerError(m) | ParserError::ParserError(m) => {
+                match split_location(&m) {
+                    Some((what, at)) => self.error(at, what),
+                    // The parser knows no place for what is missing at the end.
+                    None if m.ends_with("found: EOF") => {
+                        Error::invalid_arg(format!("{m} (at the end)"))
+                    }
+                    None => self.error(stopped, m),
                 }
-                None => self.error(stopped, m),
-            },
+            }
             ParserError::RecursionLimitExceeded => {
                 self.error(stopped, format!("the expression is nested more than {DEPTH_MAX} deep"))
             }

@@ -75,11 +75,14 @@ impl AvroDecoder {
     }
     /// The timestamps among the columns of a record that lose digits.
     pub(super) fn truncated_timestamps(&self) -> Vec<&str> {
-        let Some(WriterPlan { schema, plan: ReadPlan::Record(plan), .. }) = self.sources.first() else {
+        let Some(WriterPlan { schema, plan: ReadPlan::Record(plan), .. }) = self.sources.first()
+        else {
             return Vec::new();
         };
         let one = |p: &ReadPlan| match p {
-            ReadPlan::Column(i, id) if self.fields[*i].ty == Type::Timestamp && schema.is_sub_millisecond(*id) => {
+            ReadPlan::Column(i, id)
+                if self.fields[*i].ty == Type::Timestamp && schema.is_sub_millisecond(*id) =>
+            {
                 Some(self.fields[*i].name.as_str())
             }
             _ => None,
@@ -104,7 +107,11 @@ impl AvroDecoder {
     }
     /// Reads the first of several records that lie one behind the other, without a head; where it
     /// ends.
-    pub(super) fn read_first(&self, records: &[u8], rows: &mut RowBuilder) -> Result<usize, String> {
+    pub(super) fn read_first(
+        &self,
+        records: &[u8],
+        rows: &mut RowBuilder,
+    ) -> Result<usize, String> {
         let source = &self.sources[0];
         let mut c = Cursor::new(&source.schema, records);
         field(&mut c, &source.plan, source.schema.root, &mut rows.columns)?;
@@ -129,8 +136,9 @@ impl AvroDecoder {
             .ok_or_else(|| format!("written under schema {id} where {} is read", known()))
     }
     fn single<'a>(&self, payload: &'a [u8]) -> Result<(&WriterPlan, &'a [u8]), String> {
-        let Some((head, record)) =
-            payload.split_first_chunk::<10>().filter(|(head, _)| head.starts_with(&single_object::MAGIC))
+        let Some((head, record)) = payload
+            .split_first_chunk::<10>()
+            .filter(|(head, _)| head.starts_with(&single_object::MAGIC))
         else {
             return Err(
                 "it does not begin as an object of Avro's single-object encoding".to_owned()
@@ -198,7 +206,9 @@ fn root(schema: &Schema, fields: &[Field], own: bool) -> Result<ReadPlan> {
     }
     match fields {
         [] => Ok(ReadPlan::Skip(schema.root)),
-        [f] if own && !schema.can_read(schema.root, &f.ty) => Err(schema.type_mismatch(schema.root, f)),
+        [f] if own && !schema.can_read(schema.root, &f.ty) => {
+            Err(schema.type_mismatch(schema.root, f))
+        }
         [_] => Ok(ReadPlan::Column(0, schema.root)),
         _ => Err(super::single_value_error(fields)),
     }
@@ -329,7 +339,10 @@ impl<'a> Cursor<'a> {
         let symbol = usize::try_from(i).ok().and_then(|i| symbols.get(i));
         symbol.map(String::as_str).ok_or_else(|| format!("symbol {i} of {}", symbols.len()))
     }
-    fn resolved_symbol(&mut self, symbols: &'a [Result<String, String>]) -> Result<&'a str, String> {
+    fn resolved_symbol(
+        &mut self,
+        symbols: &'a [Result<String, String>],
+    ) -> Result<&'a str, String> {
         let i = self.int()?;
         let symbol = usize::try_from(i)
             .ok()

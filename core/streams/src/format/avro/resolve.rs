@@ -187,16 +187,21 @@ impl Resolver<'_> {
             (Node::Union(branches), _) => {
                 let resolved: Vec<Result<Id, String>> =
                     branches.iter().map(|b| self.node(*b, r)).collect();
-                if let (false, Some(Err(why))) = (resolved.iter().any(Result::is_ok), resolved.first()) {
+                if let (false, Some(Err(why))) =
+                    (resolved.iter().any(Result::is_ok), resolved.first())
+                {
                     return Err(why.clone());
                 }
                 Node::Union(
-                    resolved.into_iter()
+                    resolved
+                        .into_iter()
                         .map(|m| m.unwrap_or_else(|why| self.add(Node::Never(why))))
                         .collect(),
                 )
             }
-            (Node::Record(writer_items), Node::Record(reader_items)) => self.record(writer_items, r, reader_items)?,
+            (Node::Record(writer_items), Node::Record(reader_items)) => {
+                self.record(writer_items, r, reader_items)?
+            }
             (Node::Array(a), Node::Array(b)) => Node::Array(self.node(*a, *b)?),
             (Node::Map(a), Node::Map(b)) => Node::Map(self.node(*a, *b)?),
             (Node::Enum(writer_items), Node::Enum(reader_items)) if self.same_name(w, r) => {
@@ -215,7 +220,10 @@ impl Resolver<'_> {
             (Node::Float, Node::Double) => Node::Float,
             (_, node) if self.matches(w, r) > Match::No => node.clone(),
             _ => {
-                return Err(format!("{} where the reader's schema has another type", self.describe(w)));
+                return Err(format!(
+                    "{} where the reader's schema has another type",
+                    self.describe(w)
+                ));
             }
         })
     }
@@ -230,17 +238,23 @@ impl Resolver<'_> {
         let mut found = vec![false; reader_items.len()];
         let mut fields = Vec::with_capacity(writer_items.len());
         for (name, w) in writer_items {
-            let by_alias =
-                || (0..reader_items.len()).find(|i| extra(*i).is_some_and(|e| e.aliases.contains(name)));
-            let Some(i) =
-                reader_items.iter().position(|(n, _)| n == name).or_else(by_alias).filter(|i| !found[*i])
+            let by_alias = || {
+                (0..reader_items.len())
+                    .find(|i| extra(*i).is_some_and(|e| e.aliases.contains(name)))
+            };
+            let Some(i) = reader_items
+                .iter()
+                .position(|(n, _)| n == name)
+                .or_else(by_alias)
+                .filter(|i| !found[*i])
             else {
                 // A field without a name is passed over.
                 fields.push((String::new(), *w));
                 continue;
             };
             found[i] = true;
-            let of = self.node(*w, reader_items[i].1).map_err(|e| format!("field \"{name}\": {e}"))?;
+            let of =
+                self.node(*w, reader_items[i].1).map_err(|e| format!("field \"{name}\": {e}"))?;
             fields.push((reader_items[i].0.clone(), of));
         }
         for (i, (name, of)) in reader_items.iter().enumerate().filter(|(i, _)| !found[*i]) {
@@ -260,7 +274,13 @@ impl Resolver<'_> {
 
 /// Appends a default as a writer would: it is JSON in which bytes are a text of the letters U+0000
 /// to U+00FF.
-fn encode_default(schema: &Schema, id: Id, v: &Value, out: &mut Vec<u8>, depth: u32) -> Result<(), String> {
+fn encode_default(
+    schema: &Schema,
+    id: Id,
+    v: &Value,
+    out: &mut Vec<u8>,
+    depth: u32,
+) -> Result<(), String> {
     if depth > DEPTH_MAX {
         return Err("it is too deep".to_owned());
     }
@@ -324,7 +344,13 @@ fn encode_default(schema: &Schema, id: Id, v: &Value, out: &mut Vec<u8>, depth: 
         (Node::Record(fields), Value::Object(members)) => {
             for (i, (name, f)) in fields.iter().enumerate() {
                 let own = || schema.field_attributes.get(&(id, i)).and_then(|e| e.default.as_ref());
-                encode_default(schema, *f, members.get(name).or_else(own).ok_or_else(wrong)?, out, depth)?;
+                encode_default(
+                    schema,
+                    *f,
+                    members.get(name).or_else(own).ok_or_else(wrong)?,
+                    out,
+                    depth,
+                )?;
             }
         }
         (Node::Union(branches), _) => {

@@ -93,8 +93,15 @@ impl Schema {
         let parsed = Avro::parse(text).map_err(invalid_schema)?;
         let (nodes, named, field_attributes, logical) = Default::default();
         let fingerprint = single_object::fingerprint(&parsed);
-        let schema =
-            Schema { nodes, root: 0, named, field_attributes, logical, logical_json: false, fingerprint };
+        let schema = Schema {
+            nodes,
+            root: 0,
+            named,
+            field_attributes,
+            logical,
+            logical_json: false,
+            fingerprint,
+        };
         let mut builder = Builder { parsed: &parsed, ids: HashMap::new(), schema };
         let root = builder.node(&parsed.root)?;
         Ok(Schema { root, ..builder.schema })
@@ -325,12 +332,15 @@ impl<'a> Builder<'a> {
                 let mut columns = Vec::new();
                 for (position, field) in fields.iter().enumerate() {
                     if field.name.is_empty() {
-                        return Err(invalid_schema(format!("a field of \"{name}\" has an empty name")));
+                        return Err(invalid_schema(format!(
+                            "a field of \"{name}\" has an empty name"
+                        )));
                     }
                     let default = field.default.as_ref().map(Json::to_value);
-                    self.schema
-                        .field_attributes
-                        .insert((id, position), FieldAttributes { aliases: field.aliases.clone(), default });
+                    self.schema.field_attributes.insert(
+                        (id, position),
+                        FieldAttributes { aliases: field.aliases.clone(), default },
+                    );
                     columns.push((field.name.clone(), self.node(&field.node)?));
                 }
                 Node::Record(columns)

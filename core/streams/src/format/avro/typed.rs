@@ -18,7 +18,8 @@ impl Schema {
             // Connect's converters write a map with other keys than strings as an array of entries.
             (Node::Array(of), Type::Map(key, value)) => match self.node(*of) {
                 Node::Record(entry) => {
-                    self.can_read_field(entry, "key", key) && self.can_read_field(entry, "value", value)
+                    self.can_read_field(entry, "key", key)
+                        && self.can_read_field(entry, "value", value)
                 }
                 _ => false,
             },

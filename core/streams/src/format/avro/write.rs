@@ -72,7 +72,8 @@ impl AvroEncoder {
         }
         if let (inner, Some(null)) = schema.nullable(schema.root) {
             debug_assert!(inner != schema.root);
-            plan = vec![WritePlan::Record(Some((null, 1 - null, (0..fields.len()).collect())), plan)];
+            plan =
+                vec![WritePlan::Record(Some((null, 1 - null, (0..fields.len()).collect())), plan)];
         }
         Ok(AvroEncoder { schema, plan, fields: fields.to_vec(), header, single_value: false })
     }
@@ -405,7 +406,9 @@ fn bytes(node: &Node, x: &[u8], out: &mut Vec<u8>) -> Result<(), String> {
 fn time_node(schema: &Schema, id: Id) -> Option<Node> {
     match schema.logical.get(&id)? {
         LogicalType::Date => Some(Node::Date),
-        LogicalType::Timestamp { per_ms } | LogicalType::Time { per_ms } => Some(Node::Time(*per_ms)),
+        LogicalType::Timestamp { per_ms } | LogicalType::Time { per_ms } => {
+            Some(Node::Time(*per_ms))
+        }
         _ => None,
     }
 }

@@ -5,7 +5,7 @@
 
 use crate::format::column::{Column, RowBuilder};
 use crate::format::logical::{LogicalType, RawValue};
-use crate::format::{Decoded, Decoder, from_base64, json, not_utf8, text, strip_bom};
+use crate::format::{Decoded, Decoder, from_base64, json, not_utf8, strip_bom, text};
 use crate::types::{Field, Type};
 use arrow_array::Array;
 use arrow_array::cast::AsArray;
@@ -201,7 +201,9 @@ fn append(node: Option<&Node>, value: &[u8], column: &mut Column) -> Result<(), 
     match (column.ty(), value[0]) {
         (Type::Struct(_), b'{') => {
             json::children(value, |name, value| {
-                column.struct_field(name.as_bytes()).map_or(Ok(()), |m| append(child(name), value, m))
+                column
+                    .struct_field(name.as_bytes())
+                    .map_or(Ok(()), |m| append(child(name), value, m))
             })?;
             column.end_struct();
             return Ok(());

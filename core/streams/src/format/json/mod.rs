@@ -42,7 +42,7 @@ use super::column::Column;
 use super::{Decoded, Decoder};
 use crate::types::{Field, Type};
 pub(crate) use nested::{append, children};
-use scan::{SyntaxError, Scanner};
+use scan::{Scanner, SyntaxError};
 use shape::{Leaf, ShapeCache};
 pub(crate) use write::{JsonEncoder, write_text, write_value};
 
@@ -169,7 +169,12 @@ impl Decoder for JsonDecoder {
 }
 
 /// Finds the fields' values in a record.
-fn scan_record(bytes: &[u8], names: &FieldNames, work: &mut ScanState, out: &mut [Span]) -> Result<(), SyntaxError> {
+fn scan_record(
+    bytes: &[u8],
+    names: &FieldNames,
+    work: &mut ScanState,
+    out: &mut [Span],
+) -> Result<(), SyntaxError> {
     if bytes.len() >= ESCAPED as usize {
         return Err(SyntaxError { at: 0, what: "more than 2 GiB" });
     }

@@ -92,15 +92,18 @@ fn fast_int(bytes: &[u8], from: usize, to: usize) -> Option<i64> {
     let n = to.wrapping_sub(from);
     let a = load(bytes, from);
     if n.wrapping_sub(1) < 8 {
-        return (non_digit_mask(a) & low_bytes_mask(n) == 0).then(|| parse_leading_digits(a, n) as i64);
+        return (non_digit_mask(a) & low_bytes_mask(n) == 0)
+            .then(|| parse_leading_digits(a, n) as i64);
     }
     if n.wrapping_sub(9) < 8 {
         let b = load(bytes, from + 8);
-        return ((non_digit_mask(a) | (non_digit_mask(b) & low_bytes_mask(n - 8))) == 0).then(|| {
-            const TENS: [u64; 9] =
-                [1, 10, 100, 1000, 10_000, 100_000, 1_000_000, 10_000_000, 100_000_000];
-            (parse_eight_digits(a) * TENS[n - 8] + parse_leading_digits(b, n - 8)) as i64
-        });
+        return ((non_digit_mask(a) | (non_digit_mask(b) & low_bytes_mask(n - 8))) == 0).then(
+            || {
+                const TENS: [u64; 9] =
+                    [1, 10, 100, 1000, 10_000, 100_000, 1_000_000, 10_000_000, 100_000_000];
+                (parse_eight_digits(a) * TENS[n - 8] + parse_leading_digits(b, n - 8)) as i64
+            },
+        );
     }
     None
 }
@@ -149,8 +152,9 @@ pub(super) fn value(text: &[u8], escaped: bool, column: &mut Column) -> Result<(
             column.int(int(text).ok_or_else(|| mismatch(text, "a whole number of milliseconds"))?);
         }
         Type::Timestamp if first == b'"' => {
-            let ms = unquote(text, escaped)
-                .and_then(|t| calendar::parse(&t).ok_or_else(|| mismatch(text, "a time in ISO 8601")))?;
+            let ms = unquote(text, escaped).and_then(|t| {
+                calendar::parse(&t).ok_or_else(|| mismatch(text, "a time in ISO 8601"))
+            })?;
             column.int(ms);
         }
         Type::Float if number => {

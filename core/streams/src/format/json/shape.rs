@@ -7,7 +7,7 @@
 //! the outcome.
 
 use super::scan::{Scanner, load};
-use super::{Span, ScanState};
+use super::{ScanState, Span};
 
 /// A value that the scan passed.
 #[derive(Clone, Copy, Debug)]

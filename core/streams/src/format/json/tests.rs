@@ -271,7 +271,8 @@ fn near_misses_of_a_shape() {
             Some(first.as_bytes()),
             Some(second.as_bytes()),
         ];
-        let (p, u) = (JsonDecoder::new(&fs).decode(&rows), JsonDecoder::unpredicted(&fs).decode(&rows));
+        let (p, u) =
+            (JsonDecoder::new(&fs).decode(&rows), JsonDecoder::unpredicted(&fs).decode(&rows));
         assert_eq!(p.columns, u.columns, "{first} then {second}");
         assert_eq!(p.bad, u.bad, "{first} then {second}");
     }

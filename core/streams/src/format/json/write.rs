@@ -28,7 +28,10 @@ impl JsonEncoder {
             h.push(b':');
             h
         };
-        JsonEncoder { fields: fields.to_vec(), prefixes: fields.iter().enumerate().map(head).collect() }
+        JsonEncoder {
+            fields: fields.to_vec(),
+            prefixes: fields.iter().enumerate().map(head).collect(),
+        }
     }
 }
 

@@ -403,14 +403,22 @@ impl<'a> Builder<'a> {
         }
         fields.sort_by_key(|f| f.number);
         if fields.windows(2).any(|w| w[0].number == w[1].number) {
-            return Err(invalid_descriptors(format!("\"{}\" has two fields of one number", m.name)));
+            return Err(invalid_descriptors(format!(
+                "\"{}\" has two fields of one number",
+                m.name
+            )));
         }
         let names: std::collections::HashSet<&str> =
             fields.iter().map(|f| f.name.as_str()).collect();
         if names.len() < fields.len() {
             return Err(invalid_descriptors(format!("\"{}\" has two fields of one name", m.name)));
         }
-        Ok(Message { name: m.name.clone(), fields, map_entry: m.map_entry, indexes: m.indexes.clone() })
+        Ok(Message {
+            name: m.name.clone(),
+            fields,
+            map_entry: m.map_entry,
+            indexes: m.indexes.clone(),
+        })
     }
     fn field(&self, f: &RawMessage, features: Features, of_map: bool) -> Result<FieldDef> {
         let features = features.with(f, 8, 21)?;

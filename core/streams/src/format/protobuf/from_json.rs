@@ -5,9 +5,9 @@
 //! or numbers, bytes base64, timestamps milliseconds or ISO 8601, a map is an object. What fits no
 //! field is an error.
 
-use super::descriptor::{FieldDef, Kind, DescriptorSet};
+use super::descriptor::{DescriptorSet, FieldDef, Kind};
 use super::wire::{put_tag, put_varint};
-use super::write::{integer, insert_length, timestamp};
+use super::write::{insert_length, integer, timestamp};
 use crate::calendar;
 use crate::format::BASE64;
 use base64::Engine;
@@ -68,9 +68,10 @@ impl DescriptorSet {
                 }
                 Ok(())
             }
-            _ if f.repeated => {
-                Err(format!("{v}, where there is {}", if self.is_map(f) { "a map" } else { "a list" }))
-            }
+            _ if f.repeated => Err(format!(
+                "{v}, where there is {}",
+                if self.is_map(f) { "a map" } else { "a list" }
+            )),
             v => {
                 let start = out.len();
                 put_tag(f.number, f.kind.wire_type(), out);

@@ -4,7 +4,7 @@
 mod nested;
 
 use super::DEPTH_MAX;
-use super::descriptor::{FieldDef, Kind, Message, DescriptorSet};
+use super::descriptor::{DescriptorSet, FieldDef, Kind, Message};
 use super::wire::{Fields, Value, unzigzag};
 use crate::format::column::{Column, RowBuilder};
 use crate::format::{Decoded, Decoder, json, not_utf8, write_base64};
@@ -140,7 +140,8 @@ impl ProtobufDecoder {
     }
     /// The columns get what was noted.
     fn finish(&self, row: &mut Row, rows: &mut RowBuilder) -> Result<(), String> {
-        for ((target, pending), column) in self.targets.iter().zip(&row.pending).zip(&mut rows.columns)
+        for ((target, pending), column) in
+            self.targets.iter().zip(&row.pending).zip(&mut rows.columns)
         {
             let f = &target.field;
             let done = match pending {
@@ -155,7 +156,9 @@ impl ProtobufDecoder {
                     let entries: Vec<Value> = parts.iter().map(|p| Value::Bytes(p)).collect();
                     self.append_field(f, &entries, column)
                 }
-                PendingValue::Nothing if self.set.is_map(f) => column.bytes(b"{}").map_err(str::to_owned),
+                PendingValue::Nothing if self.set.is_map(f) => {
+                    column.bytes(b"{}").map_err(str::to_owned)
+                }
                 _ if f.repeated && !self.set.is_map(f) => column.list().map_err(str::to_owned),
                 PendingValue::Nothing if f.presence => {
                     column.null();

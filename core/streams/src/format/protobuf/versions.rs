@@ -4,7 +4,7 @@
 //! Protobuf's records name their fields by numbers, so that one table of all that ever were reads
 //! every version.
 
-use super::descriptor::{FieldDef, Kind, Message, DescriptorSet};
+use super::descriptor::{DescriptorSet, FieldDef, Kind, Message};
 use super::wire::put_varint;
 use wellhead_base::{Error, Result};
 
@@ -38,7 +38,10 @@ impl DescriptorSet {
     pub fn all_messages(descriptors: &[u8]) -> Result<Vec<DescriptorSet>> {
         let (set, last) = DescriptorSet::tables(descriptors)?;
         let is = |i: &usize| !set.messages[*i].map_entry;
-        Ok((last..set.messages.len()).filter(is).map(|root| DescriptorSet { root, ..set.clone() }).collect())
+        Ok((last..set.messages.len())
+            .filter(is)
+            .map(|root| DescriptorSet { root, ..set.clone() })
+            .collect())
     }
     /// With the fields that the messages had in an older version.
     pub fn merge_older(mut self, older: DescriptorSet) -> DescriptorSet {

@@ -1,6 +1,6 @@
 //! Columns to messages, fields in the order of their numbers.
 
-use super::descriptor::{FieldDef, Kind, DescriptorSet};
+use super::descriptor::{DescriptorSet, FieldDef, Kind};
 use super::wire::{put_tag, put_varint, zigzag};
 use crate::format::{Encoder, check_columns, integers};
 use crate::types::{Field, Type, nested};

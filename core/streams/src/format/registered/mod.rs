@@ -14,8 +14,8 @@
 //! **What cannot be read**: schemas that a header names, other messages of a Protobuf file than the
 //! one that is read, and records that clients encrypted; each is told with its reason.
 
-mod json_schema;
 mod generate;
+mod json_schema;
 mod read;
 #[cfg(test)]
 mod tests;

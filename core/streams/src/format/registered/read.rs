@@ -67,19 +67,26 @@ impl RegistryDecoder {
                 };
                 Box::new(avro::AvroDecoder::new(&options, &self.fields)?)
             }
-            SchemaKind::Protobuf => Box::new(protobuf::ProtobufDecoder::new(self.format.descriptor_set()?, &self.fields)?),
+            SchemaKind::Protobuf => Box::new(protobuf::ProtobufDecoder::new(
+                self.format.descriptor_set()?,
+                &self.fields,
+            )?),
             SchemaKind::Json => Box::new(json::JsonDecoder::new(&self.fields)),
         })
     }
     /// All schemas that there are can be read.
     fn index_schemas(&mut self) {
-        let protobuf =
-            if self.format.kind() == SchemaKind::Protobuf { self.format.descriptor_set().ok() } else { None };
+        let protobuf = if self.format.kind() == SchemaKind::Protobuf {
+            self.format.descriptor_set().ok()
+        } else {
+            None
+        };
         for s in &self.format.schemas {
             let known = match &protobuf {
                 None => Ok(KnownSchema { set: None }),
                 Some(all) => {
-                    let own = descriptors(s).and_then(|d| protobuf::DescriptorSet::parse(&d, all.name()));
+                    let own =
+                        descriptors(s).and_then(|d| protobuf::DescriptorSet::parse(&d, all.name()));
                     own.map(|set| KnownSchema { set: Some(set) })
                         .map_err(|e| format!("written under schema {}: {}", s.id, e.message()))
                 }
@@ -153,7 +160,9 @@ impl RegistryDecoder {
         }
         match self.ids.get(&id) {
             Some(Err(why)) => return Err(Rejection::BadRecord(why.clone())),
-            Some(Ok(KnownSchema { set: Some(set) })) => return set.skip_indexes(rest).map_err(Rejection::BadRecord),
+            Some(Ok(KnownSchema { set: Some(set) })) => {
+                return set.skip_indexes(rest).map_err(Rejection::BadRecord);
+            }
             _ => {}
         }
         self.last = Some(id);
@@ -173,7 +182,9 @@ impl Decoder for RegistryDecoder {
                     bad.push((row, why));
                     None
                 }
-                Some(Err(Rejection::Fatal(e))) => return Decoded { stop: Some(e), ..Decoded::default() },
+                Some(Err(Rejection::Fatal(e))) => {
+                    return Decoded { stop: Some(e), ..Decoded::default() };
+                }
             });
         }
         let mut all = match &mut self.inner {

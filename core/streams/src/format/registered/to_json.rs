@@ -1,7 +1,7 @@
 //! Framed records as people read them: all of a record as JSON, whatever its schema is.
 
 use super::descriptors;
-use crate::format::{Decoded, Decoder, Format, to_base64, frame, protobuf};
+use crate::format::{Decoded, Decoder, Format, frame, protobuf, to_base64};
 use crate::registry::{RegisteredSchema, Registry, SchemaKind};
 use crate::types::{Field, Type};
 use arrow_array::{Array, cast::AsArray};
@@ -46,7 +46,8 @@ impl Whole {
                     "the registry at {} has no schema {id}",
                     self.registry.shown()
                 )),
-                Some(s) => rendering_for(&s).unwrap_or_else(|e| Rendering::Unreadable(e.message().to_owned())),
+                Some(s) => rendering_for(&s)
+                    .unwrap_or_else(|e| Rendering::Unreadable(e.message().to_owned())),
             };
             self.ids.insert(id, rendering);
         }

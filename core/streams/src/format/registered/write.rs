@@ -29,8 +29,11 @@ impl RegistryEncoder {
                 Some(generate::schema(kind, name, fields, of.is_single_value(fields))?)
             }
         };
-        let message =
-            if kind == SchemaKind::Protobuf { of.descriptor_set()?.name().to_owned() } else { String::new() };
+        let message = if kind == SchemaKind::Protobuf {
+            of.descriptor_set()?.name().to_owned()
+        } else {
+            String::new()
+        };
         let format = |schema: &str, id: Option<u32>| -> Result<Format> {
             Ok(match (kind, id) {
                 (SchemaKind::Avro, id) => {
@@ -53,7 +56,13 @@ impl RegistryEncoder {
                 (format(text.as_deref().unwrap_or_default(), None)?.encoder(fields)?, None)
             }
         };
-        Ok(RegistryEncoder { format: of.clone(), fields: fields.to_vec(), unframed, schema, framed })
+        Ok(RegistryEncoder {
+            format: of.clone(),
+            fields: fields.to_vec(),
+            unframed,
+            schema,
+            framed,
+        })
     }
 }
 
@@ -66,7 +75,11 @@ impl Encoder for RegistryEncoder {
     ) -> Result<()> {
         if let Some(schema) = &self.schema {
             let kind = self.format.kind();
-            let id = Registry::at(&self.format.registry)?.register(&self.format.subject, kind, schema)?;
+            let id = Registry::at(&self.format.registry)?.register(
+                &self.format.subject,
+                kind,
+                schema,
+            )?;
             let format = match kind {
                 SchemaKind::Json => Format::FramedJson { schema_id: Some(id) },
                 _ => Format::Avro { schema: schema.clone(), framed: true, schema_id: Some(id) },

@@ -187,7 +187,8 @@ impl Operator for SubscriptionSender {
             let result =
                 old.as_ref().and_then(|o| o.result).map(|(left, right)| (left.or(old_row), right));
             let version = row.map_or(DELETED_VERSION, |r| version(foreign_key, r));
-            LeftEntry { version, had_previous: old_row.is_some(), foreign_key, row, result }.write(&mut entry);
+            LeftEntry { version, had_previous: old_row.is_some(), foreign_key, row, result }
+                .write(&mut entry);
             table.put(key, &entry, time);
             let (headers, first) = (chunk.headers_of(i), subscriptions.times.len());
             match foreign_key {
@@ -201,7 +202,8 @@ impl Operator for SubscriptionSender {
                     subscriptions.push(Some(w), key, Some(version), true, time);
                 }
             }
-            (first..subscriptions.times.len()).for_each(|at| subscriptions.headers.encode_header(at, headers));
+            (first..subscriptions.times.len())
+                .for_each(|at| subscriptions.headers.encode_header(at, headers));
         }
         cx.skip(&chunk, skipped, NO_KEY);
         let mut columns = self.foreign_key.decode_keys(subscriptions.key.iter())?;
@@ -209,7 +211,9 @@ impl Operator for SubscriptionSender {
         columns.push(Arc::new(subscriptions.version.finish()));
         columns.push(Arc::new(subscriptions.subscribe.finish()));
         let headers = subscriptions.headers.finish(subscriptions.times.len());
-        cx.emit(Chunk::new(self.schema.clone(), columns, subscriptions.times).with_headers(headers));
+        cx.emit(
+            Chunk::new(self.schema.clone(), columns, subscriptions.times).with_headers(headers),
+        );
         Ok(())
     }
 }
@@ -337,8 +341,10 @@ impl Operator for SubscriptionReceiver {
 impl Store for SubscriptionReceiver {
     fn drain(&mut self, each: &mut crate::state::OnKey<'_>) {
         for name in std::mem::take(&mut self.dirty) {
-            let value =
-                self.subscriptions.get(&name).map(|(v, t)| [v.to_be_bytes(), t.to_be_bytes()].concat());
+            let value = self
+                .subscriptions
+                .get(&name)
+                .map(|(v, t)| [v.to_be_bytes(), t.to_be_bytes()].concat());
             each(&name, value.as_deref());
         }
     }
@@ -432,7 +438,9 @@ impl Operator for ResponseResolver {
                 // As Kafka Streams does, a key that had a row before is taken back without a look
                 // at whether it had a result. A reader that counts what is taken back is told of
                 // real results alone.
-                (None, None) if stored.had_previous && !self.emit_old_values => emit(Op::Delete, None, None),
+                (None, None) if stored.had_previous && !self.emit_old_values => {
+                    emit(Op::Delete, None, None)
+                }
                 (None, None) => {}
                 (None, Some(l)) => emit(Op::Insert, Some(l), response),
                 (Some((l, r)), None) => emit(Op::Delete, l.or(stored.row), r),

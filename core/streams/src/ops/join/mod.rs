@@ -3,13 +3,13 @@
 //! (by a foreign key). What they share is in `sides`.
 
 mod foreign_key;
-mod temporal;
 mod lookup;
 mod sides;
 mod streams;
 mod tables;
+mod temporal;
 
-pub use foreign_key::{SubscriptionReceiver, ResponseResolver, SubscriptionSender};
+pub use foreign_key::{ResponseResolver, SubscriptionReceiver, SubscriptionSender};
 
 use super::Operator;
 use crate::plan::{Checked, CheckedNode, Join, Kind};

@@ -207,8 +207,9 @@ impl StreamStreamJoin {
         let (from, to) = self.window(port, time);
         let mut found = std::mem::take(&mut self.found);
         found.clear();
-        for (s, segment) in
-            self.sides[other].segments.range(from.div_euclid(self.segment_ms)..=to.div_euclid(self.segment_ms))
+        for (s, segment) in self.sides[other]
+            .segments
+            .range(from.div_euclid(self.segment_ms)..=to.div_euclid(self.segment_ms))
         {
             for n in segment.entries_of(key) {
                 let e = &segment.entries[n as usize];
@@ -236,7 +237,8 @@ impl StreamStreamJoin {
         self.found = found;
         self.seq += 1;
         let location = self.put(port, key, value, time, self.seq, matched);
-        let segment = self.sides[port].segments.get_mut(&location.1).expect("the row was put into it");
+        let segment =
+            self.sides[port].segments.get_mut(&location.1).expect("the row was put into it");
         segment.mark(location.2);
     }
     /// `value`: the row and its headers.
@@ -251,7 +253,8 @@ impl StreamStreamJoin {
     ) -> RowLocation {
         let s = time.div_euclid(self.segment_ms);
         let value = (value.0, if matched { &[] } else { value.1 });
-        let n = self.sides[side].segments.entry(s).or_default().push(key, value, time, seq, matched);
+        let n =
+            self.sides[side].segments.entry(s).or_default().push(key, value, time, seq, matched);
         let location = (side, s, n);
         if !matched {
             self.unmatched.insert((self.end(side, time), seq), location);
@@ -261,7 +264,8 @@ impl StreamStreamJoin {
 
     /// Rows whose window is over come out alone.
     fn close(&mut self, out: &mut JoinOutput) {
-        while let Some(first) = self.unmatched.first_entry().filter(|e| e.key().0 < self.stream_time)
+        while let Some(first) =
+            self.unmatched.first_entry().filter(|e| e.key().0 < self.stream_time)
         {
             let (side, s, n) = first.remove();
             let segment = self.sides[side]
@@ -279,7 +283,8 @@ impl StreamStreamJoin {
         }
     }
     fn expire(&mut self) {
-        let first = self.stream_time.saturating_sub(self.retention_ms()).div_euclid(self.segment_ms);
+        let first =
+            self.stream_time.saturating_sub(self.retention_ms()).div_euclid(self.segment_ms);
         for side in &mut self.sides {
             while let Some(e) = side.segments.first_entry().filter(|e| *e.key() < first) {
                 e.remove();
@@ -287,7 +292,12 @@ impl StreamStreamJoin {
         }
     }
     /// `chunk` came on `port`; without one everything comes out of the state.
-    fn emit_results(&self, chunk: Option<(usize, &Chunk)>, out: JoinOutput, cx: &mut Cx<'_>) -> Result<()> {
+    fn emit_results(
+        &self,
+        chunk: Option<(usize, &Chunk)>,
+        out: JoinOutput,
+        cx: &mut Cx<'_>,
+    ) -> Result<()> {
         if out.times.is_empty() {
             return Ok(());
         }
@@ -461,7 +471,14 @@ impl Store for StreamStreamJoin {
                 }
                 matched => matched == 0,
             };
-            self.put(side, key, (value, headers), time, seq, !waits || !self.how.emits_unmatched(side));
+            self.put(
+                side,
+                key,
+                (value, headers),
+                time,
+                seq,
+                !waits || !self.how.emits_unmatched(side),
+            );
         }
         Ok(())
     }
@@ -490,7 +507,8 @@ impl Store for StreamStreamJoin {
                 + s.entries.capacity() * size_of::<Entry>()
                 + s.arena.capacity()
         };
-        let waiting = self.unmatched.len() * (size_of::<(i64, u64)>() + size_of::<RowLocation>()) * 3 / 2;
+        let waiting =
+            self.unmatched.len() * (size_of::<(i64, u64)>() + size_of::<RowLocation>()) * 3 / 2;
         self.sides.iter().flat_map(|s| s.segments.values()).map(one).sum::<usize>() + waiting
     }
     fn time(&self) -> Option<i64> {

@@ -28,7 +28,12 @@ impl TableTableJoin {
         how: How,
     ) -> TableTableJoin {
         let tables = [node.inputs[0].node, node.inputs[1].node];
-        TableTableJoin { schema: node.schema.clone(), how, codecs: sides::codecs(left, right), tables }
+        TableTableJoin {
+            schema: node.schema.clone(),
+            how,
+            codecs: sides::codecs(left, right),
+            tables,
+        }
     }
 }
 

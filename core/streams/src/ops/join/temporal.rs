@@ -71,7 +71,12 @@ struct JoinOutput {
 }
 
 impl TemporalJoin {
-    pub fn new(node: &CheckedNode, left: &CheckedNode, right: &CheckedNode, j: &Join) -> TemporalJoin {
+    pub fn new(
+        node: &CheckedNode,
+        left: &CheckedNode,
+        right: &CheckedNode,
+        j: &Join,
+    ) -> TemporalJoin {
         TemporalJoin {
             schema: node.schema.clone(),
             how: j.how,

@@ -4,12 +4,12 @@ use super::target::{ObservedState, TargetState};
 use super::{Deployer, consumed, emits_events, history_sources, store_node};
 use crate::engine::{Checkpoint, Engine, RepartitionMode, TaskId};
 use crate::plan::{Kind, NodeKind, NodeOp, SourceKind};
-use crate::run::writer::RecordWriter;
 use crate::run::fragments::FragmentAssembler;
-use crate::run::input::{with_input_batch, pause_waiting};
+use crate::run::input::{pause_waiting, with_input_batch};
 use crate::run::manifest::{CommittedOffsets, FIRST_OFFSET, GENERATION, checkpoint};
 use crate::run::ranges::{OffsetRanges, partition_of, partitions_of};
-use crate::run::restore::{store_checkpoint, restore_error};
+use crate::run::restore::{restore_error, store_checkpoint};
+use crate::run::writer::RecordWriter;
 use crate::run::{Rebuild, sink_ownership, topics};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -41,8 +41,13 @@ impl Deployer<'_> {
             functions.chunks.values_mut().for_each(|f| *f = Arc::new(|_| Ok(())));
         }
         let plan = Arc::new(target.plan.clone());
-        let mut engine =
-            Engine::new(plan, functions, options.clone(), &observed.counts, RepartitionMode::Local)?;
+        let mut engine = Engine::new(
+            plan,
+            functions,
+            options.clone(),
+            &observed.counts,
+            RepartitionMode::Local,
+        )?;
         topics::create_missing(cluster, &engine, &options, self.config, true)?;
         engine.open_all()?;
 
@@ -61,7 +66,8 @@ impl Deployer<'_> {
                 offsets.insert(tp, old.unwrap_or(new));
             }
         }
-        let table_rows = self.replay(&mut engine, writer, observed, target, repeats, &mut offsets)?;
+        let table_rows =
+            self.replay(&mut engine, writer, observed, target, repeats, &mut offsets)?;
         let mut changelogs = self.migrate(writer, observed, target)?;
         for store in target.rebuilds.keys() {
             let subtopology = target.plan.nodes[store_node(&target.plan, store)].subtopology;
@@ -100,7 +106,9 @@ impl Deployer<'_> {
             })?;
         }
         writer.flush()?;
-        let mark = sink_ownership::encode_sink_ids(&sink_ownership::committed_sink_ids(observed.committed.values()));
+        let mark = sink_ownership::encode_sink_ids(&sink_ownership::committed_sink_ids(
+            observed.committed.values(),
+        ));
         let offsets = offsets.into_iter().map(|(tp, (offset, checkpoint))| {
             sink_ownership::offset_with_metadata(
                 &tp,
@@ -296,7 +304,9 @@ impl Deployer<'_> {
                 && gaps.keys().any(|tp| *tp.topic == source.topic)
                 && self.connection.cluster.is_compacted(&source.topic)?
             {
-                return Err(self.rebuild_error(rebuild, &format!("{} has been compacted", source.topic)));
+                return Err(
+                    self.rebuild_error(rebuild, &format!("{} has been compacted", source.topic))
+                );
             }
         }
         Ok(())

@@ -5,7 +5,9 @@ use super::target::{ObservedState, describe};
 use crate::engine::{Engine, KeyEncoding, KeyGroup, MARKER, RepartitionMode, TaskId};
 use crate::evolve::{self, StoreChange};
 use crate::plan::Checked;
-use crate::run::manifest::{self, CommittedOffsets, ManifestHistory, InternalTopic, Manifest, MisplacedRecord};
+use crate::run::manifest::{
+    self, CommittedOffsets, InternalTopic, Manifest, ManifestHistory, MisplacedRecord,
+};
 use crate::run::placement::{self, KeyReader, SampledKey};
 use crate::run::ranges::{Connection, OffsetRanges, partition_of, partitions_of};
 use crate::run::topics;
@@ -112,7 +114,8 @@ impl Deployer<'_> {
             let topic = options.changelog_topic(&layout.name);
             let Some(&partitions) = observed.topics.get(&topic) else { continue };
             let changes = evolve::compare(std::slice::from_ref(&layout), plan);
-            let fits = changes.iter().filter(|(_, change)| !matches!(change, StoreChange::Rebuild(_)));
+            let fits =
+                changes.iter().filter(|(_, change)| !matches!(change, StoreChange::Rebuild(_)));
             let mut names = std::iter::once(&layout.name).chain(fits.map(|(name, _)| name));
             let Some(name) = names.find(|name| found.stores.contains_key(*name)) else { continue };
             let at = super::store_node(plan, name);
@@ -131,7 +134,13 @@ impl Deployer<'_> {
     }
 
     /// Whether the last entries of a changelog have the layout of the store.
-    fn can_restore(&self, observed: &ObservedState, at: usize, store: &str, topic: &str) -> Result<bool> {
+    fn can_restore(
+        &self,
+        observed: &ObservedState,
+        at: usize,
+        store: &str,
+        topic: &str,
+    ) -> Result<bool> {
         let mut ranges = self.connection.extents(partitions_of(topic, observed.topics[topic]))?;
         for (tp, range) in &mut ranges {
             range.end = observed.committed.get(tp).map_or(0, |o| o.offset).min(range.end);
@@ -140,7 +149,8 @@ impl Deployer<'_> {
         let counts = observed.counts.keys().map(|topic| (topic.clone(), 1)).collect();
         let (plan, options) = (Arc::new(self.program.clone()), observed.recorded.options(""));
         let id = TaskId { subtopology: plan.nodes[at].subtopology, partition: 0 };
-        let mut engine = Engine::new(plan, self.functions.clone(), options, &counts, RepartitionMode::Local)?;
+        let mut engine =
+            Engine::new(plan, self.functions.clone(), options, &counts, RepartitionMode::Local)?;
         engine.open(id)?;
         let mut fits = true;
         self.connection.read(ranges, |set| {

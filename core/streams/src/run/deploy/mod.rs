@@ -10,11 +10,13 @@ mod target;
 
 pub use discover::sample;
 
-use super::writer::RecordWriter;
-use super::manifest::{self, ManifestEntry, FIRST_OFFSET, Manifest, NEW_GENERATION, MisplacedRecord, checkpoint};
+use super::manifest::{
+    self, FIRST_OFFSET, Manifest, ManifestEntry, MisplacedRecord, NEW_GENERATION, checkpoint,
+};
 use super::ranges::{Connection, partitions_of};
+use super::writer::RecordWriter;
 use super::{Config, Rebuild, topics};
-use crate::engine::{Engine, RepartitionMode, EngineOptions};
+use crate::engine::{Engine, EngineOptions, RepartitionMode};
 use crate::ops::Functions;
 use crate::plan::{Checked, Kind, NodeKind, NodeOp, Source, SourceKind};
 use std::collections::{BTreeMap, BTreeSet};
@@ -145,20 +147,29 @@ impl Deployer<'_> {
         if members > 0 && waiting {
             return Ok(StartOutcome::Wait(members));
         }
-        let generation = self.append(writer, &ManifestEntry::proposal(&target.manifest, self.suspects))?;
+        let generation =
+            self.append(writer, &ManifestEntry::proposal(&target.manifest, self.suspects))?;
         if members > 0 {
             return Ok(StartOutcome::Wait(members));
         }
         target.manifest.assign_generation(generation);
         if self.convert(writer, &observed, &target, generation, repeats)? {
-            self.append(writer, &ManifestEntry::amendment(&target.manifest, generation, generation))?;
+            self.append(
+                writer,
+                &ManifestEntry::amendment(&target.manifest, generation, generation),
+            )?;
             self.report(&observed, &target);
         }
         Ok(StartOutcome::Retry)
     }
 
     /// Creates missing topics and records the manifest, within the active generation.
-    fn continue_with(&self, writer: &mut RecordWriter, observed: ObservedState, target: TargetState) -> Result<StartOutcome> {
+    fn continue_with(
+        &self,
+        writer: &mut RecordWriter,
+        observed: ObservedState,
+        target: TargetState,
+    ) -> Result<StartOutcome> {
         let TargetState { plan, manifest, .. } = target;
         let (plan, options) = (Arc::new(plan), self.options(&manifest));
         let engine = Engine::new(
@@ -174,7 +185,9 @@ impl Deployer<'_> {
         let mut generation = records.then(|| observed.active.as_ref().map_or(0, |a| a.generation));
         let entry = match &observed.active {
             Some(active) if active.manifest == manifest => None,
-            Some(active) => Some(ManifestEntry::amendment(&manifest, active.generation, active.offset)),
+            Some(active) => {
+                Some(ManifestEntry::amendment(&manifest, active.generation, active.offset))
+            }
             None => records.then(|| ManifestEntry::proposal(&manifest, &[])),
         };
         let create = |records| {
@@ -222,7 +235,10 @@ impl Deployer<'_> {
         }
         let rewound = target.rewound(observed);
         let at_start = internal.iter().all(|(tp, extent)| {
-            observed.committed.get(tp).is_none_or(|o| observed.is_foreign(o) && o.offset <= extent.start)
+            observed
+                .committed
+                .get(tp)
+                .is_none_or(|o| observed.is_foreign(o) && o.offset <= extent.start)
         });
         if deleted {
             target.rebuild_all("the group's offsets were deleted or have expired");
@@ -332,10 +348,16 @@ impl Deployer<'_> {
             }
         }
         let options = observed.recorded.options(application);
-        let kept = target.manifest.repartitions.iter().filter(|(_, m)| m.generation != NEW_GENERATION);
-        let kept: BTreeSet<String> = kept.map(|(name, _)| options.repartition_topic(name)).collect();
-        let mut old: BTreeSet<String> =
-            observed.recorded.repartitions.keys().map(|name| options.repartition_topic(name)).collect();
+        let kept =
+            target.manifest.repartitions.iter().filter(|(_, m)| m.generation != NEW_GENERATION);
+        let kept: BTreeSet<String> =
+            kept.map(|(name, _)| options.repartition_topic(name)).collect();
+        let mut old: BTreeSet<String> = observed
+            .recorded
+            .repartitions
+            .keys()
+            .map(|name| options.repartition_topic(name))
+            .collect();
         if observed.recorded.topology.is_empty() {
             let committed = observed.committed.keys().map(|tp| tp.topic.to_string());
             old.extend(

@@ -4,12 +4,13 @@
 
 use super::{consumed, store_node};
 use crate::engine::{KeyGroup, key_groups};
-use crate::evolve::{self, StoreChange, Migration, StoreLayout};
+use crate::evolve::{self, Migration, StoreChange, StoreLayout};
 use crate::plan::{Checked, Kind, NodeKind, NodeOp, SourceKind};
 use crate::run::manifest::{
-    ActiveManifest, CommittedOffsets, GENERATION, InternalTopic, Manifest, NEW_GENERATION, Placement, Partitioning, MisplacedRecord, checkpoint,
+    ActiveManifest, CommittedOffsets, GENERATION, InternalTopic, Manifest, MisplacedRecord,
+    NEW_GENERATION, Partitioning, Placement, checkpoint,
 };
-use crate::run::placement::{self, PlacementConstraints, SourceSample, SampledKey};
+use crate::run::placement::{self, PlacementConstraints, SampledKey, SourceSample};
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::Result;
 use wellhead_client::TopicPartitionOffset;
@@ -120,18 +121,25 @@ impl TargetState {
 
     /// Places the keys of each group. Existing state keeps its partitions and its partitioner, and
     /// sources that do not fit them are repartitioned.
-    fn placed(program: &Checked, observed: &ObservedState, sample: &mut Sampler<'_>) -> Result<TargetState> {
-        let (changes, has_state) = (evolve::compare(&observed.layouts(), program), observed.has_state());
+    fn placed(
+        program: &Checked,
+        observed: &ObservedState,
+        sample: &mut Sampler<'_>,
+    ) -> Result<TargetState> {
+        let (changes, has_state) =
+            (evolve::compare(&observed.layouts(), program), observed.has_state());
         let (mut partitioners, mut pinned) = (BTreeMap::new(), BTreeMap::new());
         let (mut sources, mut misplaced) = (BTreeMap::new(), Vec::new());
         for group in key_groups(program) {
             let topics = || group.sources.iter().map(|at| &placement::source(program, *at).topic);
             let mut names: Vec<String> = topics().map(|t| placement::repartition_name(t)).collect();
-            names.extend(group.repartitions.iter().filter_map(|at| repartition_name(program, *at)).cloned());
+            names.extend(
+                group.repartitions.iter().filter_map(|at| repartition_name(program, *at)).cloned(),
+            );
             let stores =
                 changes.iter().filter(|(name, _)| group.nodes.contains(&store_node(program, name)));
-            let stores =
-                stores.filter_map(|(name, change)| Some(&observed.predecessor(name, change)?.spread));
+            let stores = stores
+                .filter_map(|(name, change)| Some(&observed.predecessor(name, change)?.spread));
             let repartitions = names
                 .iter()
                 .filter_map(|name| Some(&observed.recorded.repartitions.get(name)?.spread));
@@ -343,14 +351,20 @@ impl TargetState {
     pub fn rebuild(&mut self, store: &str, reason: &str) {
         self.migrations.remove(store);
         self.rebuilds.entry(store.to_owned()).or_insert_with(|| reason.to_owned());
-        self.manifest.stores.entry(store.to_owned()).and_modify(|store| store.generation = NEW_GENERATION);
+        self.manifest
+            .stores
+            .entry(store.to_owned())
+            .and_modify(|store| store.generation = NEW_GENERATION);
         self.renew_repartitions(store);
     }
 
     fn renew_repartitions(&mut self, store: &str) {
         let above = self.plan.ancestors([store_node(&self.plan, store)]);
         for name in above.into_iter().filter_map(|at| repartition_name(&self.plan, at)) {
-            self.manifest.repartitions.entry(name.clone()).and_modify(|m| m.generation = NEW_GENERATION);
+            self.manifest
+                .repartitions
+                .entry(name.clone())
+                .and_modify(|m| m.generation = NEW_GENERATION);
         }
     }
 

@@ -387,7 +387,15 @@ impl Consumer for SimConsumer {
                 OFFSET_END => topics[&o.tp()].end(),
                 n => n,
             };
-            (o.tp(), FetchPosition { next, high: OFFSET_INVALID, reported_eof: OFFSET_INVALID, paused: false })
+            (
+                o.tp(),
+                FetchPosition {
+                    next,
+                    high: OFFSET_INVALID,
+                    reported_eof: OFFSET_INVALID,
+                    paused: false,
+                },
+            )
         };
         let mut at = self.at.borrow_mut();
         (at.positions, at.asked) = (places.iter().map(place).collect(), false);

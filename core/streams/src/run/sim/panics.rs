@@ -1,7 +1,7 @@
 //! A function that panics ends its program as an error does: its group hears of it at once, and
 //! others go on. A member that only falls silent is waited for until its session is over.
 
-use super::cluster::{SimRecord, SimCluster, World};
+use super::cluster::{SimCluster, SimRecord, World};
 use super::{NONE, PARTITIONS};
 use crate::build::{Builder, Source};
 use crate::ops::Functions;

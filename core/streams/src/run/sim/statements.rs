@@ -2,7 +2,7 @@
 //! partitioner wrote their input, and after an edit.
 
 use super::cluster::{Faults, SimRecord, World};
-use super::{ALL, Scenario, NONE, PARTITIONS, SimApplication, Rows, each_seed};
+use super::{ALL, NONE, PARTITIONS, Rows, Scenario, SimApplication, each_seed};
 use crate::build::Builder;
 use crate::engine::partition_of;
 use crate::plan::{Checked, NodeOp};

@@ -1,13 +1,13 @@
 //! The commit: outputs, changelogs and offsets say the same, for this process and for whoever goes
 //! on after it.
 
-use super::{WorkerState, Worker};
+use super::{Worker, WorkerState};
 use crate::engine::TaskId;
-use crate::run::shutdown::COMMIT_GRACE;
 use crate::run::fragments::entry_key;
 use crate::run::manifest::{FIRST_OFFSET, GENERATION};
 use crate::run::port::{TIMEOUT, is_fatal};
 use crate::run::restore::store_checkpoint;
+use crate::run::shutdown::COMMIT_GRACE;
 use crate::run::{sink_ownership, snapshot};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,7 +23,8 @@ impl Worker {
     /// before.
     pub(super) fn commit(&mut self, r: &mut WorkerState) -> Result<Option<Error>> {
         r.committed_ms = self.clock.mono_ms();
-        let due = std::mem::take(&mut r.dirty) || !r.repair.is_empty() || r.engine.has_pending_markers();
+        let due =
+            std::mem::take(&mut r.dirty) || !r.repair.is_empty() || r.engine.has_pending_markers();
         if !due || r.assigned.is_empty() {
             return Ok(None);
         }
@@ -123,7 +124,12 @@ impl Worker {
                 .checkpoint(&tp.topic, tp.partition, offset)
                 .with(GENERATION, generation)
                 .with(FIRST_OFFSET, r.first_offsets.get(&tp).copied());
-            offsets.push(sink_ownership::offset_with_metadata(&tp, offset, &checkpoint, r.sink_ids.as_deref()));
+            offsets.push(sink_ownership::offset_with_metadata(
+                &tp,
+                offset,
+                &checkpoint,
+                r.sink_ids.as_deref(),
+            ));
         }
         for id in r.engine.tasks().collect::<Vec<_>>() {
             for store in r.engine.stores(id) {
@@ -132,7 +138,9 @@ impl Worker {
                 let checkpoint =
                     store_checkpoint(&mut r.engine, id, &store.name).with(GENERATION, generation);
                 offsets.extend(
-                    r.writer.end_offset(&tp).map(|end| sink_ownership::offset_with_metadata(&tp, end, &checkpoint, None)),
+                    r.writer.end_offset(&tp).map(|end| {
+                        sink_ownership::offset_with_metadata(&tp, end, &checkpoint, None)
+                    }),
                 );
             }
         }
@@ -197,7 +205,11 @@ impl Worker {
         Ok(())
     }
 
-    fn foreign_keys(&self, r: &mut WorkerState, foreign: &[(Arc<str>, i32, i64, i64)]) -> Result<()> {
+    fn foreign_keys(
+        &self,
+        r: &mut WorkerState,
+        foreign: &[(Arc<str>, i32, i64, i64)],
+    ) -> Result<()> {
         for (topic, partition, from, to) in foreign {
             tracing::warn!(
                 "{topic} [{partition}]: offsets {from} to {to} are not ours; their keys are \
@@ -209,7 +221,8 @@ impl Worker {
             let mut next = *from;
             let started_ms = self.clock.mono_ms();
             while next < *to {
-                let timeout = if self.status.shutdown.is_requested() { COMMIT_GRACE } else { TIMEOUT };
+                let timeout =
+                    if self.status.shutdown.is_requested() { COMMIT_GRACE } else { TIMEOUT };
                 if self.clock.mono_ms() - started_ms > timeout.as_millis() as i64 {
                     return Err(Error::new(
                         Code::TIMED_OUT,

@@ -5,7 +5,7 @@
 //! with the next one that needs it: who asks nothing has no copy. Does not own: what a member with
 //! partitions answers, which is what they hold.
 
-use super::{POLL_TIMEOUT, WorkerState, Worker};
+use super::{POLL_TIMEOUT, Worker, WorkerState};
 use crate::chunk::Chunk;
 use crate::engine::{Engine, RepartitionMode, TaskId};
 use crate::keys::Keys;
@@ -52,8 +52,13 @@ impl Worker {
             None => {
                 let (plan, functions, options) =
                     (self.plan.clone(), self.functions.clone(), self.options.clone());
-                let engine =
-                    Engine::new(plan, functions, options, &r.deployment.counts, RepartitionMode::Topics)?;
+                let engine = Engine::new(
+                    plan,
+                    functions,
+                    options,
+                    &r.deployment.counts,
+                    RepartitionMode::Topics,
+                )?;
                 StandbyState { engine, read: BTreeMap::new(), refreshed_ms: i64::MIN }
             }
         };
@@ -91,7 +96,11 @@ impl Worker {
         }
         tasks.iter().try_for_each(|id| o.engine.open(*id))?;
         stores.retain(|w| changed.binary_search(&w.task).is_ok());
-        let restore = StateRestorer { state_dir: None, repair_uncommitted: false, ..self.restorer(&r.topic_ids) };
+        let restore = StateRestorer {
+            state_dir: None,
+            repair_uncommitted: false,
+            ..self.restorer(&r.topic_ids)
+        };
         let read = restore.run(&mut o.engine, &stores);
         if read.is_err() {
             o.read.clear();

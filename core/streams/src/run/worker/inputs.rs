@@ -1,7 +1,7 @@
 //! Records on their way into the engine, and what the engine has to know of their partitions: gaps,
 //! key placement, end offsets and idleness.
 
-use super::{WorkerState, Worker};
+use super::{Worker, WorkerState};
 use crate::run::input::with_input_batch;
 use crate::run::manifest::{self, MisplacedRecord, checkpoint};
 use crate::run::placement::PlacementMonitor;
@@ -39,7 +39,9 @@ impl Worker {
             return Ok(());
         }
         let (now, next) = (self.clock.wall_ms(), set.last_offset() + 1);
-        with_input_batch(set, set.len(), |input| r.engine.feed(&set.topic, set.partition, input, now))?;
+        with_input_batch(set, set.len(), |input| {
+            r.engine.feed(&set.topic, set.partition, input, now)
+        })?;
         r.engine.set_position(&tp.topic, tp.partition, next);
         r.positions.insert(tp, next);
         (r.fed_ms, r.dirty) = (self.clock.mono_ms(), true);
@@ -81,7 +83,12 @@ impl Worker {
         self.out_of_range(&format!("{tp}: {reason}"))?;
         let (partition, offset) = (Some(tp.partition), Some(deleted.start));
         let first = || Example { partition, offset, reason, line: None };
-        r.engine.dropped_records_mut().add(Fate::Skipped, &tp.topic, (deleted.end - deleted.start) as u64, first);
+        r.engine.dropped_records_mut().add(
+            Fate::Skipped,
+            &tp.topic,
+            (deleted.end - deleted.start) as u64,
+            first,
+        );
         r.positions.insert(tp.clone(), deleted.end);
         r.dirty = true;
         Ok(())
@@ -104,7 +111,11 @@ impl Worker {
     }
 
     /// Checks whether the deployment still fits the cluster. If not, the program starts again.
-    pub(super) fn refresh(&mut self, r: &mut WorkerState, suspect: Option<MisplacedRecord>) -> Result<bool> {
+    pub(super) fn refresh(
+        &mut self,
+        r: &mut WorkerState,
+        suspect: Option<MisplacedRecord>,
+    ) -> Result<bool> {
         self.suspects.extend(suspect);
         r.needs_restart = !self.deployer().refresh(&mut r.writer, &mut r.deployment)?;
         if !r.needs_restart {
@@ -130,7 +141,9 @@ impl Worker {
             ])?;
             r.plan_reader = Some(reader);
         }
-        let Some(reader) = r.plan_reader.as_ref().filter(|_| !r.needs_restart) else { return Ok(()) };
+        let Some(reader) = r.plan_reader.as_ref().filter(|_| !r.needs_restart) else {
+            return Ok(());
+        };
         let known = r.deployment.plan_end;
         let new = |e: &Event| matches!(e, Event::Records(set) if set.last_offset() >= known);
         if reader.poll(100, Duration::ZERO)?.iter().any(new) {
@@ -187,12 +200,16 @@ impl Worker {
     /// Fetches the event time that other processes have committed.
     fn observe_peers(&self, r: &mut WorkerState) {
         let now = self.clock.mono_ms();
-        let due = r.engine.peer_interval_ms().is_some_and(|interval| now - r.offsets_fetched_ms >= interval);
+        let due = r
+            .engine
+            .peer_interval_ms()
+            .is_some_and(|interval| now - r.offsets_fetched_ms >= interval);
         if !due || r.assigned.is_empty() || r.assigned == r.all_partitions {
             return;
         }
         r.offsets_fetched_ms = now;
-        let others: Vec<TopicPartition> = r.all_partitions.difference(&r.assigned).cloned().collect();
+        let others: Vec<TopicPartition> =
+            r.all_partitions.difference(&r.assigned).cloned().collect();
         match r.consumer.committed(&others) {
             Ok(offsets) => {
                 offsets.iter().for_each(|o| r.engine.observe(&checkpoint(o), self.clock.wall_ms()));

@@ -1,10 +1,12 @@
 //! What a rebalance asks for: partitions go after a commit, and come with the state that belongs to
 //! what was committed.
 
-use super::{WorkerState, Worker};
+use super::{Worker, WorkerState};
 use crate::engine::{Engine, RepartitionMode, TaskId};
 use crate::run::client_config::MARKER_PROTOCOL_TAG;
-use crate::run::manifest::{CommittedOffsets, FIRST_OFFSET, GENERATION, checkpoint, committed_generation};
+use crate::run::manifest::{
+    CommittedOffsets, FIRST_OFFSET, GENERATION, checkpoint, committed_generation,
+};
 use crate::run::restore::{StateRestorer, StoreToRestore};
 use crate::run::{State, topics};
 use std::collections::{BTreeMap, BTreeSet};
@@ -42,7 +44,11 @@ impl Worker {
         r.consumer.unassign()
     }
 
-    pub(super) fn assign(&mut self, r: &mut WorkerState, list: &[TopicPartitionOffset]) -> Result<()> {
+    pub(super) fn assign(
+        &mut self,
+        r: &mut WorkerState,
+        list: &[TopicPartitionOffset],
+    ) -> Result<()> {
         self.status.set(State::Restoring);
         let started_ms = self.clock.mono_ms();
         r.assigned = list.iter().map(TopicPartitionOffset::tp).collect();
@@ -172,7 +178,9 @@ impl Worker {
         let alone = r.assigned == r.all_partitions;
 
         r.draining = None;
-        if r.repartition_topics.is_empty() || r.assigned.is_empty() || alone && self.unread(r)?.is_empty()
+        if r.repartition_topics.is_empty()
+            || r.assigned.is_empty()
+            || alone && self.unread(r)?.is_empty()
         {
             r.engine.set_repartition_mode(RepartitionMode::Local);
             return Ok(());
@@ -272,7 +280,10 @@ impl Worker {
         }
         Ok(committed)
     }
-    pub(super) fn restorer<'a>(&'a self, topic_ids: &'a BTreeMap<String, String>) -> StateRestorer<'a> {
+    pub(super) fn restorer<'a>(
+        &'a self,
+        topic_ids: &'a BTreeMap<String, String>,
+    ) -> StateRestorer<'a> {
         StateRestorer {
             cluster: &*self.cluster,
             clock: &*self.clock,

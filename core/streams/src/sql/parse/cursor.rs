@@ -2,7 +2,7 @@
 
 use super::super::Place;
 use crate::expr::parse_duration;
-use crate::expr::text::{SourceText, Sql, ParsedExpr, parser};
+use crate::expr::text::{ParsedExpr, SourceText, Sql, parser};
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Location, Token};
 use wellhead_base::{Error, Result};
@@ -131,7 +131,8 @@ impl<'a> TokenCursor<'a> {
     }
     pub fn at_duration(&self) -> bool {
         matches!(self.peek(), Token::SingleQuotedString(_) | Token::Number(..))
-            || (BEFORE_DURATION.iter().any(|w| self.at_word(w)) && *self.peek_second() != Token::Comma)
+            || (BEFORE_DURATION.iter().any(|w| self.at_word(w))
+                && *self.peek_second() != Token::Comma)
     }
     /// `'10 seconds'`, `INTERVAL '10' SECOND`, `10 SECONDS`, `SIZE 10 SECONDS`.
     pub fn duration(&mut self, of: &str) -> Result<i64> {

@@ -64,7 +64,11 @@ fn tables(select: &ast::Select) -> impl Iterator<Item = &ast::TableFactor> {
 }
 
 /// The streams and tables of FROM and of each JOIN: at least one.
-fn sources(select: &ast::Select, streaming: &StreamingClauses, places: &mut Places) -> Result<Vec<From>> {
+fn sources(
+    select: &ast::Select,
+    streaming: &StreamingClauses,
+    places: &mut Places,
+) -> Result<Vec<From>> {
     let mut sources: Vec<From> = Vec::new();
     for table in tables(select) {
         let ast::TableFactor::Table { name, alias, .. } = table else {

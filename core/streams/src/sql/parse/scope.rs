@@ -4,7 +4,7 @@ use super::super::clauses::Engine;
 use super::super::{From, Place};
 use super::cursor::to_position;
 use crate::agg;
-use crate::expr::text::{NameResolver, ExprConverter};
+use crate::expr::text::{ExprConverter, NameResolver};
 use crate::expr::{Expr, functions};
 use sqlparser::ast;
 use sqlparser::tokenizer::Location;
@@ -29,7 +29,12 @@ impl NameResolver for Scope<'_> {
         self.seen.borrow_mut().push((name.clone(), to_position(at)));
         Ok((used, Expr::Col(name)))
     }
-    fn function(&self, reader: &ExprConverter<'_>, name: &str, f: &ast::Function) -> Option<Result<Expr>> {
+    fn function(
+        &self,
+        reader: &ExprConverter<'_>,
+        name: &str,
+        f: &ast::Function,
+    ) -> Option<Result<Expr>> {
         if let Err(refusal) = Engine::Continuous.function(f) {
             return Some(Err(Error::invalid_arg(refusal.to_string())));
         }

@@ -221,8 +221,14 @@ impl Member {
                 None => break,
                 Some(QueueItem::CompletedFetch(mut load)) => {
                     load.read();
-                    given +=
-                        self.s.deliver(load, max - given, done, &self.cfg, || broker.now_ms, &mut out);
+                    given += self.s.deliver(
+                        load,
+                        max - given,
+                        done,
+                        &self.cfg,
+                        || broker.now_ms,
+                        &mut out,
+                    );
                 }
                 Some(other) => return Err(format!("{:?} is news", event_of(other))),
             }

@@ -5,7 +5,7 @@ use super::{Broker, Dice, Fault};
 use crate::config::{Config, ConsumerConfig};
 use crate::consumer::cursor::{FetchPosition, OffsetLookup};
 use crate::consumer::records::{AbortedTransactions, FetchedBatches, TransactionState};
-use crate::consumer::state::{PartitionResponse, ConsumerState, RevocationStep};
+use crate::consumer::state::{ConsumerState, PartitionResponse, RevocationStep};
 use crate::consumer::{Event, Loan};
 use crate::types::{TopicPartition, TopicPartitionOffset};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -230,7 +230,12 @@ impl Member {
                     self.s.lookup_succeeded(&tp, version, FetchPosition::At(o), Some((o, -1)));
                 }
                 (OffsetLookup::Committed, None) => {
-                    self.s.lookup_succeeded(&tp, version, FetchPosition::Lookup(OffsetLookup::Earliest), None);
+                    self.s.lookup_succeeded(
+                        &tp,
+                        version,
+                        FetchPosition::Lookup(OffsetLookup::Earliest),
+                        None,
+                    );
                 }
                 _ => self.s.lookup_succeeded(&tp, version, FetchPosition::At(0), None),
             }

@@ -48,16 +48,24 @@ fn reader(pairs: &[(&str, &str)], given: usize) -> (ConsumerState, ConsumerConfi
 #[test]
 fn a_new_leader_proves_that_it_has_what_was_read_before_anything_is_asked_of_it() {
     let (mut s, cfg) = reader(&[], 20);
-    assert!(s.pending_validations(1, &led_by(1, 2), 0).is_empty(), "the leader has written it itself");
+    assert!(
+        s.pending_validations(1, &led_by(1, 2), 0).is_empty(),
+        "the leader has written it itself"
+    );
     assert!(s.fetch_targets(2, &led_by(2, 3), &cfg, 0).is_empty());
     let doubts = s.pending_validations(2, &led_by(2, 3), 0);
     assert_eq!(doubts, [(tp(), PositionValidation { offset: 20, epoch: 2, leader_epoch: 3 })]);
     // It does not know yet that it leads.
     s.retry_validation(&tp(), doubts[0].1, 100);
     assert!(
-        s.pending_validations(2, &led_by(2, 3), 99).is_empty() && s.fetch_targets(2, &led_by(2, 3), &cfg, 99).is_empty()
+        s.pending_validations(2, &led_by(2, 3), 99).is_empty()
+            && s.fetch_targets(2, &led_by(2, 3), &cfg, 99).is_empty()
     );
-    assert_eq!(s.pending_validations(1, &led_by(1, 4), 99).len(), 1, "another one is asked at once");
+    assert_eq!(
+        s.pending_validations(1, &led_by(1, 4), 99).len(),
+        1,
+        "another one is asked at once"
+    );
     assert!(!s.complete_validation(&tp(), doubts[0].1, (2, 25), &cfg));
     let want = s.fetch_targets(2, &led_by(2, 3), &cfg, 100)[&tp()];
     assert_eq!((want.offset, want.leader_epoch), (20, 3));
@@ -87,7 +95,11 @@ fn where_the_log_was_cut_reading_goes_on_where_the_logs_part() {
         );
         assert_eq!(s.uncommitted().first().map(|o| o.offset), stored, "{given} {response:?}");
         assert!(s.queue.is_empty() && s.queue.bytes == 0);
-        assert_eq!(s.fetch_targets(2, &led_by(2, 3), &cfg, 0)[&tp].offset, next, "it is proven with that");
+        assert_eq!(
+            s.fetch_targets(2, &led_by(2, 3), &cfg, 0)[&tp].offset,
+            next,
+            "it is proven with that"
+        );
         s.fetched(&tp, next, answer_of(3, next, 3), &cfg, 0);
         assert_eq!(poll(&mut s, 9, &cfg), [(next, 3)]);
     }
@@ -132,7 +144,10 @@ fn a_committed_position_is_proven_by_the_epoch_that_was_committed_with_it() {
         let version = s.cursors[&tp()].version;
         s.lookup_succeeded(&tp(), version, FetchPosition::At(20), Some((20, epoch)));
         assert_eq!(
-            (s.pending_validations(1, &led_by(1, 3), 0).len(), s.fetch_targets(1, &led_by(1, 3), &cfg, 0).len()),
+            (
+                s.pending_validations(1, &led_by(1, 3), 0).len(),
+                s.fetch_targets(1, &led_by(1, 3), &cfg, 0).len()
+            ),
             (doubts, 1 - doubts),
             "{epoch}"
         );
@@ -146,11 +161,17 @@ fn a_nearer_replica_is_read_until_it_fails_or_the_leader_is_asked_again() {
         cfg(&[("metadata.max.age.ms", "1000"), ("fetch.error.backoff.ms", "10")]),
     );
     s.assign(&[tp().at(5)]);
-    let requested =
-        |s: &mut ConsumerState, now| [1, 2].map(|node| s.fetch_targets(node, &led_by(1, 0), &cfg, now).len());
+    let requested = |s: &mut ConsumerState, now| {
+        [1, 2].map(|node| s.fetch_targets(node, &led_by(1, 0), &cfg, now).len())
+    };
     let named = |s: &mut ConsumerState, now| {
-        let todo =
-            s.fetched(&tp(), 5, PartitionResponse { preferred_read_replica: 2, ..answer(Code::NO_ERROR, 5, 0) }, &cfg, now);
+        let todo = s.fetched(
+            &tp(),
+            5,
+            PartitionResponse { preferred_read_replica: 2, ..answer(Code::NO_ERROR, 5, 0) },
+            &cfg,
+            now,
+        );
         assert!(todo.moved && !todo.wake);
     };
     assert_eq!(requested(&mut s, 0), [1, 0]);
@@ -167,9 +188,14 @@ fn a_nearer_replica_is_read_until_it_fails_or_the_leader_is_asked_again() {
         Code::INVALID_MSG,
     ] {
         named(&mut s, 1000);
-        let todo = s.fetched(&tp(), 5, PartitionResponse { node: 2, ..answer(code, 5, 0) }, &cfg, 1000);
+        let todo =
+            s.fetched(&tp(), 5, PartitionResponse { node: 2, ..answer(code, 5, 0) }, &cfg, 1000);
         assert!(todo.moved && s.queue.is_empty(), "{code}: the leader may have it");
-        assert_eq!((requested(&mut s, 1000), s.cursors[&tp()].fetch_position), ([1, 0], FetchPosition::At(5)), "{code}");
+        assert_eq!(
+            (requested(&mut s, 1000), s.cursors[&tp()].fetch_position),
+            ([1, 0], FetchPosition::At(5)),
+            "{code}"
+        );
         assert!(
             s.hides_rack([tp()].iter(), 1099) && !s.hides_rack([tp()].iter(), 1100),
             "it would be named again"
