@@ -18,12 +18,12 @@ PAGE = Path(__file__).resolve().parents[2] / "docs/reference/confluent-kafka.md"
 THEIRS, OURS = "confluent_kafka", "wellhead"
 LEFT_OUT = ("confluent_kafka.kafkatest",)
 
-HEAD = """# What of confluent-kafka is not there
+HEAD = """# confluent-kafka compatibility (Python)
 
-Public names of confluent-kafka {version} for Python that Wellhead lacks, by module. All others are
-there under the same name, with `wellhead` in place of `confluent_kafka`. The calls for transactions
-are there and raise an error: no transactions are served. `python/tests/surface.py` writes this
-page, and a test keeps it true.
+This page lists the public names of confluent-kafka {version} that Wellhead lacks. All others exist
+under the same name, with `wellhead` in place of `confluent_kafka`. The transaction methods exist
+but raise an error, because transactions are not supported. `python/tests/surface.py` generates this
+page, and a test checks that it is current.
 
 | Module | Missing | Why |
 |---|---|---|
@@ -31,26 +31,26 @@ page, and a test keeps it true.
 
 #: Why a name is missing: the first pattern that is found in `module` or `module:name` says.
 REASONS = {
-    r"Share|_share_|AcknowledgementCommitCallback": "share groups are not served",
+    r"Share|_share_|AcknowledgementCommitCallback": "share groups are not supported",
     r"\.rules\.encryption$": (
-        "no key service is asked; a message whose schema wants encryption is refused"
+        "key management services are not supported; messages that need encryption are rejected"
     ),
     r"\.cel\.(\w+_funcs|variant_path|string_format)$": (
-        "Confluent's additions to CEL for decimals, times, variants and `format` are not written; "
-        "a rule that needs one refuses the message"
+        "Confluent's CEL extensions for decimals, times, variants and `format` are missing; "
+        "a rule that needs one rejects the message"
     ),
     r"[.:]protobuf_result_writer$": (
-        "CEL makes no new Protobuf message, and such a rule is refused; `CEL_FIELD` changes members"
+        "CEL rules that build a new Protobuf message are rejected; use `CEL_FIELD` to change fields"
     ),
     r"\.cel\.(cel_field_presence|constraints|extra_func)$"
     r"|\.cel\.\w+:(DAYS_SHIFT|EXTRA_FUNCS|InterpretedRunner|decimal_boundary_value)$": (
-        "the inside of the original's executors for CEL; ours are built otherwise"
+        "internals of confluent-kafka's CEL executors"
     ),
     r"\.cel\.\w+:Schema$|decimal_utils:decimal_pb2$": (
-        "the original only imports it there; it is where it is defined"
+        "an incidental import; import it from the module that defines it"
     ),
     r"\.variant_utils:[A-Z0-9_]+$": (
-        "numbers of the encoding, which `Variant` and `VariantBuilder` keep to themselves"
+        "encoding constants, which are private to `Variant` and `VariantBuilder`"
     ),
 }
 
