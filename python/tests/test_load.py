@@ -40,14 +40,14 @@ def test_a_file_of_a_spreadsheet(broker, tmp_path):
     path.write_bytes(TABLE.encode("cp1252"))
     with pytest.warns(UserWarning, match="encoding: windows-1252, guessed"):
         loaded = wellhead.load(path, bootstrap=broker, key="id", time="day")
-    assert (loaded.topic, loaded.rows, loaded.left_out) == ("sales", 2, 0)
+    assert (loaded.topic, loaded.rows, loaded.dropped) == ("sales", 2, 0)
     assert loaded.sql == "CREATE STREAM sales (id int KEY, city string, amount float, day timestamp) WITH (format = 'json', key_format = 'text', timestamp = 'day');"
     day = int(datetime.datetime(2024, 12, 31, tzinfo=datetime.timezone.utc).timestamp() * 1000)
     assert values(broker, "sales", 2)[0] == (b"1", ROWS[0], day)
     # What is there is not doubled.
     with pytest.warns(UserWarning, match="again=True"):
         again = wellhead.load(path, bootstrap=broker, key="id", time="day")
-    assert (again.rows, again.already_there) == (0, 2)
+    assert (again.rows, again.already_loaded) == (0, 2)
 
 
 def test_sources_of_any_kind(broker):
@@ -139,7 +139,7 @@ def test_rows_and_values_as_programs_have_them(broker):
     ]):  # fmt: skip
         topic = f"kinds-{i}"
         with warnings.catch_warnings(record=True):
-            assert wellhead.load(source, topic, broker).left_out == 0
+            assert wellhead.load(source, topic, broker).dropped == 0
         with wellhead.Consumer(conf) as c:
             c.assign([wellhead.TopicPartition(topic, 0, 0)])
             assert c.poll(30).value() == want

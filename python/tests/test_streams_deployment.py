@@ -105,7 +105,7 @@ def test_input_that_retention_deleted_is_reported(shop):
     with pytest.raises(wellhead.KafkaException, match="offsets 10 to 99"):
         shop.run(COUNT, conf={"auto.offset.reset": "error"})
     assert shop.run(COUNT) == [{"k": "ann", "n": 20}]
-    assert [(lost.count, lost.offset) for lost in shop.app.told()] == [(90, 10)]
+    assert [(lost.count, lost.offset) for lost in shop.app.dropped_records()] == [(90, 10)]
 
 
 @pytest.mark.parametrize("starts_first", [False, True])
@@ -174,7 +174,7 @@ def test_a_row_from_the_future_makes_no_other_late(shop):
         app.catch_up(60)
         assert [row["n"] for row in table.to_pylist()] == [3]
         assert [v for k, v in app.metrics().items() if k.startswith("watermark.")] == [3000]
-    [left_out] = app.told()
+    [left_out] = app.dropped_records()
     assert left_out.offset == 1 and "in the future" in left_out.reason
 
 

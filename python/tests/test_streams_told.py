@@ -33,9 +33,9 @@ def test_a_driver_tells_each_kind_with_its_first():
     app = App("t")
     clicks(app)
     d = TestDriver(app)
-    assert d.told() == [] and d.told(strict=True) == []
+    assert d.dropped_records() == [] and d.dropped_records(strict=True) == []
     d.pipe_all("clicks", ROWS)
-    unreadable, skipped, late = d.told()
+    unreadable, skipped, late = d.dropped_records()
     assert isinstance(unreadable, LeftOut)
     assert kind(unreadable) == ("unreadable", "clicks", 1)
     assert (unreadable.partition, unreadable.offset) == (0, 1)
@@ -43,7 +43,7 @@ def test_a_driver_tells_each_kind_with_its_first():
     assert kind(late) == ("late", "clicks", 2) and late.offset == 4
     assert str(late).startswith("2 rows of clicks came too late and are left out; the first: ")
     with pytest.raises(wellhead.KafkaException, match="1 row of clicks is left out") as e:
-        d.told(strict=True)
+        d.dropped_records(strict=True)
     assert e.value.args[0].code() == wellhead.KafkaError._BAD_MSG
 
 
@@ -54,7 +54,7 @@ def test_what_a_program_reads_elsewhere_is_told_and_not_lost():
     n.late().to("late")
     d = TestDriver(app)
     d.pipe_all("clicks", [ROWS[0], ROWS[1], ROWS[3], ROWS[4]])
-    assert [(r.fate, r.count) for r in d.told(strict=True)] == [("dead_letter", 1), ("aside", 1)]
+    assert [(r.fate, r.count) for r in d.dropped_records(strict=True)] == [("dead_letter", 1), ("aside", 1)]
 
 
 PROGRAM = """
@@ -70,7 +70,7 @@ PROGRAM = """
         with app:
             app.wait_running()
             app.catch_up()
-        print([(r.fate, r.source, r.count) for r in app.told()])
+        print([(r.fate, r.source, r.count) for r in app.dropped_records()])
 """
 
 
@@ -88,9 +88,9 @@ def test_a_table_tells_what_its_last_reading_left_out(broker, topic):
             p.produce(topic, value, key="k")
     for latest in (False, True):
         rows = wellhead.table(topic, {"n": int}, bootstrap=broker, key="k", latest=latest)
-        assert rows.told() == []
+        assert rows.dropped_records() == []
         assert pyarrow.table(rows)["n"].to_pylist() == ([2] if latest else [1, 2])
-        (left_out,) = rows.select("n").told()
+        (left_out,) = rows.select("n").dropped_records()
         assert kind(left_out) == ("unreadable", topic, 1) and left_out.offset == 1
         with pytest.raises(wellhead.KafkaException, match="could not be read"):
-            rows.told(strict=True)
+            rows.dropped_records(strict=True)

@@ -1,9 +1,8 @@
-"""Wellhead: a durable, Kafka-protocol event log in your process, and clients for it or for any
-Kafka cluster.
+"""Wellhead: an embeddable, durable Kafka-protocol broker, with clients for any Kafka cluster.
 
-The names and behaviours are those of confluent-kafka, so `import wellhead as confluent_kafka` runs
-everyday scripts. Beyond them: `Broker` (the log itself, embedded), `Consumer.batches()` (records as
-Arrow columns), `wellhead.aio` (asyncio without threads).
+The clients follow the API of confluent-kafka, so most programs run with `import wellhead as
+confluent_kafka`. Additions include `Broker` (the embedded broker), `Consumer.batches()` (Arrow
+batches), `wellhead.aio` (asyncio) and `wellhead.streams`.
 """
 
 import atexit as _atexit
@@ -146,7 +145,7 @@ def __dir__() -> list[str]:
 
 
 def load_ipython_extension(shell: _Any) -> None:
-    """`%load_ext wellhead`: `%wellhead`, `%%wellhead` and what `wellhead.notebook` says of them."""
+    """Implements `%load_ext wellhead`. See `wellhead.notebook`."""
     # By name: a frozen program is to have no IPython, pandas and matplotlib because of this.
     _importlib.import_module(".notebook", __name__).load(shell)
 

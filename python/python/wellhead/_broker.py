@@ -21,8 +21,9 @@ def _for_reloaders(e: KafkaException) -> KafkaException:
     if name is None or "in use by another broker" not in error.str():
         return e
     why = (
-        f"{error.str()}. {RELOADERS[name]} runs the program twice, and its first run has the directory: "
-        f'open the broker only in the second, `if os.environ.get("{name}") == "true":`, or switch the reloader off'
+        f"{error.str()}. {RELOADERS[name]} runs the program twice, and the first process has "
+        f'locked the directory. Open the broker only under `if os.environ.get("{name}") == '
+        '"true":`, or disable the reloader'
     )
     return KafkaException(KafkaError(error.code(), why))
 
@@ -34,18 +35,22 @@ EMBEDDED = "embedded://"
 
 
 class Broker:
-    """A durable broker on a data directory, embedded in this process.
+    """A durable broker that runs in this process and stores its data in a directory.
 
-    `with wellhead.Broker("./data") as b: Producer({"bootstrap.servers": b.bootstrap_servers})`
+        with wellhead.Broker("./data") as broker:
+            producer = Producer({"bootstrap.servers": broker.bootstrap_servers})
 
-    No port is opened unless `listen` names one (`"127.0.0.1:9092"`; port 0 takes a free one). `config` takes Kafka's broker
-    property names; keywords with underscores do as well (`auto_create_topics_enable=False`). A second broker on the same directory,
-    also in another process, is refused with KafkaException.
+    It opens a port only if `listen` is set, as in "127.0.0.1:9092"; port 0 picks a free one.
+    `config` takes Kafka broker properties, which can also be keywords with underscores
+    (`auto_create_topics_enable=False`). Raises KafkaException if another broker, in any process, is
+    using the directory.
 
-    With `join` it becomes a node of a cluster: `Broker("./data2", "two.example:9092",
-    join="one.example:9092", token="wh1...")`. `join` names one or more nodes that are there, and
-    `token` is what `wellhead cluster token` prints on one of them; without it $WELLHEAD_TOKEN is
-    taken. The directory is empty the first time, and knows its cluster from then on.
+    To join a cluster, pass one or more of its nodes as `join`:
+
+        Broker("./data2", "two.example:9092", join="one.example:9092", token="wh1...")
+
+    `token` is the output of `wellhead cluster token` on a node, and defaults to $WELLHEAD_TOKEN.
+    The directory must be empty the first time; after that it remembers its cluster.
     """
 
     #: How many users it has that opened it by an address alone; with the last of them it closes.
@@ -81,12 +86,12 @@ class Broker:
 
     @property
     def bootstrap_servers(self) -> str:
-        """What a client's `bootstrap.servers` takes: the address it listens on, else a name that works in this process."""
+        """The `bootstrap.servers` for clients: the listener, or else an in-process address."""
         return self._broker.bootstrap_servers()
 
     @property
     def listen(self) -> Optional[str]:
-        """The address that other processes reach it at, or None."""
+        """The listener address for other processes, or None."""
         found = self._broker.listen_addrs()
         return found[0] if found else None
 
@@ -96,8 +101,7 @@ class Broker:
 
     @property
     def registry_url(self) -> Optional[str]:
-        """What a `SchemaRegistryClient` takes as `url`, if `registry.listeners` says where
-        schemas are kept; else None."""
+        """The `url` for a `SchemaRegistryClient`, or None if `registry.listeners` is not set."""
         return self._broker.registry_url()
 
     @property
@@ -105,7 +109,7 @@ class Broker:
         return self._broker.closed()
 
     def close(self) -> None:
-        """Stops it cleanly: what was acknowledged is on disk, and the next start is quick."""
+        """Shuts down gracefully: acknowledged records are on disk, and the next start is fast."""
         self._broker.close()
 
     def __enter__(self: B) -> B:

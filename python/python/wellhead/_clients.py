@@ -31,11 +31,11 @@ def _transactional() -> KafkaException:
 
 
 class Producer(_Producer):
-    """Sends records. `Producer({"bootstrap.servers": ...})`, or `Producer(bootstrap_servers=...)`.
+    """Sends records to topics.
 
-    `produce()` queues and returns at once. What became of a record comes to its callback, which
-    runs inside `poll()` or `flush()`. Call `flush()` (or `close()`, or use a `with` block) before
-    the end.
+    Create one with `Producer({"bootstrap.servers": ...})` or `Producer(bootstrap_servers=...)`.
+    `produce()` queues a record and returns immediately. Delivery callbacks run inside `poll()` or
+    `flush()`. Before exiting, call `flush()` or `close()`, or use a `with` block.
     """
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
@@ -55,15 +55,17 @@ class Producer(_Producer):
         _live.producers.add(self)
 
     def list_topics(self, topic: Optional[str] = None, timeout: float = -1) -> ClusterMetadata:
-        """The brokers and topics of the cluster, or one topic."""
+        """Returns the cluster's metadata, for all topics or for one."""
         return cluster(self._metadata(topic, timeout))
 
     def cluster_id(self, timeout: float = -1) -> str:
         return self._metadata(None, timeout)[0] or ""
 
     def set_sasl_credentials(self, username: str, password: str) -> None:
-        """What the next connections log in with, by PLAIN or SCRAM. Other clients have no use for
-        it."""
+        """Sets the SASL PLAIN or SCRAM credentials for new connections.
+
+        Other mechanisms ignore them.
+        """
         check_credentials(username, password)
         self._set_credentials(username, password)
 
@@ -106,7 +108,7 @@ class Producer(_Producer):
 
 
 class ConsumerGroupMetadata(NamedTuple):
-    """Which membership of a group a consumer has."""
+    """Identifies a consumer's membership in its group."""
 
     group_id: str
     generation_id: int
@@ -115,11 +117,11 @@ class ConsumerGroupMetadata(NamedTuple):
 
 
 class Consumer(_Consumer):
-    """Reads records, alone (`assign`) or in a group (`subscribe`).
+    """Reads records from chosen partitions (`assign`) or in a consumer group (`subscribe`).
 
-    `poll()` gives one message, `consume()` a list, `batches()` columns; `for message in consumer`
-    reads on and on. What was returned is committed in the background (enable.auto.commit) or by
-    `commit()`. Call `close()`, or use a `with` block, so that the group knows at once.
+    `poll()` returns one message, `consume()` a list, and `batches()` Arrow batches. The consumer is
+    also iterable. Offsets are committed in the background (enable.auto.commit) or by `commit()`.
+    Call `close()`, or use a `with` block, so that the group rebalances immediately.
     """
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
@@ -142,8 +144,10 @@ class Consumer(_Consumer):
         _live.consumers.add(self)
 
     def __iter__(self) -> Iterator[Message]:
-        """Every message until the consumer is closed. An error that passes by itself goes to
-        `error_cb`, or to the log; others are raised."""
+        """Yields messages until the consumer is closed.
+
+        Transient errors go to `error_cb` or the log. Other errors are raised.
+        """
         arrived = select.poll()
         arrived.register(self._event_fd(), select.POLLIN)
         while True:
@@ -159,20 +163,19 @@ class Consumer(_Consumer):
     def batches(
         self, max_rows: int = 32768, timeout: Optional[float] = None, linger: float = 0.1
     ) -> Iterator[Batch]:
-        """Records as columns, for pyarrow, polars, pandas, duckdb:
-        `for batch in consumer.batches(): pyarrow.table(batch)`.
+        """Yields records as Arrow batches, for pyarrow, Polars, pandas or DuckDB.
 
-        A batch has at most `max_rows` records; it comes when it is full, or `linger` seconds after
-        its first record. The iteration ends when nothing came for `timeout` seconds (None: never).
+        A batch is returned when it has `max_rows` records, or `linger` seconds after its first
+        record. Iteration ends after `timeout` seconds without a record (None: never).
 
-        A batch counts as done, and may be committed, when the next one is asked for (or by
-        `commit()`): one that an exception, a `break` or a kill interrupts is read again.
+        A batch counts as processed when you request the next one or call `commit()`. A batch that
+        is interrupted by an exception, a `break` or a crash is read again.
         """
         while (batch := self._next_batch(max_rows, timeout, linger)) is not None:
             yield batch
 
     def list_topics(self, topic: Optional[str] = None, timeout: float = -1) -> ClusterMetadata:
-        """The brokers and topics of the cluster, or one topic."""
+        """Returns the cluster's metadata, for all topics or for one."""
         return cluster(self._metadata(topic, timeout))
 
     def cluster_id(self, timeout: float = -1) -> str:
@@ -183,8 +186,10 @@ class Consumer(_Consumer):
         return None if found is None else ConsumerGroupMetadata(*found)
 
     def set_sasl_credentials(self, username: str, password: str) -> None:
-        """What the next connections log in with, by PLAIN or SCRAM. Other clients have no use for
-        it."""
+        """Sets the SASL PLAIN or SCRAM credentials for new connections.
+
+        Other mechanisms ignore them.
+        """
         check_credentials(username, password)
         self._set_credentials(username, password)
 

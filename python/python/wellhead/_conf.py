@@ -12,13 +12,13 @@ UNDERSCORED = ("log_level",)
 
 #: What other clients set, and where it is here.
 ELSEWHERE = {
-    "api.version": "the versions are agreed on with each broker",
+    "api.version": "API versions are negotiated with each broker",
     "consumer.timeout.ms": "poll(), consume() and batches() take a timeout",
-    "key.deserializer": "DeserializingConsumer has it",
-    "key.serializer": "SerializingProducer has it",
-    "max.block.ms": "produce() does not block: BufferError says that the queue is full",
-    "value.deserializer": "DeserializingConsumer has it",
-    "value.serializer": "SerializingProducer has it",
+    "key.deserializer": "use DeserializingConsumer",
+    "key.serializer": "use SerializingProducer",
+    "max.block.ms": "produce() does not block: it raises BufferError when the queue is full",
+    "value.deserializer": "use DeserializingConsumer",
+    "value.serializer": "use SerializingProducer",
 }
 
 Pairs = List[Tuple[str, str]]
@@ -46,7 +46,7 @@ class Conf:
         if topic is not None:
             if not isinstance(topic, dict):
                 kind = type(topic).__name__
-                raise TypeError(f"default.topic.config is a dict of properties, not '{kind}'")
+                raise TypeError(f"default.topic.config must be a dict of properties, not '{kind}'")
             given.update(topic)  # what is said about topics in particular goes first
         for name, where in ELSEWHERE.items():
             if given.get(name) is not None:
@@ -62,7 +62,7 @@ class Conf:
         if self.get("debug") and hasattr(log, "debug"):
             log.debug("INIT [%s]: wellhead %s %s initialized", self.get("client.id") or "wellhead", __version__, kind)
         if not self.get("bootstrap.servers", "metadata.broker.list"):
-            log.warning("bootstrap.servers is not set: the %s has no broker to begin with", kind)
+            log.warning("bootstrap.servers is not set: the %s has no broker to connect to", kind)
 
     def get(self, *names: str) -> Optional[str]:
         """The last value that was given under one of the names."""

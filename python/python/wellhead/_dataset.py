@@ -22,7 +22,8 @@ def _names_in(filter: Any, names: List[str]) -> List[str]:
 
 
 class TopicDataset(ds.Dataset):  # type: ignore[misc,unused-ignore]
-    """Reads the topic, or file, anew for each question, and of its records what the question needs."""
+    """A pyarrow dataset that rereads its source for each query, decoding only the needed columns.
+    """
 
     def __init__(self, table: "Union[TopicTable, FileTable]") -> None:  # the base class cannot be constructed
         self._table = table
@@ -32,7 +33,7 @@ class TopicDataset(ds.Dataset):  # type: ignore[misc,unused-ignore]
         return pa.schema(self._table)
 
     def get_fragments(self, filter: Any = None) -> Iterator["TopicDataset"]:
-        """One: the partitions are read together."""
+        """Returns a single fragment that covers all partitions."""
         yield self
 
     def scanner(
@@ -43,7 +44,7 @@ class TopicDataset(ds.Dataset):  # type: ignore[misc,unused-ignore]
         filter: Any = None,
         **options: Any,
     ) -> Any:
-        """What engines call with the columns and the condition of a question."""
+        """Returns a scanner for a query's columns and filter."""
         names = self._table.columns
         if isinstance(filter, pa.Scalar):  # of a join that is never, or always, met
             filter = pc.scalar(filter)

@@ -184,7 +184,7 @@ def answer(
 
     def told() -> List[str]:
         files = [table for table in read if isinstance(table, FileTable)]
-        left_out = [str(rows) for table in read for rows in table.told()]
+        left_out = [str(rows) for table in read for rows in table.dropped_records()]
         return [line for table in files for line in table.open] + left_out
 
     return ask(statement, find, memory_limit), told

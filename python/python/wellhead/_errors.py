@@ -9,9 +9,9 @@ from typing import Any, ClassVar, Dict, Optional, Tuple, Type
 
 
 class KafkaError(Exception):
-    """An error code of Kafka, or of the client (negative), with a text. It compares and hashes as its number.
+    """A Kafka or client error code with a message. It compares and hashes as its code.
 
-    The clients raise it inside a `KafkaException`, as `args[0]`; a program may raise and catch it itself.
+    Clients raise it as `args[0]` of a `KafkaException`. It can also be raised and caught directly.
     """
 
     #: By number: the name and the text. The border fills it, and makes a constant of each name.
@@ -26,20 +26,20 @@ class KafkaError(Exception):
 
     @property
     def args(self) -> Tuple[Any, ...]:  # type: ignore[override]
-        """The error itself: who caught a KafkaError or a KafkaException finds the code in `args[0]` of both."""
+        """A tuple of this error, so that `args[0]` works as it does for a KafkaException."""
         return (self,)
 
     def code(self) -> int:
-        """The number: Kafka's from -1 up, the client's own below -100."""
+        """The error code: -1 and above for Kafka errors, below -100 for client errors."""
         return self._code
 
     def name(self) -> str:
-        """The name, e.g. `UNKNOWN_TOPIC_OR_PART`; the client's own begin with an underscore."""
+        """The name, such as `UNKNOWN_TOPIC_OR_PART`. Client errors start with an underscore."""
         known = self._known.get(self._code)
         return f"ERR_{self._code}?" if known is None else known[0]
 
     def fatal(self) -> bool:
-        """Whether the object that reported it cannot go on."""
+        """Whether the client that reported the error is no longer usable."""
         return self._fatal
 
     def retriable(self) -> bool:
@@ -92,7 +92,7 @@ class KafkaError(Exception):
 
     # The last one, as it hides the type of this name from what follows it.
     def str(self) -> "str":
-        """What happened, for a person."""
+        """The human-readable error message."""
         if self._reason is not None:
             return self._reason
         known = self._known.get(self._code)

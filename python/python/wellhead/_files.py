@@ -3,7 +3,7 @@
 import warnings
 from typing import Any, Dict, List, Optional, Sequence, Tuple
 
-from ._told import LeftOut, left_out
+from ._told import DroppedRecords, left_out
 from ._wellhead import _Files, _Told
 
 
@@ -18,7 +18,8 @@ class FileTable:
         self._files = _Files(name, self._told, list(options))
         #: What could also mean something else, in sentences.
         self.open = [
-            f"{file}: {what}: {as_what}; WITH ({option} = '...') behind its name says otherwise"
+            f"{file}: {what}: {as_what}; to override, add WITH ({option} = '...') after the file "
+            "name"
             for file, what, as_what, option in self._files.open()
         ]
         if aloud:
@@ -62,7 +63,7 @@ class FileTable:
 
         return TopicDataset(self)
 
-    def told(self) -> List[LeftOut]:
+    def dropped_records(self) -> List[DroppedRecords]:
         """What the last reading left out."""
         return left_out(self._told.json(), False)
 

@@ -34,7 +34,7 @@ def first_records(client: Dict[str, str], topic: str, timeout: float) -> Tuple[P
     with Consumer({**client, **ours}) as c:
         found = c.list_topics(topic, timeout).topics[topic]
         if found.error is not None:
-            raise KafkaException(KafkaError(found.error.code(), f"the topic {topic} is not there"))
+            raise KafkaException(KafkaError(found.error.code(), f"topic {topic} does not exist"))
         open_ones = set(found.partitions)
         c.assign([TopicPartition(topic, p, OFFSET_BEGINNING) for p in open_ones])
         size = 0

@@ -29,5 +29,5 @@ def __getattr__(name: str) -> Any:
     except ModuleNotFoundError as e:
         if not getattr(sys, "frozen", False):
             raise
-        said = f"{e}; a frozen program has {module} only if it says `import {module}` itself"
+        said = f"{e}; to bundle {module} in a frozen application, add `import {module}` to it"
         raise ModuleNotFoundError(said, name=e.name) from e

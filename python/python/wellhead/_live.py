@@ -91,7 +91,7 @@ def end() -> None:
     except BaseException:  # the exit goes on, whatever the clients say
         pass
     if lost:
-        print(f"wellhead: {lost} records were not delivered before the program's end; call flush()", file=sys.stderr)
+        print(f"wellhead: {lost} records were not delivered before the program exited; call flush()", file=sys.stderr)
     for closed in list(admins) + list(brokers):
         try:
             closed.close()

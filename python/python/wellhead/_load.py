@@ -11,6 +11,7 @@ from typing import IO, Any, Callable, Dict, Iterable, List, Mapping, NamedTuple,
 
 from ._broker import Bootstrap, borrow, give_back, nearest_cluster
 from ._conf import _text
+from ._deprecated import RenamedAttribute
 from ._progress import Counter
 from ._wellhead import _load
 
@@ -27,7 +28,19 @@ class Unreadable(NamedTuple):
 
 
 class Loaded:
-    """What `load` did. It prints as a summary."""
+    """The result of `load`. Printing it shows a summary.
+
+    `rows`: the number of rows that this call wrote.
+    `already_loaded`: the number of rows that an earlier call wrote.
+    `dropped`: the number of unreadable or rejected rows. `errors` lists the first few.
+    `inferred`: a (file, setting, value, overriding argument) tuple for each detected setting.
+    `columns`: the column types, after a dry run.
+    `sql`: the SQL statement that declares the topic.
+    """
+
+    already_there = RenamedAttribute[int]("already_loaded")
+    left_out = RenamedAttribute[int]("dropped")
+    understood = RenamedAttribute[List[Tuple[str, str, str, str]]]("inferred")
 
     def __init__(self, topic: Optional[str], found: Dict[str, Any]) -> None:
         files = found["files"]
@@ -36,14 +49,14 @@ class Loaded:
         #: Rows that were written by this call.
         self.rows: int = sum(f.get("rows", 0) for f in files)
         #: Rows that an earlier call had written.
-        self.already_there: int = sum(f.get("already_there", 0) for f in files)
+        self.already_loaded: int = sum(f.get("already_there", 0) for f in files)
         #: How many rows could not be read or written, and the first of them.
-        self.left_out: int = sum(f[kind][0] for f in files for kind in ("unreadable", "refused") if kind in f)
+        self.dropped: int = sum(f[kind][0] for f in files for kind in ("unreadable", "refused") if kind in f)
         self.errors: List[Unreadable] = [
             Unreadable(f["name"], *row) for f in files for kind in ("unreadable", "refused") if kind in f for row in f[kind][1]
         ]
         #: What was found out about each file: what, as what, and the argument that corrects it.
-        self.understood: List[Tuple[str, str, str, str]] = [
+        self.inferred: List[Tuple[str, str, str, str]] = [
             (f["name"], what, as_what, option) for f, lines in zip(files, found["understood"]) for what, as_what, option, _ in lines
         ]
         #: The columns and their types, of a dry run.
@@ -53,12 +66,14 @@ class Loaded:
         self._known = [f["name"] for f in files if f.get("known")]
 
     def __repr__(self) -> str:
-        lines = [f"{file}: {what}: {as_what}  ({option}=)" for file, what, as_what, option in self.understood]
+        lines = [f"{file}: {what}: {as_what}  ({option}=)" for file, what, as_what, option in self.inferred]
         if self.topic is None:
             lines += [f"{name} {type_}" for name, type_ in self.columns.items()]
         else:
-            there = f", {self.already_there:,} were there" if self.already_there else ""
-            lines.append(f"{self.rows:,} rows are in {self.topic}{there}, {self.left_out:,} left out")
+            there = f", {self.already_loaded:,} already loaded" if self.already_loaded else ""
+            lines.append(
+                f"{self.rows:,} rows loaded into {self.topic}{there}, {self.dropped:,} dropped"
+            )
         lines += [f"{e.file}, line {e.line}: {e.reason}: {e.text}" for e in self.errors]
         return "\n".join(lines)
 
@@ -96,20 +111,24 @@ def load(
     sheet: Union[None, str, int] = None,
     **properties: Any,
 ) -> Loaded:
-    """Brings a file or a table into a topic, which is made if it is not there. Rows become JSON objects.
+    """Loads files or a table into a topic, creating the topic if necessary.
 
-    `source`: a path (`*` stands for any letters) or several, an open file, a table of pandas,
-    polars, pyarrow or DuckDB, or rows as dicts. CSV, TSV, XLSX, JSON, Parquet, Avro and logs are
-    known by their content, packed or not. `topic`: else the file's name. `key`, `time`: the columns
-    that are the records' key and time. `bootstrap`: as in `wellhead.table`. `format`: "json", "csv"
-    or "text". `strict`: a row that cannot be read, or a guess that drops or moves values, is an
-    error and nothing is loaded; else it is warned about and counted. A file that was loaded before
-    is not loaded again without `again`, and one that was interrupted goes on. `dry_run`: nothing is
-    loaded, and the result says how the source is understood. `progress(name, rows, bytes, total)`
-    is called while it goes on.
+    `source`: one or more paths or glob patterns, an open file, dicts, or a pandas, Polars, pyarrow
+        or DuckDB table. Compression and the format (CSV, TSV, XLSX, JSON, Parquet, Avro or log
+        lines) are detected from the content.
+    `topic`: defaults to the file name.
+    `bootstrap`: as in `wellhead.table`.
+    `key`, `time`: the columns to use as record key and timestamp.
+    `format`: "json", "csv" or "text". By default rows become JSON objects.
+    `strict`: raise and load nothing if a row is unreadable, or if an inferred setting would drop or
+        move values. By default these are counted and cause a warning.
+    `again`: reload a file that is already loaded. By default it is skipped, and an interrupted load
+        resumes.
+    `dry_run`: only report the inferred settings and columns.
+    `progress`: called during the load with (name, rows, bytes, total).
 
-    The arguments from `types` on correct what was understood wrongly: `types={"zip": str}`, `dates="dmy"`, `decimal=","`. Others are
-    properties of the clients, as `config`.
+    `types` and the arguments after it override inference, as in `types={"zip": str}`, `dates="dmy"`
+    or `decimal=","`. `config` and any other keywords are client properties.
     """
     options = [
         (name, _text(value))
@@ -157,7 +176,7 @@ def _sources(source: Any) -> List[Tuple[str, Any]]:
     if isinstance(source, (str, os.PathLike)):
         path = os.path.expanduser(os.fspath(source))
         if not os.path.exists(path) and not any(c in path for c in "*?["):
-            raise FileNotFoundError(2, "there is no such file", path)
+            raise FileNotFoundError(2, "no such file", path)
         return [(path, path)]
     if hasattr(source, "to_frame"):  # one column of pandas or polars
         source = source.to_frame()
@@ -263,15 +282,15 @@ def _warn(loaded: Loaded, found: Dict[str, Any]) -> None:
     for file, lines in zip(found["files"], found["understood"]):
         for what, as_what, option, sure in lines:
             if not sure:
-                warnings.warn(f"{file['name']}: {what}: {as_what} ({option}= says otherwise)", stacklevel=3)
+                warnings.warn(f"{file['name']}: {what}: {as_what} (override with {option}=)", stacklevel=3)
         if file.get("warning"):
             warnings.warn(file["warning"], stacklevel=3)
         if file.get("changed"):
-            warnings.warn(f"{file['name']} was written to while it was read: load it again once it is whole", stacklevel=3)
+            warnings.warn(f"{file['name']} changed while it was being read: load it again when it is complete", stacklevel=3)
         if file.get("infinite"):
-            warnings.warn(f"{file['infinite']} numbers of {file['name']} are infinite, which JSON does not have: they are null", stacklevel=3)
+            warnings.warn(f"{file['infinite']} numbers in {file['name']} are infinite and were written as null, because JSON has no infinity", stacklevel=3)
         if file.get("known"):
-            warnings.warn(f"{file['name']} is in {loaded.topic} already: again=True loads it once more", stacklevel=3)
-    if loaded.left_out:
+            warnings.warn(f"{file['name']} is already loaded into {loaded.topic}: pass again=True to reload it", stacklevel=3)
+    if loaded.dropped:
         e = loaded.errors[0]
-        warnings.warn(f"{loaded.left_out} rows are left out, the first is line {e.line} of {e.file}: {e.reason}", stacklevel=3)
+        warnings.warn(f"{loaded.dropped} rows were dropped; the first is line {e.line} of {e.file}: {e.reason}", stacklevel=3)

@@ -18,7 +18,7 @@ class OrderedEnum(Enum):
 
     @classmethod
     def of(cls, value: Any) -> Any:
-        """The member of a number, a name or a member."""
+        """Converts a number, a name or a member to a member."""
         if isinstance(value, cls):
             return value
         if isinstance(value, str):
@@ -38,7 +38,7 @@ class ConsumerGroupState(OrderedEnum):
 
     @classmethod
     def named(cls, name: str) -> "ConsumerGroupState":
-        """The state under the protocol's name for it."""
+        """Returns the state that has this name in the Kafka protocol."""
         return _STATES.get(name, cls.UNKNOWN)
 
 
@@ -143,7 +143,7 @@ class TopicPartitionInfo:
 
 
 class ThrottleEvent:
-    """Says that a broker made a request wait."""
+    """Reports that a broker throttled a request."""
 
     def __init__(self, broker_name: str, broker_id: int, throttle_time: float) -> None:
         self.broker_name = broker_name

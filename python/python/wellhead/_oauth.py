@@ -37,7 +37,7 @@ def _renew(client: Any, fetch: Callable[..., Any], config: str, log: Any) -> flo
         client._set_token(token, float(expires), [(str(k), str(v)) for k, v in extensions.items()])
         return max((float(expires) - time.time()) * RENEWED_AT, LOOK_S)
     except Exception as e:
-        log.error("oauth_cb gave no token, and is called again in %d s: %s: %s", RETRY_S, type(e).__name__, e)
+        log.error("oauth_cb returned no token; retrying in %d s: %s: %s", RETRY_S, type(e).__name__, e)
         return RETRY_S
 
 

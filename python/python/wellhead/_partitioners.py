@@ -15,7 +15,7 @@ def consistent(key: bytes, partition_count: int) -> int:
 
 
 def fnv1a(key: bytes, partition_count: int) -> int:
-    """FNV-1a, 32 bits, as signed in the way that Sarama's clients do."""
+    """32-bit FNV-1a of the key, compatible with Sarama's partitioner."""
     n = _checked(partition_count)
     h = 0x811C9DC5
     for b in memoryview(key).tobytes():

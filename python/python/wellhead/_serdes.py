@@ -25,8 +25,7 @@ def at_once(work: "Coroutine[Any, Any, T]") -> T:
         return done
     work.close()
     raise TypeError(
-        "a serializer that has to be awaited is for AsyncSerializingProducer and "
-        "AsyncDeserializingConsumer"
+        "async serializers require AsyncSerializingProducer or AsyncDeserializingConsumer"
     )
 
 
@@ -49,7 +48,7 @@ class Serdes:
             self.pair.append(self._conf.pop(name, None))
             self._builders.append((f"{name}.builder", self._conf.pop(f"{name}.builder", None)))
             if self.pair[-1] is not None and self._builders[-1][1] is not None:
-                raise ValueError(f"{name} and {name}.builder are both set: one of them is enough")
+                raise ValueError(f"{name} and {name}.builder are both set: remove one of them")
 
     async def build(self) -> Dict[str, Any]:
         """Has the builders do their work, each with the whole configuration. Gives what none of
@@ -62,8 +61,8 @@ class Serdes:
                 made = await awaited(builder.build(dict(self._conf), i == 0))
                 if not (isinstance(made, tuple) and len(made) == 2 and isinstance(made[1], dict)):
                     raise ValueError(
-                        f"{name}: build() must return the serializer and a dict of the "
-                        f"configuration it leaves, not {made!r}"
+                        f"{name}: build() must return the serializer and a dict of the remaining "
+                        f"configuration, not {made!r}"
                     )
                 self.pair[i], rest = made
                 self._built.append(made[0])

@@ -53,7 +53,7 @@ class Names:
                 if (near := self._around(name)) is not None:
                     return near
                 if name.endswith(FILES):
-                    why = f"there is no such file, nor a topic: {e}"
+                    why = f"no such file, and the topic lookup failed: {e}"
                     raise FileNotFoundError(2, why, name) from e
                 raise
         if name in self._topics:
@@ -65,10 +65,10 @@ class Names:
         if len(alike) == 1:
             return self.find(alike[0])
         if name.endswith(FILES):
-            raise FileNotFoundError(2, "there is no such file, nor a topic", name)
+            raise FileNotFoundError(2, "no such file or topic", name)
         meant = difflib.get_close_matches(name, known, 1)
         hint = f"; did you mean {meant[0]!r}?" if meant else ""
-        raise ValueError(f"there is no topic and no table {name!r}{hint}")
+        raise ValueError(f"unknown topic or table {name!r}{hint}")
 
 
 def sql(
@@ -81,25 +81,26 @@ def sql(
     memory_limit: Union[int, str, None] = None,
     **tables: Any,
 ) -> "datafusion.DataFrame":
-    """Asks all of SQL of what topics hold now, as `wellhead sql` does.
-    `pip install "wellhead[sql]"` brings the engine.
+    """Runs a one-off SQL query on the current contents of topics. Requires `wellhead[sql]`.
 
         wellhead.sql("SELECT item, sum(price) AS total FROM orders GROUP BY item").to_pandas()
-        wellhead.sql("SELECT name, price FROM orders JOIN people ON who = id", people=data_frame)
+        wellhead.sql("SELECT name, price FROM orders JOIN people ON buyer = id", people=data_frame)
 
-    A name is a topic's, whose columns are found out from its first records, or one of `tables`:
-    what `wellhead.table` gives, where the columns are declared, and data frames and tables of any
-    library that speaks Arrow; or a file's, in apostrophes: `FROM 'orders.csv'`. The answer is
-    DataFusion's own: `to_pandas()`, `to_polars()`, `to_pylist()`, `show()`, `write_parquet()` and
-    so on; each of these makes it anew, of what is there then. `memory_limit` bounds sorts, groups
-    and joins, in bytes or as "2GB"; the default is $WELLHEAD_SQL_MEMORY_LIMIT, or part of what the
-    machine or container allows. The other arguments are those of `wellhead.table`.
+    A name in FROM is one of `tables` (a `wellhead.table` or any Arrow-compatible table), a file in
+    single quotes, or a topic, whose schema is inferred from its first records.
+
+    Returns a lazy DataFusion DataFrame: each call of `to_pandas()`, `to_polars()`, `to_pylist()`,
+    `show()` or `write_parquet()` runs the query again.
+
+    `memory_limit` bounds sorts, groups and joins, in bytes or as "2GB". The default is
+    $WELLHEAD_SQL_MEMORY_LIMIT, or part of the machine's or container's memory. The other arguments
+    are as in `wellhead.table`.
     """
     try:
         from ._engine import ask
     except ImportError as e:
         raise ImportError(
-            f'sql() asks DataFusion, which is not there ({e}): pip install "wellhead[sql]"'
+            f'sql() requires DataFusion ({e}): pip install "wellhead[sql]"'
         ) from e
 
     given: object = memory_limit

@@ -7,9 +7,10 @@ from typing import TYPE_CHECKING, Any, Callable, Dict, List, Mapping, Optional, 
 
 from ._broker import Bootstrap, Broker, borrow, give_back, nearest_cluster, registry_of
 from ._conf import _text
+from ._deprecated import warn_renamed
 from ._found import columns as found_columns
 from ._found import first_records, schema_ids
-from ._told import LeftOut, left_out
+from ._told import DroppedRecords, left_out
 from ._wellhead import (
     KafkaException,
     TopicPartition,
@@ -129,11 +130,11 @@ class _Topic:
 
 
 class TopicTable:
-    """What a topic holds, for whoever reads Arrow. `table` makes it.
+    """A topic as an Arrow stream. Create one with `wellhead.table`.
 
-    It is read anew by each question, streamed and not kept: `duckdb.sql("SELECT ... FROM t")` finds
-    it by the variable's name, `polars.DataFrame(t)`, `pyarrow.table(t)`,
-    `pandas.DataFrame.from_arrow(t)` and `datafusion.SessionContext().from_arrow(t)` take it so.
+    Each query streams the topic again; nothing is cached. DuckDB finds the table by its variable
+    name. You can also pass it to `polars.DataFrame`, `pyarrow.table`, `pandas.DataFrame.from_arrow`
+    or `datafusion.SessionContext().from_arrow`.
     """
 
     def __init__(self, topic: _Topic, columns: Sequence[str], timeout: float) -> None:
@@ -145,7 +146,7 @@ class TopicTable:
 
     @property
     def columns(self) -> List[str]:
-        """The names of the columns: the key's, then the value's, unless `select` said otherwise."""
+        """The column names: key columns and then value columns, or those passed to `select`."""
         out: List[str] = []
         for c in self._wanted:
             out += self._topic.columns if c == "*" else [c]
@@ -153,13 +154,15 @@ class TopicTable:
 
     @property
     def schema(self) -> Dict[str, str]:
-        """The type of each column, as the engine writes it."""
+        """The type name of each column."""
         types = {**OF_EVERY_RECORD, **self._topic.columns}
         return {c: types[c] for c in self.columns}
 
     def select(self, *columns: str) -> "TopicTable":
-        """These columns alone; nothing else of the records is decoded. `_timestamp`, `_partition`,
-        `_offset` and `_topic` are there when they are asked for, and `*` is all the others.
+        """Returns a table that decodes only these columns.
+
+        `*` means all key and value columns. `_timestamp`, `_partition`, `_offset` and `_topic` must
+        be requested by name:
 
             polars.DataFrame(orders.select("*", "_timestamp"))
         """
@@ -169,12 +172,12 @@ class TopicTable:
             if c not in have:
                 raise ValueError(f"there is no column {c!r} among {', '.join(have)}")
         if not columns or len(set(made.columns)) < len(made.columns):
-            raise ValueError("select() needs columns, each of them once")
+            raise ValueError("select() needs at least one column, and no duplicates")
         return made
 
     @property
     def latest_by(self) -> Optional[List[str]]:
-        """The key's columns where of each key the latest row alone is there, else None."""
+        """The key columns if the table has only the latest row per key, otherwise None."""
         source = self._topic.source
         return None if source["kind"] == "stream" else [f["name"] for f in source["key"]]
 
@@ -183,25 +186,31 @@ class TopicTable:
         return str(self._topic.source["topic"])
 
     def share(self, reading: Any) -> Optional[float]:
-        """How much of the topic a reading has by its rows."""
+        """Internal: the fraction of the topic that a scan has read, for progress reports."""
         if self._records is None:
             self._records = self._topic.records(self._timeout)
         return reading.rows / self._records if self._records else None
 
     @property
     def cheapest(self) -> str:
-        """A column for those who need none: nothing of the records is decoded for it."""
+        """Internal: a column that needs no decoding, for queries that only count rows."""
         return "_partition"
 
-    def told(self, *, strict: bool = False) -> List[LeftOut]:
-        """What the last reading left out, and why: records that could not be read, with the first
-        of them. The logger `wellhead` has the same as warnings. `strict`: KafkaException where there
-        are any."""
+    def dropped_records(self, *, strict: bool = False) -> List[DroppedRecords]:
+        """Reports the unreadable records that the last scan skipped.
+
+        They are also logged as warnings to the `wellhead` logger. With `strict`, raises
+        KafkaException if there are any.
+        """
         return left_out(self._topic.told.json(), strict)
 
+    def told(self, *, strict: bool = False) -> List[DroppedRecords]:
+        """Deprecated alias of `dropped_records`."""
+        warn_renamed("told()", "dropped_records()")
+        return self.dropped_records(strict=strict)
+
     def dataset(self) -> Any:
-        """The same as a `pyarrow.dataset.Dataset`, by which an engine can say what it needs: of
-        wide records only those columns are decoded.
+        """Returns a `pyarrow.dataset.Dataset`, so that a query decodes only the columns it uses.
 
             orders = wellhead.table("orders").dataset()
             duckdb.sql("SELECT sum(price) FROM orders")
@@ -249,21 +258,24 @@ def table(
     config: Optional[Mapping[str, Any]] = None,
     **properties: Any,
 ) -> TopicTable:
-    """A topic as a table of the engines that you have, in a notebook or a script:
+    """Returns a topic as a table for DuckDB, Polars, pandas, pyarrow or DataFusion.
 
         orders = wellhead.table("orders", bootstrap="localhost:9092")
         duckdb.sql("SELECT item, sum(price) FROM orders GROUP BY item")
         polars.DataFrame(orders)
 
-    `bootstrap`: `host:port`, a `Broker`, or `embedded://./data` for the one on that directory,
-    which is opened if nobody has it; without it the only broker of this process is meant or, as for
-    the command, $WELLHEAD_BOOTSTRAP or localhost:9092. `schema`, `key`, `format` ("json" without one),
-    `key_format` and `time` are as in `streams.App.stream`; without a schema the columns are found
-    out from the first records. `latest`: of each key its latest record alone, as
-    `streams.App.table` has it. `strict`: a record that cannot be read is an error; else it is left
-    out, and `told()` and a warning of the logger `wellhead` say so. `timeout`: seconds to wait for the cluster. Records
-    behind the id of a schema are read with `schema_registry_url`, or with the registry of an
-    embedded broker. Other properties are the client's.
+    `bootstrap`: `host:port`, a `Broker`, or `embedded://./data`, which opens a broker on that
+        directory if necessary. Defaults to this process's only broker, then $WELLHEAD_BOOTSTRAP,
+        then localhost:9092.
+    `schema`, `key`, `format`, `key_format`, `time`: as in `streams.App.stream`. Without a schema,
+        the columns are inferred from the first records.
+    `latest`: keep only the latest record per key, like `streams.App.table`.
+    `strict`: fail on an unreadable record. By default it is skipped, logged, and reported by
+        `dropped_records()`.
+    `timeout`: seconds to wait for the cluster.
+
+    Records with a schema ID are decoded using `schema_registry_url`, or the embedded broker's
+    registry. Other keywords are client properties.
     """
     from .streams._source import source_json
 
@@ -282,8 +294,8 @@ def table(
                     keys_written, found = "registry", {}
             elif ids:
                 logging.getLogger("wellhead").warning(
-                    f"{topic}: its records begin as those whose schema a registry has. "
-                    "schema_registry_url='http://localhost:8081' reads them"
+                    f"{topic}: the records appear to start with a schema ID. To decode them, pass "
+                    "the registry, as in schema_registry_url='http://localhost:8081'"
                 )
             if key is None:
                 keys = found or None

@@ -1,4 +1,4 @@
-"""`LeftOut`: rows that are in no answer, with the first of them."""
+"""`DroppedRecords`: rows that are in no answer, with the first of them."""
 
 import json
 from dataclasses import dataclass
@@ -12,8 +12,13 @@ _TAKEN = ("dead_letter", "aside")
 
 
 @dataclass(frozen=True)
-class LeftOut:
-    """Rows of one source that are in no answer for the same reason. Its text is a sentence."""
+class DroppedRecords:
+    """Records from one source that were dropped for the same kind of reason.
+
+    `source` is the topic, or the operator that produced the rows. `reason`, `partition` and
+    `offset` describe the first of the `count` records. `str()` returns a one-line summary. `fate`
+    is deprecated: use `kind`.
+    """
 
     #: `unreadable`, `late` or `skipped` (without a key or a value where one is needed). What a
     #: program reads by `dead_letters()` or `late()` is told too, as `dead_letter` and `aside`.
@@ -27,18 +32,35 @@ class LeftOut:
     offset: Optional[int]
     text: str
 
+    @property
+    def kind(self) -> str:
+        """Why the records were dropped: "unreadable", "late" or "skipped" (no key or value).
+
+        Records that the topology handles with `dead_letters()` or `late()` are "dead_letter" or
+        "late_output" instead.
+        """
+        return "late_output" if self.fate == "aside" else self.fate
+
+    def __repr__(self) -> str:
+        names = ("kind", "source", "count", "reason", "partition", "offset")
+        return f"DroppedRecords({', '.join(f'{n}={getattr(self, n)!r}' for n in names)})"
+
     def __str__(self) -> str:
         return printable(self.text)
 
 
-def left_out(told: str, strict: bool) -> List[LeftOut]:
+#: Deprecated alias. Pickles from earlier releases refer to it in this module.
+LeftOut = DroppedRecords
+
+
+def left_out(told: str, strict: bool) -> List[DroppedRecords]:
     """What the engine tells, as JSON. `strict`: KafkaException where something is lost."""
     out = []
     for e in json.loads(told):
         first = e["first"]
         where = first.get("partition"), first.get("offset")
         out.append(
-            LeftOut(e["fate"], e["source"], e["count"], first["reason"], *where, e["text"])
+            DroppedRecords(e["fate"], e["source"], e["count"], first["reason"], *where, e["text"])
         )
     lost = [str(r) for r in out if r.fate not in _TAKEN]
     if strict and lost:

@@ -1,4 +1,4 @@
-"""Where confluent-kafka has its C types; the same names, here."""
+"""confluent-kafka's import path for the types of its C extension."""
 
 from typing import Any, Callable, List, Optional, Tuple
 
@@ -27,7 +27,7 @@ class IllegalStateException(RuntimeError):
 
 
 class ConcurrentModificationException(RuntimeError):
-    """A call from a second thread where only one may be inside."""
+    """Two threads used an object that allows only one at a time."""
 
 
 def version() -> str:

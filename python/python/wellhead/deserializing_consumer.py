@@ -10,8 +10,11 @@ from .serialization import MessageField, SerializationContext
 
 
 class DeserializingConsumer(Consumer):
-    """A Consumer with `key.deserializer` and `value.deserializer` in its configuration, or `key.deserializer.builder` and
-    `value.deserializer.builder`: what these build ends with the consumer."""
+    """A Consumer configured with `key.deserializer` and `value.deserializer`.
+
+    Alternatively set `key.deserializer.builder` and `value.deserializer.builder`. The deserializers
+    that they build are closed with the consumer.
+    """
 
     def __init__(self, conf: Dict[str, Any]) -> None:
         self._serdes = Serdes("deserializer", conf)
@@ -19,7 +22,7 @@ class DeserializingConsumer(Consumer):
         self._key_deserializer, self._value_deserializer = self._serdes.pair
 
     def poll(self, timeout: float = -1) -> Optional[Message]:
-        """As Consumer.poll; an error in place of a message is raised as ConsumeError."""
+        """Returns the next deserialized message, or None. Raises ConsumeError for an error."""
         message = super().poll(timeout)
         if message is None:
             return None
@@ -29,11 +32,11 @@ class DeserializingConsumer(Consumer):
         return self._deserialize(message)
 
     def __iter__(self) -> Iterator[Message]:
-        """As Consumer's iteration, with objects in place of bytes."""
+        """Yields deserialized messages until the consumer is closed."""
         return map(self._deserialize, super().__iter__())
 
     def consume(self, num_messages: int = 1, timeout: float = -1) -> List[Message]:
-        """As Consumer.consume; errors in place of messages stay in the list."""
+        """Returns a list of deserialized messages. Error messages stay in the list."""
         return [m if m.error() is not None else self._deserialize(m) for m in super().consume(num_messages, timeout)]
 
     def _deserialize(self, message: Message) -> Message:
@@ -56,6 +59,6 @@ class DeserializingConsumer(Consumer):
         return message
 
     def close(self) -> None:
-        """As Consumer.close; then what was built for it is closed."""
+        """Closes the consumer, and then the deserializers that its builders created."""
         super().close()
         at_once(self._serdes.close())

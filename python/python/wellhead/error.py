@@ -1,4 +1,4 @@
-"""Exceptions of the serializing clients, and the two classes that every program needs."""
+"""KafkaError, KafkaException, and the exceptions of the serializing clients."""
 
 from typing import Optional
 

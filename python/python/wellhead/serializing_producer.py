@@ -9,8 +9,11 @@ from .serialization import MessageField, SerializationContext
 
 
 class SerializingProducer(Producer):
-    """A Producer with `key.serializer` and `value.serializer` in its configuration, or `key.serializer.builder` and
-    `value.serializer.builder`: what these build ends with the producer."""
+    """A Producer configured with `key.serializer` and `value.serializer`.
+
+    Alternatively set `key.serializer.builder` and `value.serializer.builder`. The serializers that
+    they build are closed with the producer.
+    """
 
     def __init__(self, conf: Dict[str, Any]) -> None:
         self._serdes = Serdes("serializer", conf)
@@ -27,7 +30,7 @@ class SerializingProducer(Producer):
         timestamp: int = 0,
         headers: Any = None,
     ) -> None:
-        """As Producer.produce, with objects in place of bytes. Note the order: key before value."""
+        """Serializes and queues a record. Note that `key` comes before `value`."""
         ctx = SerializationContext(topic, MessageField.KEY, headers)
         if self._key_serializer is not None:
             try:
@@ -43,7 +46,7 @@ class SerializingProducer(Producer):
         super().produce(topic, value, key, headers=headers, partition=partition, timestamp=timestamp, on_delivery=on_delivery)
 
     def close(self, timeout: float = -1.0) -> bool:
-        """As Producer.close; then what was built for it is closed."""
+        """Closes the producer, and then the serializers that its builders created."""
         done = super().close(timeout)
         at_once(self._serdes.close())
         return done

@@ -1,7 +1,7 @@
-"""`AdminClient`: topics, partitions, records, configs, groups and offsets of a cluster.
+"""`AdminClient`: manages topics, partitions, configs, groups, offsets and ACLs.
 
-Every call returns at once with a Future, or with a dict of futures by topic, resource, group or
-partition, as confluent-kafka's does.
+As in confluent-kafka, calls return immediately with a Future, or with a dict of futures keyed by
+topic, resource, group or partition.
 """
 
 import time
@@ -169,7 +169,7 @@ class AdminClient(_Security):
             self._admin.close()
 
     def __len__(self) -> int:
-        """Nothing waits in it."""
+        """Always 0: the admin client has no queue."""
         return 0
 
     def __bool__(self) -> bool:
@@ -184,9 +184,11 @@ class AdminClient(_Security):
         self.close()
 
     def poll(self, timeout: float = -1) -> int:
-        """Calls `error_cb`, `stats_cb` and `throttle_cb` for what there is to tell beside the
-        calls, waiting up to `timeout` seconds (negative: for ever) for the first. Returns how
-        often. Futures complete by themselves: without a callback there is nothing to wait for."""
+        """Runs pending `error_cb`, `stats_cb` and `throttle_cb` calls, and returns their number.
+
+        Waits up to `timeout` seconds (negative: forever) for the first, if a callback is set.
+        Futures complete without polling.
+        """
         self._check()
         if not self._tells:
             return 0
@@ -260,7 +262,7 @@ class AdminClient(_Security):
         )
 
     def list_topics(self, topic: Optional[str] = None, timeout: float = -1) -> ClusterMetadata:
-        """The brokers and topics of the cluster, or one topic. Waits for the answer."""
+        """Returns the cluster's metadata, for all topics or for one. This call blocks."""
         self._check("Handle")
         return _metadata.cluster(self._admin.metadata(topic, timeout))
 
@@ -304,7 +306,7 @@ class AdminClient(_Security):
     def delete_records(
         self, topic_partition_offsets: List[TopicPartition], **kwargs: Any
     ) -> Dict[TopicPartition, "Future[DeletedRecords]"]:
-        """Deletes what lies before each offset (OFFSET_END: everything)."""
+        """Deletes the records before each offset. OFFSET_END deletes all of them."""
         o = Options(self, kwargs)
         wanted = [partition(t) for t in expect(topic_partition_offsets, TopicPartition)]
         return self._many(
@@ -352,7 +354,7 @@ class AdminClient(_Security):
     def alter_configs(
         self, resources: List[ConfigResource], **kwargs: Any
     ) -> Dict[ConfigResource, "Future[None]"]:
-        """Replaces all configs of each resource; what is not named goes back to its default."""
+        """Replaces all configs of each resource. Omitted configs revert to their defaults."""
         o = Options(self, kwargs)
         wanted = expect(resources, ConfigResource)
         by_number = {_resource(r): r for r in wanted}
@@ -372,7 +374,7 @@ class AdminClient(_Security):
     def incremental_alter_configs(
         self, resources: List[ConfigResource], **kwargs: Any
     ) -> Dict[ConfigResource, "Future[None]"]:
-        """Changes single configs: a ConfigEntry's `incremental_operation` says what to do."""
+        """Changes individual configs according to each ConfigEntry's `incremental_operation`."""
         o = Options(self, kwargs)
         wanted = expect(resources, ConfigResource)
         by_number = {_resource(r): r for r in wanted}
@@ -404,7 +406,7 @@ class AdminClient(_Security):
     # Groups
 
     def list_consumer_groups(self, **kwargs: Any) -> "Future[ListConsumerGroupsResult]":
-        """`states` and `types` are sets that filter; without them, all groups."""
+        """Lists consumer groups, optionally filtered by the sets `states` and `types`."""
         o = Options(self, kwargs, "states", "types")
         states: Set[ConsumerGroupState] = _set(kwargs.get("states"), ConsumerGroupState, "states")
         types: Set[ConsumerGroupType] = _set(kwargs.get("types"), ConsumerGroupType, "types")
@@ -496,11 +498,11 @@ class AdminClient(_Security):
     def list_consumer_group_offsets(
         self, list_consumer_group_offsets_request: List[ConsumerGroupTopicPartitions], **kwargs: Any
     ) -> Dict[str, "Future[ConsumerGroupTopicPartitions]"]:
-        """The committed offsets of a group: of its `topic_partitions`, or of all for None."""
+        """Fetches a group's committed offsets for its `topic_partitions` (None: all)."""
         o = Options(self, kwargs, "require_stable")
         request = _single(list_consumer_group_offsets_request)
         if any(t.offset != OFFSET_INVALID for t in request.topic_partitions or ()):
-            raise ValueError("Expected partitions without offsets: they are what is asked for")
+            raise ValueError("Expected partitions without offsets")
         stable = bool(kwargs.get("require_stable", False))
 
         def call() -> Any:
@@ -556,7 +558,10 @@ class AdminClient(_Security):
         )
 
     def set_sasl_credentials(self, username: str, password: str) -> None:
-        """What the next connections log in with, by PLAIN or SCRAM. Others have no use for it."""
+        """Sets the SASL PLAIN or SCRAM credentials for new connections.
+
+        Other mechanisms ignore them.
+        """
         check_credentials(username, password)
         self._admin._set_credentials(username, password)
 

@@ -9,8 +9,9 @@ from .._wellhead import KafkaError, KafkaException, TopicPartition, _Admin
 
 
 class WrongArgument(TypeError, ValueError):
-    """What is no such list, or no such item of one. confluent-kafka raises TypeError here and
-    ValueError there; who catches either is served."""
+    """An invalid list or list item. It is both a TypeError and a ValueError, because
+    confluent-kafka raises either.
+    """
 
 
 class Options:
@@ -64,7 +65,7 @@ def partition(t: TopicPartition) -> TopicPartition:
     if not t.topic:
         raise ValueError("Expected a topic's name not to be empty")
     if t.partition < 0:
-        raise ValueError(f"Expected the number of a partition of {t.topic}, not {t.partition}")
+        raise ValueError(f"Expected a valid partition number for {t.topic}, not {t.partition}")
     return t
 
 
@@ -114,7 +115,7 @@ class _Calls:
                             futures[key], error, None if error is not None else value(key, found)
                         )
                 missing = KafkaException(
-                    KafkaError(KafkaError._FAIL, "the broker's answer does not mention it")
+                    KafkaError(KafkaError._FAIL, "missing from the broker's response")
                 )
             except BaseException as e:
                 missing = e  # type: ignore[assignment]

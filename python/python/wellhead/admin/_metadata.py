@@ -20,7 +20,7 @@ class BrokerMetadata:
 
 
 class PartitionMetadata:
-    """A partition: its leader and the brokers that hold it. `error` is None when all is well."""
+    """A partition's leader, replicas and ISR. `error` is None on success."""
 
     def __init__(self) -> None:
         self.id: int = -1
@@ -37,7 +37,7 @@ class PartitionMetadata:
 
 
 class TopicMetadata:
-    """A topic and its partitions by number. `error` is None when all is well."""
+    """A topic and its partitions by ID. `error` is None on success."""
 
     def __init__(self) -> None:
         self.topic: Optional[str] = None

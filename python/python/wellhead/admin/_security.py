@@ -38,10 +38,10 @@ class _Security(_Calls):
     def create_acls(
         self, acls: List[AclBinding], **kwargs: Any
     ) -> Dict[AclBinding, "Future[None]"]:
-        """Allows or denies somebody something. The futures give None.
+        """Creates ACLs. Each future resolves to None.
 
-        `admin.create_acls([AclBinding("topic", "orders", "literal", "User:ann", "*", "read",
-        "allow")])`
+            acl = AclBinding("topic", "orders", "literal", "User:ann", "*", "read", "allow")
+            admin.create_acls([acl])
         """
         o = Options(self, kwargs)
         wanted = _once(expect(acls, AclBinding))
@@ -56,7 +56,7 @@ class _Security(_Calls):
     def describe_acls(
         self, acl_binding_filter: AclBindingFilter, **kwargs: Any
     ) -> "Future[List[AclBinding]]":
-        """The bindings that match; None and ANY match everything."""
+        """Lists the ACLs that match the filter. None and ANY match everything."""
         o = Options(self, kwargs)
         if not isinstance(acl_binding_filter, AclBindingFilter):
             raise TypeError(
@@ -68,7 +68,7 @@ class _Security(_Calls):
     def delete_acls(
         self, acl_binding_filters: List[AclBindingFilter], **kwargs: Any
     ) -> Dict[AclBindingFilter, "Future[List[AclBinding]]"]:
-        """Deletes the bindings that match. The future of each filter gives those that are gone."""
+        """Deletes the matching ACLs. Each filter's future resolves to the deleted bindings."""
         o = Options(self, kwargs)
         wanted = _once(expect(acl_binding_filters, AclBindingFilter))
         plain = [a._key() for a in wanted]
@@ -83,8 +83,10 @@ class _Security(_Calls):
         "Future[Dict[str, UserScramCredentialsDescription]]",
         Dict[str, "Future[UserScramCredentialsDescription]"],
     ]:
-        """Which credentials users have: a future for each of them or, without names, one with all
-        that have some."""
+        """Describes SCRAM credentials.
+
+        Returns a future per user or, without `users`, one future for all users with credentials.
+        """
         o = Options(self, kwargs)
         if users is None:
             # What could not be told of a single user stands in its place.
@@ -107,8 +109,10 @@ class _Security(_Calls):
     def alter_user_scram_credentials(
         self, alterations: List[UserScramCredentialAlteration], **kwargs: Any
     ) -> Dict[str, "Future[None]"]:
-        """Sets and deletes users' credentials, all of a user or none. Passwords stay here: what is
-        sent is made of them by PBKDF2."""
+        """Sets and deletes SCRAM credentials, atomically per user.
+
+        Passwords are not sent to the broker, only their PBKDF2 hashes.
+        """
         o = Options(self, kwargs)
         wanted = expect(alterations, UserScramCredentialAlteration)
         for a in wanted:
@@ -126,9 +130,11 @@ class _Security(_Calls):
         partitions: Optional[List[TopicPartition]] = None,
         **kwargs: Any,
     ) -> "Future[Dict[TopicPartition, Optional[KafkaError]]]":
-        """Has the leaders of these partitions, or of all, elected anew. The future gives None or an
-        error for each partition; without
-        `partitions`, for those where there was something to do."""
+        """Triggers leader elections for these partitions, or for all.
+
+        The future resolves to None or an error per partition. Without `partitions`, it covers only
+        those that needed an election.
+        """
         o = Options(self, kwargs)
         if not isinstance(election_type, ElectionType):
             raise TypeError(f"Expected an ElectionType, got '{type(election_type).__name__}'")
@@ -148,7 +154,7 @@ class _Security(_Calls):
 
 def _once(wanted: List[Any]) -> List[Any]:
     if len(set(wanted)) < len(wanted):
-        raise ValueError(f"an {type(wanted[0]).__name__} is there twice")
+        raise ValueError(f"the same {type(wanted[0]).__name__} is listed twice")
     return wanted
 
 
@@ -194,7 +200,7 @@ def _change(
         raise KafkaException(
             KafkaError(
                 KafkaError._INVALID_ARG,
-                f"{info.mechanism} is no mechanism that a password can be stored for",
+                f"{info.mechanism} is not a supported SCRAM mechanism",
             )
         )
     salt = os.urandom(SALT_BYTES) if a.salt is None else a.salt

@@ -115,7 +115,7 @@ class NewTopic(_ByKey):
 
 
 class NewPartitions(_ByKey):
-    """How many partitions a topic shall have in all."""
+    """The new total partition count of a topic."""
 
     def __init__(self, topic: str, new_total_count: int, replica_assignment: Optional[List[List[int]]] = None) -> None:
         self.topic = topic
@@ -130,7 +130,7 @@ class NewPartitions(_ByKey):
 
 
 class ConfigEntry:
-    """A config with where its value comes from; or, for incremental_alter_configs, what to do to it."""
+    """A config value and its source, or a change for incremental_alter_configs()."""
 
     def __init__(
         self,
@@ -162,7 +162,7 @@ class ConfigEntry:
 
 
 class ConfigResource(_ByKey):
-    """What configs belong to: a topic, a broker or a group."""
+    """A resource that has configs: a topic, a broker or a group."""
 
     Type = ResourceType
 
@@ -356,7 +356,7 @@ class UserScramCredentialAlteration:
 
 
 class UserScramCredentialUpsertion(UserScramCredentialAlteration):
-    """Sets a user's password for a mechanism; without a salt, one is drawn."""
+    """Sets a user's password for a mechanism. The salt is random by default."""
 
     def __init__(self, user: str, scram_credential_info: ScramCredentialInfo, password: bytes, salt: Optional[bytes] = None) -> None:
         super().__init__(user)
@@ -378,7 +378,7 @@ class UserScramCredentialUpsertion(UserScramCredentialAlteration):
 
 
 class UserScramCredentialDeletion(UserScramCredentialAlteration):
-    """Takes a user's password for a mechanism away."""
+    """Deletes a user's credential for a mechanism."""
 
     def __init__(self, user: str, mechanism: ScramMechanism) -> None:
         super().__init__(user)
@@ -390,7 +390,7 @@ class UserScramCredentialDeletion(UserScramCredentialAlteration):
 
 
 class AclBinding(_ByKey):
-    """Who may do what with which resource."""
+    """An ACL: allows or denies a principal an operation on a resource."""
 
     def __init__(
         self,
@@ -418,7 +418,7 @@ class AclBinding(_ByKey):
                 raise ValueError(f"expected a {what}")
         for member in (self.restype, self.resource_pattern_type, self.operation, self.permission_type):
             if member.name in ("ANY", "MATCH"):
-                raise ValueError(f"{member} stands for several: it belongs into an AclBindingFilter")
+                raise ValueError(f"{member} is a wildcard and is only valid in an AclBindingFilter")
 
     def _key(self) -> Any:
         return (

@@ -1,8 +1,8 @@
 """Producer and consumer for asyncio.
 
-The engine tells through a file descriptor that reports or records wait, and the event loop watches it: no thread waits, neither per
-call nor per client. Only rare questions to the cluster (committed(), list_topics(), a synchronous commit()) take a thread for
-themselves. `AIOProducer` and `AIOConsumer` are the names and signatures of confluent-kafka.
+The event loop watches a file descriptor for delivery reports and records, so no thread waits for
+them. Only infrequent requests use a thread: committed(), list_topics() and a synchronous commit().
+`AIOProducer` and `AIOConsumer` have confluent-kafka's names and signatures.
 """
 
 from ._consumer import AIOConsumer, AsyncConsumer

@@ -39,8 +39,12 @@ class _Border(Consumer):
 
 
 class AsyncConsumer:
-    """A consumer for asyncio. `await consumer.poll()`, `await consumer.consume(n)`, `async for message in consumer`,
-    `async for batch in consumer.batches()`. Callbacks may be coroutine functions: those of a rebalance are awaited before it goes on."""
+    """A consumer for asyncio.
+
+    Use `await consumer.poll()`, `await consumer.consume(n)`, `async for message in consumer` or
+    `async for batch in consumer.batches()`. Callbacks may be coroutine functions. A rebalance waits
+    for its callbacks to finish.
+    """
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         self._consumer: Consumer = _Border(*args, **kwargs)
@@ -55,7 +59,10 @@ class AsyncConsumer:
     # Reading
 
     async def poll(self, timeout: float = -1) -> Optional[Message]:
-        """The next message, or None after `timeout` seconds (negative: never). A message may stand for an error: look at its `error()`."""
+        """Returns the next message, or None after `timeout` seconds (negative: no timeout).
+
+        Check the message's `error()` before using it.
+        """
         # The clock is not asked for each record.
         if self._unasked > 0 and (message := self._consumer.poll(0)) is not None:
             self._unasked -= 1
@@ -64,7 +71,7 @@ class AsyncConsumer:
         return await self._until(lambda over: self._consumer.poll(0), timeout)
 
     async def consume(self, num_messages: int = 1, timeout: float = -1) -> List[Message]:
-        """Up to `num_messages` messages, waiting up to `timeout` seconds until there are as many."""
+        """Returns `num_messages` messages, or fewer after `timeout` seconds."""
         return await self._until(lambda over: self._consumer._consume_now(num_messages, over), timeout) or []
 
     def __aiter__(self) -> AsyncIterator[Message]:
@@ -84,7 +91,7 @@ class AsyncConsumer:
             yield message
 
     async def batches(self, max_rows: int = 32768, timeout: Optional[float] = None, linger: float = 0.1) -> AsyncIterator[Batch]:
-        """As Consumer.batches(): records as columns, done when the next ones are asked for."""
+        """Yields Arrow batches. See Consumer.batches()."""
         if max_rows < 1:
             raise ValueError("max_rows must be at least 1")
         while await self._until(lambda over: self._consumer._some_now(), -1 if timeout is None else timeout):
@@ -125,7 +132,9 @@ class AsyncConsumer:
         on_revoke: Optional[Callable[..., Any]] = None,
         on_lost: Optional[Callable[..., Any]] = None,
     ) -> None:
-        """As Consumer.subscribe(). The callbacks get this object; those that are coroutine functions are awaited inside poll() and the like."""
+        """Like Consumer.subscribe(). Callbacks receive this object, and may be coroutine functions,
+        which are awaited while polling.
+        """
         self._consumer.subscribe(topics, self._callback(on_assign, False), self._callback(on_revoke, True), self._callback(on_lost, True))
 
     def _callback(self, callback: Optional[Callable[..., Any]], revoke: bool) -> Optional[Callable[..., Any]]:
@@ -265,7 +274,10 @@ class AsyncConsumer:
         self._consumer.set_sasl_credentials(username, password)
 
     async def close(self) -> None:
-        """Commits what was read (enable.auto.commit), leaves the group and ends the consumer. Iterations end, and calls that wait return nothing."""
+        """Commits offsets (with enable.auto.commit), leaves the group and closes the consumer.
+
+        Iterators stop, and pending calls return no messages.
+        """
         if self._closing is None:
             self._closing = asyncio.ensure_future(self._close())
         await asyncio.shield(self._closing)
@@ -289,7 +301,7 @@ class AsyncConsumer:
 
 
 class AIOConsumer(AsyncConsumer):
-    """AsyncConsumer under confluent-kafka's name. There are no workers: those arguments are accepted and unused."""
+    """confluent-kafka's name for AsyncConsumer. The worker arguments are ignored."""
 
     def __init__(self, consumer_conf: Mapping[str, Any], max_workers: int = 100, executor: Any = None) -> None:
         super().__init__(consumer_conf)

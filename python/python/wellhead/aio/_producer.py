@@ -26,8 +26,12 @@ class _Border(Producer):
 
 
 class AsyncProducer:
-    """A producer for asyncio. `await producer.send(topic, value)` returns the delivered message; `await producer.produce(...)` only
-    queues the record and returns a future of it, so that many can be under way. Several event loops, each in its thread, may share one."""
+    """A producer for asyncio.
+
+    `await producer.send(topic, value)` returns the delivered message. `await producer.produce(...)`
+    only queues the record and returns a future, so that many records can be in flight. Event loops
+    in different threads may share a producer.
+    """
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         self._producer: Producer = _Border(*args, **kwargs)
@@ -44,7 +48,10 @@ class AsyncProducer:
         headers: Any = None,
         on_delivery: Optional[Callable[..., Any]] = None,
     ) -> "asyncio.Future[Message]":
-        """Queues a record. The future gives the delivered message or raises KafkaException. A full queue raises BufferError."""
+        """Queues a record, or raises BufferError if the queue is full.
+
+        The returned future resolves to the delivered message or raises KafkaException.
+        """
         return self._send(self._reports.here(), topic, value, key, partition, timestamp, headers, on_delivery)
 
     async def produce(
@@ -57,7 +64,7 @@ class AsyncProducer:
         headers: Any = None,
         on_delivery: Optional[Callable[..., Any]] = None,
     ) -> "asyncio.Future[Message]":
-        """Queues a record, waiting for room if need be, and returns a future of the delivered message."""
+        """Queues a record, waiting if the queue is full, and returns a future for its delivery."""
         here = self._reports.here()
         if not here.turn.locked():
             try:
@@ -125,7 +132,10 @@ class AsyncProducer:
         return await (await self.produce(topic, value, key, **kwargs))
 
     async def flush(self, timeout: float = -1) -> int:
-        """Sends what is queued and waits until it is delivered or failed; not for what others send meanwhile. Returns what is left."""
+        """Waits until the records queued before this call are delivered or have failed.
+
+        Returns the number of records still pending.
+        """
         loop = asyncio.get_running_loop()
         end = loop.time() + timeout if timeout > 0 else None
         begun, left = None, 0
@@ -141,7 +151,7 @@ class AsyncProducer:
                     return 0
 
     async def poll(self, timeout: float = 0) -> int:
-        """Serves reports; needed by nobody, as the event loop does it. Returns how many there were."""
+        """Handles delivery reports and returns their number. The event loop does this for you."""
         with self._reports.here() as here:
             served = self._serve()
             if served == 0 and timeout != 0 and (before := len(self._producer)) > 0:
@@ -178,7 +188,10 @@ class AsyncProducer:
         self._producer.abort_transaction(timeout)
 
     async def close(self, timeout: float = -1) -> None:
-        """Flushes and ends the producer. What is not delivered within `timeout` seconds (negative: message.timeout.ms) fails."""
+        """Flushes and closes the producer.
+
+        Records that are not delivered within `timeout` seconds (negative: message.timeout.ms) fail.
+        """
         if self._producer._closed():
             return
         if await self.flush(timeout) > 0:
@@ -203,7 +216,7 @@ class AsyncProducer:
             while 0 < (left := await self.flush(EXIT_FLUSH_S)) < before:
                 before = left
             if left > 0:
-                text = "the block was left by %s, and %d records were not delivered: the cluster took none for %s s"
+                text = "the with block raised %s, and %d records were not delivered: no delivery completed for %s s"
                 logging.getLogger("wellhead").warning(text, exc_type.__name__, left, EXIT_FLUSH_S)
                 await self.close(0)
         await self.close()
@@ -228,7 +241,7 @@ class AsyncProducer:
 
 
 class AIOProducer(AsyncProducer):
-    """AsyncProducer under confluent-kafka's name. There are no workers and no second buffer: those arguments are accepted and unused."""
+    """confluent-kafka's name for AsyncProducer. The worker and buffer arguments are ignored."""
 
     def __init__(
         self, producer_conf: Mapping[str, Any], max_workers: int = 4, executor: Any = None, batch_size: int = 1000, buffer_timeout: float = 1.0

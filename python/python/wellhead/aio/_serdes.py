@@ -48,7 +48,7 @@ class AsyncSerializingProducer(_Awaited, AIOProducer):
     async def produce(  # type: ignore[override]
         self, topic: str, key: Any = None, value: Any = None, partition: int = -1, timestamp: int = 0, headers: Any = None, on_delivery: Any = None
     ) -> "asyncio.Future[Message]":
-        """As AIOProducer.produce, with objects in place of bytes. Note the order: key before value."""
+        """Serializes and queues a record. Note that `key` comes before `value`."""
         ctx = SerializationContext(topic, MessageField.KEY, headers)
         for_key, for_value = self._serdes.pair
         if for_key is not None:
@@ -65,11 +65,11 @@ class AsyncSerializingProducer(_Awaited, AIOProducer):
         return await super().produce(topic, value, key, partition, timestamp, headers, on_delivery)
 
     async def send(self, topic: str, key: Any = None, value: Any = None, **kwargs: Any) -> Message:  # type: ignore[override]
-        """As AIOProducer.send, with objects in place of bytes. Note the order: key before value."""
+        """Serializes a record and waits for its delivery. Note that `key` comes before `value`."""
         return await (await self.produce(topic, key, value, **kwargs))
 
     async def close(self, timeout: float = -1) -> None:
-        """As AIOProducer.close; then what was built for it is closed."""
+        """Closes the producer, and then the serializers that its builders created."""
         if self._opened:
             await super().close(timeout)
         await self._serdes.close()
@@ -82,7 +82,7 @@ class AsyncDeserializingConsumer(_Awaited, AIOConsumer):
     _KIND = "deserializer"
 
     async def poll(self, timeout: float = -1) -> Optional[Message]:
-        """As AIOConsumer.poll; an error in place of a message is raised as ConsumeError."""
+        """Returns the next deserialized message, or None. Raises ConsumeError for an error."""
         message = await super().poll(timeout)
         if message is None:
             return None
@@ -96,7 +96,7 @@ class AsyncDeserializingConsumer(_Awaited, AIOConsumer):
             yield await self._deserialize(message)
 
     async def consume(self, num_messages: int = 1, timeout: float = -1) -> List[Message]:
-        """As AIOConsumer.consume; errors in place of messages stay in the list."""
+        """Returns a list of deserialized messages. Error messages stay in the list."""
         messages = await super().consume(num_messages, timeout)
         return [m if m.error() is not None else await self._deserialize(m) for m in messages]
 
@@ -120,7 +120,7 @@ class AsyncDeserializingConsumer(_Awaited, AIOConsumer):
         return message
 
     async def close(self) -> None:
-        """As AIOConsumer.close; then what was built for it is closed."""
+        """Closes the consumer, and then the deserializers that its builders created."""
         if self._opened:
             await super().close()
         await self._serdes.close()

@@ -171,7 +171,7 @@ def _ended(task: "asyncio.Future[Any]") -> None:
 
 def complain(loop: Loop, error: BaseException) -> None:
     """An exception of a callback concerns nobody who waits for something else: it goes where asyncio's own callbacks say theirs."""
-    loop.call_exception_handler({"message": "a callback of a wellhead client raised", "exception": error})
+    loop.call_exception_handler({"message": "exception in a wellhead client callback", "exception": error})
 
 
 async def in_thread(call: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:

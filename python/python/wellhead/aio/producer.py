@@ -1,4 +1,4 @@
-"""`AIOProducer`, under the name that confluent-kafka has for its module."""
+"""confluent-kafka's import path for `AIOProducer`."""
 
 from ._producer import AIOProducer
 

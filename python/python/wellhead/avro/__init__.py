@@ -1,8 +1,6 @@
-"""`AvroProducer` and `AvroConsumer`, as programs of old have them.
+"""The legacy `AvroProducer` and `AvroConsumer`. Requires `wellhead[avro]`.
 
-New ones use `SerializingProducer` with `wellhead.schema_registry.avro`.
-
-    pip install 'wellhead[avro]'
+New code should use `SerializingProducer` with `wellhead.schema_registry.avro`.
 """
 
 import warnings
@@ -55,7 +53,7 @@ def _old(name: str, instead: str) -> None:
 
 
 class AvroProducer(Producer):
-    """Sends records as Avro. Schemas are those of `loads` and `load`."""
+    """Produces Avro records. Create schemas with `loads` or `load`."""
 
     def __init__(
         self,
@@ -73,7 +71,7 @@ class AvroProducer(Producer):
         self._value_schema = default_value_schema
 
     def produce(self, **kwargs: Any) -> None:  # type: ignore[override]
-        """As Producer.produce, with `key_schema` and `value_schema` for this record alone."""
+        """Like Producer.produce. `key_schema` and `value_schema` override the default schemas."""
         key_schema = kwargs.pop("key_schema", self._key_schema)
         value_schema = kwargs.pop("value_schema", self._value_schema)
         topic = kwargs.pop("topic", None)
@@ -93,7 +91,7 @@ class AvroProducer(Producer):
 
 
 class AvroConsumer(Consumer):
-    """Reads records that are Avro."""
+    """Consumes Avro records."""
 
     def __init__(
         self,
@@ -109,7 +107,7 @@ class AvroConsumer(Consumer):
         self._serializer = MessageSerializer(registry, reader_key_schema, reader_value_schema)
 
     def poll(self, timeout: Optional[float] = None) -> Optional[Message]:
-        """As Consumer.poll, with the key and the value as Python has them."""
+        """Like Consumer.poll, with the key and value decoded."""
         message = super().poll(-1 if timeout is None else timeout)
         if message is None or message.error() is not None:
             return message

@@ -1,6 +1,7 @@
-"""The registry's client of before `wellhead.schema_registry`, for Avro alone.
+"""The legacy, Avro-only schema registry client.
 
-Owns the old names, and that a missing schema is None there. The requests are the new client's."""
+It wraps `wellhead.schema_registry`, and returns None for a missing schema.
+"""
 
 import json
 import re
@@ -42,7 +43,7 @@ def _login(conf: Dict[str, Any]) -> None:
 
 
 class CachedSchemaRegistryClient:
-    """Registers Avro schemas and finds them again. New programs use SchemaRegistryClient."""
+    """Registers and looks up Avro schemas. New code should use SchemaRegistryClient."""
 
     def __init__(
         self,
@@ -91,7 +92,7 @@ class CachedSchemaRegistryClient:
         return self.id_to_schema.setdefault(schema_id, schema)
 
     def register(self, subject: str, avro_schema: Any) -> int:
-        """The id of a schema, registered if it was not."""
+        """Registers a schema and returns its ID. An existing schema keeps its ID."""
         try:
             id = self._client.register_schema(subject, Schema(str(avro_schema)))
         except SchemaRegistryError as e:
@@ -100,7 +101,7 @@ class CachedSchemaRegistryClient:
         return id
 
     def check_registration(self, subject: str, avro_schema: Any) -> int:
-        """The id of a schema that is registered; ClientError where it is not."""
+        """Returns the ID of a schema. Raises ClientError if it is not registered."""
         try:
             found = self._client.lookup_schema(subject, Schema(str(avro_schema)))
         except SchemaRegistryError as e:
@@ -116,7 +117,7 @@ class CachedSchemaRegistryClient:
             raise _told(e, "Unable to delete subject") from e
 
     def get_by_id(self, schema_id: int) -> Any:
-        """The schema of an id, or None."""
+        """Returns the schema with this ID, or None."""
         if schema_id not in self.id_to_schema:
             try:
                 found = self._client.get_schema(schema_id)
@@ -126,7 +127,7 @@ class CachedSchemaRegistryClient:
         return self.id_to_schema[schema_id]
 
     def get_latest_schema(self, subject: str) -> Latest:
-        """The id, the schema and the version; None for each where there is none."""
+        """Returns (ID, schema, version), or three Nones if there is no schema."""
         return self.get_by_version(subject, "latest")
 
     def get_by_version(self, subject: str, version: Any) -> Latest:
@@ -139,7 +140,7 @@ class CachedSchemaRegistryClient:
         return id, self._known(id, known), found.version
 
     def get_version(self, subject: str, avro_schema: Any) -> Optional[int]:
-        """Which version of a subject a schema is, or None."""
+        """Returns the schema's version in the subject, or None."""
         try:
             return self._client.lookup_schema(subject, Schema(str(avro_schema))).version
         except SchemaRegistryError as e:
@@ -147,7 +148,7 @@ class CachedSchemaRegistryClient:
             return None
 
     def test_compatibility(self, subject: str, avro_schema: Any, version: Any = "latest") -> bool:
-        """Whether a schema may come after a version; False also where that is not there."""
+        """Whether the schema is compatible with a version. False if the version does not exist."""
         try:
             return self._client.test_compatibility(subject, Schema(str(avro_schema)), version)
         except SchemaRegistryError as e:
@@ -156,7 +157,7 @@ class CachedSchemaRegistryClient:
 
     def update_compatibility(self, level: str, subject: Optional[str] = None) -> str:
         if level not in VALID_LEVELS:
-            raise ClientError(f"Invalid level specified: {level}: it is one of {VALID_LEVELS}")
+            raise ClientError(f"Invalid level specified: {level}: expected one of {VALID_LEVELS}")
         try:
             return str(self._client.set_compatibility(subject, level)["compatibility"])
         except SchemaRegistryError as e:
@@ -180,9 +181,9 @@ def _missing(e: SchemaRegistryError) -> Any:
     """None where something is not there; anything else is no answer, and raised."""
     if e.http_status_code in (404, 422):
         return None
-    raise _told(e, "the registry refused") from e
+    raise _told(e, "the registry rejected the request") from e
 
 
 def plain(schema: Any) -> Any:
-    """A schema of the library `avro` as JSON has it."""
+    """Converts a schema of the `avro` library to its JSON form."""
     return json.loads(str(schema))

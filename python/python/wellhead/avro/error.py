@@ -1,10 +1,10 @@
-"""What the old Avro client raises."""
+"""Exceptions of the legacy Avro client."""
 
 from typing import Optional
 
 
 class ClientError(Exception):
-    """The registry refused, or a schema is none."""
+    """The registry rejected a request, or a schema is invalid."""
 
     def __init__(self, message: str, http_code: Optional[int] = None) -> None:
         super().__init__(message)

@@ -1,4 +1,4 @@
-"""Schemas as the library `avro` has them, from a text or a file."""
+"""Parses schemas with the `avro` library."""
 
 from typing import Any
 
@@ -21,7 +21,7 @@ for _kind in (_schema.RecordSchema, _schema.PrimitiveSchema, _schema.UnionSchema
 
 
 def loads(schema_str: str) -> Any:
-    """A schema from its text."""
+    """Parses a schema from a string."""
     try:
         return _schema.parse(schema_str)
     except _errors.AvroException as e:
@@ -29,6 +29,6 @@ def loads(schema_str: str) -> Any:
 
 
 def load(fp: str) -> Any:
-    """A schema from the file of that name."""
+    """Parses the schema in the file at this path."""
     with open(fp, encoding="utf-8") as f:
         return loads(f.read())

@@ -1,4 +1,4 @@
-"""Wellhead in notebooks. `pip install "wellhead[notebook]"` brings what it needs.
+"""SQL cells, live tables and plots for notebooks. Requires `wellhead[notebook]`.
 
     %load_ext wellhead
     %wellhead ./data
@@ -6,7 +6,7 @@
     %%wellhead totals
     SELECT item, sum(price) AS total FROM orders GROUP BY item
 
-`live` and `plot` show what changes for as long as their cell runs.
+`live` and `plot` refresh their output while the cell runs.
 """
 
 from typing import Any
@@ -14,16 +14,16 @@ from typing import Any
 from .. import _progress
 
 try:
-    from ._answer import Answer
+    from ._answer import Answer, QueryResult
     from ._live import live, plot
 except ImportError as e:
     raise ImportError(f'{e}: pip install "wellhead[notebook]"') from e
 
-__all__ = ["Answer", "live", "plot"]
+__all__ = ["Answer", "QueryResult", "live", "plot"]
 
 
 def load(shell: Any) -> None:
-    """`%load_ext wellhead`. A second time it changes nothing."""
+    """Implements `%load_ext wellhead`. Loading it again has no effect."""
     from ._magic import Wellhead
     from ._shown import register
 
@@ -34,7 +34,7 @@ def load(shell: Any) -> None:
 
 
 def unload(shell: Any) -> None:
-    """`%unload_ext wellhead`: closes what the cells opened."""
+    """Implements `%unload_ext wellhead`, and closes any broker that `%wellhead` opened."""
     from ._shown import register
 
     magics = shell.magics_manager.registry.pop("Wellhead", None)

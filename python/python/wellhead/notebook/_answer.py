@@ -1,26 +1,34 @@
-"""`Answer`: rows that are there, as a cell shows them and as other libraries take them."""
+"""`QueryResult`: rows that are there, as a cell shows them and as other libraries take them."""
 
 from html import escape
 from typing import Any, Dict, Iterator, List, Sequence, Tuple
 
+from .._deprecated import RenamedAttribute
 from .._text import table_lines
-from .._told import LeftOut
+from .._told import DroppedRecords
 from ..streams._frame import _cell
 
 #: Rows that a cell shows.
 SHOWN = 20
 
 
-class Answer:
-    """What a question gave. It is held and not asked again: `to_pandas()`, `to_polars()`,
-    `to_arrow()`, `to_pylist()`, or whatever reads Arrow."""
+class QueryResult:
+    """The result of a query, held in memory.
 
-    def __init__(self, table: Any, told: Sequence[LeftOut] = ()) -> None:
+    Convert it with `to_pandas()`, `to_polars()`, `to_arrow()` or `to_pylist()`, or pass it to any
+    Arrow consumer. `dropped_records` lists the input that the query dropped, and `caption` is the
+    line displayed below the rows.
+    """
+
+    told = RenamedAttribute[List[DroppedRecords]]("dropped_records")
+    said = RenamedAttribute[str]("caption")
+
+    def __init__(self, table: Any, told: Sequence[DroppedRecords] = ()) -> None:
         self._table = table
         #: Rows that are in no answer, and why.
-        self.told = list(told)
+        self.dropped_records = list(told)
         #: What stands below the rows.
-        self.said = f"{len(self):,} row{'' if len(self) == 1 else 's'}"
+        self.caption = f"{len(self):,} row{'' if len(self) == 1 else 's'}"
 
     @property
     def columns(self) -> List[str]:
@@ -65,13 +73,17 @@ class Answer:
         return list(zip(*columns)) if columns else []
 
     def _foot(self) -> List[str]:
-        return [self.said, *map(str, self.told)]
+        return [self.caption, *map(str, self.dropped_records)]
 
     def __repr__(self) -> str:
         return "\n".join(table_lines(self.columns, self._cells()) + self._foot())
 
     def _repr_html_(self) -> str:
         return html(self.columns, self._cells(), self._foot())
+
+
+#: Deprecated alias.
+Answer = QueryResult
 
 
 def html(names: Sequence[str], rows: Sequence[Sequence[str]], foot: Sequence[str]) -> str:

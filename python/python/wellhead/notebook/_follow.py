@@ -13,7 +13,7 @@ import pyarrow as pa  # type: ignore[import-untyped,import-not-found,unused-igno
 
 from .._sql import Names
 from .._table import TopicTable
-from .._told import LeftOut, left_out
+from .._told import DroppedRecords, left_out
 from .._wellhead import _Query, _sql_names
 from ..streams._frame import Frame
 from ..streams._plan import PlanBuilder
@@ -38,7 +38,7 @@ class Rows:
     def __init__(self, statement: str, names: Names, timeout: float) -> None:
         goes_on = emit(statement)
         if goes_on is None:
-            raise ValueError("a live view wants a query that goes on: EMIT CHANGES behind it")
+            raise ValueError("a live view needs a continuous query: add EMIT CHANGES")
         #: `LIMIT n` of the statement.
         self.limit = None if goes_on.group(2) is None else int(goes_on.group(2))
         plan, read = PlanBuilder(), {}
@@ -46,16 +46,16 @@ class Rows:
         for name, _ in _sql_names(statement[: goes_on.start()]):
             topic = names.find(name)
             if not isinstance(topic, TopicTable):
-                raise ValueError(f"{name} has an end: a query that goes on reads topics")
+                raise ValueError(f"{name} is not a topic: a continuous query can only read topics")
             held.append(topic)
             read[name] = plan.push({"source": topic._topic.source}, [])
         if not held:
-            raise ValueError("a query that goes on reads a topic")
+            raise ValueError("a continuous query must read a topic")
         text = statement[: goes_on.start()] + f"EMIT {goes_on.group(1)}"
         made = plan.sql(text, read)[-1].get("query")
         node = made["node"] if isinstance(made, dict) else made
         if node is None:
-            raise ValueError("a live view shows the rows of a SELECT")
+            raise ValueError("a live view needs a SELECT statement")
         #: Whoever opened the broker that is read.
         self._held = held
         self._query = _Query(plan.json(), node, held[0]._topic.cluster.client(), timeout)
@@ -102,7 +102,7 @@ class Rows:
             return pa.table({n: [] for n in self.names})
         return pa.concat_tables([pa.table(f) for f in self._last]).select(self.names)
 
-    def told(self) -> List[LeftOut]:
+    def told(self) -> List[DroppedRecords]:
         return left_out(self._query.told(), False)
 
     def close(self) -> None:
@@ -134,7 +134,7 @@ class Polled:
     def table(self) -> Any:
         return self._table
 
-    def told(self) -> Sequence[LeftOut]:
+    def told(self) -> Sequence[DroppedRecords]:
         return ()
 
     def close(self) -> None:

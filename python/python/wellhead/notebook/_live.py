@@ -13,11 +13,11 @@ from .._broker import Bootstrap
 from .._progress import notebook_display
 from .._sql import Names
 from .._table import TopicTable
-from ._answer import SHOWN, Answer
+from ._answer import SHOWN, QueryResult
 from ._follow import Polled, Rows, emit
 
 
-class Shown(Answer):
+class Shown(QueryResult):
     """An answer that is on the screen already."""
 
     #: It is looked at from its end, as a log is.
@@ -41,15 +41,14 @@ def live(
     every: float = 0.5,
     bootstrap: Optional[Bootstrap] = None,
     **tables: Any,
-) -> Answer:
-    """Shows a table while it changes, and gives its last state.
+) -> QueryResult:
+    """Displays a table as it changes, and returns its last state.
 
         wellhead.notebook.live("SELECT item, sum(price) FROM orders GROUP BY item EMIT CHANGES")
 
-    `what`: a query that goes on, the name of a topic, a table of a running program of streams, or a
-    function that gives a table. It ends with the cell's interrupt, after so many `seconds`, or once
-    so many `rows` came; `every` is the time between two looks. `tables` are by the names that the
-    query has for them.
+    `what` is a continuous query, a topic name, a table of a running streams application, or a
+    function that returns a table. The view refreshes at intervals of `every` seconds until the cell
+    is interrupted or the `seconds` or `rows` limit is reached. `tables` binds names in the query.
     """
     return follow(opened(what, bootstrap, tables), _Table(), seconds, rows, every)
 
@@ -60,16 +59,18 @@ def plot(
     y: Union[None, str, Sequence[str]] = None,
     *,
     kind: Optional[str] = None,
-    draw: Optional[Callable[[Any, Answer], Any]] = None,
+    draw: Optional[Callable[[Any, QueryResult], Any]] = None,
     seconds: Optional[float] = None,
     rows: Optional[int] = None,
     every: float = 0.5,
     bootstrap: Optional[Bootstrap] = None,
     **tables: Any,
-) -> Answer:
-    """The same as a picture: `y` (a column or several; else all numbers) over `x` (else the first
-    column). `kind` is "line", "bar" or "scatter". `draw(axes, answer)` draws whatever it likes with
-    matplotlib in place of that."""
+) -> QueryResult:
+    """Like `live`, but displays a plot.
+
+    `x` defaults to the first column, and `y` (one column or several) to all numeric columns. `kind`
+    is "line", "bar" or "scatter". For a custom matplotlib plot, pass `draw(axes, result)`.
+    """
     picture = _Picture(x, y, kind, draw)
     return follow(opened(what, bootstrap, tables), picture, seconds, rows, every)
 
@@ -88,16 +89,16 @@ def opened(what: Any, bootstrap: Optional[Bootstrap], tables: Any, timeout: floa
         return Polled(what)
     if hasattr(what, "frame"):  # a table of streams
         return Polled(what.frame)
-    raise TypeError(f"a live view wants a query, a topic or a table, not {type(what).__name__}")
+    raise TypeError(f"a live view needs a query, a topic or a table, not {type(what).__name__}")
 
 
 def follow(
     looked_at: Any, screen: Any, seconds: Optional[float], rows: Optional[int], every: float
-) -> Answer:
+) -> QueryResult:
     """Shows what changes until somebody or something ends it."""
     if every <= 0:
         looked_at.close()
-        raise ValueError("every: more than 0 seconds are needed")
+        raise ValueError("every must be more than 0 seconds")
     end = None if seconds is None else time.monotonic() + seconds
     limit = min((n for n in (rows, looked_at.limit) if n is not None), default=None)
     try:
@@ -139,13 +140,13 @@ class _Table:
             self._handle.update(said)
 
 
-def _part(answer: Shown) -> Answer:
+def _part(answer: Shown) -> QueryResult:
     """The rows that are shown: the first ones, of a stream the last ones."""
     hidden = len(answer) - SHOWN
     if hidden <= 0 or not answer.from_end:
-        return Answer(answer.to_arrow(), answer.told)
-    part = Answer(answer.to_arrow().slice(hidden), answer.told)
-    part.said = f"the last {SHOWN} of {len(answer):,} rows"
+        return QueryResult(answer.to_arrow(), answer.dropped_records)
+    part = QueryResult(answer.to_arrow().slice(hidden), answer.dropped_records)
+    part.caption = f"the last {SHOWN} of {len(answer):,} rows"
     return part
 
 
@@ -157,13 +158,13 @@ class _Picture:
         x: Optional[str],
         y: Union[None, str, Sequence[str]],
         kind: Optional[str],
-        draw: Optional[Callable[[Any, Answer], Any]],
+        draw: Optional[Callable[[Any, QueryResult], Any]],
     ) -> None:
         display = notebook_display()
         if display is None:
-            raise RuntimeError("a live plot wants a notebook to be shown in")
+            raise RuntimeError("a live plot needs a notebook")
         if kind not in (None, "line", "bar", "scatter"):
-            raise ValueError(f"kind is line, bar or scatter, not {kind!r}")
+            raise ValueError(f"kind must be line, bar or scatter, not {kind!r}")
         try:
             # Not pyplot: a figure that it does not know is neither shown twice nor left open.
             from matplotlib.figure import Figure  # type: ignore[import-not-found,unused-ignore]
@@ -176,7 +177,7 @@ class _Picture:
         self._kind = kind
         self._draw = draw or self._plain
 
-    def _plain(self, axes: Any, answer: Answer) -> None:
+    def _plain(self, axes: Any, answer: QueryResult) -> None:
         x, y = self._columns
         types = answer.to_arrow().schema
         across = x or answer.columns[0]
@@ -195,7 +196,7 @@ class _Picture:
         if y or numbers:
             axes.legend()
 
-    def show(self, answer: Answer) -> None:
+    def show(self, answer: QueryResult) -> None:
         from IPython.display import Image  # type: ignore[import-not-found,unused-ignore]
 
         self._figure.clear()

@@ -20,10 +20,10 @@ from .._broker import EMBEDDED, Bootstrap, Broker, borrow, give_back, nearest_cl
 from .._files import FileTable
 from .._sql import Names
 from .._table import TopicTable
-from .._told import LeftOut
+from .._told import DroppedRecords
 from .._wellhead import KafkaException
 from ..admin import AdminClient
-from ._answer import Answer
+from ._answer import QueryResult
 from ._follow import Rows, emit
 from ._live import _Picture, _Table, follow
 from ._shown import Cluster
@@ -44,15 +44,15 @@ _PREFIX = re.compile(
 _UNKNOWN = re.compile(r"(?:No field named|Invalid function) [\"']*([\w-]+(?:\.[\w-]+)*)")
 
 USAGE = """\
-%wellhead ADDRESS-or-DIRECTORY      where the next cells ask: localhost:9092, ./data, or a Broker
-%wellhead                           what is there
-%%wellhead [NAME] [OPTIONS]         SQL; its answer is the cell's value, and NAME is bound to it
-of queries with EMIT CHANGES: --seconds N, --rows N, --every N, --plot X,Y[,Y...], --kind bar"""
+%wellhead ADDRESS-or-DIRECTORY      connect to localhost:9092, ./data, or a Broker
+%wellhead                           list the topics
+%%wellhead [NAME] [OPTIONS]         run SQL; the result is the cell's value, also assigned to NAME
+options with EMIT CHANGES: --seconds N, --rows N, --every N, --plot X,Y[,Y...], --kind bar"""
 
 
 @magics_class  # type: ignore[misc,unused-ignore]
 class Wellhead(Magics):  # type: ignore[misc,unused-ignore]
-    """What a notebook is connected with."""
+    """The `%wellhead` and `%%wellhead` magics."""
 
     def __init__(self, shell: Any) -> None:
         super().__init__(shell)
@@ -64,7 +64,7 @@ class Wellhead(Magics):  # type: ignore[misc,unused-ignore]
 
     @line_cell_magic  # type: ignore[misc,unused-ignore]
     def wellhead(self, line: str, cell: Optional[str] = None) -> Any:
-        """%wellhead ADDRESS-or-DIRECTORY says where the cells ask; %%wellhead [NAME] asks SQL."""
+        """`%wellhead ADDRESS-or-DIRECTORY` connects; `%%wellhead [NAME]` runs a SQL query."""
         line = _uncommented(line.strip())
         try:
             if cell is not None:
@@ -103,8 +103,8 @@ class Wellhead(Magics):  # type: ignore[misc,unused-ignore]
                     admin.list_topics(timeout=PATIENCE_S)
                 except KafkaException as e:
                     raise ValueError(
-                        f"nobody answers at {where} ({e.args[0].str()}). Begin a broker there by "
-                        "`wellhead serve`, or open one in this notebook: %wellhead ./data"
+                        f"cannot connect to {where} ({e.args[0].str()}). Start a broker there "
+                        "with `wellhead serve`, or open one in this notebook: %wellhead ./data"
                     ) from None
             self.close()
             self._mean(where)
@@ -113,8 +113,8 @@ class Wellhead(Magics):  # type: ignore[misc,unused-ignore]
         folder = os.path.expanduser(folder.strip("\"'"))
         if not os.path.isdir(folder) and os.path.basename(folder) == folder:
             raise ValueError(
-                f"{where} is no directory here, and an address has a port: "
-                f"%wellhead {where}:9092, or %wellhead ./{where} for a new directory"
+                f"{where} is neither a directory nor an address with a port: use %wellhead "
+                f"{where}:9092, or %wellhead ./{where} for a new directory"
             )
         _, lent = borrow(EMBEDDED + folder)
         self.close()
@@ -124,7 +124,7 @@ class Wellhead(Magics):  # type: ignore[misc,unused-ignore]
     def _ask(self, text: str, words: List[str]) -> Any:
         name, given = _options(words)
         if not text.strip():
-            raise ValueError("there is no question in this cell")
+            raise ValueError("this cell contains no query")
         names = Names({}, self._at, around=self._variable)
         if emit(text) is not None:
             screen: Any = _Table()
@@ -134,9 +134,9 @@ class Wellhead(Magics):  # type: ignore[misc,unused-ignore]
             rows = None if "rows" not in given else int(given["rows"])
             seconds = None if "seconds" not in given else float(given["seconds"])
             every = float(given.get("every", 0.5))
-            answer: Answer = follow(Rows(text, names, 30.0), screen, seconds, rows, every)
+            answer: QueryResult = follow(Rows(text, names, 30.0), screen, seconds, rows, every)
         elif given:
-            raise ValueError(f"--{next(iter(given))} is of queries that go on: EMIT CHANGES")
+            raise ValueError(f"--{next(iter(given))} needs a continuous query: add EMIT CHANGES")
         else:
             answer = ask(text, names)
         if name is not None:
@@ -177,11 +177,11 @@ def _options(words: List[str]) -> Any:
         elif word.isidentifier() and name is None:
             name = word
         else:
-            raise ValueError(f"%%wellhead does not know {word!r}\n{USAGE}")
+            raise ValueError(f"unknown %%wellhead argument {word!r}\n{USAGE}")
     return name, given
 
 
-def ask(text: str, names: Names) -> Answer:
+def ask(text: str, names: Names) -> QueryResult:
     """The whole answer to a question that ends."""
     try:
         from .._engine import ask as engine
@@ -195,8 +195,8 @@ def ask(text: str, names: Names) -> Answer:
 
     table = engine(text, find).to_arrow_table()
     ours = [of for of in read if isinstance(of, (TopicTable, FileTable))]
-    told: List[LeftOut] = [rows for of in ours for rows in of.told()]
-    return Answer(table, told)
+    told: List[DroppedRecords] = [rows for of in ours for rows in of.dropped_records()]
+    return QueryResult(table, told)
 
 
 def _words(e: BaseException, text: str) -> str:

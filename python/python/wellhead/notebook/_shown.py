@@ -16,7 +16,7 @@ from .._wellhead import Batch, KafkaException, TopicPartition
 from ..admin import AdminClient, OffsetSpec
 from ..streams import Table
 from ..streams._frame import _cell
-from ._answer import SHOWN, Answer, html
+from ._answer import SHOWN, QueryResult, html
 
 #: Seconds that a display waits for a cluster.
 PATIENCE_S = 2.0
@@ -80,7 +80,7 @@ def _brokers(c: Union[Producer, Consumer, AdminClient]) -> str:
 def _producer(p: Producer) -> Optional[str]:
     if p._closed():
         return html([], [], ["a producer, closed"])
-    return html([], [], [f"a producer to {_brokers(p)}: {len(p):,} records on their way"])
+    return html([], [], [f"a producer to {_brokers(p)}: {len(p):,} records pending"])
 
 
 def _consumer(c: Consumer) -> Optional[str]:
@@ -94,7 +94,7 @@ def _consumer(c: Consumer) -> Optional[str]:
         place = str(at.offset) if at.offset >= 0 else ""
         rows.append((at.topic, str(at.partition), place, f"{low:,} to {high:,}"))
     foot = [f"a consumer{group}: {len(rows)} partitions"]
-    return html(["topic", "partition", "next", "records there"] if rows else [], rows, foot)
+    return html(["topic", "partition", "next", "available offsets"] if rows else [], rows, foot)
 
 
 def _admin(a: AdminClient) -> Optional[str]:
@@ -128,8 +128,8 @@ def _topic(t: TopicTable) -> Optional[str]:
     first = next((b for b in rows if b.num_rows), None)
     if first is None:
         return html(t.columns, [], [f"{t.name}: no rows"])
-    shown = Answer(pa.table(first.slice(0, SHOWN)))
-    shown.said = f"{t.name}: its first rows" if len(shown) == SHOWN else f"{t.name}"
+    shown = QueryResult(pa.table(first.slice(0, SHOWN)))
+    shown.caption = f"{t.name}: first rows" if len(shown) == SHOWN else f"{t.name}"
     return shown._repr_html_()
 
 

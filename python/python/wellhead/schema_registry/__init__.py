@@ -1,7 +1,7 @@
-"""A schema registry's client, and what serializers of all formats need.
+"""The schema registry client, and the types that all serializers share.
 
-The names and behaviours are those of `confluent_kafka.schema_registry`; `.avro`, `.json_schema` and
-`.protobuf` have the serializers. Nothing but Python's own library is loaded here.
+The API follows `confluent_kafka.schema_registry`. The serializers are in `.avro`, `.json_schema`
+and `.protobuf`. This module imports only the standard library.
 """
 
 from ..serialization import SerializationError

@@ -26,12 +26,12 @@ Fields = Dict[str, str]
 
 
 def full_jitter(base_delay_ms: int, max_delay_ms: int, retries_attempted: int) -> float:
-    """Milliseconds until the next attempt: any moment of a time that doubles up to a limit."""
+    """Returns a retry delay in milliseconds, using capped exponential backoff with full jitter."""
     return random.random() * min(base_delay_ms * 2.0**retries_attempted, max_delay_ms)
 
 
 def normalize_identity_pool(identity_pool_raw: Union[str, List[str], None]) -> Optional[str]:
-    """The pools as one text, with commas."""
+    """Returns the identity pools as a comma-separated string."""
     if identity_pool_raw is None or isinstance(identity_pool_raw, str):
         return identity_pool_raw
     if not isinstance(identity_pool_raw, list):
@@ -148,7 +148,7 @@ class _Provided:
         answer = await settle(self._request(method, url, headers=headers, content=body))
         if answer.status_code != 200:
             text = answer.content[:500].decode(errors="replace")
-            raise OAuthTokenError("the provider refused", answer.status_code, text)
+            raise OAuthTokenError("request rejected", answer.status_code, text)
         given = answer.json()
         given.setdefault("expires_in", 3600)
         if "expires_on" not in given:
@@ -281,7 +281,7 @@ def provider(
         return source, (_AsyncCustomOAuthClient if is_async else _CustomOAuthClient)(ask, given)
     if source not in ("OAUTHBEARER", "OAUTHBEARER_AZURE_IMDS", "STATIC_TOKEN"):
         raise ValueError(
-            "Unrecognized bearer.auth.credentials.source: it is STATIC_TOKEN, OAUTHBEARER, "
+            "Unrecognized bearer.auth.credentials.source: expected STATIC_TOKEN, OAUTHBEARER, "
             f"OAUTHBEARER_AZURE_IMDS or CUSTOM, not {source!r}"
         )
     _missing(conf, [_CLUSTER], "bearer")

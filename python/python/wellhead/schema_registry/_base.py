@@ -23,7 +23,7 @@ S = TypeVar("S", bound="_Base")
 
 
 def default_validation_rule_executor() -> ValidationRuleExecutor:
-    """The one for CEL; ValueError where its library is not installed."""
+    """Returns the CEL executor. Raises ValueError if its library is not installed."""
     try:  # only now: the library is optional, and slow to load
         from .rules.cel.cel_validator import CelValidator
     except ImportError as e:
@@ -53,14 +53,14 @@ class _Base:
         subject_name_strategy_conf: Conf = None,
         subject_name_strategy: Optional[Callable[..., Any]] = None,
     ) -> None:
-        """As the properties `subject.name.strategy*`: a function goes before a type."""
+        """Applies the `subject.name.strategy*` settings. A function overrides a type."""
         self._subject_name_func, self._strategy_accepts_client = strategy_of(
             subject_name_strategy, subject_name_strategy_type, self.is_async
         )
         self._subject_name_conf = subject_name_strategy_conf
 
     def configure_validation_rules(self, conf: Dict[str, Any]) -> None:
-        """Takes the properties `validation.rules.*` out of `conf`."""
+        """Applies the `validation.rules.*` properties and removes them from `conf`."""
         when = conf.pop("validation.rules.execution", "DISABLED")
         fail_fast = conf.pop("validation.rules.fail.fast", False)
         executor = conf.pop("validation.rules.executor", None)
@@ -78,7 +78,7 @@ class _Base:
         self._validation_rule_executor = executor
 
     def set_cluster_id_resolver(self, resolver: Callable[[], Any]) -> None:
-        """Who knows the id of the Kafka cluster: a topic's subject may depend on it."""
+        """Sets the function that returns the Kafka cluster ID, on which subjects may depend."""
         if self._strategy_accepts_client:
             self._subject_name_func.set_cluster_id_resolver(resolver)
 
@@ -86,11 +86,11 @@ class _Base:
     set_async_cluster_id_resolver = set_cluster_id_resolver
 
     def own_schema_registry_client(self) -> None:
-        """The client is closed with this."""
+        """Takes ownership of the registry client, which is then closed with this object."""
         self._owns_registry = True
 
     def close(self) -> None:
-        """Lets go of its rules, and of a client that is its own."""
+        """Closes the rules, and the registry client if this object owns it."""
         run(self._closed())
 
     async def _closed(self) -> None:
@@ -190,7 +190,7 @@ class _Base:
 
 
 class BaseSerde(_Base):
-    """A serializer or a deserializer that waits for its registry."""
+    """Base class of blocking serializers and deserializers."""
 
     _get_reader_schema = blocking(_Base._chosen)
 
@@ -210,7 +210,7 @@ class AsyncBaseSerde(_Base):
     _get_reader_schema = _Base._chosen
 
     async def aclose(self) -> None:
-        """Lets go of its rules, and of a client that is its own."""
+        """Closes the rules, and the registry client if this object owns it."""
         await self._closed()
 
 
@@ -231,7 +231,7 @@ def build_serde(
     construct: Callable[[Any], S],
     init: Optional[Callable[[S], Any]] = None,
 ) -> S:
-    """What `construct` makes of the client, or of a new one that is then closed with it."""
+    """Calls `construct` with the given registry client, or with a new one that the result owns."""
     given = (schema_registry_client, schema_registry_conf, construct, init)
     made: S = run(built(SchemaRegistryClient, *given))
     return made
@@ -243,7 +243,7 @@ async def async_build_serde(
     construct: Callable[[Any], Any],
     init: Optional[Callable[[Any], Any]] = None,
 ) -> Any:
-    """The same for asyncio: what the two functions give is awaited."""
+    """Like `build_serde`, but awaits the results of `construct` and `init`."""
     given = (schema_registry_client, schema_registry_conf, construct, init)
     return await built(AsyncSchemaRegistryClient, *given)
 

@@ -130,7 +130,7 @@ class SchemaCache:
 
 
 class ParsedSchemaCache:
-    """Schemas as the library of their format has them. Threads may share it."""
+    """A thread-safe cache of parsed schemas."""
 
     def __init__(self) -> None:
         self.parsed_schemas: Dict[Schema, Any] = {}
@@ -139,7 +139,7 @@ class ParsedSchemaCache:
         self.parsed_schemas[schema] = parsed_schema
 
     def get_parsed_schema(self, schema: Schema) -> Any:
-        """None for one that is not known."""
+        """Returns the parsed schema, or None if it is not cached."""
         return self.parsed_schemas.get(schema)
 
     def clear(self) -> None:

@@ -41,7 +41,7 @@ def _given(**query: Any) -> Dict[str, Any]:
 
 def _body(schema: Schema) -> Dict[str, Any]:
     if isinstance(schema, str):
-        raise TypeError("a Schema is needed, not its text: Schema(text, 'AVRO')")
+        raise TypeError("expected a Schema, not a string: use Schema(text, 'AVRO')")
     return schema.to_dict()
 
 
@@ -69,10 +69,10 @@ class _Client:
 
 
 class AsyncSchemaRegistryClient(_Client):
-    """A schema registry, for programs with asyncio.
+    """A schema registry client for asyncio.
 
-    `url` is its address, or several with commas that hold the same. docs/guides/schemas.md has the other
-    properties. A refusal is a SchemaRegistryError.
+    `url` is the registry's address, or a comma-separated list for failover. See
+    docs/guides/schemas.md for the other properties. A rejected request raises SchemaRegistryError.
     """
 
     _rest = _AsyncRestClient
@@ -89,7 +89,7 @@ class AsyncSchemaRegistryClient(_Client):
     async def register_schema(
         self, subject_name: str, schema: Schema, normalize_schemas: bool = False
     ) -> int:
-        """Registers a schema and returns its id; one that is there already keeps it."""
+        """Registers a schema and returns its ID. An existing schema keeps its ID."""
         registered: RegisteredSchema = await settle(
             self.register_schema_full_response(subject_name, schema, normalize_schemas)
         )
@@ -98,7 +98,7 @@ class AsyncSchemaRegistryClient(_Client):
     async def register_schema_full_response(
         self, subject_name: str, schema: Schema, normalize_schemas: bool = False
     ) -> RegisteredSchema:
-        """As register_schema, with all that the registry says. `version` may be None."""
+        """Like register_schema, but returns the full response. Its `version` may be None."""
         id = self._cache.id_of(subject_name, schema)
         known = None if id is None else self._cache.by_id(subject_name, id)
         if known is not None:
@@ -134,7 +134,7 @@ class AsyncSchemaRegistryClient(_Client):
         fmt: Optional[str] = None,
         reference_format: Optional[str] = None,
     ) -> Schema:
-        """The schema of an id."""
+        """Returns the schema with this ID."""
         known = self._cache.by_id(subject_name, schema_id, fmt)
         if known is not None:
             return known[1]
@@ -148,7 +148,7 @@ class AsyncSchemaRegistryClient(_Client):
         return said.schema
 
     async def get_schema_by_guid(self, guid: str, fmt: Optional[str] = None) -> Schema:
-        """The schema of a guid."""
+        """Returns the schema with this GUID."""
         known = self._cache.by_guid(guid, fmt)
         if known is not None:
             return known
@@ -159,7 +159,7 @@ class AsyncSchemaRegistryClient(_Client):
         return said.schema
 
     async def get_schema_types(self) -> List[str]:
-        """The kinds of schemas that the registry takes."""
+        """Returns the schema types that the registry supports."""
         types: List[str] = await settle(self._rest_client.get("schemas/types"))
         return types
 
@@ -171,7 +171,7 @@ class AsyncSchemaRegistryClient(_Client):
         offset: int = 0,
         limit: int = -1,
     ) -> List[str]:
-        """The subjects that have the schema of an id."""
+        """Returns the subjects that use this schema ID."""
         query = {**_page(offset, limit), **_given(subject=subject_name, deleted=deleted or None)}
         subjects: List[str] = await settle(
             self._rest_client.get(f"schemas/ids/{schema_id}/subjects", query)
@@ -186,7 +186,7 @@ class AsyncSchemaRegistryClient(_Client):
         offset: int = 0,
         limit: int = -1,
     ) -> List[SchemaVersion]:
-        """The subjects that have the schema of an id, with its version in each."""
+        """Returns the subjects and versions that use this schema ID."""
         query = {**_page(offset, limit), **_given(subject=subject_name, deleted=deleted or None)}
         found = await settle(self._rest_client.get(f"schemas/ids/{schema_id}/versions", query))
         return [SchemaVersion.from_dict(v) for v in found]
@@ -199,7 +199,7 @@ class AsyncSchemaRegistryClient(_Client):
         fmt: Optional[str] = None,
         deleted: bool = False,
     ) -> RegisteredSchema:
-        """Where a subject has this schema; SchemaRegistryError where it has not."""
+        """Looks up a schema in a subject. Raises SchemaRegistryError if it is not registered."""
         known = self._cache.registered(subject_name, "schema", schema)
         if known is not None:
             return known
@@ -229,7 +229,7 @@ class AsyncSchemaRegistryClient(_Client):
         return subjects
 
     async def delete_subject(self, subject_name: str, permanent: bool = False) -> List[int]:
-        """Deletes all versions and returns them. `permanent` wants them deleted before."""
+        """Deletes all versions and returns them. `permanent` requires an earlier soft delete."""
         path, query = f"subjects/{_of(subject_name)}", _given(permanent=permanent or None)
         versions: List[int] = await settle(self._rest_client.delete(path, query))
         self._cache.drop(subject_name)
@@ -239,7 +239,7 @@ class AsyncSchemaRegistryClient(_Client):
     async def get_latest_version(
         self, subject_name: str, fmt: Optional[str] = None
     ) -> RegisteredSchema:
-        """The newest version, as it was when it was asked for last: see `cache.latest.ttl.sec`."""
+        """Returns the latest version. The result is cached: see `cache.latest.ttl.sec`."""
         key = (subject_name, fmt)
         known = self._latest.get(key)
         if known is not None:
@@ -314,7 +314,7 @@ class AsyncSchemaRegistryClient(_Client):
     async def delete_version(
         self, subject_name: str, version: int, permanent: bool = False
     ) -> int:
-        """Deletes one version and returns it. `permanent` wants it deleted before."""
+        """Deletes one version and returns it. `permanent` requires an earlier soft delete."""
         path = f"subjects/{_of(subject_name)}/versions/{version}"
         deleted: int = await settle(
             self._rest_client.delete(path, _given(permanent=permanent or None))
@@ -326,14 +326,14 @@ class AsyncSchemaRegistryClient(_Client):
     async def set_compatibility(
         self, subject_name: Optional[str] = None, level: Optional[str] = None
     ) -> Any:
-        """What new versions have to fit, for one subject or for all without their own level."""
+        """Sets the compatibility level of a subject, or the global default."""
         if level is None:
             raise ValueError("level must be set")
         body = {"compatibility": str(level).upper()}
         return await settle(self._rest_client.put(_config(subject_name), body))
 
     async def get_compatibility(self, subject_name: Optional[str] = None) -> str:
-        """The level of a subject, or that of the registry."""
+        """Returns the compatibility level of a subject, or the global default."""
         said = await settle(self._rest_client.get(_config(subject_name)))
         return str(said["compatibilityLevel"])
 
@@ -345,7 +345,7 @@ class AsyncSchemaRegistryClient(_Client):
         normalize: bool = False,
         verbose: bool = False,
     ) -> bool:
-        """Whether a schema may come after one version."""
+        """Whether a schema is compatible with one version."""
         query = {"normalize": normalize, "verbose": verbose}
         path = f"compatibility/subjects/{_of(subject_name)}/versions/{version}"
         said = await settle(self._rest_client.post(path, _body(schema), query))
@@ -354,7 +354,7 @@ class AsyncSchemaRegistryClient(_Client):
     async def test_compatibility_all_versions(
         self, subject_name: str, schema: Schema, normalize: bool = False, verbose: bool = False
     ) -> bool:
-        """Whether a schema may come after those that the subject's level asks about."""
+        """Whether a schema is compatible with all versions that the subject's level covers."""
         query = {"normalize": normalize, "verbose": verbose}
         path = f"compatibility/subjects/{_of(subject_name)}/versions"
         said = await settle(self._rest_client.post(path, _body(schema), query))
@@ -363,19 +363,19 @@ class AsyncSchemaRegistryClient(_Client):
     async def set_config(
         self, subject_name: Optional[str] = None, config: Optional[ServerConfig] = None
     ) -> Any:
-        """The whole configuration of a subject, or that of the registry."""
+        """Sets the configuration of a subject, or the global configuration."""
         if config is None:
             raise ValueError("config must be set")
         return await settle(self._rest_client.put(_config(subject_name), config.to_dict()))
 
     async def delete_config(self, subject_name: Optional[str] = None) -> ServerConfig:
-        """A subject goes back to the registry's configuration, and the registry to its first."""
+        """Resets a subject to the global configuration, or the global one to its defaults."""
         return ServerConfig.from_dict(
             await settle(self._rest_client.delete(_config(subject_name))) or {}
         )
 
     async def get_config(self, subject_name: Optional[str] = None) -> ServerConfig:
-        """The whole configuration of a subject, or that of the registry."""
+        """Returns the configuration of a subject, or the global configuration."""
         return ServerConfig.from_dict(await settle(self._rest_client.get(_config(subject_name))))
 
     async def get_mode(self, subject_name: str) -> str:
@@ -384,37 +384,37 @@ class AsyncSchemaRegistryClient(_Client):
         return str(said["mode"])
 
     async def update_mode(self, subject_name: str, mode: str, force: bool = False) -> str:
-        """Sets a subject's mode. `force` allows IMPORT where there are schemas."""
+        """Sets a subject's mode. `force` allows IMPORT even if schemas exist."""
         path, query = f"mode/{_of(subject_name)}", {"force": force}
         said = await settle(self._rest_client.put(path, {"mode": mode}, query))
         return str(said["mode"])
 
     async def delete_mode(self, subject_name: str) -> str:
-        """A subject goes back to the registry's mode; returns the one that it had."""
+        """Resets a subject to the global mode, and returns its previous mode."""
         said = await settle(self._rest_client.delete(f"mode/{_of(subject_name)}"))
         return str(said["mode"])
 
     async def get_global_mode(self) -> str:
-        """The mode of subjects without their own."""
+        """Returns the default mode of subjects."""
         return str((await settle(self._rest_client.get("mode")))["mode"])
 
     async def update_global_mode(self, mode: str, force: bool = False) -> str:
-        """Sets the mode of subjects without their own."""
+        """Sets the default mode of subjects."""
         said = await settle(self._rest_client.put("mode", {"mode": mode}, {"force": force}))
         return str(said["mode"])
 
     async def get_contexts(self, offset: int = 0, limit: int = -1) -> List[str]:
-        """The registry's contexts: worlds of subjects and ids of their own."""
+        """Returns the registry's contexts, which are separate namespaces of subjects and IDs."""
         contexts: List[str] = await settle(self._rest_client.get("contexts", _page(offset, limit)))
         return contexts
 
     async def clear_latest_caches(self) -> None:
-        """Forgets which versions are the latest."""
+        """Clears the caches of latest versions."""
         self._latest.clear()
         self._latest_with.clear()
 
     async def clear_caches(self) -> None:
-        """Forgets all that the registry said."""
+        """Clears all caches."""
         self._latest.clear()
         self._latest_with.clear()
         self._cache.clear()
@@ -458,7 +458,7 @@ class AsyncSchemaRegistryClient(_Client):
 
     @staticmethod
     def new_client(conf: Dict[str, Any]) -> "AsyncSchemaRegistryClient":
-        """A client; with the address `mock://`, one whose registry is in memory."""
+        """Creates a client. The URL `mock://` selects an in-memory registry."""
         if str(conf.get("url")).startswith("mock:"):
             return AsyncMockSchemaRegistryClient(conf)
         return AsyncSchemaRegistryClient(conf)
@@ -472,10 +472,10 @@ _Async = AsyncSchemaRegistryClient
 
 
 class SchemaRegistryClient(_Client):
-    """A schema registry. Threads may share a client.
+    """A thread-safe schema registry client.
 
-    `url` is its address, or several with commas that hold the same. docs/guides/schemas.md has the other
-    properties. A refusal is a SchemaRegistryError.
+    `url` is the registry's address, or a comma-separated list for failover. See
+    docs/guides/schemas.md for the other properties. A rejected request raises SchemaRegistryError.
     """
 
     _rest = _RestClient
@@ -527,19 +527,19 @@ class SchemaRegistryClient(_Client):
 
     @staticmethod
     def new_client(conf: Dict[str, Any]) -> "SchemaRegistryClient":
-        """A client; with the address `mock://`, one whose registry is in memory."""
+        """Creates a client. The URL `mock://` selects an in-memory registry."""
         if str(conf.get("url")).startswith("mock:"):
             return MockSchemaRegistryClient(conf)
         return SchemaRegistryClient(conf)
 
 
 class AsyncMockSchemaRegistryClient(AsyncSchemaRegistryClient):
-    """A client whose registry is its own, in memory."""
+    """A client with its own in-memory registry, for tests."""
 
     _rest = _AsyncMemory
 
 
 class MockSchemaRegistryClient(SchemaRegistryClient):
-    """A client whose registry is its own, in memory."""
+    """A client with its own in-memory registry, for tests."""
 
     _rest = _Memory

@@ -19,8 +19,8 @@ def run(work: Coroutine[Any, Any, R]) -> R:
         return cast(R, end.value)
     work.close()
     raise TypeError(
-        "a blocking serializer or client was given one for asyncio: use SchemaRegistryClient with "
-        "AvroSerializer and its like, and AsyncSchemaRegistryClient with AsyncAvroSerializer"
+        "blocking and asyncio classes cannot be mixed: use SchemaRegistryClient with serializers "
+        "such as AvroSerializer, and AsyncSchemaRegistryClient with AsyncAvroSerializer"
     )
 
 

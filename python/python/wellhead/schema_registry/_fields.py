@@ -15,7 +15,7 @@ from ._validation import VALIDATION_RULES_PROP, Check, ValidationRule, parse_val
 
 
 class FieldType(str, Enum):
-    """What a member is, in the words that rules have for all formats."""
+    """The type of a field, independent of the schema format."""
 
     RECORD = "RECORD"
     ENUM = "ENUM"
@@ -38,7 +38,7 @@ _WHOLE = ("RECORD", "ENUM", "ARRAY", "MAP", "COMBINED", "FIXED")
 
 @dataclass
 class FieldContext:
-    """The member that a rule is at. `full_name` begins with its record's."""
+    """The field that a rule is applied to. `full_name` starts with the record's name."""
 
     containing_message: Any
     full_name: str

@@ -30,7 +30,7 @@ def _read_varint(data: io.BytesIO, zigzag: bool = True) -> int:
     while True:
         byte = data.read(1)
         if not byte or shift > 63:
-            raise SerializationError("the message ends, or is damaged, where its type is told")
+            raise SerializationError("the Protobuf message indexes are truncated or corrupt")
         number |= (byte[0] & 0x7F) << shift
         if not byte[0] & 0x80:
             return (number >> 1) ^ -(number & 1) if zigzag else number
@@ -49,12 +49,14 @@ def write_indexes(out: io.BytesIO, indexes: List[int], zigzag: bool = True) -> N
 def read_indexes(data: io.BytesIO, zigzag: bool = True) -> List[int]:
     size = _read_varint(data, zigzag)
     if not 0 <= size <= INDEXES_MAX:
-        raise SerializationError(f"the message's type has {size} parts: 0 to {INDEXES_MAX} can be")
+        raise SerializationError(
+            f"invalid Protobuf message index count {size}: expected 0 to {INDEXES_MAX}"
+        )
     return [_read_varint(data, zigzag) for _ in range(size)] or [0]
 
 
 class SchemaId:
-    """The schema of one message: `id` in its registry, `guid` in every one."""
+    """Identifies a schema: `id` within one registry, `guid` across registries."""
 
     __slots__ = ("schema_type", "id", "guid", "message_indexes")
 
@@ -71,7 +73,7 @@ class SchemaId:
         self.message_indexes = message_indexes
 
     def from_bytes(self, payload: io.BytesIO) -> io.BytesIO:
-        """Reads it, and leaves the rest of the bytes."""
+        """Reads the schema ID from the start of the payload, and leaves the rest unread."""
         magic = payload.read(1)
         if magic == b"\0":
             number = payload.read(4)
@@ -86,11 +88,11 @@ class SchemaId:
         else:
             found = f"it begins with {magic!r}" if magic else "it is empty"
             raise SerializationError(
-                f"Invalid magic byte: {found}, and not with 0 and the id of a schema. It was not "
-                "written with a serializer of a schema registry; StringDeserializer and its like "
-                "read such messages"
+                f"Invalid magic byte: {found}, but 0 and a schema ID were expected. The message "
+                "was not written by a schema registry serializer; use a plain deserializer such "
+                "as StringDeserializer"
             )
-        raise SerializationError("the message ends within the id of its schema")
+        raise SerializationError("the message is truncated within its schema ID")
 
     def _with_indexes(self, payload: io.BytesIO) -> io.BytesIO:
         if self.schema_type == "PROTOBUF":
@@ -98,17 +100,17 @@ class SchemaId:
         return payload
 
     def id_to_bytes(self) -> bytes:
-        """What stands in front of the message."""
+        """Encodes the ID as a message prefix."""
         if self.id is None:
             raise SerializationError("Schema ID is not set")
         return struct.pack(">bI", MAGIC_ID, self.id) + self._indexes()
 
     def guid_to_bytes(self) -> bytes:
-        """What a header holds."""
+        """Encodes the GUID as a header value."""
         if self.guid is None:
             raise SerializationError(
-                "Schema GUID is not set: this registry gives none, so that the id of a schema "
-                "goes in front of the message only (prefix_schema_id_serializer)"
+                "Schema GUID is not set: this registry does not provide GUIDs; use "
+                "prefix_schema_id_serializer"
             )
         return bytes((MAGIC_GUID,)) + self.guid.bytes + self._indexes()
 
@@ -133,19 +135,19 @@ def _header(ctx: SerializationContext) -> str:
 def header_schema_id_serializer(
     payload: bytes, ctx: Optional[SerializationContext], schema_id: Any
 ) -> bytes:
-    """The guid of the schema goes into the message's headers: give `headers` to produce()."""
+    """Adds the schema GUID to the message headers. You must pass `headers` to produce()."""
     if ctx is None:
         raise SerializationError("SerializationContext is required for header_schema_id_serializer")
     headers: Any = ctx.headers
     if headers is None:
-        raise SerializationError("Missing headers: give produce() a list or a dict for them")
+        raise SerializationError("Missing headers: pass a list or a dict as headers to produce()")
     if isinstance(headers, dict):
         headers[_header(ctx)] = schema_id.guid_to_bytes()
     elif isinstance(headers, list):
         headers.append((_header(ctx), schema_id.guid_to_bytes()))
     else:
         raise SerializationError(
-            f"Invalid headers type: a list or a dict takes the schema's, not {type(headers)}"
+            f"Invalid headers type: expected a list or a dict, not {type(headers)}"
         )
     return payload
 
@@ -153,7 +155,7 @@ def header_schema_id_serializer(
 def prefix_schema_id_serializer(
     payload: bytes, ctx: Optional[SerializationContext], schema_id: Any
 ) -> bytes:
-    """The id of the schema goes in front of the message."""
+    """Prefixes the payload with the schema ID."""
     front: bytes = schema_id.id_to_bytes()
     return front + payload
 
@@ -161,7 +163,7 @@ def prefix_schema_id_serializer(
 def dual_schema_id_deserializer(
     payload: bytes, ctx: Optional[SerializationContext], schema_id: Any
 ) -> io.BytesIO:
-    """The schema is the one of the header where there is one, and else that of the front."""
+    """Reads the schema ID from the header if there is one, otherwise from the payload prefix."""
     headers: Any = ctx.headers if ctx is not None else None
     if headers:
         name = _header(ctx)  # type: ignore[arg-type]
@@ -176,6 +178,6 @@ def dual_schema_id_deserializer(
 def prefix_schema_id_deserializer(
     payload: bytes, ctx: Optional[SerializationContext], schema_id: Any
 ) -> io.BytesIO:
-    """The schema is the one in front of the message."""
+    """Reads the schema ID from the payload prefix."""
     rest: io.BytesIO = schema_id.from_bytes(io.BytesIO(payload))
     return rest

@@ -154,7 +154,9 @@ class Session:
             answer = connection.getresponse()
             content = answer.read(ANSWER_BYTES_MAX + 1)
             if len(content) > ANSWER_BYTES_MAX:
-                raise http.client.HTTPException(f"an answer of more than {ANSWER_BYTES_MAX} bytes")
+                raise http.client.HTTPException(
+                    f"the response has more than {ANSWER_BYTES_MAX} bytes"
+                )
         except BaseException:
             connection.close()
             raise

@@ -85,7 +85,7 @@ class Registry:
                         return answer(query, body, *parts)
                     except KeyError as e:
                         raise _no(404, 40401, f"Subject '{e.args[0]}' not found.") from None
-        raise _no(501, 50101, f"the registry in memory has no {method} {path}")
+        raise _no(501, 50101, f"the mock registry does not support {method} {path}")
 
     def _live(self, subject: str, deleted: Any = False) -> List[Body]:
         found = self._versions.get(subject, [])

@@ -94,7 +94,7 @@ class RuleKind(str, Enum):
 
 
 class RulePhase(str, Enum):
-    """Which rules of a schema: those between versions, for its messages, or for their bytes."""
+    """The phase of a rule: migration between versions, domain (messages) or encoding (bytes)."""
 
     MIGRATION = "MIGRATION"
     DOMAIN = "DOMAIN"
@@ -119,7 +119,7 @@ class RuleMode(str, Enum):
 
 
 class ConfigCompatibilityLevel(str, Enum):
-    """What a new version of a schema has to be able to read, or be read by."""
+    """The compatibility that a new schema version must have with earlier ones."""
 
     BACKWARD = "BACKWARD"
     BACKWARD_TRANSITIVE = "BACKWARD_TRANSITIVE"
@@ -140,7 +140,7 @@ class RuleParams(_Mapping):
 
 @dataclass(frozen=True)
 class Rule(_Wire):
-    """A rule that travels with a schema: the registry keeps it, and the clients run it."""
+    """A data contract rule. The registry stores it with a schema, and clients execute it."""
 
     name: Optional[str]
     doc: Optional[str]
@@ -157,7 +157,7 @@ class Rule(_Wire):
 
 @dataclass(unsafe_hash=True)
 class RuleSet(_Wire):
-    """The rules of a schema: for changes of version, for its messages, and for their bytes."""
+    """The migration, domain and encoding rules of a schema."""
 
     migration_rules: Optional[List[Rule]] = field(
         metadata=_as(_each(Rule.from_dict), list), hash=False
@@ -183,7 +183,7 @@ class MetadataProperties(_Mapping):
 
 @dataclass(frozen=True)
 class Metadata(_Wire):
-    """What a program notes beside a schema."""
+    """User-defined tags and properties of a schema."""
 
     tags: Optional[MetadataTags] = field(metadata=_as(MetadataTags.from_dict))
     properties: Optional[MetadataProperties] = field(metadata=_as(MetadataProperties.from_dict))
@@ -198,7 +198,7 @@ class SchemaVersion(_Wire):
 
 @dataclass(frozen=True)
 class SchemaReference(_Wire):
-    """Another schema that this one uses, by the name that it uses for it."""
+    """A named reference to another schema."""
 
     name: Optional[str]
     subject: Optional[str]
@@ -224,7 +224,7 @@ class ServerConfig(_Wire):
 
 @dataclass(frozen=True)
 class Schema(_Wire):
-    """A schema as its author wrote it. `schema_type` is AVRO, JSON or PROTOBUF."""
+    """A schema definition. `schema_type` is AVRO, JSON or PROTOBUF."""
 
     schema_str: Optional[str] = field(metadata={"name": "schema"})
     schema_type: Optional[str] = field(metadata=_as(str, lambda: 'AVRO'), default='AVRO')
@@ -237,7 +237,7 @@ class Schema(_Wire):
 
 @dataclass(frozen=True)
 class RegisteredSchema(_Wire):
-    """A schema with its place in the registry. `guid` is the same in every registry."""
+    """A schema with its ID, subject and version. `guid` is the same in every registry."""
 
     subject: Optional[str]
     version: Optional[int]

@@ -38,7 +38,7 @@ def is_success(status_code: int) -> bool:
 
 
 def is_retriable(status_code: int) -> bool:
-    """Whether the answer may be another in a moment."""
+    """Whether a request that failed with this HTTP status may succeed on retry."""
     return status_code in (408, 429, 500, 502, 503, 504)
 
 
@@ -53,7 +53,7 @@ def _urls(conf: Dict[str, Any]) -> List[str]:
         raise ValueError("Missing required configuration property url")
     for url in urls:
         if not url.startswith(("http://", "https://", "mock:")):
-            raise ValueError(f"Invalid url {url}: it begins with http:// or https://")
+            raise ValueError(f"Invalid url {url}: it must begin with http:// or https://")
     return urls
 
 
@@ -100,7 +100,7 @@ def _tls(conf: Dict[str, Any]) -> Optional[ssl.SSLContext]:
         return None
     for name, path in (("ca", ca), ("certificate", certificate), ("key", key)):
         if isinstance(path, (str, os.PathLike)) and not os.path.exists(path):
-            raise FileNotFoundError(f"ssl.{name}.location: there is no {os.fspath(path)}")
+            raise FileNotFoundError(f"ssl.{name}.location: {os.fspath(path)} does not exist")
     if ca is False:
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         context.check_hostname = False
@@ -132,15 +132,15 @@ def _refused(response: Response, base_url: str) -> SchemaRegistryError:
     status = response.status_code
     hint = None
     if status == 401:
-        hint = "the login is wrong or missing: see basic.auth.user.info and bearer.auth.*"
+        hint = "authentication failed: check basic.auth.user.info and bearer.auth.*"
     elif status == 403:
-        hint = "the login is right, and may not do this"
+        hint = "the user is authenticated but not authorized for this operation"
     try:
         said = response.json()
         return SchemaRegistryError(status, said["error_code"], said["message"], hint)
     except (ValueError, KeyError, TypeError):
         pass
-    text = response.content[:500].decode(errors="replace").strip() or "nothing more"
+    text = response.content[:500].decode(errors="replace").strip() or "no details"
     if hint is None:
         hint = f"is there a schema registry at {_shown(base_url)}?"
     return SchemaRegistryError(status, -1, f"Unknown Schema Registry Error: {text}", hint)
@@ -236,7 +236,7 @@ class _AsyncRestClient:
             raise SchemaRegistryError(
                 response.status_code,
                 -1,
-                f"the answer is no JSON: {text!r}",
+                f"the response is not JSON: {text!r}",
                 f"is there a schema registry at {_shown(base_url)}?",
             ) from None
 
@@ -278,8 +278,8 @@ class _AsyncRestClient:
                     return passing
                 attempts = f"{attempt + 1} attempts" if attempt else "1 attempt"
                 raise RegistryUnreachableError(
-                    f"no schema registry answers after {attempts} ({'; '.join(failed)}). Is it "
-                    "running, and is url right?"
+                    f"no schema registry responded after {attempts} ({'; '.join(failed)}). Check "
+                    "that it is running and that url is correct"
                 ) from cause
             wait = full_jitter(self.retries_wait_ms, self.retries_max_wait_ms, attempt) / 1000
             await settle(self._sleep(wait))

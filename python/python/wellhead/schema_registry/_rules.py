@@ -26,7 +26,7 @@ _key: ContextVar[Any] = ContextVar("original_key", default=None)
 
 
 def set_original_key(key: Any) -> None:
-    """Keeps a record's key for the rules of its value, which comes next in this thread or task."""
+    """Stores a record's key, per thread or task, for the rules that then process its value."""
     _key.set(key)
 
 
@@ -40,7 +40,7 @@ def clear_original_key() -> None:
 
 
 class RuleConditionError(RuleError):
-    """A message does not fulfil a rule."""
+    """A message violates a rule's condition."""
 
     def __init__(self, rule: Rule) -> None:
         super().__init__(self.error_message(rule))
@@ -59,7 +59,7 @@ class Migration(NamedTuple):
 
 
 def wildcard_match(text: str, matcher: str) -> bool:
-    """Whether a name such as `a.b.c` fits: `*` is within one part, `**` is any number of them."""
+    """Matches a dotted name against a pattern. `*` stays within one part; `**` spans parts."""
     pattern, i = "", 0
     matcher = matcher.replace("**.*", "**")
     while i < len(matcher):
@@ -77,7 +77,7 @@ def wildcard_match(text: str, matcher: str) -> bool:
 
 @dataclass
 class RuleContext:
-    """What an executor is told about the message and its schemas."""
+    """The message and schema information that is passed to a rule executor."""
 
     enabled_env: Optional[str]
     ser_ctx: Optional[SerializationContext]
@@ -97,7 +97,7 @@ class RuleContext:
     _at: List[FieldContext] = field(default_factory=list, init=False)
 
     def get_parameter(self, name: str) -> Optional[str]:
-        """Of the rule, or else of the schema's metadata."""
+        """Returns a parameter of the rule, falling back to the schema's metadata."""
         params = self.rule.params
         if params is not None and params.params.get(name) is not None:
             return params.params[name]
@@ -107,7 +107,7 @@ class RuleContext:
         return metadata.properties.properties.get(name)
 
     def get_tags(self, full_name: str) -> Set[str]:
-        """Those that the schema's metadata gives a member."""
+        """Returns the tags that the schema's metadata assigns to a field."""
         metadata = self.target.metadata if self.target is not None else None
         if metadata is None or metadata.tags is None:
             return set()
@@ -157,17 +157,17 @@ def by_kind(transform: Transform) -> Transform:
 
 
 class RuleBase(metaclass=abc.ABCMeta):
-    """What a program registers."""
+    """Base class of rule executors and actions."""
 
     def configure(self, client_conf: Dict[str, Any], rule_conf: Dict[str, Any]) -> None:
         """Called with the properties of each client and serializer that may need it."""
 
     @abc.abstractmethod
     def type(self) -> str:
-        """The name that rules call it by."""
+        """The type name that rules refer to."""
 
     def close(self) -> None:
-        """Lets go of what it holds."""
+        """Releases resources."""
 
 
 class RuleExecutor(RuleBase):
@@ -175,15 +175,15 @@ class RuleExecutor(RuleBase):
 
     @abc.abstractmethod
     def transform(self, ctx: RuleContext, message: Any) -> Any:
-        """The new message; of a rule that checks, whether the message is right."""
+        """Returns the transformed message or, for a condition, whether the message is valid."""
 
 
 class FieldRuleExecutor(RuleExecutor):
-    """Runs rules that are for single members, such as those with a tag."""
+    """Executes rules on individual fields, such as those with a tag."""
 
     @abc.abstractmethod
     def new_transform(self, ctx: RuleContext) -> Transform:
-        """What is called with the context, the member and its value, and gives the new value."""
+        """Returns a function that maps (context, field, value) to the new value."""
 
     def transform(self, ctx: RuleContext, message: Any) -> Any:
         checks = ctx.rule.kind != RuleKind.TRANSFORM
@@ -191,15 +191,15 @@ class FieldRuleExecutor(RuleExecutor):
             return message
         if ctx.field_transformer is None:
             raise SerializationError(
-                f"the rule {ctx.rule.name} is for the members of a message, and runs on its bytes "
-                "or between versions, where there are none"
+                f"the rule {ctx.rule.name} applies to fields, so it cannot be an encoding or "
+                "migration rule"
             )
         changed = ctx.field_transformer(ctx, by_kind(self.new_transform(ctx)), message)
         return True if checks else changed
 
     @staticmethod
     def are_transforms_with_same_tag(rule1: Rule, rule2: Rule) -> bool:
-        """Whether both change the same members in the same way."""
+        """Whether both rules apply the same transform to the same fields."""
         one, other = ((r.kind, r.mode, r.type, r.tags) for r in (rule1, rule2))
         return bool(rule1.tags) and rule1.kind == RuleKind.TRANSFORM and one == other
 
@@ -211,7 +211,7 @@ class FieldRuleExecutor(RuleExecutor):
 
 
 class RuleAction(RuleBase):
-    """What happens after a rule."""
+    """An action that runs after a rule succeeds or fails."""
 
     @abc.abstractmethod
     def run(self, ctx: RuleContext, message: Any, ex: Optional[Exception]) -> None:
@@ -219,7 +219,7 @@ class RuleAction(RuleBase):
 
 
 class ErrorAction(RuleAction):
-    """Refuses the message."""
+    """Rejects the message."""
 
     def type(self) -> str:
         return "ERROR"
@@ -230,7 +230,7 @@ class ErrorAction(RuleAction):
 
 
 class NoneAction(RuleAction):
-    """Goes on."""
+    """Does nothing."""
 
     def type(self) -> str:
         return "NONE"
@@ -351,7 +351,7 @@ class Runner(NamedTuple):
 def _cannot(rule: Rule, subject: str) -> str:
     return (
         f"the schema of {subject} has the rule {rule.name!r} of the type {rule.type}, which this "
-        "client cannot run, and it leaves no rule out. Register a RuleExecutor of that type with "
-        "RuleRegistry.register_rule_executor, or disable the rule: in the schema, or here with "
+        "client cannot run. Register a RuleExecutor of that type with "
+        "RuleRegistry.register_rule_executor, or disable the rule in the schema or with "
         "RuleRegistry.register_rule_override"
     )

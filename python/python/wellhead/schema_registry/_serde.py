@@ -136,7 +136,7 @@ class Serde(_Base):
         known = self._parsed_schemas.get_parsed_schema(schema)
         if known is None:
             if schema.schema_str is None:
-                raise SerializationError("the registry gives this schema without its text")
+                raise SerializationError("the registry returned this schema without its definition")
             references: Dict[str, Schema] = {}
             await self._resolve(schema, references, set())
             known = self._parse(schema, references)
@@ -179,7 +179,7 @@ class Writer(Serde):
         rule_registry: Optional[RuleRegistry],
     ) -> None:
         if registry is None:
-            raise ValueError(f"{type(self).__name__} needs the client of a schema registry")
+            raise ValueError(f"{type(self).__name__} needs a schema registry client")
         super().__init__(registry, _WRITER, conf, rule_conf, rule_registry)
         if to_dict is not None and not callable(to_dict):
             raise ValueError(
@@ -234,8 +234,8 @@ class Writer(Serde):
     async def _plan(self, subject: Optional[str], ctx: Ctx) -> Plan:
         if subject is None:
             raise SerializationError(
-                "the message has no subject: the strategy needs the name of a record, and this "
-                "schema has none; topic_subject_name_strategy needs none"
+                "the message has no subject: the strategy needs a record name, which this schema "
+                "lacks; use topic_subject_name_strategy"
             )
         known = self._plans.get(subject)
         if known is not None and not self._follows:

@@ -30,24 +30,24 @@ def _needed(ctx: Ctx, strategy: str) -> SerializationContext:
 
 
 def topic_subject_name_strategy(ctx: Ctx, record_name: Optional[str]) -> Optional[str]:
-    """`orders-value`, or `orders-key`."""
+    """Names the subject after the topic: `orders-value` or `orders-key`."""
     at = _needed(ctx, "topic_subject_name_strategy")
     return f"{at.topic}-{at.field}"
 
 
 def topic_record_subject_name_strategy(ctx: Ctx, record_name: Optional[str]) -> Optional[str]:
-    """`orders-com.example.Order`: a topic may have records of several kinds."""
+    """Names the subject after the topic and record type: `orders-com.example.Order`."""
     at = _needed(ctx, "topic_record_subject_name_strategy")
     return None if record_name is None else f"{at.topic}-{record_name}"
 
 
 def record_subject_name_strategy(ctx: Ctx, record_name: Optional[str]) -> Optional[str]:
-    """`com.example.Order`, in whichever topic."""
+    """Names the subject after the record type: `com.example.Order`."""
     return record_name
 
 
 def reference_subject_name_strategy(ctx: Ctx, schema_ref: SchemaReference) -> Optional[str]:
-    """A file that a Protobuf schema imports, by its own name."""
+    """Names the subject of a Protobuf import after the imported file."""
     return None if schema_ref is None else schema_ref.name
 
 
@@ -77,9 +77,9 @@ def _named(name: Any, prop: str, but: SubjectNameStrategyType) -> SubjectNameStr
 
 
 class AsyncAssociatedNameStrategy:
-    """The subject that the registry binds to the topic; where it binds none, another strategy's.
+    """Uses the subject that the registry associates with the topic.
 
-    That one is the topic's, or `subject.name.strategy.fallback.type` says which.
+    If there is none, it uses `subject.name.strategy.fallback.type`, by default the topic strategy.
     """
 
     def __init__(self, cache_capacity: int = 1000) -> None:
@@ -89,7 +89,8 @@ class AsyncAssociatedNameStrategy:
         self._cluster_id: Optional[Callable[[], Any]] = None
 
     def set_cluster_id_resolver(self, resolver: Callable[[], Any]) -> None:
-        """Who knows the id of the Kafka cluster. Asked only if a topic of that name is bound."""
+        """Sets the function that returns the cluster ID. It is called only for associated topics.
+        """
         self._cluster_id = resolver
 
     # It may be a coroutine's function; that has a name of its own there.
@@ -99,7 +100,7 @@ class AsyncAssociatedNameStrategy:
         self._known.clear()
 
     def known(self, ctx: Ctx, record_name: Optional[str]) -> Optional[str]:
-        """The subject, if it was found out before."""
+        """Returns the cached subject, if any."""
         at = _needed(ctx, "AssociatedNameStrategy")
         return self._known.get((at.topic, at.field == MessageField.KEY, record_name))
 
@@ -162,12 +163,12 @@ class AsyncAssociatedNameStrategy:
             cluster = await settle(resolver())
         except Exception as e:
             raise SerializationError(
-                "the registry binds a topic of this name to a subject, and the id of the Kafka "
-                f"cluster, which decides, is not known: {e}. {KAFKA_CLUSTER_ID} can say it"
+                "cannot choose the topic's associated subject, because the Kafka cluster ID is "
+                f"unknown: {e}. Set {KAFKA_CLUSTER_ID}"
             ) from e
         if not cluster:
             raise SerializationError(
-                f"the Kafka cluster has no id: {KAFKA_CLUSTER_ID} can say which one is meant"
+                f"the Kafka cluster has no ID: set {KAFKA_CLUSTER_ID}"
             )
         return str(cluster)
 
@@ -183,7 +184,7 @@ class AsyncAssociatedNameStrategy:
 
 
 class AssociatedNameStrategy(AsyncAssociatedNameStrategy):
-    """The same with a blocking client."""
+    """The blocking version of AsyncAssociatedNameStrategy."""
 
     __call__: Any = blocking(AsyncAssociatedNameStrategy.__call__)
     clear_cache: Any = blocking(AsyncAssociatedNameStrategy.clear_cache)

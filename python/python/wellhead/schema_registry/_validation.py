@@ -16,7 +16,7 @@ VALIDATION_RULES_PROP = "confluent:rules"
 
 
 class ValidationRulesExecution(str, Enum):
-    """Whether they are run, and on which side of the rules that change a message."""
+    """Whether validation rules are disabled, or run before or after the domain rules."""
 
     DISABLED = "DISABLED"
     BEFORE_DOMAIN_RULES = "BEFORE_DOMAIN_RULES"
@@ -25,7 +25,7 @@ class ValidationRulesExecution(str, Enum):
 
 @dataclass(unsafe_hash=True)
 class ValidationRule:
-    """`expr` is what is run; `doc` and `sql` say the same to people."""
+    """A validation rule. `expr` is executed; `doc` and `sql` only document it."""
 
     name: Optional[str] = None
     doc: Optional[str] = None
@@ -35,7 +35,7 @@ class ValidationRule:
 
 @dataclass(unsafe_hash=True)
 class ValidationRuleError:
-    """A violation: `message` is what the rule said, `cause` why it could not be run."""
+    """A violation. `message` is the rule's result, and `cause` is any error from executing it."""
 
     rule: ValidationRule
     field_path: Optional[str] = None
@@ -50,11 +50,11 @@ class ValidationRuleError:
 
 
 class ValidationRuleExecutor(metaclass=abc.ABCMeta):
-    """Runs such rules."""
+    """Executes validation rules."""
 
     @abc.abstractmethod
     def execute(self, rule: ValidationRule, schema: Any, message: Any) -> Any:
-        """True or "" for a value that is right; False, or what is wrong with it, for another."""
+        """Returns True or "" for a valid value, otherwise False or an error message."""
 
 
 #: A rule, the part of the schema that has it, the value there, and the way to that.
@@ -76,7 +76,7 @@ def evaluate_validation_rule(
     path: str,
     out: List[ValidationRuleError],
 ) -> None:
-    """Runs a rule and adds its violation to `out`. One that cannot be run is violated."""
+    """Runs a rule and appends any violation to `out`. An execution error counts as a violation."""
     try:
         result = executor.execute(rule, schema, value)
     except RuleError as e:
@@ -85,7 +85,7 @@ def evaluate_validation_rule(
     if not isinstance(result, (bool, str)):
         raise SerializationError(
             f"Validation rule '{rule.name or 'unnamed'}' resolved to an unexpected type: "
-            f"{type(result).__name__}, and not a boolean or a text"
+            f"{type(result).__name__}; expected a boolean or a string"
         )
     if result is False or (isinstance(result, str) and result):
         out.append(ValidationRuleError(rule, path, result or None))

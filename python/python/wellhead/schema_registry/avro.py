@@ -1,7 +1,4 @@
-"""Avro messages with their schemas in a registry. fastavro does the format.
-
-    pip install 'wellhead[avro]'
-"""
+"""Avro serializers for a schema registry, based on fastavro. Requires `wellhead[avro]`."""
 
 import io
 import json
@@ -80,13 +77,13 @@ class _Avro:
         try:
             named["$root"] = json.loads(text)
         except ValueError as e:
-            hint = "the name of a plain type has quotes of its own, as in '\"string\"'"
-            raise ValueError(f"the schema is no JSON: {e} of {text[:200]}; {hint}") from e
+            hint = "a primitive type name needs JSON quotes, as in '\"string\"'"
+            raise ValueError(f"the schema is not JSON: {e} in {text[:200]}; {hint}") from e
         try:
             return _schemas.load_schema("$root", repo=LocalSchemaRepository(named))
         except _schemas.UnknownType as e:
             raise _schemas.UnknownType(
-                f"the schema uses {e.name}, which is neither a type of Avro nor a reference"
+                f"the schema uses {e.name}, which is neither an Avro type nor a reference"
             ) from e
 
     def _fields(self, parsed: Any) -> AvroFields:
@@ -145,10 +142,10 @@ class _AvroWriter(_Avro, Writer):
 
 
 class AvroSerializer(_AvroWriter, BaseSerializer):
-    """Objects to Avro, with the schema's id in front or in a header.
+    """Serializes objects to Avro, with the schema ID in a prefix or a header.
 
-    `schema_str` is the schema (None: the registry's, see use.latest.version). `to_dict(obj, ctx)`
-    makes a dict of an object. docs/guides/schemas.md has the properties of `conf`.
+    If `schema_str` is None, the schema comes from the registry (see use.latest.version).
+    `to_dict(obj, ctx)` converts an object to a dict. See docs/guides/schemas.md for `conf`.
     """
 
     def __call__(self, obj: Any, ctx: Ctx = None) -> Optional[bytes]:
@@ -200,14 +197,14 @@ class _AvroReader(_Avro, Reader):
             data = io.BytesIO(payload)
             return _fastavro.schemaless_reader(data, writer, wanted, self._return_record_name)
         except (EOFError, IndexError) as e:
-            raise SerializationError("the message ends before its schema does") from e
+            raise SerializationError("the message is too short for its schema") from e
 
 
 class AvroDeserializer(_AvroReader, BaseDeserializer):
-    """Avro to dicts, or to what `from_dict(dict, ctx)` makes of them.
+    """Deserializes Avro to dicts, or to objects with `from_dict(dict, ctx)`.
 
-    `schema_str` is the schema that the program wants; without it, messages come as they were
-    written. docs/guides/schemas.md has the properties of `conf`.
+    `schema_str` is the reader schema, and defaults to each message's writer schema. See
+    docs/guides/schemas.md for `conf`.
     """
 
     def __call__(self, data: Optional[bytes], ctx: Ctx = None) -> Any:

@@ -1,4 +1,4 @@
-"""What a schema registry, or the way to it, may answer."""
+"""Exceptions of the schema registry client."""
 
 from typing import Any, Optional
 
@@ -17,7 +17,7 @@ def __getattr__(name: str) -> Any:
 
 
 class SchemaRegistryError(Exception):
-    """The registry refused. `error_code` is its own code, or -1; `hint` says what helps."""
+    """The registry rejected a request. `error_code` is its code or -1; `hint` suggests a fix."""
 
     UNKNOWN = -1
 
@@ -43,7 +43,7 @@ class SchemaRegistryError(Exception):
 
 
 class RegistryUnreachableError(SchemaRegistryError, ConnectionError):
-    """No registry answered, at any of the addresses. Its cause is the last error of the network."""
+    """No registry URL responded. The cause is the last network error."""
 
     def __init__(self, message: str) -> None:
         super().__init__(0, SchemaRegistryError.UNKNOWN, message)
@@ -57,7 +57,7 @@ class RuleError(Exception):
 
 
 class OAuthTokenError(Exception):
-    """No token came from the identity provider."""
+    """The identity provider did not return a token."""
 
     def __init__(
         self,

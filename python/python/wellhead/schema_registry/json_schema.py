@@ -1,7 +1,4 @@
-"""JSON messages with their schemas in a registry. jsonschema checks them.
-
-    pip install 'wellhead[json]'
-"""
+"""JSON serializers for a schema registry, validated by jsonschema. Requires `wellhead[json]`."""
 
 # mypy: disable-error-code="import-untyped"
 
@@ -95,8 +92,8 @@ def _check(parsed: _Parsed, value: Any) -> None:
         raise SerializationError(f"{at}{e.message}") from e
     except _referencing.exceptions.Unresolvable as e:
         raise SerializationError(
-            f"the schema refers to {e.ref}, which is none of its references: register that "
-            "schema, and name it in the `references` of this one"
+            f"the schema refers to {e.ref}, which is not among its references: register that "
+            "schema and add it to `references`"
         ) from e
 
 
@@ -137,10 +134,10 @@ class _JSONWriter(_JSON, Writer):
 
 
 class JSONSerializer(_JSONWriter, BaseSerializer):
-    """Objects to JSON that fulfils its schema, with the schema's id in front or in a header.
+    """Validates objects and serializes them to JSON, with the schema ID in a prefix or a header.
 
-    `schema_str` is the schema (None: the registry's, see use.latest.version). `to_dict(obj, ctx)`
-    makes a dict of an object. docs/guides/schemas.md has the properties of `conf`.
+    If `schema_str` is None, the schema comes from the registry (see use.latest.version).
+    `to_dict(obj, ctx)` converts an object to a dict. See docs/guides/schemas.md for `conf`.
     """
 
     def __call__(self, obj: Any, ctx: Ctx = None) -> Optional[bytes]:
@@ -195,7 +192,7 @@ class _JSONReader(_JSON, Reader):
         try:
             return self._json_decode(payload)
         except ValueError as e:
-            raise SerializationError(f"the message is no JSON: {e}") from e
+            raise SerializationError(f"the message is not JSON: {e}") from e
 
     def _check(self, schema: Optional[Schema], parsed: Any, value: Any) -> None:
         if self._validate and parsed is not None:
@@ -203,10 +200,10 @@ class _JSONReader(_JSON, Reader):
 
 
 class JSONDeserializer(_JSONReader, BaseDeserializer):
-    """JSON to dicts, or to what `from_dict(dict, ctx)` makes of them.
+    """Deserializes JSON to dicts, or to objects with `from_dict(dict, ctx)`.
 
-    Messages have to fulfil `schema_str`, or without it the schema that they name. docs/guides/schemas.md
-    has the properties of `conf`.
+    Messages are validated against `schema_str`, or by default against their writer schema. See
+    docs/guides/schemas.md for `conf`.
     """
 
     def __call__(self, data: Optional[bytes], ctx: Ctx = None) -> Any:

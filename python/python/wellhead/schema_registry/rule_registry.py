@@ -1,4 +1,4 @@
-"""Who runs the rules of schemas: one registry for all, or one for some serializers."""
+"""Registries of rule executors and actions, either global or per serializer."""
 
 import threading
 from dataclasses import dataclass
@@ -12,7 +12,7 @@ __all__ = ["RuleOverride", "RuleRegistry"]
 
 @dataclass(frozen=True)
 class RuleOverride:
-    """What this program does otherwise with all rules of a type."""
+    """Local settings that override those of all rules of a type."""
 
     type: str
     on_success: Optional[str]
@@ -70,7 +70,7 @@ class RuleRegistry:
 
     @staticmethod
     def get_global_instance() -> "RuleRegistry":
-        """The one that serializers use which were given none."""
+        """Returns the registry that serializers use by default."""
         return _global_instance
 
     @staticmethod

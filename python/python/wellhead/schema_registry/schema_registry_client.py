@@ -1,4 +1,4 @@
-"""The clients of a registry and its classes, under the name that confluent-kafka has for them."""
+"""confluent-kafka's import path for the registry clients and their types."""
 
 from ._auth import full_jitter, normalize_identity_pool
 from ._client import AsyncSchemaRegistryClient, SchemaRegistryClient

@@ -1,4 +1,4 @@
-"""What programs need that write their own rules, strategies or serializers."""
+"""Base classes and helpers for custom rules, subject name strategies and serializers."""
 
 from ._base import (
     AsyncBaseDeserializer,

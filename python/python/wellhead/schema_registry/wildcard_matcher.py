@@ -1,4 +1,4 @@
-"""`wildcard_match`, under the name that confluent-kafka has for its module."""
+"""confluent-kafka's import path for `wildcard_match`."""
 
 from ._rules import wildcard_match
 

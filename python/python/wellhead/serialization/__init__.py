@@ -1,4 +1,4 @@
-"""Serializers and deserializers: what turns objects into the bytes of a key or value, and back."""
+"""Serializers and deserializers for record keys and values."""
 
 import struct
 from enum import Enum
@@ -26,7 +26,7 @@ HeadersType = Union[Dict[str, Union[str, bytes, None]], Sequence[Tuple[str, Unio
 
 
 class MessageField(str, Enum):
-    """Which part of a message is meant."""
+    """The part of a message that is being serialized."""
 
     NONE = "none"
     KEY = "key"
@@ -37,7 +37,7 @@ class MessageField(str, Enum):
 
 
 class SerializationContext:
-    """Where the bytes go, or come from."""
+    """The topic, message field and headers of the data being serialized or deserialized."""
 
     def __init__(self, topic: str, field: MessageField, headers: Optional[HeadersType] = None) -> None:
         self.topic = topic
@@ -46,46 +46,46 @@ class SerializationContext:
 
 
 class SerializationError(KafkaException):
-    """An object is not what a serializer takes, or bytes are not what a deserializer takes."""
+    """Serialization or deserialization failed."""
 
 
 class _Serde:
     """What the clients tell both kinds."""
 
     def set_cluster_id_resolver(self, resolver: Callable[[], Any]) -> None:
-        """How to ask for the id of the Kafka cluster, for those that need it."""
+        """Sets the function that returns the Kafka cluster ID, on which subjects may depend."""
 
     def close(self) -> None:
-        """Lets go of what it holds."""
+        """Releases resources."""
 
 
 class Serializer(_Serde):
-    """An object to bytes; None stays None."""
+    """Converts an object to bytes. None stays None."""
 
     def __call__(self, obj: Any, ctx: Optional[SerializationContext] = None) -> Optional[bytes]:
         raise NotImplementedError
 
 
 class Deserializer(_Serde):
-    """Bytes to an object; None stays None."""
+    """Converts bytes to an object. None stays None."""
 
     def __call__(self, value: Optional[bytes], ctx: Optional[SerializationContext] = None) -> Any:
         raise NotImplementedError
 
 
 class SerializerBuilder:
-    """Makes a serializer when the client is made, which closes it with itself."""
+    """Builds a serializer when a client is created. The client closes it."""
 
     def build(self, conf: Dict[str, Any], is_key: bool) -> Tuple[Serializer, Dict[str, Any]]:
-        """The serializer, and what of the client's properties is left for others."""
+        """Returns the serializer and the client properties that it did not use."""
         raise NotImplementedError
 
 
 class DeserializerBuilder:
-    """Makes a deserializer when the client is made, which closes it with itself."""
+    """Builds a deserializer when a client is created. The client closes it."""
 
     def build(self, conf: Dict[str, Any], is_key: bool) -> Tuple[Deserializer, Dict[str, Any]]:
-        """The deserializer, and what of the client's properties is left for others."""
+        """Returns the deserializer and the client properties that it did not use."""
         raise NotImplementedError
 
 
@@ -136,7 +136,7 @@ def _unpack(layout: str, value: Optional[bytes]) -> Any:
 
 
 class IntegerSerializer(Serializer):
-    """int to 4 bytes, big-endian, as Java's."""
+    """Encodes an int as 4 big-endian bytes, like Java's IntegerSerializer."""
 
     def __call__(self, obj: Optional[int], ctx: Optional[SerializationContext] = None) -> Optional[bytes]:
         return _pack(">i", obj)
@@ -149,7 +149,7 @@ class IntegerDeserializer(Deserializer):
 
 
 class DoubleSerializer(Serializer):
-    """float to 8 bytes, big-endian, as Java's."""
+    """Encodes a float as 8 big-endian bytes, like Java's DoubleSerializer."""
 
     def __call__(self, obj: Optional[float], ctx: Optional[SerializationContext] = None) -> Optional[bytes]:
         return _pack(">d", obj)

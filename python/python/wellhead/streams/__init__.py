@@ -5,19 +5,19 @@
 
     app = ws.App("fraud", "embedded://./data")
     bids = app.stream("bids", schema={"auction": int, "price": float, "at": "timestamp"}, time="at")
-    dear = bids.filter(col("price") > 100)
-    hot = dear.group_by("auction").window(tumble("10s"), grace="1s").agg(n=count())
+    high = bids.filter(col("price") > 100)
+    hot = high.group_by("auction").window(tumble("10s"), grace="1s").agg(n=count())
     hot.to("hot-items", emit="final")
     with app:
         app.wait_running()
         hot.to_polars()
 
-What a program says is a plan; the engine (Rust, columns) runs it on a thread of its own.
-Expressions are computed there; functions of Python get whole batches (`map_batches`). `TestDriver`
-runs a program without a broker. docs/reference/streams.md tells how it works.
+These calls build a topology, which the columnar Rust engine runs on a background thread. The engine
+evaluates expressions itself, and passes whole batches to Python functions (`map_batches`).
+`TestDriver` runs a topology without a broker. See docs/reference/streams.md.
 """
 
-from .._told import LeftOut
+from .._told import DroppedRecords, LeftOut
 from . import functions as functions
 from ._app import App, Diff
 from ._driver import Record, TestDriver
@@ -75,7 +75,8 @@ __all__ = [
     "Frame",
     "GlobalTable",
     "Grouped",
-    "LeftOut",
+    "LeftOut",  # deprecated; tests/compat identifies a class by its first name in this list
+    "DroppedRecords",
     "LiveView",
     "Record",
     "State",

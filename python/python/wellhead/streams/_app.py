@@ -9,7 +9,8 @@ from typing import Any, Dict, List, Mapping, NamedTuple, Optional, Tuple, Type, 
 from .. import _live
 from .._broker import Broker, borrow, give_back, registry_of, same_cluster
 from .._conf import _text
-from .._told import LeftOut, left_out
+from .._deprecated import warn_renamed
+from .._told import DroppedRecords, left_out
 from .._wellhead import (
     KafkaError,
     KafkaException,
@@ -31,7 +32,11 @@ R = TypeVar("R", bound=_Rows)
 
 
 class Diff(NamedTuple):
-    """What becomes of the stores and internal topics of an old plan under a new one."""
+    """How a new plan affects the state stores and internal topics of an old one.
+
+    `kept` stores keep their state. `added` and `changed` stores are migrated or rebuilt at startup.
+    `orphaned` stores are no longer read.
+    """
 
     #: In both: the new plan goes on with their state.
     kept: List[str]
@@ -44,17 +49,20 @@ class Diff(NamedTuple):
 
 
 class App:
-    """A program: streams and tables from topics to topics, run by a thread of this process.
+    """A stream processing application that runs on a thread of this process.
 
-    `application_id` names the consumer group and begins the name of every internal topic; processes with the same one share the work.
-    `bootstrap` is `host:port` of a cluster, a `wellhead.Broker`, or `embedded://./data`: the broker on that directory in this process,
-    which the app opens and closes if nobody else has. `config` are properties by Kafka's names, with underscores or dots:
-    `commit_interval_ms` (1000), `state_dir`, `snapshot_interval_ms`, `replication_factor`, `create_sources` (False), and the client's.
-    What a program decides by itself, as `enable_auto_commit`, has no effect, and a warning says so. `schema_registry_url` is where
-    formats of a `registry` find their schemas; without it the broker's own registry is meant.
+    `application_id`: the consumer group, and the prefix of internal topics. Processes with the same
+        ID share the work.
+    `bootstrap`: `host:port`, a `wellhead.Broker`, or `embedded://./data`, which opens and closes a
+        broker on that directory unless this process already has one.
+    `config` and keywords: properties, with dots or underscores. They include `commit_interval_ms`
+        (1000), `state_dir`, `snapshot_interval_ms`, `replication_factor`, `create_sources` (False),
+        `schema_registry_url` (the embedded broker's) and client properties. Those that the engine
+        controls, such as `enable_auto_commit`, are ignored with a warning.
 
-    Mistakes in the plan are ValueErrors of the calls that make them, wrong properties of `start`. `with app:` starts it and stops it.
-    Functions of the program cannot call the app: each would wait for the other.
+    An invalid operator raises ValueError when it is added, and an invalid property in `start`.
+    `with app:` starts and stops the application. Callbacks cannot call the app's methods, because
+    that would deadlock.
     """
 
     def __init__(
@@ -95,14 +103,18 @@ class App:
         strict: bool = False,
         name: Optional[str] = None,
     ) -> Stream:
-        """The records of a topic, from the first on (or from the end with `from_latest`) where the group has no offset yet.
+        """Reads a topic as a stream.
 
-        `schema`: the value's columns and their types, as `{"price": float, "at": "timestamp"}`; members that it does not name are not
-        read. Formats of one column ("text", "raw", "int64", "int32", "double") have `value` without one. `key`: the columns in the
-        record's key, a name for one of text; their types are taken from `schema` where it names them. Without it keys are not read.
-        `time`: the column that is the event time (else the record's timestamp). `idle_after`: when no record comes for so long, event
-        time goes on with the clock. `strict`: a record that cannot be read ends the program, instead of going to `dead_letters()`.
-        `name`: what SQL calls it (else the topic's name; see `sql`). Without a schema a name of SQL's gives what that stands for.
+        `schema`: the value's columns, as in `{"price": float, "at": "timestamp"}`. Other fields are
+            ignored. The formats "text", "raw", "int64", "int32" and "double" default to one column,
+            `value`. Without a schema, `topic` may also be a name defined in SQL.
+        `key`: the columns of the record key, or one name for a text key. Types come from `schema`
+            if it lists them. By default keys are not read.
+        `time`: the event time column. Defaults to the record timestamp.
+        `idle_after`: after this long without records, event time follows the wall clock.
+        `from_latest`: start at the end, not the beginning, if the group has no committed offset.
+        `strict`: fail on an unreadable record instead of sending it to `dead_letters()`.
+        `name`: the stream's name in `sql`. Defaults to the topic name.
         """
         known = self._named(Stream, topic, schema, format)
         if known is not None:
@@ -125,7 +137,10 @@ class App:
         strict: bool = False,
         name: Optional[str] = None,
     ) -> Table:
-        """The latest record of each key of a topic; a null value deletes. The arguments are as in `stream`."""
+        """Reads a topic as a table of the latest record per key. A null value deletes its key.
+
+        The arguments are as in `stream`.
+        """
         known = self._named(Table, topic, schema, format)
         if known is not None:
             return known
@@ -146,7 +161,7 @@ class App:
         strict: bool = False,
         name: Optional[str] = None,
     ) -> GlobalTable:
-        """The same with every partition in every process, so that a join can look up any of its keys."""
+        """Like `table`, but every process reads all partitions, so a join can look up any key."""
         known = self._named(GlobalTable, topic, schema, format)
         if known is not None:
             return known
@@ -157,14 +172,20 @@ class App:
         return made
 
     def sql(self, text: str, **names: _Rows) -> Any:
-        """Runs SQL statements, which add to the plan, and returns what the last of them made: a Stream or Table of SELECT or CREATE ... AS,
-        a list of (name, what it is) of SHOW and DESCRIBE, the text of EXPLAIN; else None.
+        """Adds SQL statements to the topology, and returns the result of the last one.
 
-            app.sql("SELECT auction, count(*) AS n FROM big GROUP BY auction, TUMBLE('10s')", big=bids.filter("price > 100"))
+            big = bids.filter("price > 100")
+            app.sql("SELECT auction, count(*) FROM big GROUP BY auction, TUMBLE('10s')", big=big)
 
-        Names in it are those given here (for these statements alone), those of `name`, topics that the app reads already, and what
-        earlier statements made; those can be had as `app.stream("x")` and `app.table("x")` too. `docs/reference/streams.md` has the statements. A
-        ValueError tells the line and column of a mistake, and the statements before it hold.
+        SELECT and CREATE ... AS return a Stream or Table, SHOW and DESCRIBE a list of (name,
+        description), and EXPLAIN a string. Other statements return None.
+
+        Statements can use this call's keyword arguments, names registered with `name`, the app's
+        source topics, and the results of earlier statements, which `app.stream("x")` and
+        `app.table("x")` also return. See docs/reference/sql.md.
+
+        An invalid statement raises ValueError with its line and column. The statements before it
+        stay in effect.
         """
         for n, rows in names.items():
             self._mine(n, rows)
@@ -186,7 +207,7 @@ class App:
         return None if made is None else self._rows(made["node"] if isinstance(made, dict) else made)
 
     def name(self, name: str, rows: _Rows) -> None:
-        """A name for SQL, for all statements from here on."""
+        """Registers a stream or table under a name for later SQL statements."""
         self._mine(name, rows)
         before = self._plan.catalog
         self._plan.catalog = before + [{"name": name, "node": rows._node}]
@@ -198,7 +219,7 @@ class App:
 
     def _mine(self, name: str, rows: Any) -> None:
         if not isinstance(rows, _Rows):
-            raise TypeError(f"{name}={rows!r} is no stream or table")
+            raise TypeError(f"{name}={rows!r} is not a stream or table")
         if rows._app is not self:
             raise ValueError(f"{name} belongs to another App")
 
@@ -214,7 +235,7 @@ class App:
         quoted = name.replace('"', '""')
         rows = self.sql(f'SELECT * FROM "{quoted}"')
         if not isinstance(rows, kind):
-            raise ValueError(f"{name} is {rows!r}, and no {kind.__name__}")
+            raise ValueError(f"{name} is {rows!r}, not a {kind.__name__}")
         return rows
 
     def _source(
@@ -243,33 +264,37 @@ class App:
         if known is not None:
             if known[0] == source:
                 return known[1]
-            raise ValueError(f"the topic {topic} is read already, as something else: read it once and use it twice")
+            raise ValueError(
+                f"the topic {topic} is already a source with different options: reuse that stream "
+                "or table"
+            )
         made: Dict[str, Type[_Rows]] = {"stream": Stream, "table": Table, "global": GlobalTable}
         rows = made[kind](self, self._plan.push({"source": source}, []))
         self._sources[topic] = (source, rows)
         return rows
 
     def describe(self) -> str:
-        """The plan as it will run: subtopologies, what moves where, what is kept under which name."""
+        """Describes the topology: its subtopologies, repartitions and state stores."""
         return _plan_describe(self._plan.json())
 
     def plan_json(self) -> str:
-        """The plan as every language writes it. Keep it beside the program to `diff` a later one with it."""
+        """Returns the language-independent plan as JSON. Save it to `diff` a later version."""
         return self._plan.json()
 
     def diff(self, old: str) -> Diff:
-        """What becomes of the state of a program that ran the plan `old` (of `plan_json`) when it goes on as this one."""
+        """Reports how upgrading from `old`, a result of `plan_json`, affects the state stores."""
         return Diff(**json.loads(_plan_diff(self._plan.json(), old)))
 
     # Its life.
 
     def start(self: A) -> A:
-        """Starts the program's thread and returns at once; `wait_running` waits for the broker. The plan is fixed from here on.
+        """Starts the application in the background and freezes its topology. See `wait_running`.
 
-        An app can be started again after `stop`. KafkaException where the broker cannot be opened.
+        A stopped application can be started again. Raises KafkaException if the embedded broker
+        cannot be opened.
         """
         if not self._ended:
-            raise RuntimeError("the program has been started already")
+            raise RuntimeError("the application has already been started")
         self._take_over()
         address = self._address()
         try:
@@ -298,8 +323,8 @@ class App:
             same = other.application_id == self.application_id
             if same and same_cluster(other._bootstrap, self._bootstrap):
                 print(
-                    f"wellhead: {self.application_id!r} ran already in this session. "
-                    "It was stopped, and the new one goes on where it was.",
+                    f"wellhead: {self.application_id!r} was already running in this session. It "
+                    "was stopped, and the new instance resumes from its last commit.",
                     file=sys.stderr,
                 )
                 with contextlib.suppress(KafkaException):  # one that had failed
@@ -307,29 +332,35 @@ class App:
 
     @property
     def bootstrap_servers(self) -> str:
-        """Where producers and consumers find what this program reads and writes. Opens the embedded broker if need be."""
+        """The address of the application's cluster. Opens the embedded broker if necessary."""
         return self._address()
 
     def _running(self) -> _App:
         if self._run is None:
-            raise KafkaException(KafkaError(KafkaError._STATE, "the program has not been started: call start()"))
+            raise KafkaException(KafkaError(KafkaError._STATE, "the application has not been started: call start()"))
         return self._run
 
     def wait_running(self: A, timeout: Optional[float] = 30.0) -> A:
-        """Waits until its state is there and it reads. KafkaException when it failed, or after `timeout` seconds (None: never)."""
+        """Waits until state is restored and processing has begun.
+
+        Raises KafkaException if the application fails, or after `timeout` seconds (None: no limit).
+        """
         if not self._running().wait_running(timeout):
-            raise KafkaException(KafkaError(KafkaError._TIMED_OUT, f"the program does not run after {timeout} s: it is {self.state}"))
+            raise KafkaException(KafkaError(KafkaError._TIMED_OUT, f"the application is not running after {timeout} s: it is {self.state}"))
         return self
 
     def wait(self, timeout: Optional[float] = None) -> bool:
-        """Waits until the program ends: True; False when it still goes on after `timeout` seconds. KafkaException when it failed."""
+        """Returns True when the application stops, or False after `timeout` seconds.
+
+        Raises KafkaException if the application failed.
+        """
         return self._running().wait_ended(timeout)
 
     def stop(self, timeout: Optional[float] = 30.0) -> None:
-        """Commits, leaves the group and ends; blocks meanwhile, for up to `timeout` seconds (KafkaException when it takes longer). Nothing happens
-        to one that was stopped or never started.
+        """Commits, leaves the group and stops. Does nothing if already stopped or never started.
 
-        KafkaException when the program had failed: its text has the traceback of the function that raised, its `__cause__` is what was raised.
+        Raises KafkaException after `timeout` seconds, or if the application had failed. If a
+        callback raised, the message has its traceback and `__cause__` is its exception.
         """
         if self._ended:
             return
@@ -362,7 +393,7 @@ class App:
         give_back(broker)
 
     def run(self) -> None:
-        """Starts, and waits until the program ends or Ctrl-C stops it. KafkaException when it failed."""
+        """Runs the application until it stops or Ctrl-C. Raises KafkaException if it fails."""
         self.start()
         with contextlib.suppress(KeyboardInterrupt, KafkaException):
             self.wait()
@@ -387,32 +418,48 @@ class App:
 
     @property
     def error(self) -> Optional[BaseException]:
-        """Why the program failed, if it did."""
+        """The exception that made the application fail, or None."""
         return None if self._run is None else self._run.failure()
 
     def commit(self, timeout: Optional[float] = 30.0) -> None:
-        """Commits now and waits for it. KafkaException when the group refuses it, as it does while it rebalances: the program goes on, and does
-        again what was not committed."""
+        """Commits now and waits for the result.
+
+        Raises KafkaException if the group rejects the commit, as it does during a rebalance. The
+        application then continues and reprocesses the uncommitted records.
+        """
         self._running().commit(timeout)
 
     def catch_up(self, timeout: Optional[float] = 30.0) -> None:
-        """Waits until everything that the program's topics hold now has been processed, written and committed."""
+        """Waits until all current input has been processed, written and committed."""
         self._running().catch_up(timeout)
 
     def metrics(self, timeout: Optional[float] = 10.0) -> Dict[str, int]:
-        """Figures of the program: records_in, records_out, dead, late, skipped, tasks, commits, state_bytes, restore_ms, ..."""
+        """Returns metrics such as records_in, records_out, dead, late, skipped, tasks, commits,
+        state_bytes and restore_ms.
+        """
         found: Dict[str, int] = json.loads(self._running().metrics(timeout))
         return found
 
-    def told(self, *, strict: bool = False, timeout: Optional[float] = 10.0) -> List[LeftOut]:
-        """What is in no answer of this process since the program began, and why: rows that could
-        not be read, came late or were skipped, with the first of each kind. It can be asked after
-        `stop`; the logger `wellhead` has the same as warnings. `strict`: KafkaException where there
-        are any, but for those that the program reads by `dead_letters()` and `late()`."""
+    def dropped_records(
+        self, *, strict: bool = False, timeout: Optional[float] = 10.0
+    ) -> List[DroppedRecords]:
+        """Reports the unreadable, late and skipped records of this process since `start`.
+
+        It also works after `stop`. The same information goes to the `wellhead` logger. With
+        `strict`, raises KafkaException if any record was dropped that the topology does not handle
+        with `dead_letters()` or `late()`.
+        """
         return left_out(self._running().told(timeout), strict)
 
+    def told(
+        self, *, strict: bool = False, timeout: Optional[float] = 10.0
+    ) -> List[DroppedRecords]:
+        """Deprecated alias of `dropped_records`."""
+        warn_renamed("told()", "dropped_records()")
+        return self.dropped_records(strict=strict, timeout=timeout)
+
     def table_view(self, table: _Rows, timeout: Optional[float] = 10.0) -> Frame:
-        """What a table holds in this process, sorted by key; see `Table.frame`."""
+        """Returns this process's rows of a table, sorted by key. See `Table.frame`."""
         if table._app is not self:
             raise ValueError("the table belongs to another App")
         return Frame(self._running().table(table._node, timeout))

@@ -6,7 +6,8 @@ import json
 import struct
 from typing import Any, Callable, Dict, Iterable, Iterator, List, Mapping, NamedTuple, Optional, Sequence, Union
 
-from .._told import LeftOut, left_out
+from .._deprecated import warn_renamed
+from .._told import DroppedRecords, left_out
 from .._wellhead import _TestDriver
 from ._app import App
 from ._formats import format_name
@@ -19,7 +20,7 @@ _NUMBERS = {"int64": ">q", "int32": ">i", "double": ">d"}
 
 
 class Record(NamedTuple):
-    """A record that the program wrote: JSON and text are decoded, other formats are bytes."""
+    """An output record. JSON and text are decoded; other formats are bytes."""
 
     key: Any
     value: Any
@@ -28,11 +29,11 @@ class Record(NamedTuple):
 
 
 class TestDriver:
-    """Runs the program of an app without a broker: records go in with their times, outputs come out, and nothing sleeps.
+    """Runs an app's topology synchronously, without a broker or a real clock.
 
-    Every record is worked off before `pipe` returns. Event time is what the records and `advance_time` say, the wall clock what
-    `advance_wall` says (it begins at 0). Every source topic has one partition, unless `partitions` says more. What a function of the
-    program raises comes out of the call that led to it.
+    `pipe` processes its record before it returns. Records and `advance_time` move event time.
+    `advance_wall` moves the wall clock, which starts at 0. Each source topic has one partition
+    unless `partitions` sets more. An exception in a callback propagates to the caller.
     """
 
     __test__ = False  # pytest, it is no test
@@ -47,14 +48,16 @@ class TestDriver:
     def pipe(
         self, topic: str, value: Any = None, *, key: Any = None, timestamp: Union[int, _dt.datetime, None] = None, partition: int = 0
     ) -> None:
-        """One record. A dict, number or text is written as the source's format has it, bytes are taken as they are, None is a deletion.
+        """Processes one record.
 
-        `timestamp`: milliseconds since 1970 or a datetime; without one that of the record before.
+        A dict, number or string is encoded in the source's format, bytes are used unchanged, and
+        None is a tombstone. `timestamp` is epoch milliseconds or a datetime, and defaults to that
+        of the previous record.
         """
         self.pipe_all(topic, [(value, key, timestamp)], partition=partition)
 
     def pipe_all(self, topic: str, records: Iterable[Any], *, partition: int = 0) -> None:
-        """Several records at once, as a fetch brings them: values, or tuples of (value, key, timestamp)."""
+        """Processes values, or (value, key, timestamp) tuples, as one batch."""
         known = self._app._sources.get(topic)
         source: Dict[str, Any] = known[0] if known is not None else {"format": "json"}
         out = []
@@ -67,7 +70,10 @@ class TestDriver:
         self._driver.pipe(topic, partition, out)
 
     def advance_time(self, to: Union[int, _dt.datetime, Duration]) -> None:
-        """Event time is at least `to` (milliseconds since 1970, a datetime), or goes on by a duration ("10s"): what is closed by then goes out."""
+        """Advances event time, and emits the windows that close.
+
+        `to` is epoch milliseconds, a datetime, or a duration to add, such as "10s".
+        """
         if isinstance(to, str) or is_span(to):
             self._time += bound_ms(to, "to")
         else:
@@ -76,13 +82,14 @@ class TestDriver:
         self._driver.advance_time(self._time)
 
     def advance_wall(self, by: Duration) -> None:
-        """The wall clock goes on: timers, and sources that count as idle."""
+        """Advances the wall clock, which drives wall-clock timers and idle sources."""
         self._driver.advance_wall(bound_ms(by, "by"))
 
     def read(self, topic: str) -> Optional[Record]:
-        """The next record that the program wrote to a topic, or None.
+        """Returns the next output record of a topic, or None.
 
-        A misspelling of a topic that it writes is a KeyError; other topics are empty."""
+        A likely misspelling of an output topic raises KeyError. Other unknown topics are empty.
+        """
         found = self._driver.read(topic)
         if found is None:
             return None
@@ -95,7 +102,7 @@ class TestDriver:
         return Record(_read(key, sink.get("key_format") or default, key_types), _read(value, sink.get("format", "json"), []), timestamp)
 
     def read_all(self, topic: str) -> List[Record]:
-        """All records that the program wrote to a topic and that were not read yet."""
+        """Returns all unread output records of a topic."""
         return list(iter(lambda: self.read(topic), None))
 
     def values(self, topic: str) -> List[Any]:
@@ -103,22 +110,22 @@ class TestDriver:
         return [r.value for r in self.read_all(topic)]
 
     def table(self, table: _Rows) -> Frame:
-        """What a table holds, sorted by key."""
+        """Returns a table's rows, sorted by key."""
         return Frame(self._driver.table(table._node))
 
     def _ask(self, table: _Rows) -> Callable[[str], Frame]:
         return lambda keys: Frame(self._driver.find(table._node, keys))
 
     def get(self, table: _Rows, *key: Any) -> Optional[Dict[str, Any]]:
-        """The row of a key, as `Table.get` has it."""
+        """Returns the row for a key. See `Table.get`."""
         return _find.get(self._ask(table), table, key)
 
     def range(self, table: _Rows, first: Any = None, last: Any = None) -> Frame:
-        """The rows from one key to another, as `Table.range` has it."""
+        """Returns the rows in a key range. See `Table.range`."""
         return _find.between(self._ask(table), table, first, last)
 
     def scan(self, table: _Rows, page: int = 10_000) -> Iterator[Frame]:
-        """All rows in pages, as `Table.scan` has it."""
+        """Yields all rows in pages. See `Table.scan`."""
         return _find.pages(self._ask(table), table, page)
 
     def metrics(self) -> Dict[str, int]:
@@ -126,12 +133,20 @@ class TestDriver:
         found: Dict[str, int] = json.loads(self._driver.counters())
         return found
 
-    def told(self, *, strict: bool = False) -> List[LeftOut]:
-        """What is in no answer so far, and why; as `App.told` has it."""
+    def dropped_records(self, *, strict: bool = False) -> List[DroppedRecords]:
+        """Reports the records dropped so far. See `App.dropped_records`."""
         return left_out(self._driver.told(), strict)
 
+    def told(self, *, strict: bool = False) -> List[DroppedRecords]:
+        """Deprecated alias of `dropped_records`."""
+        warn_renamed("told()", "dropped_records()")
+        return self.dropped_records(strict=strict)
+
     def restart(self, app: Optional[App] = None) -> None:
-        """Stops the program and starts it again from its changelogs, as after a crash behind a commit; with `app` as another version of it."""
+        """Simulates a crash after a commit, and restores the state from the changelogs.
+
+        Pass `app` to restart with a new version of the topology.
+        """
         self._app = self._app if app is None else app
         plan = self._app._plan
         self._driver.restart(plan.json(), dict(plan.map), dict(plan.foreach), dict(plan.process))
@@ -146,7 +161,7 @@ def _json_default(v: Any) -> Any:
         return str(v)
     if hasattr(v, "item"):
         return v.item()  # numpy's numbers
-    raise TypeError(f"{v!r} has no form in JSON")
+    raise TypeError(f"{v!r} is not JSON serializable")
 
 
 def _text(v: Any) -> bytes:
@@ -177,7 +192,7 @@ def _write(v: Any, format: Any, fields: Optional[Sequence[Mapping[str, str]]]) -
         return line.getvalue().encode()
     if isinstance(v, str):
         return v.encode()
-    raise TypeError(f"a value of format {name} is given as bytes, not {v!r}")
+    raise TypeError(f"a value in format {name} must be bytes, not {v!r}")
 
 
 def _number(text: str, parse: Callable[[str], Any]) -> Any:

@@ -43,7 +43,10 @@ def _literal(value: Any) -> _Json:
         return {"lit": "null" if at is None else {"timestamp": at}}
     if hasattr(value, "item"):
         return _literal(value.item())  # numpy's numbers
-    raise TypeError(f"{value!r} is no constant of an expression: bool, int, float, Decimal, str, bytes, datetime, timedelta or None are")
+    raise TypeError(
+        f"{value!r} is not a valid literal: expected bool, int, float, Decimal, str, bytes, "
+        "datetime, timedelta or None"
+    )
 
 
 def _json(value: Any) -> _Json:
@@ -52,15 +55,15 @@ def _json(value: Any) -> _Json:
 
 
 def call(name: str, *args: Any) -> "Expr":
-    """A function of the engine by its name, as SQL has it: `call("coalesce", col("a"), 0)`."""
+    """Calls a SQL function by name: `call("coalesce", col("a"), 0)`."""
     return Expr({"call": {"name": name, "args": [_json(a) for a in args]}})
 
 
 class Expr:
-    """A value for each row, made of columns. `col`, `lit`, `when` and the functions make them; operators and methods join them.
+    """An expression that is evaluated for each row. Create one with `col`, `lit` or `when`.
 
-    `&`, `|` and `~` are AND, OR and NOT. Nothing is computed until the program runs; what is wrong with an expression is said by the
-    operator that takes it (ValueError).
+    `&`, `|` and `~` mean AND, OR and NOT. Nothing is evaluated until the application runs. An
+    invalid expression raises ValueError when it is passed to an operator.
     """
 
     __slots__ = ("_json", "_name")
@@ -73,7 +76,7 @@ class Expr:
 
     @property
     def name(self) -> Optional[_Str]:
-        """The name its column gets where none is said: that of `alias`, or of the column that it is."""
+        """The default output column name: the alias, or the name of the referenced column."""
         if self._name is not None:
             return self._name
         if isinstance(self._json, dict) and "col" in self._json:
@@ -81,14 +84,17 @@ class Expr:
         return None
 
     def alias(self, name: _Str) -> "Expr":
-        """The same under another name."""
+        """Returns a copy with this output column name."""
         return Expr(self._json, name)
 
     def __repr__(self) -> _Str:
         return f"<expr {_text(self._json)}{'' if self._name is None else f' AS {self._name}'}>"
 
     def __bool__(self) -> bool:
-        raise TypeError("an expression is neither true nor false before it is computed: write & for and, | for or, ~ for not, and is_in()/between() for chains")
+        raise TypeError(
+            "an expression has no truth value: write & for and, | for or, ~ for not, and "
+            "is_in()/between() for chains"
+        )
 
     # Comparison with == makes an expression, so two of them cannot be told apart by a set or dict.
     __hash__ = None  # type: ignore[assignment]
@@ -151,11 +157,11 @@ class Expr:
         return call("/", other, self)
 
     def __floordiv__(self, other: Any) -> "Expr":
-        """The int of the quotient, cut toward zero as SQL does (Python's own // rounds down)."""
+        """Integer division. It truncates toward zero as in SQL, whereas Python's rounds down."""
         return call("div", self, other)
 
     def __mod__(self, other: Any) -> "Expr":
-        """What remains, with the sign of the left side as SQL has it."""
+        """The remainder, with the sign of the dividend as in SQL."""
         return call("%", self, other)
 
     def __pow__(self, other: Any) -> "Expr":
@@ -174,26 +180,26 @@ class Expr:
         return call("is_not_null", self)
 
     def fill_null(self, value: Any) -> "Expr":
-        """`value` where it is null."""
+        """Replaces null with `value`."""
         return call("coalesce", self, value)
 
     def is_in(self, values: Iterable[Any]) -> "Expr":
-        """Equal to one of them."""
+        """Whether the value equals one of `values`."""
         return call("in", self, *values)
 
     def between(self, low: Any, high: Any) -> "Expr":
-        """Not below `low` and not above `high`."""
+        """Whether the value is between `low` and `high`, inclusive."""
         return call("between", self, low, high)
 
     def cast(self, to: Any) -> "Expr":
-        """As another type: a Python type, its name or a `Type`. Null where the value cannot be one."""
+        """Casts to a Python type, a type name or a `Type`. A failed cast gives null."""
         return Expr({"cast": {"expr": self._json, "to": type_name(to)}}, self._name)
 
     def abs(self) -> "Expr":
         return call("abs", self)
 
     def round(self, digits: int = 0) -> "Expr":
-        """Halves go away from zero."""
+        """Rounds to `digits` decimal places, with halves away from zero."""
         return call("round", self, digits)
 
     def floor(self) -> "Expr":
@@ -203,32 +209,32 @@ class Expr:
         return call("ceil", self)
 
     def field(self, name: str) -> "Expr":
-        """A member of a struct or JSON object, or a map's value for this key."""
+        """A field of a struct or JSON object, or a map's value for this key."""
         return call("json_get", self, '$["' + name.replace('"', '""') + '"]')
 
     @property
     def str(self) -> "Strings":
-        """What is done with texts."""
+        """String functions."""
         return Strings(self)
 
     @property
     def dt(self) -> "Times":
-        """What is done with timestamps."""
+        """Timestamp functions."""
         return Times(self)
 
     @property
     def json(self) -> "Json":
-        """What is done with JSON."""
+        """JSON functions."""
         return Json(self)
 
     @property
     def list(self) -> "Lists":
-        """What is done with lists."""
+        """List functions."""
         return Lists(self)
 
 
 class Strings:
-    """Methods of texts: `col("name").str.lower()`."""
+    """String functions: `col("name").str.lower()`."""
 
     __slots__ = ("_e",)
 
@@ -242,11 +248,11 @@ class Strings:
         return call("upper", self._e)
 
     def trim(self) -> Expr:
-        """Without white space at both ends."""
+        """Removes leading and trailing whitespace."""
         return call("strip", self._e)
 
     def length(self) -> Expr:
-        """Characters."""
+        """The number of characters."""
         return call("length", self._e)
 
     def contains(self, part: Any) -> Expr:
@@ -259,29 +265,29 @@ class Strings:
         return call("ends_with", self._e, part)
 
     def like(self, pattern: Any) -> Expr:
-        """% is any text, _ any character."""
+        """SQL LIKE: `%` matches any string, and `_` any character."""
         return call("like", self._e, pattern)
 
     def replace(self, old: Any, new: Any) -> Expr:
-        """Every `old` becomes `new`."""
+        """Replaces every occurrence of `old` with `new`."""
         return call("replace", self._e, old, new)
 
     def slice(self, start: int, length: Optional[int] = None) -> Expr:
-        """`length` characters from the `start`-th on, which counts from 0."""
+        """The substring of `length` characters at the zero-based index `start`."""
         args = [start + 1] if length is None else [start + 1, length]
         return call("substr", self._e, *args)
 
     def split(self, by: Any) -> Expr:
-        """A list of what is between the separators."""
+        """Splits the string into a list at each separator."""
         return call("split", self._e, by)
 
     def matches(self, pattern: Any) -> Expr:
-        """Whether a regular expression is found in it."""
+        """Whether the string contains a match of the regular expression."""
         return call("regexp_matches", self._e, pattern)
 
 
 class Times:
-    """Methods of timestamps, in UTC: `col("ts").dt.truncate("hour")`."""
+    """Timestamp functions, in UTC: `col("ts").dt.truncate("hour")`."""
 
     __slots__ = ("_e",)
 
@@ -289,11 +295,11 @@ class Times:
         self._e = e
 
     def truncate(self, unit: str) -> Expr:
-        """The beginning of its second, minute, hour, day, week (Monday), month, quarter or year."""
+        """Truncates to the second, minute, hour, day, week (Monday), month, quarter or year."""
         return call("date_trunc", unit, self._e)
 
     def bucket(self, length: Any) -> Expr:
-        """The beginning of the stretch of that length ("10m"), counted from 1970."""
+        """Rounds down to a multiple of `length`, such as "10m", since the Unix epoch."""
         return call("time_bucket", ms(length, "bucket"), self._e)
 
     def _part(self, part: str) -> Expr:
@@ -323,7 +329,7 @@ class Times:
 
 
 class Json:
-    """Methods of JSON: `col("body").json.text("user.name")`."""
+    """JSON functions: `col("body").json.text("user.name")`."""
 
     __slots__ = ("_e",)
 
@@ -331,20 +337,20 @@ class Json:
         self._e = e
 
     def get(self, path: str) -> Expr:
-        """What stands at a path (`a.b[0]`), as JSON."""
+        """The JSON value at a path such as `a.b[0]`."""
         return call("json_get", self._e, path)
 
     def text(self, path: str) -> Expr:
-        """The text, number or truth that stands at a path, as text; null where an object or an array does."""
+        """The string, number or boolean at a path, as a string. Null for objects and arrays."""
         return call("json_value", self._e, path)
 
     def length(self) -> Expr:
-        """How many items an array has."""
+        """The number of elements."""
         return call("json_length", self._e)
 
 
 class Lists:
-    """Methods of lists."""
+    """List functions."""
 
     __slots__ = ("_e",)
 
@@ -352,11 +358,11 @@ class Lists:
         self._e = e
 
     def length(self) -> Expr:
-        """How many items it has."""
+        """The number of elements."""
         return call("length", self._e)
 
     def get(self, index: Any) -> Expr:
-        """The item at `index`, which counts from 0."""
+        """The element at the zero-based `index`."""
         return call("list_get", self._e, index)
 
     def contains(self, value: Any) -> Expr:
@@ -366,7 +372,7 @@ class Lists:
 def col(name: str) -> Expr:
     """A column, or one of `_timestamp`, `_topic`, `_partition`, `_offset`."""
     if not isinstance(name, str):
-        raise TypeError(f"a column has a name, not {name!r}")
+        raise TypeError(f"expected a column name, not {name!r}")
     return Expr({"col": name})
 
 
@@ -376,14 +382,17 @@ def lit(value: Any) -> Expr:
 
 
 def expr(text: str) -> Expr:
-    """An expression of SQL: `expr("price * qty > 100 AND side = 'buy'")`. Raises ValueError where it cannot be read."""
+    """Parses a SQL expression, such as `price * qty > 100`. Raises ValueError if it is invalid."""
     import json
 
     return Expr(json.loads(_parse_expr(text)))
 
 
 class When:
-    """`when(condition).then(value)` ... `.otherwise(value)`: the value of the first condition that is true. Without an `otherwise` it is null."""
+    """A CASE expression: `when(condition).then(value)` ... `.otherwise(value)`.
+
+    The first true condition selects the value. Without `otherwise`, the default is null.
+    """
 
     __slots__ = ("_done", "_open")
 
@@ -396,7 +405,7 @@ class When:
 
 
 class Then(Expr):
-    """A `when` that has its value; an expression already."""
+    """A CASE expression that can be used as it is, or extended with `when` or `otherwise`."""
 
     __slots__ = ("_cases",)
 
@@ -412,7 +421,10 @@ class Then(Expr):
 
 
 def when(condition: Any) -> When:
-    """Begins a choice: `when(col("n") > 9).then("many").otherwise("few")`. A text is a condition of SQL."""
+    """Starts a CASE expression: `when(col("n") > 9).then("many").otherwise("few")`.
+
+    A string condition is parsed as SQL.
+    """
     return When([], condition_json(condition))
 
 

@@ -54,7 +54,7 @@ def between(ask: Ask, table: "_Rows", first: KeyLike, last: KeyLike) -> Frame:
 
 def pages(ask: Ask, table: "_Rows", rows: int) -> Iterator[Frame]:
     if rows < 1:
-        raise ValueError("a page has at least one row")
+        raise ValueError("a page must have at least one row")
     after: Optional[List[Any]] = None
     while True:
         page = ask(json.dumps({"after": after, "limit": rows}))

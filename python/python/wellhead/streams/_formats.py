@@ -15,7 +15,7 @@ _KINDS = ("avro", "json", "protobuf")
 
 
 def csv(delimiter: str = ",") -> Dict[str, Any]:
-    """Lines of fields in the order of the columns."""
+    """The CSV format, with fields in column order."""
     return {"csv": {"delimiter": delimiter}}
 
 
@@ -33,11 +33,12 @@ def avro(
     writers: Union[str, Mapping[int, str], None] = None,
     single_object: bool = False,
 ) -> Dict[str, Any]:
-    """Avro's binary encoding under this schema (JSON text).
+    """Avro's binary encoding with this schema, given as JSON text.
 
-    `framed` is how Confluent's serializers write: behind the id that the schema has in a registry. Records are written with `schema_id`;
-    one that was written under another schema cannot be read, unless `writers` has that one by its id: then it is read as `schema`, by
-    Avro's rules. Without a frame `writers` is the one schema of all records. `single_object` is Avro's own way to name a schema.
+    `framed` selects Confluent's wire format, which prefixes a schema ID. Records are written with
+    `schema_id`. To read records with other IDs, map those IDs to their schemas in `writers`; Avro's
+    schema resolution then applies. Without framing, `writers` is the one writer schema.
+    `single_object` selects Avro's single-object encoding.
     """
     options: Dict[str, Any] = {"schema": schema, "framed": framed, **_framed(framed, schema_id)}
     if single_object:
@@ -49,7 +50,7 @@ def avro(
 
 
 def protobuf(descriptors: bytes, message: str, framed: bool = False, schema_id: Optional[int] = None) -> Dict[str, Any]:
-    """A Protobuf message of a serialized FileDescriptorSet; `framed` and `schema_id` as in `avro`."""
+    """A Protobuf message from a serialized FileDescriptorSet. See `avro` for framing."""
     return {"protobuf": {"descriptors": list(descriptors), "message": message, **_framed(framed, schema_id)}}
 
 
@@ -60,20 +61,19 @@ def registry(
     subject: Optional[str] = None,
     message: Optional[str] = None,
 ) -> Dict[str, Any]:
-    """Avro, Protobuf or JSON as Confluent's serializers write it, by the schemas that a registry
-    has; `format="registry"` is the same.
+    """Avro, Protobuf or JSON in Confluent's wire format, with schemas from a registry.
 
-    `url`: without one the property `schema.registry.url` of the app or table is meant, else the
-    registry of its embedded broker, else $WELLHEAD_REGISTRY. A login stands in it:
-    `http://name:password@host:8081`.
+    `format="registry"` is equivalent to `registry()`. A source gets its columns from all versions
+    of the subject. A sink derives a schema from its columns and registers it with the first row.
 
-    What is read needs no schema: all versions of the topic's subject say the columns. What is
-    written gets one, made of the columns and registered with the first row: Avro, unless `kind` is
-    "json". `subject`: where the producers do not call it TOPIC-value. `message`: of a Protobuf file
-    with several.
+    `url`: defaults to the `schema.registry.url` property, then the embedded broker's registry, then
+        $WELLHEAD_REGISTRY. It may include credentials: `http://name:password@host:8081`.
+    `kind`: a sink writes Avro unless this is "json".
+    `subject`: defaults to TOPIC-value.
+    `message`: selects a type in a Protobuf file that has several.
     """
     if kind is not None and kind not in _KINDS:
-        raise ValueError(f"kind: {kind!r} is none of {', '.join(_KINDS)}")
+        raise ValueError(f"kind: {kind!r} is not one of {', '.join(_KINDS)}")
     given = {"url": url, "kind": kind, "subject": subject, "message": message}
     return {"registry": {name: value for name, value in given.items() if value is not None}}
 
@@ -96,8 +96,8 @@ def of_registry(written: Any, topic: str, part: str, where: Where) -> Optional[D
     url = options.pop("url", None) or where()
     if url is None:
         raise ValueError(
-            f"{topic}: where is the schema registry? schema_registry_url='http://localhost:8081' "
-            "says it, or registry('http://localhost:8081')"
+            f"{topic}: no schema registry is configured: pass "
+            "schema_registry_url='http://localhost:8081', or use registry('http://localhost:8081')"
         )
     subject = options.pop("subject", f"{topic}-{part}")
     return {"registered": {"registry": url, "subject": subject, **options}}
@@ -125,12 +125,12 @@ def sink_format(given: FormatLike, what: str, topic: str, part: str, where: Wher
 
 
 def framed_json(schema_id: Optional[int] = None) -> Dict[str, Any]:
-    """JSON as Confluent's serializer for JSON Schema writes it; `schema_id` as in `avro`."""
+    """JSON in Confluent's wire format. `schema_id` is as in `avro`."""
     return {"json": _framed(True, schema_id)}
 
 
 def connect_json() -> Dict[str, Any]:
-    """JSON as Kafka Connect's converter has it with `schemas.enable`: the schema in every record, and the columns in its `payload`."""
+    """Kafka Connect's JSON envelope (`schemas.enable`), with the columns in `payload`."""
     return {"json": {"connect": True}}
 
 
@@ -165,7 +165,10 @@ def format_json(given: FormatLike, what: str = "format") -> Any:
 
             near = difflib.get_close_matches(given, _NAMES, 1)
             hint = f"; did you mean {near[0]!r}?" if near else ""
-            raise ValueError(f"{what}: {given!r} is none of {', '.join(_NAMES)}, avro(...), protobuf(...){hint}")
+            raise ValueError(
+                f"{what}: {given!r} is not one of {', '.join(_NAMES)}, avro(...), "
+                f"protobuf(...){hint}"
+            )
         return given
     return dict(given)
 

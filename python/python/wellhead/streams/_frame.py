@@ -14,7 +14,7 @@ from ._types import Columns
 
 
 class Column:
-    """One column of a frame. Values are made as they are asked for."""
+    """One column of a Frame. Values are converted to Python objects on access."""
 
     __slots__ = ("_frame", "_index", "name", "type")
 
@@ -46,10 +46,11 @@ class Column:
 
 
 class Frame:
-    """Rows as columns: the key's columns first, then the value's, then `_timestamp`, the event time.
+    """A columnar batch: key columns, value columns, and then the event time as `_timestamp`.
 
-    It has the Arrow interfaces (`__arrow_c_stream__`, `__arrow_c_array__`), so `pyarrow.table(frame)`, `polars.DataFrame(frame)` and
-    `duckdb` read it without a copy; timestamps are UTC. None of them is needed for the other methods.
+    It implements the Arrow PyCapsule interface, so `pyarrow.table(frame)`,
+    `polars.DataFrame(frame)` and DuckDB read it without copying. Those libraries are optional.
+    Timestamps are in UTC.
     """
 
     __slots__ = ("_native",)
@@ -59,7 +60,7 @@ class Frame:
 
     @staticmethod
     def from_dict(columns: Dict[str, Any], schema: Dict[str, str]) -> "Frame":
-        """A frame of lists. `schema` names the columns' types; columns that it does not name are left out."""
+        """Builds a frame from lists. Columns that are not in `schema` are ignored."""
         return Frame(native(columns, list(schema.items())))
 
     def __len__(self) -> int:
@@ -75,7 +76,7 @@ class Frame:
 
     @property
     def schema(self) -> Dict[str, str]:
-        """The type of each column, as the engine writes it."""
+        """The type name of each column."""
         return dict(zip(self._native.names(), self._native.types()))
 
     def column(self, name: str) -> Column:
@@ -91,11 +92,11 @@ class Frame:
         return name in self._native.names()
 
     def slice(self, start: int, count: Optional[int] = None) -> "Frame":
-        """`count` rows from row `start` on (all that follow without one); nothing is copied."""
+        """Returns `count` rows (default: all) from row `start`, without copying."""
         return Frame(self._native.slice(start, len(self) if count is None else count))
 
     def find(self, **columns: Any) -> "Frame":
-        """The rows in which each of these columns has its value; None is null. Looks at every row."""
+        """Scans for the rows whose columns equal these values. None matches null."""
         types = self.schema
         wanted = []
         for name, value in columns.items():

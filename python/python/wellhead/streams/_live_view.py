@@ -10,13 +10,15 @@ from ._frame import Frame
 
 
 class LiveView:
-    """Shows what a table holds, again and again. As the last value of a notebook's cell it shows the table once and follows it in the
-    background until `stop()`, or until the program ends; `show()` follows it in the foreground. Elsewhere `show()` prints it.
+    """A view of a table that refreshes periodically.
+
+    As the last value of a notebook cell, it refreshes in the background until `stop()` is called or
+    the application stops. `show()` refreshes in the foreground, and also works in a terminal.
     """
 
     def __init__(self, frame: Callable[[], Frame], every: float = 0.5, rows: int = 20) -> None:
         if every <= 0:
-            raise ValueError("every: more than 0 seconds are needed")
+            raise ValueError("every must be more than 0 seconds")
         self._frame = frame
         self._every = every
         self._rows = rows
@@ -37,10 +39,13 @@ class LiveView:
             self.start()
 
     def start(self) -> "LiveView":
-        """Displays it in a notebook and follows it in the background. RuntimeError outside of one."""
+        """Displays the view and refreshes it in the background.
+
+        Raises RuntimeError outside a notebook.
+        """
         display = _notebook()
         if display is None:
-            raise RuntimeError("there is no notebook here: show() prints the table")
+            raise RuntimeError("start() needs a notebook: use show() to print the table")
         if self._thread is None or not self._thread.is_alive():
             self._stopping.clear()
             self._handle = display(_Html(self._repr_html_()), display_id=True)
@@ -49,7 +54,7 @@ class LiveView:
         return self
 
     def stop(self) -> None:
-        """Ends the following; what is shown stays. Blocks for a moment."""
+        """Stops refreshing, which blocks briefly. The last output stays."""
         self._stopping.set()
         if self._thread is not None and self._thread is not threading.current_thread():
             self._thread.join(5)
@@ -66,8 +71,10 @@ class LiveView:
                 self._handle.update(_Html(html))
 
     def show(self, seconds: Optional[float] = None, file: Optional[TextIO] = None) -> None:
-        """Follows it for so many seconds (None: until Ctrl-C or the program's end): in a notebook in its place, elsewhere as text, printed
-        anew when it changed."""
+        """Refreshes for `seconds`, or by default until Ctrl-C or the application stops.
+
+        A notebook updates the output in place. Elsewhere the table is printed after each change.
+        """
         display = _notebook() if file is None else None
         handle = display(_Html(self._repr_html_()), display_id=True) if display is not None else None
         out = sys.stdout if file is None else file

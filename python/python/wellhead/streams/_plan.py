@@ -46,7 +46,9 @@ class PlanBuilder:
 
     def open(self) -> None:
         if self.frozen:
-            raise RuntimeError("the program has been started: its plan cannot change any more; make another App")
+            raise RuntimeError(
+                "the application has been started, so its plan cannot change: create a new App"
+            )
 
     def push(self, op: Any, inputs: List[int], name: Optional[str] = None) -> int:
         """Adds a node; ValueError where the engine finds a mistake in it."""
@@ -65,7 +67,9 @@ class PlanBuilder:
     def sql(self, text: str, names: Dict[str, int]) -> List[Dict[str, Any]]:
         """Runs statements; `names` are nodes by the names that they have in these statements alone. Gives the answers."""
         if self.frozen:
-            raise RuntimeError("the program has been started: its plan cannot change any more; make another App")
+            raise RuntimeError(
+                "the application has been started, so its plan cannot change: create a new App"
+            )
         hidden = [e for e in self.catalog if e["name"] in names]
         seen = [e for e in self.catalog if e["name"] not in names] + [{"name": n, "node": at} for n, at in names.items()]
         catalog = json.dumps({"entries": seen, "registry": self.registry()})

@@ -15,9 +15,10 @@ _CHANGES: Columns = [("_key", "int"), ("what", "int"), ("value", "bytes"), ("tim
 
 
 class State:
-    """Bytes for each key of a batch, and its timers; rows are named by their number in it, and rows of one key share what it has.
+    """Per-key state and timers for `Stream.process`.
 
-    Both are in the program's changelog: they come back after a stop, as they were at the last commit.
+    Methods take the index of a row in the batch. Rows with the same key share state. After a
+    restart, state and timers are restored from the changelog as of the last commit.
     """
 
     def __init__(self, keys: List[int], kept: List[Optional[bytes]], event_time: Optional[int]) -> None:
@@ -39,26 +40,32 @@ class State:
         return key
 
     def get(self, row: int) -> Optional[bytes]:
-        """What the key of this row has, or None."""
+        """Returns the state for this row's key, or None."""
         return self._now[self._keys[row]]
 
     def put(self, row: int, value: bytes) -> None:
-        """Keeps bytes for the key of this row."""
+        """Stores bytes as the state for this row's key."""
         if not isinstance(value, (bytes, bytearray)):
-            raise TypeError(f"state is bytes, not {value!r}: encode it, as json.dumps(v).encode() does")
+            raise TypeError(
+                f"state must be bytes, not {value!r}: encode it, for example with "
+                "json.dumps(v).encode()"
+            )
         self._now[self._change(row, _PUT, bytes(value), None)] = bytes(value)
 
     def delete(self, row: int) -> None:
-        """Forgets what the key of this row has. Its timers stay."""
+        """Deletes the state for this row's key, but not its timers."""
         self._now[self._change(row, _DELETE, None, None)] = None
 
     def set_timer(self, row: int, time: Union[int, _dt.datetime], clock: str = "event") -> None:
-        """Calls `timers` for the key of this row at a time (milliseconds since 1970 or a datetime) of event time, or of the wall clock
-        with `clock="wall"`. The same time twice is one call."""
+        """Schedules a call of `timers` for this row's key.
+
+        `time` is epoch milliseconds or a datetime, in event time unless `clock="wall"`. A timer
+        that is set twice for the same time fires once.
+        """
         self._change(row, _SET + self._clock(clock), None, time_ms(time))
 
     def cancel_timer(self, row: int, time: Union[int, _dt.datetime], clock: str = "event") -> None:
-        """Takes back a timer that was set for this time."""
+        """Cancels the timer for this row's key and time."""
         self._change(row, _CANCEL + self._clock(clock), None, time_ms(time))
 
     @staticmethod
@@ -84,7 +91,7 @@ def called(
         elif timers is not None:
             gave = timers(frame, "event" if why == 1 else "wall", state)
         else:
-            raise ValueError("a timer is due, and process() was given no function timers=")
+            raise ValueError("a timer is due, but process() was called without timers=")
         return None if gave is None else native(gave, types), state._frame()
 
     return call

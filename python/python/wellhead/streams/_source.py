@@ -28,12 +28,12 @@ def source_json(
         written, known = look_up(registered, schema is not None, "value", ids)
         schema = known if schema is None else schema
         if not schema:
-            raise ValueError(f"{topic}: its schema says no columns; name those that are used")
+            raise ValueError(f"{topic}: its schema defines no columns; list them with schema=")
     if schema is None:
         one = ONE_COLUMN.get(format_name(written))
         if one is None:
             example = '{"price": float, "at": "timestamp"}'
-            raise ValueError(f"{topic}: the schema is missing, as {example}")
+            raise ValueError(f"{topic}: the schema is missing; for example: {example}")
         schema = {"value": one}
     values = dict(schema)
     keys: Dict[str, Any] = {}

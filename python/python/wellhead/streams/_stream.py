@@ -26,7 +26,7 @@ _EMITS = ("every", "changes", "final")
 
 def _emit(emit: str) -> str:
     if emit not in _EMITS:
-        raise ValueError(f"emit: {emit!r} is none of {', '.join(_EMITS)}")
+        raise ValueError(f"emit: {emit!r} is not one of {', '.join(_EMITS)}")
     return emit
 
 
@@ -43,12 +43,12 @@ class _Rows:
 
     @property
     def schema(self) -> Dict[str, str]:
-        """The type of each column; the key's columns come first."""
+        """The type of each column, with key columns first."""
         return dict(self._shape.columns)
 
     @property
     def columns(self) -> List[str]:
-        """The names of the columns; the key's come first."""
+        """The column names, with key columns first."""
         return list(self._shape.names)
 
     @property
@@ -64,7 +64,7 @@ class _Rows:
     def _push(self, op: Any, *more: "_Rows", name: Optional[str] = None) -> int:
         for other in more:
             if other._app is not self._app:
-                raise ValueError("both sides belong to one App")
+                raise ValueError("both sides must belong to one App")
         return self._app._plan.push(op, [self._node, *(m._node for m in more)], name)
 
     def _named(self, given: Sequence[Any], more: Dict[str, Any]) -> List[Tuple[str, Any]]:
@@ -74,7 +74,10 @@ class _Rows:
         return type(self)(self._app, self._push(op))
 
     def filter(self: R, *conditions: Any) -> R:
-        """The rows for which all conditions are true: `filter(col("price") > 100, "side = 'buy'")`. A text is SQL; null is not true."""
+        """Keeps the rows that meet all conditions: `filter(col("price") > 100, "side = 'buy'")`.
+
+        A string is parsed as SQL. A null condition counts as false.
+        """
         if not conditions:
             raise ValueError("filter() needs a condition")
         have = self._shape.names
@@ -84,20 +87,20 @@ class _Rows:
         return self._same({"filter": {"when": out}})
 
     def select(self: R, *columns: ColumnLike, **more: Any) -> R:
-        """These columns alone, in this order; the key stays. `select("price", total=col("price") * col("qty"), eur="price * 0.9")`.
+        """Keeps the key and these columns: `select("price", total=col("price") * col("qty"))`.
 
-        A text is a column's name or SQL; a constant text is `lit("...")`.
+        A string is a column name or a SQL expression. Use `lit("...")` for a string literal.
         """
         key = self._shape.key
         out = [(n, e) for n, e in self._named(columns, more) if not (n in key and e == {"col": n})]
         return self._same({"select": {"columns": out, "keep": False}})
 
     def with_columns(self: R, *columns: ColumnLike, **more: Any) -> R:
-        """The same rows with further columns; one of a name that is there replaces it."""
+        """Adds columns, replacing any that have the same name."""
         return self._same({"select": {"columns": self._named(columns, more), "keep": True}})
 
     def drop(self: R, *columns: str) -> R:
-        """Without these columns."""
+        """Removes these columns."""
         have = self._shape.names[self._shape.key_len :]
         for c in columns:
             if c not in have:
@@ -105,9 +108,9 @@ class _Rows:
         return self._same({"select": {"columns": [(n, {"col": n}) for n in have if n not in columns], "keep": False}})
 
     def foreach(self: R, fn: Callable[[Frame], Any], name: Optional[str] = None) -> R:
-        """Calls `fn(frame)` with every batch of rows, on the program's thread; the rows go on unchanged. Blocks the program meanwhile.
+        """Calls `fn(frame)` for each batch, and passes the rows on unchanged.
 
-        An exception ends the program.
+        The call blocks the application's thread. An exception stops the application.
         """
         plan = self._app._plan
 
@@ -119,7 +122,10 @@ class _Rows:
         return self._same({"foreach": {"function": function}})
 
     def group_by(self, *columns: ColumnLike, **more: Any) -> "Grouped":
-        """Groups of rows: `group_by("carrier")`, `group_by(hour=col("ts").dt.truncate("hour"))`. Then `.window(...)` or `.agg(...)`."""
+        """Groups rows: `group_by("carrier")` or `group_by(hour=col("ts").dt.truncate("hour"))`.
+
+        Continue with `.window(...)` or `.agg(...)`.
+        """
         by = self._named(columns, more)
         if not by:
             raise ValueError("group_by() needs at least one column")
@@ -140,11 +146,13 @@ class _Rows:
         partitions: Optional[int] = None,
         emit: Optional[str] = None,
     ) -> R:
-        """Writes the rows to a topic, which is made if it is not there (with `partitions`, else with as many as the rows have).
+        """Writes the rows to a topic, creating it if necessary, and returns this object.
 
-        `key`: the columns that become the record's key (default: the rows' key); one is written as text, several as JSON, unless
-        `key_format` says otherwise. `columns`: what becomes the value (default: all but those that begin with `_`). `emit` is as in
-        `agg()`, for the aggregate that the rows come from. Returns the rows themselves.
+        `key`: the columns of the record key. Defaults to the current key. One column is written as
+            text and several as JSON, unless `key_format` is set.
+        `columns`: the columns of the value. Defaults to all that do not start with `_`.
+        `partitions`: the partition count of a new topic. Defaults to that of the input.
+        `emit`: sets the emit mode of the upstream aggregate; see `agg()`.
         """
         if emit is not None:
             self._set_emit(emit)
@@ -167,44 +175,51 @@ class _Rows:
         while "aggregate" not in plan.nodes[at]["op"]:
             op = plan.nodes[at]["op"]
             if (op if isinstance(op, str) else next(iter(op))) not in ("filter", "select", "foreach", "to_stream", "select_key", "repartition"):
-                raise ValueError("emit is for the rows of an aggregate")
+                raise ValueError("emit applies only to the rows of an aggregate")
             at = plan.nodes[at]["inputs"][0]
         chosen = self._app._emits.get(at)
         if chosen is not None and chosen != _emit(emit):
-            raise ValueError(f"the aggregate's results go out as emit={chosen!r} already, and to every reader the same; make another aggregate")
+            raise ValueError(
+                f"the aggregate has emit={chosen!r} already, which applies to all its outputs; "
+                "create another aggregate"
+            )
         plan.change(at, "emit", _emit(emit))
         self._app._emits[at] = emit
 
 
 class Stream(_Rows):
-    """Rows as they come. The order within a partition stays."""
+    """An unbounded sequence of rows, ordered within each partition, like a KStream."""
 
     def select_key(self, *columns: ColumnLike, **more: Any) -> "Stream":
-        """Another key; the rows move to the partition of it where an operator needs that. Columns of the old key are gone, those that
-        become the key under their own name are no value columns any more."""
+        """Changes the key. Rows are repartitioned when a later operator requires it.
+
+        The old key columns are dropped. A value column that becomes a key column under the same
+        name is removed from the value.
+        """
         by = self._named(columns, more)
         if not by:
             raise ValueError("select_key() needs at least one column")
         return Stream(self._app, self._push({"select_key": {"columns": by}}))
 
     def explode(self, column: str) -> "Stream":
-        """A row for each item of a list, which becomes the item; rows with an empty list or none are dropped."""
+        """Emits one row per element of a list column. Null and empty lists emit nothing."""
         return Stream(self._app, self._push({"explode": {"column": column}}))
 
     def flat_map(self, **column: Any) -> "Stream":
-        """A row for each item of a computed list: `lines.flat_map(word=col("line").str.split(" "))`."""
+        """Emits one row per element of a list: `flat_map(word=col("line").str.split(" "))`."""
         if len(column) != 1:
             raise ValueError('flat_map() takes one column, as flat_map(word=col("line").str.split(" "))')
         return self.with_columns(**column).explode(next(iter(column)))
 
     def map_batches(self, fn: Callable[[Frame], Any], schema: SchemaLike) -> "Stream":
-        """Calls `fn(frame)` with every batch of rows, on the program's thread, and goes on with what it returns.
+        """Replaces each batch with the result of `fn(frame)`, called on the application's thread.
 
-        It returns a dict of lists, a `Frame`, or anything with an Arrow interface (pyarrow, polars, pandas): the value columns that
-        `schema` names; others are left out. If it returns another number of rows than it got, the key's columns and `_timestamp` must
-        be there too. A column of type json is its text, for `json.loads`. It must not keep state:
-        batches may come again after a crash. An exception ends the program; its traceback comes out
-        of `App.stop()`, `wait()` and `error`.
+        `fn` returns a dict of lists, a `Frame`, or a pyarrow, Polars or pandas table with the value
+        columns in `schema`. Other columns are ignored. If it changes the number of rows, it must
+        also return the key columns and `_timestamp`. JSON columns are passed as strings.
+
+        `fn` must be stateless, because batches can be reprocessed after a crash. An exception stops
+        the application, and is reported by `App.stop()`, `App.wait()` and `App.error`.
         """
         plan = self._app._plan
         plan.open()
@@ -228,12 +243,14 @@ class Stream(_Rows):
         timers: Optional[Callable[[Frame, str, State], Any]] = None,
         name: Optional[str] = None,
     ) -> "Stream":
-        """Calls `fn(frame, state)` with every batch of rows, and goes on with what it returns: rows as those of `map_batches`, or None for
-        none. `state` keeps bytes for each key (`state.get(row)`, `put`, `delete`) and sets timers (`state.set_timer(row, time)`).
+        """Calls the stateful processor `fn(frame, state)` for each batch.
 
-        `timers(frame, clock, state)` is called with the keys whose timers are due and, in `_timestamp`, the times that they were set for;
-        `clock` is "event" or "wall". It returns rows with the key's columns and `_timestamp`, or None. A batch comes before the timers
-        that it makes due. The rows move to the partition of their key first. State and timers are in a changelog, whose name is `name`.
+        `fn` returns rows as in `map_batches`, or None. `state` stores bytes and sets timers per
+        key; see `State`. Rows are repartitioned by key first, and `name` names the changelog.
+
+        `timers(frame, clock, state)` receives the keys whose timers are due, with the scheduled
+        times in `_timestamp`. `clock` is "event" or "wall". It returns rows with the key columns
+        and `_timestamp`, or None. Timers fire after the batch that makes them due.
         """
         plan = self._app._plan
         plan.open()
@@ -246,11 +263,14 @@ class Stream(_Rows):
         return Stream(self._app, self._push({"process": {"function": function, "fields": columns}}, name=name))
 
     def merge(self, *others: "Stream") -> "Stream":
-        """The rows of all of them, which have the same columns."""
+        """Merges streams that have the same columns."""
         return Stream(self._app, self._push("merge", *others))
 
     def branch(self, *conditions: Any) -> List["Stream"]:
-        """A stream for each condition; a row goes to the first that is true, and to none where none is. The last may be `True`."""
+        """Splits the stream into one stream per condition.
+
+        A row goes to the first match, or is dropped if none matches. Use `True` as a default.
+        """
         out = []
         before: Optional[Expr] = None
         for c in conditions:
@@ -261,15 +281,18 @@ class Stream(_Rows):
         return out
 
     def dead_letters(self) -> "Stream":
-        """The records of this source that could not be read: `key` and `value` as bytes, `reason`, `topic`, `partition`, `offset`."""
+        """Returns a stream of this source's unreadable records.
+
+        Its columns are `key` and `value` (bytes), `reason`, `topic`, `partition` and `offset`.
+        """
         return Stream(self._app, self._push("dead_letters"))
 
     def to_table(self, name: Optional[str] = None) -> "Table":
-        """The latest row of each key."""
+        """Returns a table of the latest row per key."""
         return Table(self._app, self._push("to_table", name=name))
 
     def repartition(self, partitions: Optional[int] = None, name: Optional[str] = None) -> "Stream":
-        """Rows go to the partition of their key, through a topic with so many partitions where there are several processes."""
+        """Repartitions by key. Several processes use a topic with `partitions` partitions."""
         return Stream(self._app, self._push({"repartition": {"partitions": partitions}}, name=name))
 
     def join(
@@ -285,15 +308,17 @@ class Stream(_Rows):
         prefix: str = "right_",
         name: Optional[str] = None,
     ) -> "Stream":
-        """Rows of both sides beside each other.
+        """Joins this stream with a stream, a table or a global table.
 
-        With a stream: rows of one key whose times are `within` of each other, or where the right row is at most `before` earlier and
-        `after` later; `grace` is how late a row may be; `how` is inner, left or outer. With a table: what it holds for the row's key
-        now, or with `grace` as it was at the row's time, for which rows wait so long; inner or left. With a global table: what it
-        holds for the columns `on`; inner or left.
+        Stream: matches rows with equal keys whose times are `within` of each other, or whose right
+            row is at most `before` earlier or `after` later. `grace` is the allowed lateness. `how`
+            is inner, left or outer.
+        Table: looks up the current row for the key. With `grace`, rows are buffered that long and
+            see the table as of their event time. `how` is inner or left.
+        Global table: looks up the columns `on`. `how` is inner or left.
 
-        `on`: the columns to join by, where they are not the key already; a stream is re-keyed by them. Right columns whose names are
-        taken get the `prefix`.
+        `on` names the join columns if they are not the key; a stream is rekeyed by them. `prefix`
+        is added to right columns whose names conflict.
         """
         join: Dict[str, Any] = {"how": how, "prefix": prefix}
         by = None if on is None else [on] if isinstance(on, (str, Expr)) else list(on)
@@ -302,7 +327,9 @@ class Stream(_Rows):
         times = {"within": within, "before": before, "after": after}
         if isinstance(other, Stream):
             if all(t is None for t in times.values()):
-                raise ValueError('two streams are joined by time: write within="10s" (or before=, after=)')
+                raise ValueError(
+                    'a stream-stream join needs a window: pass within="10s" (or before=, after=)'
+                )
             if by is not None:
                 left, right = left._keyed(by), other._keyed(by)
             around = 0 if within is None else bound_ms(within, "within")
@@ -311,7 +338,10 @@ class Stream(_Rows):
         else:
             for word, t in times.items():
                 if t is not None:
-                    raise ValueError(f"{word} is for two streams; a table holds one row per key")
+                    raise ValueError(
+                        f"{word} applies only to a join of two streams; a table holds one row per "
+                        "key"
+                    )
             if by is not None and isinstance(other, GlobalTable):
                 join["on"] = [column_expr(e, self.columns)._json for e in by]
             elif by is not None:
@@ -338,10 +368,11 @@ class _Kept(_Rows):
     """
 
     def frame(self, timeout: Optional[float] = 10.0) -> Frame:
-        """All that it holds in this process, sorted by key. Blocks for up to `timeout` seconds, until the program is between two batches.
+        """Returns this process's rows of the table, sorted by key (an interactive query).
 
-        A table that is made of others (a filter, columns, a join of tables) is made of their rows when it is asked. KafkaException when
-        the program is not running.
+        Waits up to `timeout` seconds for the current batch to finish. A derived table (a filter,
+        projection or table join) is computed on demand. Raises KafkaException if the application is
+        not running.
         """
         return self._app.table_view(self, timeout)
 
@@ -356,35 +387,45 @@ class _Kept(_Rows):
         return lambda keys: Frame(self._app._running().find(self._node, keys, timeout))
 
     def get(self, *key: Any, timeout: Optional[float] = 10.0) -> Optional[Dict[str, Any]]:
-        """The row of a key, or None: `t.get("UA")`, and `t.get("UA", window_start)` of a windowed table.
+        """Returns the row for a key, or None: `t.get("UA")` or `t.get("UA", window_start)`.
 
-        A closed window is there until the next one is whole; `t.to_stream().to_table()` keeps it for ever.
+        A closed window is retained until the next one is complete. To keep all windows, use
+        `t.to_stream().to_table()`.
         """
         return _find.get(self._ask(timeout), self, key)
 
     def range(self, first: Any = None, last: Any = None, timeout: Optional[float] = 10.0) -> Frame:
-        """The rows from one key to another, both included, sorted by key. None is no bound; of a key of several columns give a tuple, or
-        its first columns: `t.range(("UA", since), ("UA", until))` are the windows of a key by their starts."""
+        """Returns the rows from key `first` to key `last`, inclusive and sorted by key.
+
+        None means unbounded. For a composite key, pass a tuple or a prefix of one: `t.range(("UA",
+        since), ("UA", until))` selects a key's windows by start time.
+        """
         return _find.between(self._ask(timeout), self, first, last)
 
     def scan(self, page: int = 10_000, timeout: Optional[float] = 10.0) -> Iterator[Frame]:
-        """All rows sorted by key, in frames of up to `page` rows. Each is of its own moment, and the program goes on between them."""
+        """Yields all rows in key order, in frames of up to `page` rows.
+
+        Processing continues between pages, so they do not form one snapshot.
+        """
         return _find.pages(self._ask(timeout), self, page)
 
 
 class Table(_Kept):
-    """The latest row of each key, and its changes."""
+    """A continuously updated table with the latest row per key, like a KTable."""
 
     def to_stream(self) -> Stream:
-        """The changes: a row for each new value, a deletion where a key goes."""
+        """Returns the table's changes: a row per update and a tombstone per deletion."""
         return Stream(self._app, self._push("to_stream"))
 
     def late(self) -> Stream:
-        """Of a windowed aggregate: the rows that came after their window was closed, as they came."""
+        """Returns the input rows of a windowed aggregate that arrived after their window closed."""
         return Stream(self._app, self._push("late"))
 
     def dead_letters(self) -> Stream:
-        """The records of this source that could not be read: `key` and `value` as bytes, `reason`, `topic`, `partition`, `offset`."""
+        """Returns a stream of this source's unreadable records.
+
+        Its columns are `key` and `value` (bytes), `reason`, `topic`, `partition` and `offset`.
+        """
         return Stream(self._app, self._push("dead_letters"))
 
     def join(
@@ -396,8 +437,11 @@ class Table(_Kept):
         prefix: str = "right_",
         name: Optional[str] = None,
     ) -> "Table":
-        """Rows of both tables beside each other, kept up to date: by their keys (inner, left, outer), or with `on` by a foreign key, which
-        are this table's columns that are the other's key (inner, left)."""
+        """Joins two tables, and updates the result when either changes.
+
+        By default it joins on their keys (inner, left or outer). `on` names this table's
+        foreign-key columns instead (inner or left).
+        """
         join: Dict[str, Any] = {"how": how, "prefix": prefix}
         if on is not None:
             by = [on] if isinstance(on, (str, Expr)) else on
@@ -405,34 +449,34 @@ class Table(_Kept):
         return Table(self._app, self._push({"join": join}, other, name=name))
 
     def to_arrow(self) -> Any:
-        """What it holds as a `pyarrow.Table`; see `frame`."""
+        """Returns `frame()` as a `pyarrow.Table`."""
         return self.frame().to_pyarrow()
 
     def to_polars(self) -> Any:
-        """What it holds as a `polars.DataFrame`; see `frame`."""
+        """Returns `frame()` as a `polars.DataFrame`."""
         return self.frame().to_polars()
 
     def to_pandas(self) -> Any:
-        """What it holds as a `pandas.DataFrame`; see `frame`."""
+        """Returns `frame()` as a `pandas.DataFrame`."""
         return self.frame().to_pandas()
 
     def to_pylist(self) -> List[Dict[str, Any]]:
-        """What it holds as a list of dicts; see `frame`."""
+        """Returns `frame()` as a list of dicts."""
         return self.frame().to_pylist()
 
     def live(self, every: float = 0.5, rows: int = 20) -> "LiveView":
-        """A view that follows it: in a notebook it updates in its place, elsewhere `show()` prints. `every` is in seconds."""
+        """Returns a `LiveView` that refreshes at intervals of `every` seconds."""
         from ._live_view import LiveView
 
         return LiveView(self.frame, every, rows)
 
 
 class GlobalTable(_Kept):
-    """The latest row of each key of a topic, whole in every process. The right side of a join, and nothing else."""
+    """A table that every process holds in full, for the right side of a join."""
 
 
 class Grouped:
-    """Rows in groups. `.window(...)` cuts them by time, `.agg(...)` says what becomes of them."""
+    """Grouped rows. Optionally call `.window(...)`, and then `.agg(...)`."""
 
     def __init__(self, rows: _Rows, by: List[str], window: Optional[Window] = None, grace: int = 0) -> None:
         self._rows = rows
@@ -441,18 +485,23 @@ class Grouped:
         self._grace = grace
 
     def window(self, window: Window, grace: Duration = "0s") -> "Grouped":
-        """Groups per window of event time. A row that comes more than `grace` after its window's end is late: see `Table.late`."""
+        """Also groups by event-time window.
+
+        A row that arrives more than `grace` after its window's end is late; see `Table.late`.
+        """
         window_json(window)
         return Grouped(self._rows, self._by, window, bound_ms(grace, "grace"))
 
     def agg(
         self, *aggregations: Union[Aggregation, Mapping[str, Aggregation]], emit: Optional[str] = None, name: Optional[str] = None, **columns: Aggregation
     ) -> Table:
-        """A table with a row per group (and window): `agg(n=count(), total=sum("price"), p99=quantile("delay", .99))`.
+        """Aggregates to a table with one row per group and window: `agg(total=sum("price"))`.
 
-        `emit`: when results go out - "changes" (the default: a row per changed group and batch of input), "every" (a row for every
-        input row), "final" (one row when the window is closed). `name` is that of the store and its changelog. For columns of these
-        names give a dict, or `count().alias("name")`.
+        `emit`: "changes" (the default) emits each changed group once per input batch, "every" emits
+            once per input row, and "final" emits once when the window closes.
+        `name`: the name of the state store and its changelog.
+
+        For a column called `emit` or `name`, pass a dict or `count().alias("name")`.
         """
         out: List[Tuple[str, Any]] = []
         for a in aggregations:
@@ -479,5 +528,5 @@ class Grouped:
 
     def _over(self, name: str, a: Any) -> Any:
         if not isinstance(a, Aggregation):
-            raise TypeError(f"{name}={a!r} is no aggregation like count() or sum({name!r})")
+            raise TypeError(f"{name}={a!r} is not an aggregation like count() or sum({name!r})")
         return a._over(self._rows._shape.names)

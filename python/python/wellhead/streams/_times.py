@@ -73,8 +73,8 @@ def _numpy_exact(value: Any) -> Fraction:
     one = Fraction(1, 10 ** _FINER[unit]) if unit in _FINER else _NUMPY.get(unit)
     if one is None:
         raise ValueError(
-            f"{value!r} has no length in seconds: its unit is "
-            f"{'missing' if unit == 'generic' else 'one of the calendar'}"
+            f"{value!r} has no fixed length: its unit is "
+            f"{'missing' if unit == 'generic' else 'a calendar unit'}"
         )
     return int(value.astype("int64")) * int(count) * Fraction(one)
 
@@ -127,18 +127,18 @@ def ms(value: Any, what: str) -> int:
         except ValueError as e:
             raise ValueError(f"{what}: {e}") from None
         if length is None:
-            raise ValueError(f"{what}: {value!r} is no duration")
+            raise ValueError(f"{what}: {value!r} is not a duration")
         if not _whole(value):
-            raise ValueError(f"{what}: {value!r} is no whole number of milliseconds")
+            raise ValueError(f"{what}: {value!r} is not a whole number of milliseconds")
         return length
     if not isinstance(value, str):
         raise TypeError(
-            f'{what}: a duration is a text like "10s", "500ms" or "1h30m", or a timedelta; '
+            f'{what}: a duration must be a timedelta or a string like "10s", "500ms" or "1h30m", '
             f"not {value!r}"
         )
     total = _text_ms(value, what)
     if abs(total - round(total)) > 1e-3:
-        raise ValueError(f'{what}: "{value}" is no whole number of milliseconds')
+        raise ValueError(f'{what}: "{value}" is not a whole number of milliseconds')
     return round(total)
 
 
@@ -153,7 +153,8 @@ def _text_ms(value: str, what: str) -> float:
         at = m.end()
     if at <= 0:
         raise ValueError(
-            f'{what}: "{value}" is no duration like "10s", "500ms" or "1h30m" (ms, s, m, h, d, w)'
+            f'{what}: "{value}" is not a duration like "10s", "500ms" or "1h30m" (ms, s, m, h, d, '
+            "w)"
         )
     return total
 
@@ -179,11 +180,11 @@ def time_ms(value: Any, what: str = "time") -> int:
     if is_moment(value):
         at = moment_ms(value)
         if at is None:
-            raise ValueError(f"{what}: {value!r} is no time")
+            raise ValueError(f"{what}: {value!r} is not a valid time")
         return at
     if not isinstance(value, bool) and not is_span(value):
         try:
             return int(operator.index(value))
         except TypeError:
             pass
-    raise TypeError(f"{what}: milliseconds since 1970 or a datetime are needed, not {value!r}")
+    raise TypeError(f"{what}: expected milliseconds since 1970 or a datetime, not {value!r}")

@@ -7,7 +7,7 @@ from typing import Any, Dict, List, Mapping, Tuple, Union
 
 
 class Type(str):
-    """A column's type. The names are those that the engine writes; Python's own types are taken everywhere instead."""
+    """A column type. Python types are accepted wherever a Type is."""
 
     BOOL: "Type"
     INT: "Type"
@@ -25,7 +25,7 @@ class Type(str):
 
     @staticmethod
     def struct_of(members: Mapping[str, Any]) -> "Type":
-        """A struct with a type for each member. In a schema, the mapping alone means the same."""
+        """A struct with these field types. In a schema, a plain mapping means the same."""
         quoted = {name.replace('"', '""'): type_name(t) for name, t in members.items()}
         return Type("struct<" + ", ".join(f'"{name}": {t}' for name, t in quoted.items()) + ">")
 
@@ -75,7 +75,10 @@ def type_name(t: Any) -> str:
             return type_name(items[0])  # every column may be null
     if t is list:
         return "list<json>"
-    raise TypeError(f"{t!r} is no type of a column: bool, int, float, Decimal, str, bytes, datetime, dict (for JSON) or list[...] of one are")
+    raise TypeError(
+        f"{t!r} is not a column type: expected bool, int, float, Decimal, str, bytes, datetime, "
+        "dict (for JSON) or list[...]"
+    )
 
 
 def fields(schema: SchemaLike) -> List[Dict[str, str]]:

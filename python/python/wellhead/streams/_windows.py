@@ -6,7 +6,7 @@ from ._times import Duration, ms
 
 
 class Window:
-    """A kind of window; `tumble`, `hop`, `sliding` and `session` make them."""
+    """A window definition. Create one with `tumble`, `hop`, `sliding` or `session`."""
 
     __slots__ = ("_json",)
 
@@ -19,26 +19,26 @@ class Window:
 
 
 def tumble(size: Duration) -> Window:
-    """One behind the other: each row is in one."""
+    """Tumbling windows: fixed-size and non-overlapping, so each row is in exactly one."""
     return Window({"tumbling": {"size_ms": ms(size, "size")}})
 
 
 def hop(size: Duration, every: Duration) -> Window:
-    """A new one begins `every` so often: each row is in several."""
+    """Hopping windows: fixed-size windows that start at intervals of `every` and may overlap."""
     return Window({"hopping": {"size_ms": ms(size, "size"), "advance_ms": ms(every, "every")}})
 
 
 def sliding(size: Duration) -> Window:
-    """One for each set of rows that are no further apart than `size`, both ends included."""
+    """Sliding windows: one for each set of rows within `size` of each other, inclusive."""
     return Window({"sliding": {"size_ms": ms(size, "size")}})
 
 
 def session(gap: Duration) -> Window:
-    """Rows of a group that are no further apart than `gap` are one session."""
+    """Session windows: a session ends when its group has no rows for more than `gap`."""
     return Window({"session": {"gap_ms": ms(gap, "gap")}})
 
 
 def window_json(window: Any) -> Any:
     if not isinstance(window, Window):
-        raise TypeError(f"a window is tumble(), hop(), sliding() or session(), not {window!r}")
+        raise TypeError(f"a window must be tumble(), hop(), sliding() or session(), not {window!r}")
     return window._json

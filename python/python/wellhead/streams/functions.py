@@ -1,7 +1,7 @@
-"""Functions of rows and of groups. `from wellhead.streams import functions as F`, or by name from `wellhead.streams`.
+"""Aggregate and scalar functions: `from wellhead.streams import functions as F`.
 
-What aggregates (`count`, `sum`, ... `reduce`) goes into `agg()`. Their argument is a column's name, an expression, or SQL text of one;
-nulls are passed over. `sum`, `min` and `max` hide Python's own where they are imported by name.
+Pass aggregates to `agg()`. They take a column name, an expression or a SQL string, and ignore
+nulls. Importing `sum`, `min` or `max` by name shadows the Python built-in.
 """
 
 from typing import Any, Collection, Optional
@@ -29,7 +29,7 @@ class Aggregation:
         self._of = of
 
     def alias(self, name: str) -> "Aggregation":
-        """The same under another name."""
+        """Returns a copy with this output column name."""
         return Aggregation(self._json, name, self._of)
 
     def _over(self, columns: Collection[str]) -> Any:
@@ -47,7 +47,7 @@ def _aggregation(function: str, of: Any, **more: Any) -> Aggregation:
 
 
 def count(of: Any = None) -> Aggregation:
-    """How many rows; of a column how many that are not null."""
+    """The number of rows, or of non-null values in a column."""
     return Aggregation({"function": "count"}) if of is None else _aggregation("count", of)
 
 
@@ -113,17 +113,17 @@ def approx_quantile(of: Any, q: float) -> Aggregation:
 
 
 def median(of: Any) -> Aggregation:
-    """The value in the middle, or between the two there. It is exact, and so keeps every value."""
+    """The exact median, interpolated for an even count. It keeps every value."""
     return _aggregation("median", of)
 
 
 def stddev(of: Any) -> Aggregation:
-    """The standard deviation of a sample; null of fewer than two values."""
+    """The sample standard deviation, or null for fewer than two values."""
     return _aggregation("stddev", of)
 
 
 def variance(of: Any) -> Aggregation:
-    """The variance of a sample; null of fewer than two values."""
+    """The sample variance, or null for fewer than two values."""
     return _aggregation("variance", of)
 
 
@@ -137,9 +137,13 @@ def bool_or(of: Any) -> Aggregation:
     return _aggregation("bool_or", of)
 
 
-def string_agg(of: Any, between: str = ",") -> Aggregation:
-    """The texts, one behind the other, with `between` between them."""
-    return _aggregation("string_agg", of, reduce=lit(between)._json)
+def string_agg(of: Any, between: str = ",", *, separator: Optional[str] = None) -> Aggregation:
+    """Concatenates strings with `separator` (default ","), which may be passed positionally.
+
+    The keyword `between` is a deprecated alias of `separator`.
+    """
+    separator = between if separator is None else separator
+    return _aggregation("string_agg", of, reduce=lit(separator)._json)
 
 
 def reduce(of: Any, by: Any) -> Aggregation:
@@ -148,25 +152,25 @@ def reduce(of: Any, by: Any) -> Aggregation:
 
 
 def coalesce(*values: Any) -> Expr:
-    """The first that is not null. A text is a constant here, a column is `col(...)`."""
+    """The first non-null argument. Strings are literals here; use `col(...)` for a column."""
     return call("coalesce", *values)
 
 
 def greatest(*values: Any) -> Expr:
-    """The largest; nulls are passed over."""
+    """The largest argument, ignoring nulls."""
     return call("greatest", *values)
 
 
 def least(*values: Any) -> Expr:
-    """The smallest; nulls are passed over."""
+    """The smallest argument, ignoring nulls."""
     return call("least", *values)
 
 
 def concat(*values: Any) -> Expr:
-    """Texts joined; nulls are passed over."""
+    """Concatenates strings, ignoring nulls."""
     return call("concat", *values)
 
 
 def hash(*values: Any) -> Expr:
-    """64 bits that are the same on every machine and in every version."""
+    """A 64-bit hash that is stable across machines and versions."""
     return call("hash", *values)

@@ -1,8 +1,8 @@
-"""What the old Avro serializer raises."""
+"""Exceptions of the legacy Avro serializer."""
 
 
 class SerializerError(Exception):
-    """A message does not fit its schema, or has none."""
+    """A message has no schema or does not match it."""
 
     def __init__(self, message: str) -> None:
         super().__init__(message)
@@ -13,8 +13,8 @@ class SerializerError(Exception):
 
 
 class KeySerializerError(SerializerError):
-    """The same of a key."""
+    """A SerializerError for a key."""
 
 
 class ValueSerializerError(SerializerError):
-    """The same of a value."""
+    """A SerializerError for a value."""

@@ -1,4 +1,4 @@
-"""Records to Avro with the id of their schema in front, and back."""
+"""Encodes and decodes Avro records with a schema ID prefix."""
 
 import io
 import struct
@@ -38,7 +38,7 @@ class MessageSerializer:
     def encode_record_with_schema(
         self, topic: str, schema: Any, record: Any, is_key: bool = False
     ) -> bytes:
-        """The message; its schema is registered under `topic-value` or `topic-key`."""
+        """Encodes a record, registering its schema under `TOPIC-value` or `TOPIC-key`."""
         subject = f"{topic}-{'key' if is_key else 'value'}"
         client = self.registry_client
         ask = client.register if client.auto_register_schemas else client.check_registration

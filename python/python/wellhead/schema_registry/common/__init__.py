@@ -1,4 +1,4 @@
-"""What blocking serializers and those for asyncio share, for programs that write their own."""
+"""Helpers for writing custom blocking or asyncio serializers."""
 
 from typing import Any
 
@@ -6,7 +6,7 @@ __all__ = ["asyncinit"]
 
 
 def asyncinit(cls: Any) -> Any:
-    """For a class whose `__init__` is a coroutine's function: `made = await Class(...)`."""
+    """Decorates a class whose `__init__` is a coroutine function: `obj = await Class(...)`."""
     new = cls.__new__
 
     async def make(kind: Any, /, *args: Any, **kwargs: Any) -> Any:

@@ -1,6 +1,7 @@
-"""Avro's schemas, and rules over its messages, without a serializer.
+"""Avro schema and rule helpers.
 
-Owns that a record of the logical type `variant` is a `Variant` for fastavro, in both directions."""
+Also registers the logical type `variant` with fastavro, which reads and writes it as a `Variant`.
+"""
 
 import copy
 import json
@@ -41,14 +42,14 @@ AvroSchema = Union[str, List[Any], Dict[str, Any]]
 
 
 class LocalSchemaRepository:
-    """Where fastavro looks up names that a schema does not define."""
+    """Resolves referenced schemas for fastavro."""
 
     def __init__(self, schemas: Dict[str, Any]) -> None:
         self.schemas = schemas
 
     def load(self, subject: str) -> Any:
         if not isinstance(subject, str) or subject not in self.schemas:
-            raise _repository.SchemaRepositoryError(f"no reference of the schema is {subject}")
+            raise _repository.SchemaRepositoryError(f"the schema has no reference named {subject}")
         return self.schemas[subject]
 
 
@@ -59,7 +60,7 @@ def _schema_loads(schema_str: str) -> Schema:
 
 
 def parse_schema_with_repo(schema_str: str, named_schemas: Dict[str, AvroSchema]) -> Any:
-    """A schema as fastavro has it, with those of `named_schemas` that it uses."""
+    """Parses a schema with fastavro, resolving references from `named_schemas`."""
     named = {**copy.deepcopy(named_schemas), "$root": json.loads(schema_str)}
     return _schemas.load_schema("$root", repo=LocalSchemaRepository(named))
 
@@ -67,7 +68,7 @@ def parse_schema_with_repo(schema_str: str, named_schemas: Dict[str, AvroSchema]
 def transform(
     ctx: RuleContext, schema: AvroSchema, message: AvroMessage, field_transform: FieldTransform
 ) -> Any:
-    """A copy of the message, whose members that the rule means went through `field_transform`."""
+    """Returns a copy of the message with `field_transform` applied to the rule's fields."""
     return AvroFields(schema)(ctx, by_kind(field_transform), message)
 
 
@@ -77,12 +78,12 @@ def validate_message(
     message: AvroMessage,
     fail_fast: bool = False,
 ) -> List[ValidationRuleError]:
-    """Which of the rules within the schema the message violates."""
+    """Returns the message's violations of the schema's inline validation rules."""
     return violations(executor, AvroFields(schema).checks(message), fail_fast)
 
 
 def get_type(schema: AvroSchema) -> FieldType:
-    """NULL for the mere name of a record."""
+    """Returns the field type of a schema. A bare record name gives NULL."""
     kind = schema.get("type") if isinstance(schema, dict) else schema
     if isinstance(kind, list):
         return FieldType.COMBINED
@@ -90,7 +91,7 @@ def get_type(schema: AvroSchema) -> FieldType:
 
 
 def get_inline_tags(schema: AvroSchema) -> Dict[str, Set[str]]:
-    """The `confluent:tags` of members, by their full names."""
+    """Returns the `confluent:tags` of each field, keyed by full name."""
     return _tags(schema, "", {})
 
 

@@ -1,6 +1,7 @@
-"""JSON Schema's schemas, and rules over its messages, without a serializer.
+"""JSON Schema and rule helpers.
 
-`ref_registry` and `ref_resolver` are those of the library `referencing`."""
+`ref_registry` and `ref_resolver` are objects of the `referencing` library.
+"""
 
 # mypy: disable-error-code="import-untyped"
 
@@ -47,7 +48,7 @@ def transform(
     message: JsonMessage,
     field_transform: FieldTransform,
 ) -> Any:
-    """A copy of the message, whose members that the rule means went through `field_transform`."""
+    """Returns a copy of the message with `field_transform` applied to the rule's fields."""
     return _fields(schema, ref_registry, ref_resolver)(ctx, by_kind(field_transform), message, path)
 
 
@@ -59,13 +60,13 @@ def validate_message(
     message: JsonMessage,
     fail_fast: bool = False,
 ) -> List[ValidationRuleError]:
-    """Which of the rules within the schema the message violates."""
+    """Returns the message's violations of the schema's inline validation rules."""
     fields = _fields(schema or {}, ref_registry, ref_resolver)
     return violations(executor, fields.checks(message), fail_fast)
 
 
 def get_type(schema: JsonSchema) -> FieldType:
-    """An object that names no members is a MAP; NULL where the schema does not say."""
+    """Returns the field type: MAP for an object without properties, NULL if unspecified."""
     if isinstance(schema, bool):
         return FieldType.COMBINED
     if "enum" in schema or "const" in schema:
@@ -77,5 +78,5 @@ def get_type(schema: JsonSchema) -> FieldType:
 
 
 def get_inline_tags(schema: Dict[str, Any]) -> Set[str]:
-    """The `confluent:tags` of one member."""
+    """Returns the `confluent:tags` of a field."""
     return set(schema.get("confluent:tags") or [])

@@ -1,4 +1,4 @@
-"""Protobuf's descriptors, Confluent's types, and rules over its messages, without a serializer."""
+"""Helpers for Protobuf descriptors, Confluent's types and rules."""
 
 from decimal import Decimal
 from typing import Any, List, Optional, Set
@@ -27,7 +27,7 @@ PROTOBUF_TYPE = "PROTOBUF"
 def transform(
     ctx: RuleContext, descriptor: Any, message: Any, field_transform: FieldTransform
 ) -> Any:
-    """A copy of the message, whose members that the rule means went through `field_transform`."""
+    """Returns a copy of the message with `field_transform` applied to the rule's fields."""
     if message is None:
         return None
     return ProtobufFields(lambda name: descriptor)(ctx, by_kind(field_transform), message)
@@ -39,19 +39,19 @@ def validate_message(
     message: Any,
     fail_fast: bool = False,
 ) -> List[ValidationRuleError]:
-    """Which of the rules within `descriptor` the message violates."""
+    """Returns the message's violations of the schema's inline validation rules."""
     if descriptor is None or message is None:
         return []
     return violations(executor, ProtobufFields(lambda name: descriptor).checks(message), fail_fast)
 
 
 def get_type(fd: Any) -> FieldType:
-    """What a member is; of a repeated one, what each value is."""
+    """Returns the type of a field, or the element type of a repeated field."""
     return protobuf_type(fd)
 
 
 def get_inline_tags(fd: Any) -> Set[str]:
-    """The tags in a member's option `confluent.field_meta`."""
+    """Returns the tags in a field's `confluent.field_meta` option."""
     return set(protobuf_meta(fd).tags)
 
 
@@ -61,17 +61,17 @@ def decimal_to_protobuf(value: Decimal, scale: int) -> Any:
 
 
 def protobuf_to_decimal(value: Any) -> Decimal:
-    """The number of a confluent.type.Decimal."""
+    """Converts a confluent.type.Decimal to a Decimal."""
     return from_proto_decimal(value)
 
 
 def variant_to_protobuf(value: Variant) -> Any:
-    """A confluent.type.Variant."""
+    """Converts a Variant to a confluent.type.Variant."""
     from ..confluent.type import variant_pb2
 
     return variant_pb2.Variant(metadata=value.metadata, value=value.standalone_value_bytes())
 
 
 def protobuf_to_variant(value: Any) -> Variant:
-    """What a confluent.type.Variant holds."""
+    """Converts a confluent.type.Variant to a Variant."""
     return Variant(value.value, value.metadata)

@@ -1,3 +1,3 @@
-"""Another name that confluent-kafka has for `schema_registry.schema_registry_client`."""
+"""An alias of `schema_registry.schema_registry_client`, as in confluent-kafka."""
 
 from ..schema_registry_client import *  # noqa: F403

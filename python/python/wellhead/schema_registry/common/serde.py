@@ -1,3 +1,3 @@
-"""Another name that confluent-kafka has for `schema_registry.serde`."""
+"""An alias of `schema_registry.serde`, as in confluent-kafka."""
 
 from ..serde import *  # noqa: F403

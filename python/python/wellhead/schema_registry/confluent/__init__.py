@@ -1,1 +1,1 @@
-"""The Protobuf files that schemas may import from Confluent, for code that protoc made of them."""
+"""Confluent's Protobuf definitions, for generated code that imports them."""

@@ -1,4 +1,4 @@
-"""confluent/meta.proto: what schemas say about themselves, in options."""
+"""confluent/meta.proto: options for schema metadata."""
 
 from ._files import file, message
 

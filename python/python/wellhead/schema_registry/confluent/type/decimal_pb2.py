@@ -1,4 +1,4 @@
-"""confluent/type/decimal.proto: a number with all of its digits."""
+"""confluent/type/decimal.proto: an exact decimal number."""
 
 from .._files import file, message
 

@@ -12,12 +12,12 @@ def from_proto_decimal(msg: Any) -> Decimal:
 
 
 def to_proto_decimal(d: Decimal) -> Any:
-    """With as many digits after the point as the number has."""
+    """Converts a Decimal, keeping its scale."""
     return scaled(d, None)
 
 
 def unscaled_to_bytes(unscaled: int) -> bytes:
-    """Two's complement, big-endian, in as few bytes as can be."""
+    """Encodes an integer as minimal big-endian two's complement."""
     return unscaled.to_bytes(max(unscaled, ~unscaled).bit_length() // 8 + 1, "big", signed=True)
 
 
@@ -27,7 +27,7 @@ def scaled(value: Decimal, scale: Optional[int]) -> Any:
 
     sign, digits, exponent = value.as_tuple()
     if not isinstance(exponent, int):
-        raise ValueError(f"{value} is non-finite: it has no digits")
+        raise ValueError(f"{value} is non-finite and cannot be encoded")
     scale = -exponent if scale is None else scale
     exact = Decimal((sign, digits, exponent + scale))
     if exact != exact.to_integral_value():

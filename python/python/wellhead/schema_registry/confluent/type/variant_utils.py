@@ -1,8 +1,9 @@
-"""Values of any type in Parquet's Variant encoding: read where they lie, built, and as JSON.
+"""Reads and builds values in Parquet's Variant encoding, and converts them to and from JSON.
 
-A variant is two strings of bytes: `metadata` has the keys of all its objects, `value` the rest. A
-value's first byte has its kind in the lowest two bits; the others say more about it. Numbers are
-little-endian. Bytes that are no variant raise VariantError when the wrong part is reached."""
+A variant is two byte strings: `metadata` holds the object keys, and `value` holds the rest. The
+lowest two bits of a value's first byte are its basic type. Numbers are little-endian. Decoding is
+lazy, so malformed bytes raise VariantError only when they are reached.
+"""
 
 import base64
 import datetime
@@ -27,7 +28,7 @@ __all__ = [
 
 
 class VariantError(ValueError):
-    """The bytes are no variant, or the value is not of the type that is asked for."""
+    """The variant is malformed, or its value does not have the requested type."""
 
 
 class VariantType(Enum):
@@ -85,7 +86,7 @@ def _text(data: bytes) -> str:
 
 
 class Variant:
-    """The value that begins at `pos`. Its members and elements share its bytes."""
+    """The variant value at `pos`. Its fields and elements share its bytes."""
 
     def __init__(self, value: bytes, metadata: bytes, pos: int = 0) -> None:
         self.value, self.metadata, self.pos = bytes(value), bytes(metadata), pos
@@ -94,7 +95,7 @@ class Variant:
             raise VariantError(f"unsupported variant metadata version: {version}")
 
     def standalone_value_bytes(self) -> bytes:
-        """The bytes of this value alone, for a variant of its own with the same metadata."""
+        """Returns only this value's bytes, which form a variant with the same metadata."""
         _, at, size = self._extent()
         return _part(self.value, self.pos, at + size - self.pos)
 
@@ -124,7 +125,7 @@ class Variant:
         return self._whole(*_WHOLE[:3])
 
     def get_long(self) -> int:
-        """Any whole number; of a date its days, of a time its micro- or nanoseconds."""
+        """Returns an integer value, a date in days, or a time in micro- or nanoseconds."""
         return self._whole(*_WHOLE, *_TIMES)
 
     def get_float(self) -> float:
@@ -158,22 +159,22 @@ class Variant:
         return self._table()[0]
 
     def get_field_by_key(self, key: str) -> Optional["Variant"]:
-        """None where the object has no such member."""
+        """Returns the object's field with this key, or None."""
         fitting = (i for i in range(self.num_object_fields()) if self._key(i) == key)
         return next(map(self._within, fitting), None)
 
     def get_field_at_index(self, idx: int) -> Tuple[str, "Variant"]:
-        """Members are in the order of their keys."""
+        """Returns the object's field at this index. Fields are sorted by key."""
         if not 0 <= idx < self.num_object_fields():
-            raise VariantError(f"the object has no member number {idx}")
+            raise VariantError(f"the object has no field at index {idx}")
         return self._key(idx), self._within(idx)
 
     def get_element_at_index(self, index: int) -> Optional["Variant"]:
-        """None where the array has no such element."""
+        """Returns the array's element at this index, or None."""
         return self._within(index) if 0 <= index < self.num_array_elements() else None
 
     def to_json(self) -> str:
-        """Times are texts of ISO 8601, and bytes of Base64."""
+        """Converts to JSON, with times in ISO 8601 and bytes in Base64."""
         kind = self._extent()[0]
         if kind == "OBJECT":
             members = map(self.get_field_at_index, range(self._table()[0]))
@@ -288,9 +289,10 @@ def _packed(numbers: Iterable[int], size: int) -> bytes:
 
 
 class VariantBuilder:
-    """Makes one variant: a plain value, or what is appended between a `start_` and its `end_`.
+    """Builds one variant: a scalar, or the values appended between `start_*` and `end_*` calls.
 
-    In an object each value follows its `append_key`. `size_limit` is in bytes."""
+    In an object, call `append_key` before each value. `size_limit` is in bytes.
+    """
 
     DEFAULT_SIZE_LIMIT = 16 << 20
 
@@ -338,14 +340,16 @@ class VariantBuilder:
         self._plain("DOUBLE", struct.pack("<d", value))
 
     def append_decimal(self, unscaled: Any, scale: Optional[int] = None) -> None:
-        """A Decimal; or its digits, as an int or as big-endian bytes, and their `scale`."""
+        """Appends a Decimal, or an unscaled value (int or big-endian bytes) with its `scale`."""
         if isinstance(unscaled, Decimal) and unscaled.is_finite() and scale is None:
             sign, digits, exponent = unscaled.as_tuple()
             unscaled, scale = int(Decimal((sign, digits, 0))), -int(exponent)
         elif isinstance(unscaled, (bytes, bytearray)):
             unscaled = int.from_bytes(unscaled, "big", signed=True)
         if not isinstance(unscaled, int) or scale is None or scale < 0:
-            raise VariantError("a finite Decimal is needed, or digits; with no negative scale")
+            raise VariantError(
+                "expected a finite Decimal or an unscaled value, with a non-negative scale"
+            )
         for name, most in _DECIMALS.items():
             if abs(unscaled) < 10**most and scale <= most:
                 data = unscaled.to_bytes(_SIZES[_NAMES.index(name)] - 1, "little", signed=True)
@@ -394,7 +398,7 @@ class VariantBuilder:
     def append_key(self, key: str) -> None:
         keys, values = self._open[-1]
         if keys is None or len(keys) > len(values):
-            raise VariantError("a key is for an object, and one for each value")
+            raise VariantError("append_key must be called inside an object, once per value")
         self._ids.setdefault(key, len(self._ids))
         keys.append(key)
 
@@ -403,7 +407,7 @@ class VariantBuilder:
         if keys is None or len(keys) > len(values):
             raise VariantError("no object is open, or its last key has no value")
         if len(set(keys)) < len(keys):
-            raise VariantError("the object has a key twice")
+            raise VariantError("the object has a duplicate key")
         self._end(keys, values)
 
     def start_array(self) -> None:
@@ -493,7 +497,7 @@ def to_json_string(variant: Variant) -> str:
 
 
 def parse_json(json_str: str) -> Variant:
-    """Whole numbers get the smallest type that holds them, and others are doubles."""
+    """Parses JSON. Integers get the smallest type that fits; other numbers become doubles."""
     builder = VariantBuilder()
     builder._json(json.loads(json_str))
     return builder.build()

@@ -1,1 +1,1 @@
-"""Where the types were before."""
+"""The legacy import path of `confluent.type`."""

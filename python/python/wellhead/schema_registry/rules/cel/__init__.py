@@ -1,1 +1,1 @@
-"""Rules that are expressions of CEL, the Common Expression Language."""
+"""Rules written in CEL, the Common Expression Language."""

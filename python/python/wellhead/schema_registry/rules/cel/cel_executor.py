@@ -1,7 +1,8 @@
-"""`CEL`: a whole message against an expression, which sees it as `message`.
+"""The `CEL` rule type: evaluates an expression with the whole message bound to `message`.
 
-Owns how Python's values become CEL's and back, and that a function which is not there refuses the
-message. `guard ; expression` runs the expression only where the guard is true."""
+`guard ; expression` evaluates the expression only if the guard is true. A rule that calls an
+unsupported function rejects the message.
+"""
 
 import datetime
 import ipaddress
@@ -31,7 +32,7 @@ _HOST = re.compile(rf"(?=.{{1,253}}$)({_PART}\.)*(?!\d+$){_PART}")
 
 
 def to_cel(value: Any, field: Any = None) -> Any:
-    """A value as CEL has it. `field` is Protobuf's member that it is of, or that it is all of."""
+    """Converts a Python value to CEL. `field` is its Protobuf field descriptor, if any."""
     if hasattr(value, "DESCRIPTOR"):
         return _message(value)
     if field is not None and is_map_field(field):
@@ -61,12 +62,12 @@ def to_cel(value: Any, field: Any = None) -> Any:
 
 
 def msg_to_cel(msg: Any) -> Any:
-    """What an expression sees as `message`."""
+    """Converts a message to the CEL variable `message`."""
     return to_cel(msg)
 
 
 def field_value_to_cel(field_ctx: FieldContext, field_value: Any) -> Any:
-    """What an expression sees as `value`."""
+    """Converts a field value to the CEL variable `value`."""
     return to_cel(field_value, field_ctx.field_descriptor)
 
 
@@ -113,7 +114,7 @@ def _mark_asked(tree: Any) -> None:
 
 
 def from_cel(value: Any) -> Any:
-    """The other way."""
+    """Converts a CEL value to Python."""
     if isinstance(value, dict):
         return {str(k): from_cel(v) for k, v in value.items()}
     if isinstance(value, (list, tuple)):
@@ -174,13 +175,13 @@ class CelExecutor(RuleExecutor):
     def transform(self, ctx: RuleContext, message: Any) -> Any:
         if hasattr(message, "DESCRIPTOR") and ctx.rule.kind == RuleKind.TRANSFORM:
             raise SerializationError(
-                f"the rule {ctx.rule.name} makes a new Protobuf message by CEL, which is not "
-                "there; CEL_FIELD changes single members"
+                f"the rule {ctx.rule.name} builds a new Protobuf message with CEL, which is not "
+                "supported; use CEL_FIELD to change fields"
             )
         return self.execute(ctx, message, {"message": msg_to_cel(message)})
 
     def execute(self, ctx: RuleContext, msg: Any, args: Dict[str, Any]) -> Any:
-        """What the rule's expression makes of a value, or says of it."""
+        """Evaluates the rule's guard and expression."""
         guard, semicolon, expression = (ctx.rule.expr or "").partition(";")
         if not semicolon:
             guard, expression = "", guard
@@ -189,13 +190,13 @@ class CelExecutor(RuleExecutor):
         return self.execute_rule(ctx, expression, args)
 
     def execute_rule(self, ctx: RuleContext, expr: str, args: Dict[str, Any]) -> Any:
-        """The value of one expression, which sees `args`."""
+        """Evaluates one expression with the variables in `args`."""
         try:
             return from_cel(self._evaluate(expr, args))
         except NameError as e:
             raise SerializationError(
-                f"the rule {ctx.rule.name} of {ctx.subject} uses what this client does not have, "
-                f"and no rule is left out: {e}"
+                f"the rule {ctx.rule.name} of {ctx.subject} uses a feature that this client does "
+                f"not support: {e}"
             ) from None
 
     def _evaluate(self, text: str, names: Dict[str, Any]) -> Any:
@@ -208,7 +209,9 @@ class CelExecutor(RuleExecutor):
                 self._programs[text] = self._env.program(compiled, functions=self._functions)
             return self._programs[text].evaluate({"now": now, **names})
         except _celpy.CELParseError as e:
-            raise ValueError(f"{text.strip()}: no expression of CEL, at {e.column}") from None
+            raise ValueError(
+                f"{text.strip()}: invalid CEL expression at column {e.column}"
+            ) from None
         except _celpy.CELEvalError as e:
             said = str(e.args[0]).partition(" (in activation")[0]
             if "undeclared reference" in said:
@@ -217,5 +220,5 @@ class CelExecutor(RuleExecutor):
 
     @classmethod
     def register(cls) -> None:
-        """From now on serializers run such rules."""
+        """Registers this executor globally."""
         RuleRegistry.register_rule_executor(cls())

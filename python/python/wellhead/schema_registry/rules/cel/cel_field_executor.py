@@ -1,4 +1,4 @@
-"""`CEL_FIELD`: single members against an expression, which sees one as `value`."""
+"""The `CEL_FIELD` rule type: evaluates an expression with each field bound to `value`."""
 
 from typing import Any
 
@@ -10,7 +10,7 @@ from .cel_executor import CelExecutor, field_value_to_cel, msg_to_cel, to_cel
 
 
 class CelFieldExecutor(FieldRuleExecutor):
-    """Beside `value` there are `name`, `fullName`, `typeName`, `tags` and the record, `message`."""
+    """Expressions can use `value`, `name`, `fullName`, `typeName`, `tags` and `message`."""
 
     def __init__(self) -> None:
         self._executor = CelExecutor()
@@ -36,5 +36,5 @@ class CelFieldExecutor(FieldRuleExecutor):
 
     @classmethod
     def register(cls) -> None:
-        """From now on serializers run such rules."""
+        """Registers this executor globally."""
         RuleRegistry.register_rule_executor(cls())

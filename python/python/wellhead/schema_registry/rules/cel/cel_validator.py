@@ -1,4 +1,4 @@
-"""The rules within a schema as expressions of CEL, which see their value as `this`."""
+"""Inline validation rules in CEL, with the validated value bound to `this`."""
 
 from typing import Any
 
@@ -10,7 +10,7 @@ __all__ = ["CelValidator"]
 
 
 class CelValidator(ValidationRuleExecutor):
-    """An expression gives a boolean, or a text: what is wrong, and "" where nothing is."""
+    """An expression returns a boolean, or an error message that is empty for a valid value."""
 
     def __init__(self) -> None:
         self._cel = CelExecutor()

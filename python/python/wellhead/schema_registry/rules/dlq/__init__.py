@@ -1,1 +1,1 @@
-"""The action `DLQ`: what a rule refuses goes to a topic of dead letters."""
+"""The `DLQ` action, which sends rejected records to a dead-letter topic."""

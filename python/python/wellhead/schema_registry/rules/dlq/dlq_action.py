@@ -1,7 +1,8 @@
-"""`DLQ`, for a rule's `onFailure`: the record goes to another topic, and is refused all the same.
+"""The `DLQ` action for `onFailure`: copies a record to a dead-letter topic, then rejects it.
 
-Owns the bytes and headers of a dead letter, and that members which were to be encrypted are not in
-it. What was being read goes there as it came; what was being written, as JSON."""
+A consumed record is copied as it arrived, and a produced one as JSON. Fields that were to be
+encrypted are redacted.
+"""
 
 # mypy: disable-error-code="import-untyped"
 
@@ -29,7 +30,7 @@ _log = logging.getLogger("wellhead")
 
 
 class FieldRedactionExecutor(FieldRuleExecutor):
-    """`REDACT`: texts and bytes become `<REDACTED>`."""
+    """The `REDACT` rule type: replaces strings and bytes with `<REDACTED>`."""
 
     TYPE = "REDACT"
     REDACTED_STRING = "<REDACTED>"
@@ -47,16 +48,18 @@ class FieldRedactionExecutor(FieldRuleExecutor):
 
     @classmethod
     def register(cls) -> "FieldRedactionExecutor":
-        """From now on serializers run such rules."""
+        """Registers this executor globally."""
         executor = cls()
         RuleRegistry.register_rule_executor(executor)
         return executor
 
 
 class DlqAction(RuleAction):
-    """`conf` has the properties `dlq.*` (docs/guides/schemas.md), and a `producer` or those of one.
+    """Sends rejected records to a dead-letter topic.
 
-    A serializer's `rule_conf` may have `dlq.*` and `producer` as well."""
+    `conf` takes the `dlq.*` properties (docs/guides/schemas.md), and either a `producer` or
+    producer properties. A serializer's `rule_conf` may also set `dlq.*` and `producer`.
+    """
 
     TYPE = "DLQ"
     DLQ_TOPIC = "dlq.topic"
@@ -127,7 +130,7 @@ class DlqAction(RuleAction):
 
     @classmethod
     def register(cls, conf: Optional[Dict[str, Any]] = None) -> "DlqAction":
-        """From now on rules may name it."""
+        """Registers this action globally."""
         action = cls(conf)
         RuleRegistry.register_rule_action(action)
         return action

@@ -1,1 +1,1 @@
-"""Rules that are expressions of JSONata."""
+"""Rules written in JSONata."""

@@ -1,4 +1,4 @@
-"""`JSONATA`: the whole message through an expression, mostly from one version to another."""
+"""The `JSONATA` rule type: transforms a whole message, usually between schema versions."""
 
 # mypy: disable-error-code="import-untyped"
 
@@ -27,5 +27,5 @@ class JsonataExecutor(RuleExecutor):
 
     @classmethod
     def register(cls) -> None:
-        """From now on serializers run such rules."""
+        """Registers this executor globally."""
         RuleRegistry.register_rule_executor(cls())
