@@ -1,5 +1,5 @@
-//! The base of `wellhead.AdminClient`: each call blocks up to its timeout and returns plain tuples,
-//! lists and KafkaErrors, out of which the Python side makes its classes.
+//! The native base of `wellhead.AdminClient`. Each call blocks up to its timeout and returns plain
+//! tuples, lists and `KafkaError`s, from which the Python layer builds its result classes.
 
 mod security;
 
@@ -20,7 +20,7 @@ use wellhead::{BrokerMetadata, Metadata, OFFSET_INVALID, TopicMetadata, TopicPar
 use wellhead_base::env::{Clock, SystemClock};
 use wellhead_base::{Error, Result};
 
-/// What became of one item: its error, or its value.
+/// The name of one item of a request, with its error or its value.
 type ItemResult<T> = (String, Option<Py<KafkaError>>, Option<T>);
 type NodeTuple = (i32, String, i32, Option<String>);
 type ResourceTuple = (i8, String);
@@ -124,13 +124,13 @@ fn entry(e: ConfigEntry) -> ConfigEntryTuple {
 #[pyclass(name = "_Admin", module = "wellhead._wellhead", frozen)]
 pub struct Admin {
     engine: ForkGuard<wellhead::Admin>,
-    /// What goes wrong beside the calls, for `error_cb`; None when nobody asked. Bounded: the
-    /// channel drops what nobody fetches.
+    /// Errors for `error_cb` that belong to no call; `None` without a callback. Errors are dropped
+    /// while the channel is full.
     background_errors: Option<Mutex<Receiver<Error>>>,
     closed: AtomicBool,
 }
 
-/// Troubles that wait for `error_cb`; while it does not return, more are not told.
+/// The most errors that may wait for `error_cb`.
 const BACKGROUND_ERRORS_MAX: usize = 100;
 
 impl Admin {
@@ -138,7 +138,7 @@ impl Admin {
         let engine = ForkGuard::new(engine.map_err(|e| errors::raise(&e))?);
         Py::new(py, Self { engine, background_errors: None, closed: AtomicBool::new(false) })
     }
-    /// Runs `work` on the engine's admin with an eye on signals.
+    /// Runs `work` on the admin client, checking for signals while it waits.
     fn run<T: Send + 'static>(
         &self,
         py: Python<'_>,
@@ -173,8 +173,8 @@ impl Admin {
             closed: AtomicBool::new(false),
         })
     }
-    /// Waits a moment for what goes wrong beside the calls; None: the client is closed, or the
-    /// interpreter is ending.
+    /// Waits briefly for background errors. Returns `None` once the client is closed or the
+    /// interpreter is shutting down.
     fn next_troubles(&self, py: Python<'_>) -> PyResult<Option<Vec<Py<KafkaError>>>> {
         let Some(troubles) = &self.background_errors else { return Ok(None) };
         if !self.engine.in_owning_process()
@@ -190,13 +190,12 @@ impl Admin {
         });
         found.iter().map(|e| errors::to_kafka_error(py, e)).collect::<PyResult<_>>().map(Some)
     }
-    /// What this client can tell about itself, as librdkafka's JSON. There an admin client is a
-    /// producer.
+    /// Statistics in librdkafka's JSON format, which reports an admin client as a producer.
     fn stats(&self) -> PyResult<String> {
         self.engine.check("AdminClient")?;
         Ok(self.engine.get().stats().json("producer", SystemClock::default().wall_ms()))
     }
-    /// How long brokers' quotas made it wait since the last call: (broker, its id, seconds).
+    /// Throttle times since the last call, as (broker, broker id, seconds).
     fn quotas(&self) -> PyResult<Vec<(String, i32, f64)>> {
         self.engine.check("AdminClient")?;
         Ok(self
@@ -207,13 +206,13 @@ impl Admin {
             .map(|q| (q.broker, q.node, f64::from(q.ms) / 1000.0))
             .collect())
     }
-    /// What it logs in with from the next connection on.
+    /// Sets the SASL credentials for new connections.
     fn _set_credentials(&self, user: &str, password: &str) -> PyResult<()> {
         self.engine.check("AdminClient")?;
         self.engine.get().set_credentials(user, password);
         Ok(())
     }
-    /// The token that it shows from the next connection on; its end in seconds since 1970.
+    /// Sets the OAuth token for new connections. `expires` is in Unix seconds.
     fn _set_token(
         &self,
         value: String,
@@ -294,7 +293,7 @@ impl Admin {
         let done = self.run(py, move |a| a.delete_records(&before, timeout))?;
         types::list(py, &done)
     }
-    /// Each partition with the error that kept its leader from being elected, if one did.
+    /// Returns each partition with its election error, if any.
     fn elect_leaders<'py>(
         &self,
         py: Python<'py>,
@@ -322,7 +321,7 @@ impl Admin {
         let list = self.run(py, move |a| a.describe_topics(&strs(&topics), timeout))?;
         list.iter().map(|t| topic_to_py(py, t)).collect()
     }
-    /// What this client may do with each topic, as bits.
+    /// The authorized operations for each topic, as a bit set.
     fn topic_operations(
         &self,
         py: Python<'_>,
@@ -559,7 +558,7 @@ impl Admin {
             .map(security::binding)
             .collect())
     }
-    /// (error, bindings that are gone) for each filter, in their order.
+    /// Returns (error, deleted bindings) for each filter, in order.
     fn delete_acls(
         &self,
         py: Python<'_>,
@@ -570,7 +569,7 @@ impl Admin {
         let timeout = wait::seconds(Some(timeout));
         security::deleted(py, self.run(py, move |a| a.delete_acls(&filters, timeout))?)
     }
-    /// Credentials as (mechanism, iterations) by user; None: of all users that have some.
+    /// Returns (mechanism, iterations) pairs per user. `None` selects all users.
     fn describe_scram(
         &self,
         py: Python<'_>,

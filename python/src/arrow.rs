@@ -1,5 +1,5 @@
-//! Records to Arrow columns, and the Arrow C capsules. The capsules own what they hold: if nobody
-//! takes it out, it is released with the capsule.
+//! Converts records to Arrow columns and exports them through the Arrow PyCapsule interface. A
+//! capsule releases its data unless a consumer has taken ownership.
 
 use crate::errors;
 use arrow_array::builder::{ArrayBuilder, BinaryBuilder, StringBuilder};
@@ -17,8 +17,7 @@ use std::sync::Arc;
 use wellhead::{RecordRef, RecordSet};
 use wellhead_base::Code;
 
-/// Offsets into a binary column are 32 bits: a chunk ends before its keys, or its values, or its
-/// headers pass this.
+/// Binary columns have 32-bit offsets, so a chunk is split before its data exceeds this size.
 const CHUNK_BYTES_MAX: usize = 1 << 30;
 
 /// The records `from..to` of a set.
@@ -57,8 +56,7 @@ pub fn schema() -> Schema {
     ])
 }
 
-/// A column of bytes that may be missing. Several short passes, each of which the compiler makes
-/// tight, are quicker than one.
+/// Builds a nullable binary column. Several simple passes optimize better than a single one.
 fn bytes_column<'a, I: Iterator<Item = Option<&'a [u8]>>>(
     rows: usize,
     bytes: usize,
@@ -71,7 +69,7 @@ fn bytes_column<'a, I: Iterator<Item = Option<&'a [u8]>>>(
     if bytes == 0 {
         offsets.resize(rows + 1, 0);
     } else {
-        // A chunk ends before its bytes pass what an offset can say.
+        // `CHUNK_BYTES_MAX` keeps the offsets within `i32`.
         offsets.extend(values().scan(0, |end, v| {
             *end += v.map_or(0, <[u8]>::len) as i32;
             Some(*end)
@@ -168,7 +166,7 @@ fn column_bytes(set: &RecordSet) -> usize {
     set.topic.len() * set.len() + set.key_bytes() + set.value_bytes() + headers
 }
 
-/// The records as columns, in as many chunks as the offsets of a column need (nearly always one).
+/// Converts records to columns, split at `CHUNK_BYTES_MAX`.
 fn chunks(parts: &[RecordRange], schema: &Arc<Schema>) -> Result<Vec<RecordBatch>, ArrowError> {
     let (mut out, mut sets, mut remaining) =
         (Vec::with_capacity(1), Vec::with_capacity(parts.len()), CHUNK_BYTES_MAX);

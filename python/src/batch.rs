@@ -1,6 +1,5 @@
-//! `Batch`: records of a consumer as columns. Holds the fetched batches they lie in; columns are
-//! made when they are asked for through `__arrow_c_stream__`, and what is handed out then lives on
-//! its own, also after the batch and the consumer are gone.
+//! `Batch`: consumed records in columnar form. It references the fetched record sets and builds
+//! columns on demand in `__arrow_c_stream__`. Exported columns outlive the batch and the consumer.
 
 use crate::arrow::{self, RecordRange};
 use crate::handle::ConsumerHandle;
@@ -12,13 +11,13 @@ use pyo3::types::{PyBytes, PyCapsule, PyList, PySlice, PyType};
 use std::sync::Arc;
 use wellhead::{RecordSet, TopicPartitionOffset};
 
-/// Records of one or more partitions, in the order they were read. Anything that takes the Arrow C
-/// stream interface reads it: `pyarrow.table(batch)`, `polars.DataFrame(batch)`, `duckdb`.
+/// Records from one or more partitions, in the order they were read. Any Arrow consumer can read a
+/// batch: `pyarrow.table(batch)`, `polars.DataFrame(batch)` or DuckDB.
 #[pyclass(module = "wellhead", frozen)]
 pub struct Batch {
     parts: Vec<RecordRange>,
     rows: usize,
-    /// The consumer it came from, to commit; None in another process.
+    /// The consumer that commits this batch; `None` after unpickling.
     handle: Option<Arc<ConsumerHandle>>,
 }
 
@@ -26,7 +25,6 @@ impl Batch {
     pub fn new(parts: Vec<RecordRange>, handle: Option<Arc<ConsumerHandle>>) -> Self {
         Self { rows: parts.iter().map(|p| p.to - p.from).sum(), parts, handle }
     }
-    /// The records `from..to` of all.
     fn slice(&self, from: usize, to: usize) -> Self {
         let (mut parts, mut at) = (Vec::new(), 0);
         for p in &self.parts {
@@ -43,7 +41,7 @@ impl Batch {
         }
         Self::new(parts, self.handle.clone())
     }
-    /// Per partition the offset after its last record here.
+    /// The offset after the last record of each partition.
     fn next_offsets(&self) -> Vec<TopicPartitionOffset> {
         let mut out: Vec<TopicPartitionOffset> = Vec::new();
         for part in &self.parts {
@@ -68,7 +66,7 @@ impl Batch {
 
 type PickledRange<'py> = (String, i32, Bound<'py, PyBytes>);
 
-/// What a batch is asked for in brackets.
+/// The argument of `batch[...]`.
 #[derive(FromPyObject)]
 enum BatchIndex<'py> {
     #[pyo3(annotation = "int")]
@@ -79,7 +77,7 @@ enum BatchIndex<'py> {
 
 #[pymethods]
 impl Batch {
-    /// What pickling kept: per part the topic, the partition and the records as Kafka's batches.
+    /// Rebuilds a pickled batch from (topic, partition, Kafka record batches) tuples.
     #[new]
     fn unpickled(parts: Vec<(String, i32, Vec<u8>)>) -> PyResult<Self> {
         let mut out = Vec::new();
@@ -94,7 +92,7 @@ impl Batch {
         }
         Ok(Self::new(out, None))
     }
-    /// A batch may go to another process. Only where it was read can it commit.
+    /// Supports pickling. An unpickled batch cannot commit.
     fn __reduce__<'py>(
         slf: &Bound<'py, Self>,
     ) -> PyResult<(Bound<'py, PyType>, (Vec<PickledRange<'py>>,))> {
@@ -125,8 +123,8 @@ impl Batch {
                 let s = slice.indices(self.rows as isize)?;
                 if s.step != 1 {
                     return Err(PyValueError::new_err(
-                        "a batch is cut in order: batch[a:b]. For other steps take messages() or \
-                         the columns",
+                        "a batch slice cannot have a step: use batch[a:b], or slice \
+                         batch.messages()",
                     ));
                 }
                 return Ok(Bound::new(
@@ -159,13 +157,13 @@ impl Batch {
             .collect();
         PyList::new(py, all)
     }
-    /// Per partition, the offset to commit once these records are dealt with.
+    /// The offsets to commit after these records are processed, one per partition.
     #[pyo3(name = "next_offsets")]
     fn next_offsets_py<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyList>> {
         types::list(py, &self.next_offsets())
     }
-    /// Commits the offsets after these records. Waits for the outcome unless `asynchronous`, and
-    /// raises when any commit was refused.
+    /// Commits the offsets after these records. Unless `asynchronous` is set, waits for the result
+    /// and raises if the commit fails for any partition.
     #[pyo3(
         signature = (asynchronous = false, timeout = -1.0),
         text_signature = "($self, asynchronous=False, timeout=-1.0)"
@@ -178,8 +176,8 @@ impl Batch {
     ) -> PyResult<Option<Bound<'py, PyList>>> {
         let Some(handle) = &self.handle else {
             return Err(errors::closed(
-                "this batch was unpickled and has no consumer: commit where it was read, by \
-                 batch.next_offsets()",
+                "this batch was unpickled and has no consumer: commit batch.next_offsets() on \
+                 the consumer that read it",
             ));
         };
         let engine = handle.engine()?.clone();
@@ -206,7 +204,7 @@ impl Batch {
         py: Python<'py>,
         requested_schema: Option<Bound<'py, PyAny>>,
     ) -> PyResult<Bound<'py, PyCapsule>> {
-        let _ = requested_schema; // a request is a wish; the consumer casts
+        let _ = requested_schema; // The interface allows ignoring it; the consumer casts.
         arrow::stream_capsule(py, &self.parts)
     }
     fn __repr__(&self) -> String {

@@ -1,4 +1,4 @@
-//! The base of `wellhead.Broker`: the engine's broker in this process.
+//! The native base of `wellhead.Broker`, the embedded broker.
 
 use crate::log;
 use crate::wait::{self, ForkGuard, lock};
@@ -46,7 +46,7 @@ impl Broker {
     fn close(&self, py: Python<'_>) -> PyResult<()> {
         let Some(engine) = lock(&self.engine).take() else { return Ok(()) };
         if !engine.in_owning_process() {
-            return Ok(()); // the parent's; forgotten by Kept
+            return Ok(()); // It belongs to the parent process; `ForkGuard` leaks it.
         }
         wait::run_result(py, "", move || engine.get().close())
     }

@@ -1,8 +1,7 @@
-//! The base class of `wellhead.Consumer`. Owns: the class. What comes out of the engine is in
-//! `read`, what the program is told and asked on the way in `events`.
+//! The native base of `wellhead.Consumer`. `read` delivers records, and `events` runs callbacks.
 //!
-//! Records, places and commits are the engine's alone. Nothing is held here across a wait or a
-//! callback, so that whoever is interrupted, moved or closed loses none.
+//! The core client owns all records, positions and commits. This layer buffers nothing across a
+//! wait or a callback, so an interrupt, a seek or a close cannot lose records.
 
 mod events;
 mod read;
@@ -28,7 +27,7 @@ use wellhead_base::Code;
 
 /// The most messages one `consume()` may ask for.
 const CONSUME_MAX: i64 = 1_000_000;
-/// How long `close()` waits for the last commit and the goodbye to the group.
+/// How long `close()` waits for the final commit and for leaving the group.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[pyclass(name = "_Consumer", module = "wellhead._wellhead", subclass, frozen)]
@@ -38,18 +37,17 @@ pub struct Consumer {
     callbacks: Mutex<Callbacks>,
     logger: Mutex<Option<Py<PyAny>>>,
     client_log: OnceLock<log::ClientLog>,
-    /// What `poll()` takes one by one. The engine knows how far, and ends it where the partition is
-    /// sought or given up.
+    /// The batch that `poll()` returns record by record. The core client tracks the position in it,
+    /// and invalidates it on a seek or a revocation.
     borrowed: Mutex<Option<Loan>>,
-    /// Set by every call that answers a rebalance.
+    /// Set by `assign`, `unassign` and their incremental forms.
     rebalance_handled: AtomicBool,
-    /// A coroutine answers a rebalance. Until it has, nothing is given out.
+    /// An async rebalance callback is running. No records are delivered until it finishes.
     rebalance_deferred: AtomicBool,
-    /// No address was given. The log has said so once; every attempt would say it again in a
-    /// message, which confluent-kafka has not.
+    /// The missing address was logged once. Like confluent-kafka, do not also return an error
+    /// message for every connection attempt.
     no_bootstrap_servers: AtomicBool,
-    /// `close()` has begun: a second one, of another thread or of the callback that the first one
-    /// calls, has nothing to do.
+    /// `close()` has begun, so a second call from another thread or a callback does nothing.
     closing: AtomicBool,
 }
 
@@ -83,7 +81,7 @@ impl Consumer {
         Ok(())
     }
 
-    /// The offsets that `commit` and `store_offsets` were called with; None: those stored.
+    /// The offsets passed to `commit` or `store_offsets`. `None` means the stored offsets.
     fn offsets_argument(
         py: Python<'_>,
         message: Option<Bound<'_, PyAny>>,
@@ -170,9 +168,9 @@ impl Consumer {
             .map_err(|_| PyRuntimeError::new_err("Consumer.__init__() was called twice"))
     }
 
-    /// Joins the group for these topics, in place of the former ones; a name that begins with ^ is
-    /// a regular expression. The callbacks take (consumer, partitions) and run inside `poll()`,
-    /// `consume()` or `close()`.
+    /// Subscribes to these topics, replacing any earlier subscription. A name that starts with ^ is
+    /// a regular expression. The rebalance callbacks take (consumer, partitions) and run inside
+    /// `poll()`, `consume()` or `close()`.
     #[pyo3(signature = (topics, on_assign = None, on_revoke = None, on_lost = None))]
     fn subscribe(
         &self,
@@ -218,13 +216,13 @@ impl Consumer {
         py.detach(|| engine.unsubscribe())
             .map_err(|e| errors::raise_with(&e, "Failed to remove subscription"))
     }
-    /// The topics asked for.
+    /// The subscribed topics.
     fn subscription(&self) -> PyResult<Vec<String>> {
         Ok(self.engine()?.subscription())
     }
 
-    /// Reads exactly these partitions. An offset may be OFFSET_BEGINNING, OFFSET_END, OFFSET_STORED
-    /// or a number.
+    /// Replaces the assignment with these partitions. An offset may be OFFSET_BEGINNING,
+    /// OFFSET_END, OFFSET_STORED or a number.
     fn assign(&self, py: Python<'_>, partitions: &Bound<'_, PyAny>) -> PyResult<()> {
         let engine = self.engine()?;
         let partitions = types::extract_offsets(partitions)?;
@@ -232,14 +230,14 @@ impl Consumer {
         py.detach(|| engine.assign(&partitions))
             .map_err(|e| errors::raise_with(&e, "Failed to set assignment"))
     }
-    /// Reads nothing.
+    /// Clears the assignment.
     fn unassign(&self, py: Python<'_>) -> PyResult<()> {
         let engine = self.engine()?;
         self.rebalance_handled.store(true, Ordering::Relaxed);
         py.detach(|| engine.unassign())
             .map_err(|e| errors::raise_with(&e, "Failed to remove assignment"))
     }
-    /// Reads these partitions, too.
+    /// Adds these partitions to the assignment.
     fn incremental_assign(&self, py: Python<'_>, partitions: &Bound<'_, PyAny>) -> PyResult<()> {
         let engine = self.engine()?;
         let partitions = types::extract_offsets(partitions)?;
@@ -247,7 +245,7 @@ impl Consumer {
         py.detach(|| engine.incremental_assign(&partitions))
             .map_err(|e| errors::raise_with(&e, "Failed to incremental assign"))
     }
-    /// Reads these partitions no longer.
+    /// Removes these partitions from the assignment.
     fn incremental_unassign(&self, py: Python<'_>, partitions: &Bound<'_, PyAny>) -> PyResult<()> {
         let engine = self.engine()?;
         let partitions = types::partitions(partitions)?;
@@ -255,7 +253,7 @@ impl Consumer {
         py.detach(|| engine.incremental_unassign(&partitions))
             .map_err(|e| errors::raise_with(&e, "Failed to incremental unassign"))
     }
-    /// The partitions being read.
+    /// The assigned partitions.
     fn assignment<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyList>> {
         let list: Vec<_> =
             self.engine()?.assignment().iter().map(|t| t.at(wellhead::OFFSET_INVALID)).collect();
@@ -269,27 +267,24 @@ impl Consumer {
     fn rebalance_protocol(&self) -> PyResult<&'static str> {
         Ok(self.engine()?.rebalance_protocol())
     }
-    /// Tells that a coroutine answers the rebalance that is being handled: `_answer` comes when it
-    /// has ended.
+    /// Defers the current rebalance to a coroutine, which calls `_answer` when it finishes.
     fn _defer(&self) {
         self.rebalance_deferred.store(true, Ordering::Relaxed);
     }
-    /// The end of a coroutine that `_defer` told of. Gives the default answer, unless assign or the
-    /// like came first.
+    /// Completes a deferred rebalance, with the default assignment unless the callback set one.
     fn _answer(&self, py: Python<'_>, revoke: bool, partitions: &Bound<'_, PyAny>) -> PyResult<()> {
         self.rebalance_deferred.store(false, Ordering::Relaxed);
         let partitions = types::extract_offsets(partitions)?;
         self.apply_default_assignment(py, revoke, &partitions)
     }
 
-    /// The next message, or None after `timeout` seconds (negative: never). A message may stand for
-    /// an error: look at its `error()`.
+    /// Returns the next message, or None after `timeout` seconds (negative: no timeout). Check the
+    /// message's `error()` before using it.
     #[pyo3(signature = (timeout = Seconds(-1.0)), text_signature = "($self, timeout=-1.0)")]
     fn poll(slf: &Bound<'_, Self>, timeout: Seconds) -> PyResult<Option<Message>> {
         read::poll(slf, timeout.0)
     }
-    /// Up to `num_messages` messages, waiting up to `timeout` seconds (negative: for ever) until
-    /// there are as many.
+    /// Returns `num_messages` messages, or fewer after `timeout` seconds (negative: no timeout).
     #[pyo3(
         signature = (num_messages = 1, timeout = -1.0),
         text_signature = "($self, num_messages=1, timeout=-1.0)"
@@ -316,9 +311,9 @@ impl Consumer {
         read::next_batch(slf, max_rows, timeout, linger)
     }
 
-    // For an event loop, which waits at the descriptor. None: not yet.
+    // Non-blocking calls for an event loop that watches the descriptor. `None` means not ready.
 
-    /// `num_messages` messages, or with `over` those that are there.
+    /// Returns `num_messages` messages, or all available ones if the timeout is `over`.
     fn _consume_now<'py>(
         slf: &Bound<'py, Self>,
         num_messages: i64,
@@ -326,8 +321,8 @@ impl Consumer {
     ) -> PyResult<Option<Bound<'py, PyList>>> {
         read::consume_now(slf, check_num_messages(num_messages)?, over)
     }
-    /// The next message of an iteration: errors that pass are told, others raised. Also None when
-    /// the consumer is closed.
+    /// The next message for an iterator; `None` also if the consumer is closed. Transient errors
+    /// are reported, and others are raised.
     fn _next_now(slf: &Bound<'_, Self>) -> PyResult<Option<Message>> {
         read::next_now(slf)
     }
@@ -335,14 +330,14 @@ impl Consumer {
     fn _some_now(slf: &Bound<'_, Self>) -> PyResult<Option<bool>> {
         Ok(read::has_records_now(slf, 1)?.then_some(true))
     }
-    /// A batch of `max_rows` records, or with `over` of those that are there.
+    /// Returns `max_rows` records, or all available ones if the timeout is `over`.
     fn _batch_now(slf: &Bound<'_, Self>, max_rows: usize, over: bool) -> PyResult<Option<Batch>> {
         read::batch_now(slf, max_rows, over)
     }
 
-    /// Commits `message`'s offset + 1, or `offsets`, or (neither given) what was read.
-    /// Asynchronously: returns None, the outcome comes to the `on_commit` callback. Else waits, and
-    /// raises when the commit of any partition was refused.
+    /// Commits `message`'s offset + 1, or `offsets`, or by default the stored offsets. An
+    /// asynchronous commit returns None and reports to `on_commit`. A synchronous one waits, and
+    /// raises if the commit fails for any partition.
     #[pyo3(
         signature = (message = None, offsets = None, asynchronous = true, timeout = -1.0),
         text_signature = "($self, message=None, offsets=None, asynchronous=True, timeout=-1.0)"
@@ -367,8 +362,8 @@ impl Consumer {
         })?;
         Ok(Some(types::list(py, &done)?))
     }
-    /// Sets what the next commit commits: `message`'s offset + 1, or `offsets`. Without
-    /// enable.auto.offset.store=false that stands until the next message is returned.
+    /// Stores `message`'s offset + 1, or `offsets`, for the next commit. Unless
+    /// enable.auto.offset.store is false, the next returned message overwrites the stored offset.
     #[pyo3(signature = (message = None, offsets = None))]
     fn store_offsets(
         &self,
@@ -382,7 +377,7 @@ impl Consumer {
         };
         engine.store_offsets(&chosen).map_err(|e| errors::raise_with(&e, "StoreOffsets failed"))
     }
-    /// What the group committed for these partitions.
+    /// Returns the group's committed offsets for these partitions.
     #[pyo3(
         signature = (partitions, timeout = -1.0),
         text_signature = "($self, partitions, timeout=-1.0)"
@@ -410,7 +405,7 @@ impl Consumer {
         let engine = self.engine()?;
         types::list(py, &engine.position(&types::partitions(partitions)?))
     }
-    /// Goes on reading this partition at its offset.
+    /// Moves the position of this partition to its `offset`.
     #[pyo3(signature = (partition, timeout = 30.0))]
     fn seek(&self, py: Python<'_>, partition: &Bound<'_, PyAny>, timeout: f64) -> PyResult<()> {
         let (engine, timeout) = (self.engine()?.clone(), wait::seconds(Some(timeout)));
@@ -418,7 +413,7 @@ impl Consumer {
         let doing = format!("Failed to seek to offset {}", t.offset);
         wait::run_result(py, &doing, move || engine.seek(&t.tp(), t.offset, timeout))
     }
-    /// Reads these partitions no further until `resume()`.
+    /// Stops consuming these partitions until `resume()`.
     fn pause(&self, partitions: &Bound<'_, PyAny>) -> PyResult<()> {
         self.engine()?
             .pause(&types::partitions(partitions)?)
@@ -429,8 +424,8 @@ impl Consumer {
             .resume(&types::partitions(partitions)?)
             .map_err(|e| errors::raise_with(&e, "Failed to resume partitions"))
     }
-    /// (first offset, next offset) of a partition; with `cached` as the last fetch said, without
-    /// asking.
+    /// Returns a partition's (low, high) watermarks. With `cached`, uses the last fetch response
+    /// instead of querying the broker.
     #[pyo3(
         signature = (partition, timeout = -1.0, cached = false),
         text_signature = "($self, partition, timeout=-1.0, cached=False)"
@@ -471,7 +466,7 @@ impl Consumer {
         })?;
         types::list(py, &list)
     }
-    /// The member id that the group gave, or None.
+    /// The member ID assigned by the group coordinator, or None.
     fn memberid(&self) -> PyResult<Option<String>> {
         Ok(Some(self.engine()?.member_id()).filter(|m| !m.is_empty()))
     }
@@ -508,12 +503,12 @@ impl Consumer {
         !self.is_open()
     }
 
-    /// What it logs in with from the next connection on.
+    /// Sets the SASL credentials for new connections.
     fn _set_credentials(&self, user: &str, password: &str) -> PyResult<()> {
         self.engine()?.set_credentials(user, password);
         Ok(())
     }
-    /// The token that it shows from the next connection on; its end in seconds since 1970.
+    /// Sets the OAuth token for new connections. `expires` is in Unix seconds.
     fn _set_token(
         &self,
         value: String,
@@ -524,8 +519,8 @@ impl Consumer {
         self.engine()?.set_token(token).map_err(|e| errors::raise(&e))
     }
 
-    /// Commits what was read (enable.auto.commit), leaves the group and ends the consumer. An
-    /// `on_revoke` callback is called first.
+    /// Calls `on_revoke`, commits offsets (with enable.auto.commit), leaves the group and closes
+    /// the consumer.
     fn close(slf: &Bound<'_, Self>) -> PyResult<()> {
         let (me, py) = (slf.get(), slf.py());
         if !me.claim_close()? {
@@ -536,8 +531,8 @@ impl Consumer {
         me.serve_final_commits(slf)?;
         called
     }
-    /// An exception ended the work on what `consume()` gave: it is not done when the consumer
-    /// closes next.
+    /// Marks the records from `consume()` as unprocessed after an exception, so that closing does
+    /// not commit them.
     fn _work_failed(&self) -> PyResult<()> {
         self.engine()?.work_failed();
         Ok(())
@@ -547,11 +542,11 @@ impl Consumer {
     fn _begin_close(slf: &Bound<'_, Self>) -> PyResult<()> {
         if slf.get().claim_close()? { slf.get().revoke_on_close(slf) } else { Ok(()) }
     }
-    /// Ends it. No callback runs: also at the interpreter's end.
+    /// Closes the client without running callbacks, which is safe during interpreter shutdown.
     fn _end(&self, py: Python<'_>, timeout: f64) -> PyResult<()> {
         self.close_engine(py, wait::seconds(Some(timeout)))
     }
-    /// What a consumer that was ended has still to tell.
+    /// Runs the remaining commit callbacks of a closed consumer.
     fn _last(slf: &Bound<'_, Self>) -> PyResult<()> {
         slf.get().serve_final_commits(slf)
     }
@@ -579,7 +574,6 @@ impl Consumer {
     }
 }
 
-/// How many messages `consume()` is asked for.
 fn check_num_messages(num_messages: i64) -> PyResult<usize> {
     if (0..=CONSUME_MAX).contains(&num_messages) {
         return Ok(num_messages as usize);
@@ -588,13 +582,13 @@ fn check_num_messages(num_messages: i64) -> PyResult<usize> {
 }
 
 impl Consumer {
-    /// Whether this call is the one that closes it.
+    /// Returns true for the one caller that should close the consumer.
     fn claim_close(&self) -> PyResult<bool> {
         let Some(handle) = self.handle.get() else { return Ok(false) };
         handle.engine.check("Consumer")?;
         Ok(!handle.closed.load(Ordering::SeqCst) && !self.closing.swap(true, Ordering::SeqCst))
     }
-    /// Lets the program do what it does when partitions go.
+    /// Calls `on_revoke` for the current assignment.
     fn revoke_on_close(&self, slf: &Bound<'_, Self>) -> PyResult<()> {
         let engine = self.engine()?;
         let Some(callback) =
@@ -610,13 +604,13 @@ impl Consumer {
         }
         callback.call1(slf.py(), (slf, types::list(slf.py(), &held)?)).map(|_| ())
     }
-    /// Ends the object for the end of the program; the engine's consumer is still to be closed.
+    /// Marks this object closed at exit, and returns the core consumer for the caller to close.
     pub fn take_for_shutdown(&self) -> Option<wellhead::Consumer> {
         let handle = self.handle.get().filter(|h| h.engine.in_owning_process())?;
         (!handle.closed.swap(true, Ordering::SeqCst)).then(|| handle.engine.get().clone())
     }
 
-    /// What the engine had to say about this consumer, to its logger.
+    /// Forwards this consumer's queued log lines to its logger.
     fn serve_log(&self, py: Python<'_>) -> PyResult<()> {
         self.client_log.get().map_or(Ok(()), |voice| voice.serve(py, &self.logger))
     }
@@ -630,7 +624,7 @@ impl Consumer {
         let engine = handle.engine.get().clone();
         wait::run_result(py, "Failed to close", move || engine.close(timeout))
     }
-    /// Outcomes of commits that came while it closed. Other news is nobody's any more.
+    /// Reports the commits that completed during the close, and discards other events.
     fn serve_final_commits(&self, slf: &Bound<'_, Self>) -> PyResult<()> {
         let Some(handle) = self.handle.get().filter(|h| h.engine.in_owning_process()) else {
             return Ok(());

@@ -1,7 +1,6 @@
-//! `COPY (SELECT ...) TO 'out.parquet'` in the words of DataFusion of PyPI.
+//! Translates `COPY (SELECT ...) TO 'out.parquet'` to DataFusion's SQL syntax and option names.
 //!
-//! Owns: which format a file's name or an option says, and what DataFusion calls the options. The
-//! command's own engine is told the same by `wellhead_query`, without a text between.
+//! The standalone command applies the same options through `wellhead_query`, without SQL text.
 
 use sqlparser::ast::{CopyOption, CopySource, CopyTarget, Statement, Value};
 use std::path::Path;
@@ -11,7 +10,7 @@ use wellhead_base::{Error, Result};
 /// `wellhead_export`.
 pub type RenderedStatement = (String, Option<String>);
 
-/// A statement's text; of another statement than COPY it is the statement's own.
+/// Renders a statement as SQL. Only COPY is translated.
 pub fn render(statement: &Statement, escape_formulas: bool) -> Result<RenderedStatement> {
     let Statement::Copy { source, to, target, options, .. } = statement else {
         return Ok((statement.to_string(), None));
@@ -23,7 +22,7 @@ pub fn render(statement: &Statement, escape_formulas: bool) -> Result<RenderedSt
     };
     if !to {
         return Err(Error::invalid_arg(format!(
-            "a file comes into a topic by wellhead.load({filename:?})"
+            "COPY FROM is not supported: use wellhead.load({filename:?})"
         )));
     }
     let quoted = |s: &str| Value::SingleQuotedString(s.to_owned()).to_string();
@@ -40,8 +39,8 @@ pub fn render(statement: &Statement, escape_formulas: bool) -> Result<RenderedSt
             CopyOption::Null(n) => given.push(("null_value", n.clone())),
             other => {
                 return Err(Error::invalid_arg(format!(
-                    "COPY does not know {other}: its options are FORMAT, HEADER, DELIMITER, NULL \
-                     and ESCAPE_FORMULAS"
+                    "unknown COPY option {other}: the options are FORMAT, HEADER, DELIMITER, \
+                     NULL and ESCAPE_FORMULAS"
                 )));
             }
         }
@@ -58,8 +57,8 @@ pub fn render(statement: &Statement, escape_formulas: bool) -> Result<RenderedSt
         "json" | "jsonl" | "ndjson" => "JSON",
         _ => {
             return Err(Error::invalid_arg(format!(
-                "{filename} ends in no format that is written: csv, tsv, json or parquet; or add \
-                 (FORMAT csv)"
+                "unknown output format for {filename}: use the extension csv, tsv, json or \
+                 parquet, or add (FORMAT csv)"
             )));
         }
     };

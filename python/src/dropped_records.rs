@@ -1,7 +1,5 @@
-//! What readings that belong to no program left out: of a topic as a table, and of a file.
-//!
-//! Owns: where the last reading's counts stand until somebody asks, and that the log has them. They
-//! come from threads that know nothing of Python.
+//! Stores and logs the dropped-record report of the last scan of a topic or file. Scans may finish
+//! on non-Python threads.
 
 use crate::log;
 use crate::wait::lock;
@@ -11,13 +9,13 @@ use std::sync::Mutex;
 use wellhead::streams::run;
 
 #[pyclass(name = "_Told", module = "wellhead._wellhead", frozen)]
-pub struct Told {
+pub struct ScanReport {
     log_warnings: bool,
     last: Mutex<run::Told>,
 }
 
-impl Told {
-    /// A reading has ended.
+impl ScanReport {
+    /// Stores the report of a finished scan.
     pub fn store(&self, dropped: run::Told) {
         if self.log_warnings {
             dropped.entries().iter().for_each(|e| tracing::warn!("{e}"));
@@ -27,8 +25,8 @@ impl Told {
 }
 
 #[pymethods]
-impl Told {
-    /// `aloud`: the logger `wellhead` has it too.
+impl ScanReport {
+    /// With `aloud`, reports are also logged to the `wellhead` logger.
     #[new]
     fn new(aloud: bool) -> Self {
         log::install_subscriber();

@@ -1,6 +1,5 @@
-//! Errors on the Python side. Owns: the exception `KafkaException`, and how the engine's errors
-//! become the `KafkaError` that it carries. Does not own: that class, which is Python's
-//! (`wellhead/_errors.py` says why), nor the table of codes (`base`).
+//! Defines `KafkaException`, and converts core errors to the `KafkaError` that it carries.
+//! `KafkaError` itself is a Python class; `wellhead/_errors.py` explains why.
 
 use crate::exit;
 use pyo3::exceptions::{PyBufferError, PyException, PyRuntimeError};
@@ -14,7 +13,7 @@ create_exception!(
     wellhead,
     KafkaException,
     PyException,
-    "Raised when an operation fails; `args[0]` is the KafkaError that tells why."
+    "Raised when an operation fails. `args[0]` is the KafkaError with the cause."
 );
 
 /// The exception that carries `e`.
@@ -42,7 +41,7 @@ pub fn raise_code(code: Code, text: &str) -> PyErr {
     raise(&Error::new(code, text))
 }
 
-/// What Python programs expect of a full queue.
+/// The `BufferError` that confluent-kafka raises for a full queue.
 pub fn queue_full() -> PyErr {
     PyBufferError::new_err(Code::QUEUE_FULL.description())
 }
@@ -52,11 +51,10 @@ pub fn closed(what: &str) -> PyErr {
     PyRuntimeError::new_err(what.to_owned())
 }
 
-/// What confluent-kafka says when a client that is closed, or was never made, is asked for
-/// metadata.
+/// confluent-kafka's message for a metadata request on a closed or uninitialized client.
 pub const HANDLE_CLOSED: &str = "Handle has been closed";
 
-/// The text of an error that says more than its code.
+/// The error's message, unless it only repeats the code's description.
 fn reason(e: &Error) -> Option<String> {
     (e.message() != e.code.description()).then(|| e.message().to_owned())
 }
@@ -68,7 +66,7 @@ fn new_kafka_error(
     fatal: bool,
     retriable: bool,
 ) -> PyResult<Py<KafkaError>> {
-    // Programs look for the one code of all that ends a client; what it was stands in the text.
+    // Applications check for the single code `_FATAL`, so the original code goes into the text.
     let (code, text) = if fatal && code != Code::FATAL {
         (
             Code::FATAL,
@@ -77,8 +75,7 @@ fn new_kafka_error(
     } else {
         (code, text)
     };
-    // A topic that is not there stays so until somebody makes it: who calls until it is no such
-    // error would call for ever.
+    // An unknown topic stays unknown until it is created, so a retry loop could run forever.
     let retriable = retriable && code != Code::UNKNOWN_TOPIC_OR_PART;
     let made =
         py.get_type::<KafkaError>().call1((i32::from(code.get()), text, fatal, retriable))?;
@@ -90,7 +87,6 @@ pub fn to_kafka_error(py: Python<'_>, e: &Error) -> PyResult<Py<KafkaError>> {
     new_kafka_error(py, e.code, reason(e), e.fatal, e.retriable())
 }
 
-/// An error object with another text.
 pub fn kafka_error_with_text(
     py: Python<'_>,
     code: Code,
@@ -99,7 +95,7 @@ pub fn kafka_error_with_text(
     new_kafka_error(py, code, text, false, code.retriable())
 }
 
-/// What an error object says: a KafkaError, or what a program put in its place.
+/// The message of a `KafkaError`, or of any object that the application set as the error.
 pub fn text(e: &Bound<'_, PyAny>) -> PyResult<String> {
     if e.is_instance_of::<KafkaError>() {
         e.call_method0("str")?.extract()

@@ -1,5 +1,4 @@
-//! The marks that the program is over and that the interpreter is ending. Does not own: what
-//! becomes of the clients then (`end`).
+//! Tracks application exit and interpreter finalization. `shutdown` closes the clients.
 
 use pyo3::prelude::*;
 use std::sync::OnceLock;
@@ -8,23 +7,22 @@ use std::thread::ThreadId;
 
 static FINALIZING: AtomicBool = AtomicBool::new(false);
 
-/// The interpreter begins to end: whoever waits for the engine gives up.
+/// Makes all threads that wait for the core stop waiting.
 pub fn begin_finalizing() {
     FINALIZING.store(true, Ordering::SeqCst);
 }
 
-/// The thread that ends everything, once the program is over.
+/// The thread that closes the clients at exit.
 static SHUTDOWN_THREAD: OnceLock<ThreadId> = OnceLock::new();
 
-/// Called before the program's clients are closed at its end.
+/// Called at exit, before the clients are closed.
 #[pyfunction]
 pub fn _leaving() {
     let _ = SHUTDOWN_THREAD.set(std::thread::current().id());
 }
 
-/// Does not come back when the program is over: a daemon thread that still polls is not told that
-/// its client was closed, since nobody closed it. Python itself stops such threads in the same way,
-/// a moment later.
+/// Parks this thread forever during exit, so that a polling daemon thread gets no error about a
+/// client that the application never closed. Python stops such threads the same way soon after.
 pub fn park_if_exiting() {
     if SHUTDOWN_THREAD.get().is_some_and(|thread| *thread != std::thread::current().id()) {
         Python::attach(|py| {
@@ -37,7 +35,6 @@ pub fn park_if_exiting() {
     }
 }
 
-/// Whether the interpreter has begun to end.
 pub fn is_finalizing() -> bool {
     FINALIZING.load(Ordering::Relaxed)
 }

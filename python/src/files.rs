@@ -1,9 +1,9 @@
-//! Files as tables that another engine reads: `FROM 'orders.csv'`.
+//! Exposes files as Arrow streams for an external query engine: `FROM 'orders.csv'`.
 //!
-//! Owns: that the files of a name are one stream, read anew each time. What a file is like is found
-//! out by `wellhead-files`.
+//! All files that match a name form one stream, which each scan reads again. `wellhead-files`
+//! infers their format and schema.
 
-use crate::dropped_records::Told;
+use crate::dropped_records::ScanReport;
 use crate::errors;
 use crate::frame::Frame;
 use crate::wait::lock;
@@ -20,27 +20,27 @@ use wellhead::streams::run::told::{Example, Fate};
 use wellhead_base::{Code, Error, Result};
 use wellhead_files::{Part, Progress, ReadOptions, Together};
 
-/// The files of a name or a pattern as one table, with some of its columns.
+/// A projection of the files that match a path or glob pattern.
 #[pyclass(name = "_Files", module = "wellhead._wellhead", frozen)]
 pub struct Files {
     table: Arc<Together>,
     columns: Vec<usize>,
     schema: SchemaRef,
-    dropped: Py<Told>,
-    /// Of the last reading, also of some of the columns: bytes of the files that are read, and the
-    /// one that is being read.
+    dropped: Py<ScanReport>,
+    /// Progress of the last scan, shared among projections: the bytes of finished files, and the
+    /// progress of the current one.
     read: Arc<Mutex<(u64, Progress)>>,
 }
 
 #[pymethods]
 impl Files {
-    /// `options` correct what is found out, by their names in SQL.
+    /// `options` override inferred settings, by their SQL names.
     #[new]
     #[pyo3(signature = (name, told, options = Vec::new()))]
     fn new(
         py: Python<'_>,
         name: &str,
-        told: Py<Told>,
+        told: Py<ScanReport>,
         options: Vec<(String, String)>,
     ) -> PyResult<Self> {
         py.detach(|| {
@@ -53,7 +53,7 @@ impl Files {
         })
         .map_err(|e: Error| PyValueError::new_err(e.message().to_owned()))
     }
-    /// The same files with these columns alone.
+    /// Projects the table to these columns.
     fn select(&self, py: Python<'_>, columns: Vec<String>) -> PyResult<Self> {
         let names = || self.table.fields().iter().map(|f| f.name.as_str());
         let places =
@@ -70,13 +70,12 @@ impl Files {
     fn types(&self) -> Vec<String> {
         self.columns.iter().map(|i| self.table.fields()[*i].ty.to_string()).collect()
     }
-    /// Bytes that the last reading has read, and those of all files.
+    /// The bytes read by the last scan, and the total bytes.
     fn progress(&self) -> (u64, u64) {
         let (before, now) = &*lock(&self.read);
         (before + now.read(), self.table.bytes())
     }
-    /// What could also mean something else: the file, what, as what, and the option that corrects
-    /// it.
+    /// Ambiguous inferences, as (file, setting, value, overriding option).
     fn open(&self) -> Vec<(String, String, String, String)> {
         let all = self.table.understood().iter().filter(|(_, f)| !f.sure);
         all.map(|(path, f)| {
@@ -84,7 +83,7 @@ impl Files {
         })
         .collect()
     }
-    /// The columns' names.
+    /// The estimated size of a decoded row.
     fn row_bytes(&self) -> usize {
         self.table.row_bytes()
     }
@@ -102,7 +101,7 @@ impl Files {
         py: Python<'py>,
         requested_schema: Option<Py<PyAny>>,
     ) -> PyResult<Bound<'py, PyCapsule>> {
-        let _ = requested_schema; // a wish that may be left unheard
+        let _ = requested_schema; // The interface allows ignoring it.
         let rows = FileBatchReader {
             table: self.table.clone(),
             next: 0,
@@ -126,7 +125,7 @@ impl Files {
     fn with_columns(
         table: Arc<Together>,
         columns: Option<Vec<usize>>,
-        dropped: Py<Told>,
+        dropped: Py<ScanReport>,
         read: Arc<Mutex<(u64, Progress)>>,
     ) -> Files {
         let columns = columns.unwrap_or_else(|| (0..table.fields().len()).collect());
@@ -137,13 +136,13 @@ impl Files {
 
 struct FileBatchReader {
     table: Arc<Together>,
-    /// The file behind the one that is read.
+    /// The index of the next file.
     next: usize,
     current: Option<Part>,
     columns: Vec<usize>,
     schema: SchemaRef,
     skipped: run::Told,
-    dropped: Py<Told>,
+    dropped: Py<ScanReport>,
     read: Arc<Mutex<(u64, Progress)>>,
 }
 
@@ -166,7 +165,7 @@ impl FileBatchReader {
             self.current = Some(part);
         }
     }
-    /// Of the file that was read.
+    /// Logs the current file's warnings and counts its unreadable rows.
     fn finish_file(&mut self) {
         let Some(Part { reader, .. }) = self.current.take() else { return };
         for found in reader.found_while_reading() {

@@ -1,9 +1,7 @@
-//! Columns at the border of the streams engine: a batch as Python sees it, and what a Python
-//! function gave as a batch.
+//! Converts batches between the streams engine and Python, as Arrow capsules or lists.
 //!
-//! Owns: Arrow capsules out (pyo3's) and in (arrow-pyarrow's), columns to lists and lists to
-//! columns. Does not own: what Python's own types mean to a column (datetimes, objects for JSON),
-//! which is `wellhead/streams/_frame.py`. Timestamps are whole milliseconds here.
+//! Timestamps are integer milliseconds here. `wellhead/streams/_frame.py` converts datetimes and
+//! JSON objects.
 
 use crate::errors;
 use arrow_array::builder::{
@@ -28,7 +26,7 @@ use wellhead::streams::types::{self, nested};
 use wellhead::streams::{Decimal, Type};
 use wellhead_base::Code;
 
-/// A batch of rows. Anything that takes the Arrow interfaces reads it without a copy.
+/// A batch of rows that Arrow consumers can read without copying.
 #[pyclass(name = "_Frame", module = "wellhead._wellhead", frozen)]
 pub struct Frame {
     batch: RecordBatch,
@@ -43,7 +41,7 @@ fn utc() -> DataType {
 }
 
 impl Frame {
-    /// The engine's times have no zone in Arrow and are UTC; other libraries are told so.
+    /// Labels timestamps as UTC for other libraries; the engine stores them without a zone.
     pub fn new(batch: &RecordBatch) -> Frame {
         let schema = batch.schema();
         let mut fields = Vec::with_capacity(schema.fields().len());
@@ -158,7 +156,7 @@ impl Frame {
         py: Python<'py>,
         requested_schema: Option<Py<PyAny>>,
     ) -> PyResult<Bound<'py, PyCapsule>> {
-        let _ = requested_schema; // a wish that may be left unheard
+        let _ = requested_schema; // The interface allows ignoring it.
         let reader = RecordBatchIterator::new([Ok(self.batch.clone())], self.batch.schema());
         PyCapsule::new_with_value(
             py,
@@ -181,9 +179,8 @@ impl Frame {
             FFI_ArrowSchema::try_from(&*self.batch.schema()).map_err(|e| arrow_error(&e))?;
         PyCapsule::new_with_value(py, schema, c"arrow_schema")
     }
-    /// A batch of what a function gave: another frame, a dict of columns, or what has an Arrow
-    /// capsule. `types` says of which types a dict's columns are; those that it does not name are
-    /// left out.
+    /// Converts a callback's result: a frame, a dict of columns, or an Arrow exporter. `types`
+    /// gives the column types for a dict, whose other columns are ignored.
     #[staticmethod]
     fn of(
         py: Python<'_>,
@@ -199,7 +196,7 @@ impl Frame {
         if given.hasattr("__arrow_c_stream__")? {
             let reader = RecordBatchStreamReader::from_pyarrow_bound(given)?;
             let schema = arrow_array::RecordBatchReader::schema(&reader);
-            // What makes the batches may be Python, which takes the GIL by itself.
+            // The exporter may run Python code, which acquires the GIL itself.
             let batches = py
                 .detach(|| reader.collect::<Result<Vec<_>, _>>())
                 .map_err(|e| PyValueError::new_err(e.to_string()))?;
@@ -215,7 +212,7 @@ impl Frame {
             return Ok(Frame::new(&RecordBatch::from_pyarrow_bound(given)?));
         }
         Err(PyTypeError::new_err(format!(
-            "a dict of columns, or a table or data frame with an Arrow interface is needed, not {}",
+            "expected a dict of columns, or a table or data frame with an Arrow interface, not {}",
             given.get_type().qualname()?
         )))
     }
@@ -229,7 +226,7 @@ fn from_dict(d: &Bound<'_, PyDict>, types: &[(String, String)]) -> PyResult<Reco
         let ty = Type::parse(text).map_err(|e| PyValueError::new_err(e.message().to_owned()))?;
         if given.is_instance_of::<PyString>() || given.is_instance_of::<PyBytes>() {
             return Err(PyTypeError::new_err(format!(
-                "the column {name:?} must be a list of values, not one text"
+                "the column {name:?} must be a list of values, not a string"
             )));
         }
         let values = given
@@ -242,7 +239,7 @@ fn from_dict(d: &Bound<'_, PyDict>, types: &[(String, String)]) -> PyResult<Reco
         let c = from_values(&ty, &values, name)?;
         if let Some(first) = columns.first().filter(|f| f.len() != c.len()) {
             return Err(PyValueError::new_err(format!(
-                "columns are of the same length, and {:?} has {} values where {:?} has {}",
+                "columns must have the same length, but {:?} has {} values and {:?} has {}",
                 name,
                 c.len(),
                 Field::name(&fields[0]),
@@ -288,7 +285,7 @@ fn from_values(ty: &Type, values: &[Option<Bound<'_, PyAny>>], name: &str) -> Py
             for (row, v) in values.iter().enumerate() {
                 match v {
                     None => b.append_null(),
-                    // numpy's bool is no bool of Python, but says what it is.
+                    // NumPy's bool is not a Python bool, but has `__bool__`.
                     Some(v) => b.append_value(
                         v.extract::<bool>()
                             .or_else(|_| v.call_method0("__bool__").and_then(|b| b.extract()))
@@ -307,13 +304,13 @@ fn from_values(ty: &Type, values: &[Option<Bound<'_, PyAny>>], name: &str) -> Py
                     b.append_null();
                     continue;
                 };
-                // Decimals, ints and floats say all their digits as text.
+                // The string form of a decimal, int or float has all its digits.
                 let text = v.str()?.to_string();
                 let exact = Decimal::parse(&text).and_then(|d| d.at(*precision, *scale));
                 let why = || {
                     PyValueError::new_err(format!(
-                        "the column {name:?} is of type {ty}, and its value {row} is {text}: round \
-                         it before"
+                        "the column {name:?} has type {ty}, which cannot hold {text} in row \
+                         {row}: round it first"
                     ))
                 };
                 b.append_value(exact.ok_or_else(why)?);
@@ -386,7 +383,7 @@ fn from_structs(
         for (key, value) in dict.iter().flatten() {
             let key = key.to_string();
             let member = members.iter().position(|m| m.name == key).ok_or_else(|| {
-                PyValueError::new_err(format!("the column {name:?} has no member {key:?}"))
+                PyValueError::new_err(format!("the column {name:?} has no field {key:?}"))
             })?;
             values[member][row] = Some(value).filter(|v| !v.is_none());
         }
@@ -437,7 +434,7 @@ fn to_dicts<'py>(py: Python<'py>, c: &ArrayRef) -> PyResult<Bound<'py, PyList>> 
 fn wrong_type(ty: &Type, name: &str, v: &Bound<'_, PyAny>, row: usize) -> PyErr {
     let of = v.get_type().qualname().map_or_else(|_| "?".to_owned(), |n| n.to_string());
     PyTypeError::new_err(format!(
-        "the column {name:?} is of type {ty}, and its value {row} is of type {of}"
+        "the column {name:?} has type {ty}, but the value in row {row} has type {of}"
     ))
 }
 
@@ -493,14 +490,13 @@ fn to_list<'py>(py: Python<'py>, c: &ArrayRef) -> PyResult<Bound<'py, PyList>> {
                 .collect::<PyResult<Vec<_>>>()?;
             PyList::new(py, lists)
         }
-        // What a function gave may be narrower or a view: it is read as what the engine would make
-        // of it.
+        // A callback may return a narrower or view type. Cast it as the engine would.
         other => match Type::of_arrow(other) {
             Some(t) if t.arrow() != *other => {
                 to_list(py, &arrow_cast::cast(c, &t.arrow()).map_err(|e| arrow_error(&e))?)
             }
             _ => Err(PyTypeError::new_err(format!(
-                "a column of type {other} has no values in Python; read it as Arrow"
+                "cannot convert a column of type {other} to Python values; read it as Arrow"
             ))),
         },
     }

@@ -1,4 +1,4 @@
-//! What a consumer and its batches share.
+//! State shared between a consumer and its batches.
 
 use crate::errors;
 use crate::wait::ForkGuard;

@@ -1,8 +1,8 @@
-//! Nulls where DataFusion of PyPI (55) does not see them.
+//! Works around the null handling of `IN (SELECT ...)` in the `datafusion` Python package (55).
 //!
-//! Owns: `x IN (SELECT ...)` within OR and NOT. The engine takes it for no where a null makes it
-//! unknown, so that `x NOT IN (...) OR y` has rows that are not there; alone, or with AND beside
-//! it, it is right. The engine of the command has it right everywhere.
+//! Inside OR and NOT, that engine yields false where SQL requires null, so `x NOT IN (...) OR y`
+//! returns extra rows. It is correct at the top level and under AND. The standalone command is not
+//! affected.
 
 use sqlparser::ast::{BinaryOperator, Expr, Query, Select, TableFactor, UnaryOperator};
 use sqlparser::dialect::GenericDialect;
@@ -11,7 +11,7 @@ use std::ops::ControlFlow;
 use wellhead_base::Error;
 use wellhead_query::walk::{Look, walk_expr};
 
-/// Spells out what is unknown in the condition of a SELECT.
+/// Rewrites the IN subqueries of a WHERE clause with explicit three-valued logic.
 pub fn rewrite_nulls(s: &mut Select) {
     let factors = s
         .from
@@ -23,7 +23,7 @@ pub fn rewrite_nulls(s: &mut Select) {
     }
 }
 
-/// By what name a table's columns are called.
+/// The alias or name that qualifies a table's columns.
 fn table_qualifier(t: &TableFactor) -> Option<String> {
     match t {
         TableFactor::Table { name, alias, .. } => alias
@@ -68,7 +68,7 @@ fn rewrite_expr(e: &mut Expr, top_level: bool, outer_tables: &[String]) {
     }
 }
 
-/// Whether a subquery goes by the rows around it: then it cannot be counted by itself.
+/// Whether a subquery refers to outer tables, in which case it cannot be counted separately.
 fn is_correlated(q: &Query, outer_tables: &[String]) -> bool {
     struct CorrelationFinder<'a>(&'a [String], Vec<String>, Vec<String>);
     impl Look for CorrelationFinder<'_> {

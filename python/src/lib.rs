@@ -1,10 +1,10 @@
-//! The Python module `wellhead._wellhead`. Owns the border: Python objects to the engine's types
-//! and back, waits with the GIL released, callbacks on the caller's thread. Does not own:
-//! configuration dicts, the classes of the admin API and everything asynchronous, which are Python
-//! (`python/wellhead`), nor anything that decides about records, groups or connections.
+//! The native extension module `wellhead._wellhead`. It converts between Python and core types,
+//! waits with the GIL released, and runs callbacks on the caller's thread.
+//!
+//! Configuration dicts, admin result classes and asyncio support are written in Python
+//! (`python/wellhead`). All protocol logic is in the core crates.
 
-// Methods of Python classes take self whether they look at it or not, and what is a tuple in Python
-// is a tuple type here.
+// Python methods take `self` even if they do not use it, and Python tuples map to tuple types.
 #![allow(clippy::unused_self, clippy::type_complexity)]
 
 mod admin;
@@ -44,7 +44,7 @@ mod wait;
 
 use pyo3::prelude::*;
 
-// Each class either changes nothing or locks what it changes: a free-threaded interpreter stays so.
+// Every class is immutable or locks its state, so a free-threaded interpreter keeps the GIL off.
 #[pymodule(gil_used = false)]
 mod _wellhead {
     use super::*;
@@ -61,7 +61,7 @@ mod _wellhead {
     #[pymodule_export]
     use super::consumer::Consumer;
     #[pymodule_export]
-    use super::dropped_records::Told;
+    use super::dropped_records::ScanReport;
     #[pymodule_export]
     use super::exit::_leaving;
     #[cfg(feature = "full")]
@@ -79,7 +79,7 @@ mod _wellhead {
     #[pymodule_export]
     use super::producer::Producer;
     #[pymodule_export]
-    use super::push_query::Following;
+    use super::push_query::PushQuery;
     #[pymodule_export]
     use super::shutdown::_end_clients;
     #[cfg(feature = "full")]

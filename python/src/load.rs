@@ -1,6 +1,5 @@
-//! `wellhead.load`: files, tables and whatever can be read into a topic. The work is the command's
-//! (`wellhead_cli::load`); here Python's objects become its inputs, and what it found becomes
-//! Python's.
+//! The native part of `wellhead.load`. Converts Python sources to inputs for `wellhead_cli::load`,
+//! and its report to Python objects.
 
 use crate::errors;
 use crate::wait;
@@ -19,11 +18,10 @@ use wellhead_files::{Found, ReadOptions, Reader, Told};
 
 /// How long one request to the cluster may take.
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// Bytes that are asked of a file of Python's at a time.
+/// The size of one `read()` call on a Python file.
 const READ_BYTES: usize = 1 << 20;
 
-/// Reads an object of Python that has `read`. It is called on the thread that loads, which is the
-/// caller's.
+/// Adapts a Python file object to `io::Read`. It is read on the caller's thread.
 struct PyFileReader {
     file: Py<PyAny>,
     buffer: Vec<u8>,
@@ -50,11 +48,11 @@ fn read_chunk(from: &Bound<'_, PyAny>) -> PyResult<Vec<u8>> {
     }
     match got.cast::<PyBytes>() {
         Ok(bytes) => Ok(bytes.as_bytes().to_vec()),
-        Err(_) => Err(PyTypeError::new_err("read() gave neither bytes nor text")),
+        Err(_) => Err(PyTypeError::new_err("read() must return bytes or str")),
     }
 }
 
-/// Files that are wrong are wrong values; what the cluster says keeps its code.
+/// File and argument errors become `ValueError`; cluster errors keep their code.
 fn raise(e: &Error) -> PyErr {
     if matches!(e.code, Code::FS | Code::INVALID_ARG) {
         PyValueError::new_err(e.message().to_owned())
@@ -84,7 +82,7 @@ fn inference_to_py(f: &Found) -> (String, String, &'static str, bool) {
     (f.what.clone(), f.found.clone(), f.option, f.sure)
 }
 
-/// What Python hears while it goes on.
+/// Collects inferred settings, checks for signals, and calls the progress callback.
 struct ProgressListener {
     progress: Option<Py<PyAny>>,
     inferred: Vec<Vec<(String, String, &'static str, bool)>>,
@@ -132,8 +130,7 @@ fn file<'py>(py: Python<'py>, f: &FileDone) -> PyResult<Bound<'py, PyDict>> {
     Ok(d)
 }
 
-/// Loads `sources`, each with a name for messages, into a topic. Without a topic it says how they
-/// are understood, and loads nothing.
+/// Loads the named `sources` into a topic. Without a topic, only reports the inferred settings.
 #[pyfunction]
 #[pyo3(signature = (sources, topic, shape, properties, options, progress = None))]
 pub fn _load<'py>(
@@ -174,7 +171,7 @@ pub fn _load<'py>(
         Some("text") => Some(Format::Text),
         Some(other) => {
             return Err(PyValueError::new_err(format!(
-                "format is \"json\", \"csv\" or \"text\", not {other:?}"
+                "format must be \"json\", \"csv\" or \"text\", not {other:?}"
             )));
         }
     };
@@ -211,10 +208,7 @@ pub fn _load<'py>(
             let there: u64 = outcome.files.iter().map(|f| f.rows + f.there).sum();
             Err(raise(&Error::new(
                 e.code,
-                format!(
-                    "{}: {there} rows are there, and the same call goes on behind them",
-                    e.message()
-                ),
+                format!("{}: {there} rows were loaded; repeat the call to resume", e.message()),
             )))
         }
     }

@@ -1,11 +1,9 @@
-//! Warnings of the engine go to Python's `logging`: what concerns one client to the logger that it
-//! was given, else to the logger `wellhead`, by a call of the program to that client (poll, flush,
-//! consume ...); everything else - an embedded broker, a client that is gone - to the logger
-//! `wellhead` at once, whatever the program does.
+//! Forwards the core's warnings and errors to Python's `logging`.
 //!
-//! The engine's threads must not touch Python, so what they say waits here. What belongs to nobody
-//! is handed over by a thread that lives while there is something to say, and that the
-//! interpreter's end waits for. Bounded: when nobody serves, the oldest go.
+//! Core threads must not call Python, so lines wait in bounded queues, which drop the oldest. A
+//! client's lines go to its logger (default `wellhead`) during calls such as `poll` and `flush`.
+//! Other lines, as from an embedded broker or a dropped client, go to `wellhead` immediately on a
+//! short-lived thread, which interpreter shutdown waits for.
 
 use crate::exit;
 use crate::wait::lock;
@@ -52,10 +50,10 @@ impl LogQueue {
 
 #[derive(Default)]
 struct LogRouter {
-    /// Of the clients that serve their own.
+    /// The queues of clients that forward their own lines.
     clients: Mutex<BTreeMap<Speaker, Arc<LogQueue>>>,
     shared: LogQueue,
-    /// A thread hands the rest over. Locked while it does.
+    /// Held while the background thread forwards the shared queue.
     forwarding: Mutex<()>,
     forwarder_running: AtomicBool,
 }
@@ -66,7 +64,7 @@ fn router() -> &'static LogRouter {
     ROUTER.get_or_init(LogRouter::default)
 }
 
-/// Begins to gather what the engine says. A host program that gathers it already keeps it.
+/// Installs the `tracing` subscriber, unless the host application has installed one.
 pub fn install_subscriber() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
@@ -74,7 +72,7 @@ pub fn install_subscriber() {
     });
 }
 
-/// What one client has to say.
+/// The log queue of one client.
 pub struct ClientLog(Speaker, Arc<LogQueue>);
 
 impl ClientLog {
@@ -84,7 +82,7 @@ impl ClientLog {
         lock(&router().clients).insert(client, queue.clone());
         Self(client, queue)
     }
-    /// Hands what waits to its logger.
+    /// Forwards the queued lines to the client's logger.
     pub fn serve(&self, py: Python<'_>, logger: &Mutex<Option<Py<PyAny>>>) -> PyResult<()> {
         if !self.1.non_empty.load(Ordering::Relaxed) {
             return Ok(());
@@ -98,19 +96,19 @@ impl Drop for ClientLog {
     fn drop(&mut self) {
         lock(&router().clients).remove(&self.0);
         for line in self.1.take() {
-            rest(line);
+            queue_shared(line);
         }
     }
 }
 
-/// What belongs to nobody who would serve it.
-fn rest(line: LogLine) {
+/// Queues a line that belongs to no open client, and starts the forwarding thread.
+fn queue_shared(line: LogLine) {
     let heard = router();
     heard.shared.push(line);
     if !heard.forwarder_running.swap(true, Ordering::SeqCst) {
         let thread = std::thread::Builder::new().name("wellhead-log".into()).stack_size(512 * 1024);
         if thread.spawn(forward_shared).is_err() {
-            // The next line tries again, and the end of the program says the rest.
+            // The next line retries, and the exit hook flushes the remainder.
             heard.forwarder_running.store(false, Ordering::SeqCst);
         }
     }
@@ -124,12 +122,11 @@ fn forward_shared() {
             if exit::is_finalizing() {
                 return;
             }
-            // An exception of a handler is nobody's: there is no call of the program that it could
-            // come out of.
+            // Ignore exceptions from log handlers: there is no caller to raise them to.
             let _ = Python::try_attach(|py| emit(py, None, &heard.shared.take()));
         }
         heard.forwarder_running.store(false, Ordering::SeqCst);
-        // What came since has seen this thread awake.
+        // A line queued in the meantime saw this thread running and did not start another.
         if !heard.shared.non_empty.load(Ordering::Acquire)
             || heard.forwarder_running.swap(true, Ordering::SeqCst)
         {
@@ -138,8 +135,8 @@ fn forward_shared() {
     }
 }
 
-/// Called at the interpreter's end, when everything is closed: says what is left, and keeps the
-/// engine's threads from Python.
+/// Called at exit, after the clients are closed. Flushes the queues and stops background threads
+/// from calling Python.
 #[pyfunction]
 pub fn _ending(py: Python<'_>) -> PyResult<()> {
     let heard = router();
@@ -185,7 +182,7 @@ impl Subscriber for LogSubscriber {
         let client = lock(&router().clients).get(&Speaker::current()).cloned();
         match client {
             Some(queue) => queue.push(line),
-            None => rest(line),
+            None => queue_shared(line),
         }
     }
     fn enter(&self, _: &Id) {}

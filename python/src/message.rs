@@ -1,8 +1,7 @@
-//! `Message`: a record as Python sees it. One that was read is an index into its shared batch and
-//! copies a field when it is asked for; one that was produced (in a delivery report) or made by
-//! hand holds Python objects.
+//! `Message`: a record in Python. A consumed message is an index into a shared batch, and copies
+//! fields on access. Delivery reports and user-built messages hold Python objects.
 //!
-//! A message kept for long keeps its whole fetched batch alive.
+//! A retained message keeps its whole fetched batch in memory.
 
 use crate::errors;
 use pyo3::basic::CompareOp;
@@ -14,7 +13,7 @@ use pyo3::types::{
 use std::sync::Arc;
 use wellhead::{OFFSET_INVALID, RecordRef, RecordSet, TopicPartitionOffset};
 
-/// What a message holds itself.
+/// The fields of a message that is not backed by a batch.
 #[derive(Default)]
 pub struct OwnedFields {
     /// A string, unless a program put something else there.
@@ -37,7 +36,7 @@ enum MessageBody {
     Owned(Box<OwnedFields>),
 }
 
-/// A record, or an error in place of one: look at `error()` first.
+/// A record or an error. Check `error()` first.
 #[pyclass(module = "wellhead", subclass)]
 pub struct Message {
     body: MessageBody,
@@ -54,7 +53,7 @@ impl Message {
         set.get(index as usize)
             .ok_or_else(|| errors::closed("this message's batch does not hold it any more"))
     }
-    /// Turns a message that was read into one that owns its fields, so that they can be replaced.
+    /// Copies a fetched message's fields so that they can be replaced.
     fn owned(&mut self, py: Python<'_>) -> PyResult<&mut OwnedFields> {
         if let MessageBody::Fetched { set, index } = &self.body {
             let r = Self::record(set, *index)?;
@@ -78,7 +77,7 @@ impl Message {
             MessageBody::Fetched { .. } => unreachable!("replaced above"),
         }
     }
-    /// What to commit so that the record after this one is read next.
+    /// The offset to commit in order to resume after this record.
     pub fn commit_offset(&self, py: Python<'_>) -> PyResult<Result<TopicPartitionOffset, String>> {
         match &self.body {
             MessageBody::Fetched { set, index } => {
@@ -98,8 +97,7 @@ impl Message {
                 else {
                     return Ok(Err("it has no topic".into()));
                 };
-                // A message without an offset names no position; what becomes of it is up to commit
-                // and store.
+                // `commit` and `store_offsets` decide how to treat a message without an offset.
                 let next = o.offset.map_or(OFFSET_INVALID, |offset| offset + 1);
                 let mut t =
                     TopicPartitionOffset::new(&*topic.to_cow()?, o.partition.unwrap_or(-1), next);
@@ -156,13 +154,13 @@ fn header_list<'py>(py: Python<'py>, r: &RecordRef<'_>) -> PyResult<Option<Bound
 
 #[pymethods]
 impl Message {
-    /// Takes whatever a subclass is called with; `__init__` reads it.
+    /// Accepts any arguments so that subclasses work; `__init__` parses them.
     #[new]
     #[pyo3(signature = (*_args, **_kwargs))]
     fn new(_args: &Bound<'_, PyTuple>, _kwargs: Option<&Bound<'_, PyDict>>) -> Self {
         Self::from_fields(OwnedFields::default())
     }
-    /// Numbers below zero (a delivery count: below one) mean that there is none.
+    /// A negative number, or a delivery count of 0, means that the field is not set.
     #[pyo3(
         signature = (
             topic = None, partition = -1, offset = -1001, key = None, value = None, headers = None,
@@ -329,7 +327,7 @@ impl Message {
         }
         Ok(format!("<Message {topic} [{partition}] @ {}>", number(self.offset()?)))
     }
-    /// Equal when everything but the latency is.
+    /// Compares all fields except the latency.
     fn __richcmp__(&self, other: &Bound<'_, PyAny>, op: CompareOp) -> PyResult<Py<PyAny>> {
         let py = other.py();
         let Ok(other) = other.cast::<Message>() else { return Ok(py.NotImplemented()) };
@@ -343,8 +341,7 @@ impl Message {
         let equal = mine.into_pyobject(py)?.eq(theirs)?;
         Ok((equal == wanted).into_pyobject(py)?.to_owned().into_any().unbind())
     }
-    /// As confluent-kafka's, a subclass comes back as a Message: how its constructor is called is
-    /// not known here.
+    /// As in confluent-kafka, a subclass unpickles as Message, since its constructor is unknown.
     fn __reduce__<'py>(&self, py: Python<'py>) -> PyResult<(Bound<'py, PyType>, Fields<'py>)> {
         Ok((py.get_type::<Message>(), self.fields(py)?))
     }
@@ -361,7 +358,7 @@ fn not_none(py: Python<'_>, o: Py<PyAny>) -> Option<Py<PyAny>> {
     (!o.is_none(py)).then_some(o)
 }
 
-/// Bytes of the caller, borrowed where Python already holds them as bytes.
+/// A bytes-like argument, borrowed if it is a `bytes` object.
 pub enum BytesArg<'py> {
     Bytes(Bound<'py, PyBytes>),
     Copy(Vec<u8>),
@@ -376,7 +373,7 @@ impl BytesArg<'_> {
     }
 }
 
-/// Whether `data` takes it.
+/// Whether `bytes_arg` accepts this object.
 pub fn is_bytes_like(o: &Bound<'_, PyAny>) -> bool {
     o.is_instance_of::<PyBytes>()
         || o.is_instance_of::<PyString>()
@@ -384,7 +381,7 @@ pub fn is_bytes_like(o: &Bound<'_, PyAny>) -> bool {
         || o.is_instance_of::<PyMemoryView>()
 }
 
-/// As `data`, borrowed: bytes from the caller's object, all else from `kept`.
+/// Like `bytes_arg`, but returns a slice of the object itself or of a copy stored in `kept`.
 #[inline]
 pub fn bytes_of<'a, 'py>(
     o: Option<&'a Bound<'py, PyAny>>,
@@ -399,8 +396,7 @@ pub fn bytes_of<'a, 'py>(
     Ok(kept.as_ref().map(BytesArg::as_slice))
 }
 
-/// What a report gives back of a key or value: the caller's object when it is bytes, else the bytes
-/// that were sent of it.
+/// The key or value for a delivery report: the caller's `bytes` object, or else the encoded bytes.
 #[inline]
 pub fn report_bytes(
     py: Python<'_>,
@@ -477,7 +473,7 @@ fn header_name(o: &Bound<'_, PyAny>) -> PyResult<String> {
     if o.is_none() {
         return Err(PyTypeError::new_err("expected header key to be a unicode string"));
     }
-    // A number or a member of an Enum is its text, as with the original.
+    // Numbers and enum members are converted with `str()`, as in confluent-kafka.
     o.str()?.extract()
 }
 

@@ -1,9 +1,8 @@
-//! The base class of `wellhead.Producer`: `produce`, `poll`, `flush` on the engine's producer.
+//! The native base of `wellhead.Producer`.
 //!
-//! Owns: the slab that keeps, for each record that wants a report, the callback and what was sent
-//! under the token that travels with the record; and the reports that were fetched and not served
-//! yet. Callbacks run inside `poll`, `flush` and `close`, on the caller's thread, in the order of
-//! the reports. An exception of a callback leaves the remaining reports for the next call.
+//! A record with a delivery callback carries a token that indexes a slab of callbacks and payloads.
+//! Callbacks run in report order on the caller's thread, inside `poll`, `flush` and `close`. If one
+//! raises, the remaining reports wait for the next call.
 
 use crate::errors;
 use crate::message::{self, BytesArg, Message, OwnedFields};
@@ -26,16 +25,16 @@ const REPORTS_MAX: usize = 256;
 /// While flushing, reports are served at least this often.
 const FLUSH_SLICE: Duration = Duration::from_millis(50);
 
-/// What one record's report needs.
+/// The callback and payload for one record's delivery report.
 struct PendingDelivery {
     callback: Py<PyAny>,
     topic: Py<PyString>,
-    /// Bytes, as they were sent; with the value.
+    /// The key and value bytes as they were sent.
     key: Option<Py<PyAny>>,
     value: Option<Py<PyAny>>,
 }
 
-/// Slots by token; token 0 means that nobody waits for the report.
+/// Pending deliveries by token. Token 0 means that the record has no callback.
 #[derive(Default)]
 struct DeliverySlab {
     slots: Vec<Option<PendingDelivery>>,
@@ -61,20 +60,20 @@ impl DeliverySlab {
 
 struct Inner {
     engine: ForkGuard<wellhead::Producer>,
-    /// Somebody waits for reports: the default callback, or once a record had one of its own.
+    /// Whether delivery reports are enabled, by a default callback or any per-record one.
     reports: AtomicBool,
     stats: Option<StatsCallback>,
     client_log: log::ClientLog,
-    /// Threads in flush: they want to know whether their callbacks produce.
+    /// The number of threads in `flush`, which must detect callbacks that produce.
     flushing: AtomicUsize,
 }
 
 thread_local! {
-    /// A callback that a flush of this thread runs has produced something.
+    /// Set when a callback produces a record during this thread's flush.
     static PRODUCED: Cell<bool> = const { Cell::new(false) };
 }
 
-/// What a flush waits for: all that was sent before it.
+/// Marks the records that a flush waits for: all that were sent before it.
 #[pyclass(frozen)]
 struct Flush(Mark);
 
@@ -101,7 +100,7 @@ impl Producer {
         Ok(inner)
     }
 
-    /// The next record somebody waits for, with its slot.
+    /// The next reported record that has a callback.
     fn next_report(&self) -> Option<(PendingDelivery, Arc<DeliveryReport>, usize)> {
         let mut waiting = lock(&self.waiting);
         let mut slab = lock(&self.slab);
@@ -118,7 +117,7 @@ impl Producer {
         None
     }
 
-    /// Runs the callbacks of the reports at hand. Returns how many.
+    /// Runs the callbacks of the fetched reports, and returns their number.
     fn serve(&self, py: Python<'_>) -> PyResult<usize> {
         let mut served = 0;
         while let Some((slot, report, i)) = self.next_report() {
@@ -166,8 +165,8 @@ impl Producer {
         stats.serve(py, "producer", || engine.stats(), || engine.take_throttled())
     }
 
-    /// What belongs to no record, to `error_cb`. Returns how many. When the callback raises, the
-    /// others are not lost but told to the log.
+    /// Passes client-level errors to `error_cb`, and returns their number. If the callback raises,
+    /// the remaining errors are logged.
     fn serve_errors(&self, py: Python<'_>, inner: &Inner) -> PyResult<usize> {
         let Some(callback) = lock(&self.error_cb).as_ref().map(|c| c.clone_ref(py)) else {
             return Ok(0);
@@ -302,8 +301,8 @@ impl Producer {
             .map_err(|_| PyRuntimeError::new_err("Producer.__init__() was called twice"))
     }
 
-    /// Queues a record and returns at once; its outcome comes to the callback in a later `poll()`
-    /// or `flush()`. A full queue raises BufferError: call `poll()` and try again.
+    /// Queues a record and returns immediately. The delivery callback runs in a later `poll()` or
+    /// `flush()`. Raises BufferError if the queue is full: call `poll()` and retry.
     #[pyo3(
         signature = (
             topic, value = None, key = None, partition = -1, callback = None, on_delivery = None,
@@ -349,9 +348,9 @@ impl Producer {
         }
     }
 
-    /// Queues a list of dicts with the keys value, key, headers, timestamp, partition, callback.
-    /// Returns how many were queued; a dict that was refused gets the KafkaError under `_error`.
-    /// What is no such list is a TypeError, and then nothing is queued.
+    /// Queues a list of dicts with the keys value, key, headers, timestamp, partition and callback.
+    /// Returns the number queued. A rejected dict gets its KafkaError under `_error`. A malformed
+    /// list raises TypeError before anything is queued.
     #[pyo3(
         signature = (topic, messages, partition = -1, callback = None, on_delivery = None),
         text_signature = "($self, topic, messages, partition=-1, callback=None, on_delivery=None)"
@@ -404,8 +403,8 @@ impl Producer {
         Ok(queued)
     }
 
-    /// Serves delivery reports: runs their callbacks, waiting up to `timeout` seconds for the first
-    /// (negative: for ever). Returns how many callbacks ran.
+    /// Runs delivery callbacks, waiting up to `timeout` seconds (negative: forever) for the first.
+    /// Returns the number of callbacks that ran.
     #[pyo3(signature = (timeout = -1.0), text_signature = "($self, timeout=-1.0)")]
     fn poll(&self, py: Python<'_>, timeout: f64) -> PyResult<usize> {
         let inner = self.inner()?;
@@ -434,16 +433,16 @@ impl Producer {
         Ok(served)
     }
 
-    /// Sends what is queued and waits up to `timeout` seconds (negative: for ever) until everything
-    /// is delivered or failed and every callback has run. Returns what is left.
+    /// Waits up to `timeout` seconds (negative: forever) until all queued records are delivered or
+    /// have failed, and their callbacks have run. Returns the number still pending.
     #[pyo3(signature = (timeout = -1.0), text_signature = "($self, timeout=-1.0)")]
     fn flush(&self, py: Python<'_>, timeout: f64) -> PyResult<usize> {
         let inner = self.inner()?;
         self.flush_for(py, inner, wait::seconds(Some(timeout)))
     }
 
-    /// A flush that an event loop waits for, one look of it: gives what it was begun with (to be
-    /// given again) and what is left.
+    /// One non-blocking flush step for an event loop. Returns the marker to pass to the next step,
+    /// and the number of pending records.
     #[pyo3(signature = (begun = None))]
     fn _flush_now(&self, py: Python<'_>, begun: Option<Py<Flush>>) -> PyResult<(Py<Flush>, usize)> {
         let inner = self.inner()?;
@@ -452,8 +451,8 @@ impl Producer {
         Ok((begun, left))
     }
 
-    /// Drops what is queued, and with `in_flight` also what was sent and not acknowledged; their
-    /// reports have _PURGE_QUEUE or _PURGE_INFLIGHT.
+    /// Discards queued records and, with `in_flight`, unacknowledged ones. Their delivery reports
+    /// have the error _PURGE_QUEUE or _PURGE_INFLIGHT.
     #[pyo3(signature = (in_queue = true, in_flight = true, blocking = true))]
     fn purge(&self, in_queue: bool, in_flight: bool, blocking: bool) -> PyResult<()> {
         let _ = blocking;
@@ -461,12 +460,12 @@ impl Producer {
         Ok(())
     }
 
-    /// What it logs in with from the next connection on.
+    /// Sets the SASL credentials for new connections.
     fn _set_credentials(&self, user: &str, password: &str) -> PyResult<()> {
         self.inner()?.engine.get().set_credentials(user, password);
         Ok(())
     }
-    /// The token that it shows from the next connection on; its end in seconds since 1970.
+    /// Sets the OAuth token for new connections. `expires` is in Unix seconds.
     fn _set_token(
         &self,
         value: String,
@@ -477,8 +476,7 @@ impl Producer {
         self.inner()?.engine.get().set_token(token).map_err(|e| errors::raise(&e))
     }
 
-    /// Flushes and ends the producer. Returns whether everything was delivered or failed with a
-    /// report.
+    /// Flushes and closes the producer. Returns whether the flush finished within `timeout`.
     #[pyo3(signature = (timeout = -1.0), text_signature = "($self, timeout=-1.0)")]
     fn close(&self, py: Python<'_>, timeout: f64) -> PyResult<bool> {
         let Some(inner) = self.inner.get() else { return Ok(true) };
@@ -491,7 +489,7 @@ impl Producer {
             let engine = inner.engine.get().clone();
             wait::run(py, move || engine.close(Duration::ZERO))?;
             if left > 0 {
-                // What was not delivered in time has failed now; its callbacks are due.
+                // Closing failed the undelivered records, so their callbacks are due.
                 self.fetch(inner.engine.get().poll_reports(usize::MAX, Duration::ZERO));
                 self.serve(py)?;
             }
@@ -499,9 +497,8 @@ impl Producer {
         Ok(left == 0)
     }
 
-    /// Ends it after an exception of the program: what is queued is sent for as long as that goes
-    /// on, and is given up when nothing was delivered for `patience` seconds, so that the exception
-    /// is seen although the cluster is away.
+    /// Closes after an application exception. Flushing stops after `patience` seconds without
+    /// progress, so that an unreachable cluster does not hide the exception.
     fn _leave(&self, py: Python<'_>, patience: f64) -> PyResult<()> {
         let Some(inner) = self
             .inner
@@ -522,8 +519,8 @@ impl Producer {
         if left > 0 {
             let logger = lock(&self.logger).as_ref().map(|l| l.clone_ref(py));
             let text = format!(
-                "the block was left by an exception, and {left} records were not delivered: the \
-                 cluster took none for {patience} s"
+                "the with block raised an exception, and {left} records were not delivered: \
+                 no delivery completed for {patience} s"
             );
             log::warn(py, logger.as_ref(), &text)?;
         }
@@ -608,7 +605,7 @@ impl Producer {
     }
 }
 
-/// Whether every item can be a record, before the first is queued.
+/// Validates every item before the first is queued.
 fn check_batch(messages: &Bound<'_, PyList>) -> PyResult<()> {
     for (i, item) in messages.iter().enumerate() {
         let wrong = |what: &str| PyTypeError::new_err(format!("Message {what}"));
@@ -630,16 +627,14 @@ fn check_batch(messages: &Bound<'_, PyList>) -> PyResult<()> {
 }
 
 impl Producer {
-    /// Ends the object for the end of the program; the engine's producer is still to be flushed and
-    /// closed.
+    /// Marks this object closed at exit, and returns the core producer to flush and close.
     pub fn take_for_shutdown(&self) -> Option<wellhead::Producer> {
         let inner = self.inner.get().filter(|i| i.engine.in_owning_process())?;
         (!self.closed.swap(true, Ordering::SeqCst)).then(|| inner.engine.get().clone())
     }
 
-    /// Waits for what was produced before, by any thread, and for what the callbacks of these
-    /// records produce. Returns 0 then, else what is left. What other threads go on producing is
-    /// theirs to wait for.
+    /// Waits for all earlier records and for those that their callbacks produce, but not for later
+    /// records of other threads. Returns the number still pending.
     fn flush_for(&self, py: Python<'_>, inner: &Inner, timeout: Duration) -> PyResult<usize> {
         inner.flushing.fetch_add(1, Ordering::Relaxed);
         let left = self.flush_marked(py, inner, timeout);
@@ -647,8 +642,8 @@ impl Producer {
         left
     }
 
-    /// Sends what lingers, waits up to `wait` for what was sent before `mark`, and runs the
-    /// callbacks that are due. Returns what is left.
+    /// Sends lingering batches, waits up to `wait` for the records before `mark`, and runs due
+    /// callbacks. Returns the number still pending.
     fn flush_step(
         &self,
         py: Python<'_>,

@@ -1,8 +1,8 @@
-//! A query that goes on, for whoever looks at its rows: `SELECT ... EMIT CHANGES` in a notebook.
+//! Push queries (`SELECT ... EMIT CHANGES`) for notebooks.
 //!
-//! Owns: that the query is read on its caller's thread with the GIL released, and how the changes
-//! of a table are told: its later rows replace the earlier ones of their key, and `_deleted` says
-//! that a key is gone. Nothing is left in the cluster (`run::Query`).
+//! The query runs on the caller's thread with the GIL released, and leaves no group or topic
+//! behind. For a table, a later row replaces the earlier one with its key, and `_deleted` marks a
+//! tombstone.
 
 use crate::errors;
 use crate::frame::Frame;
@@ -18,17 +18,17 @@ use wellhead::streams::plan::Plan;
 use wellhead::streams::run::{Query, Until};
 use wellhead_base::{Code, Error, Result};
 
-/// The rows of a node of a plan, from the beginnings of its topics on.
+/// Streams the output of one plan node, starting at the beginning of its topics.
 #[pyclass(name = "_Query", module = "wellhead._wellhead", frozen)]
-pub struct Following {
+pub struct PushQuery {
     /// None once it is closed.
     query: ForkGuard<Mutex<Option<Query>>>,
-    /// The key's columns; none of a stream.
+    /// The key columns; empty for a stream.
     key: Vec<String>,
 }
 
 #[pymethods]
-impl Following {
+impl PushQuery {
     #[new]
     fn new(
         py: Python<'_>,
@@ -53,12 +53,12 @@ impl Following {
     fn key(&self) -> Vec<String> {
         self.key.clone()
     }
-    /// The next rows, in pieces; none where nothing came for so many seconds.
+    /// Returns the next batches, or none if no rows arrive within `wait` seconds.
     fn next(&self, py: Python<'_>, wait: f64) -> PyResult<Vec<Frame>> {
         if !self.query.in_owning_process() {
             return Err(errors::raise_code(
                 Code::STATE,
-                "the query was begun before a fork, in the parent process",
+                "the query was started before a fork and works only in the parent process",
             ));
         }
         let wait = wait::seconds(Some(wait));
@@ -76,7 +76,7 @@ impl Following {
         });
         Ok(batches.map_err(|e| errors::raise(&e))?.iter().map(Frame::new).collect())
     }
-    /// What was left out so far, as JSON.
+    /// The records dropped so far, as JSON.
     fn told(&self, py: Python<'_>) -> PyResult<String> {
         let told =
             py.detach(|| lock(self.query.get()).as_ref().map(Query::told)).unwrap_or_default();
@@ -89,7 +89,7 @@ impl Following {
     }
 }
 
-/// The rows that hold or are gone, without those that were replaced.
+/// The upserts and deletions of a chunk, without its before-images.
 fn changes(c: &Chunk) -> Result<RecordBatch> {
     let batch = c.to_record_batch()?;
     let kept: Vec<usize> = (0..c.len()).filter(|i| c.op(*i) != Op::Before).collect();

@@ -1,9 +1,7 @@
-//! The command's questions, answered by the DataFusion that is installed beside this package
-//! (`pip install wellhead[sql]`).
+//! Runs the command's one-off queries on the `datafusion` Python package (`wellhead[sql]`).
 //!
-//! Owns: what the command's catalog is to `wellhead/_engine.py`, and that rows come back piece by
-//! piece while somebody wants them. Does not own: what a question means there (`sql`), and how rows
-//! are shown. Without that package there is no engine, and the command says so.
+//! Passes the command's catalog to `wellhead/_engine.py` and streams the result back in batches.
+//! `sql` rewrites the query. Without that package, the command reports that it has no engine.
 
 use crate::sql::text_at_script_position;
 use arrow_array::ffi_stream::RecordBatchStreamReader;
@@ -25,10 +23,10 @@ use wellhead_cli::{Answers, Engine};
 use wellhead_query::limits::MemoryLimit;
 use wellhead_query::tree;
 
-/// How often whoever waits for rows looks whether they are still wanted.
+/// How often a reader that waits for rows checks for cancellation.
 const CANCEL_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Lets the command ask it.
+/// Registers this engine with the command.
 pub fn register() {
     wellhead_cli::answer_by(Box::new(|client, timeout| {
         Python::attach(|py| match py.import("wellhead._engine") {
@@ -41,10 +39,7 @@ pub fn register() {
             Err(e) if e.is_instance_of::<PyModuleNotFoundError>(py) => Ok(None),
             Err(e) => Err(Error::new(
                 Code::FAIL,
-                format!(
-                    "the engine of questions, the package datafusion, does not load: {}",
-                    e.value(py)
-                ),
+                format!("cannot load the query engine (the datafusion package): {}", e.value(py)),
             )),
         })
     }));
@@ -57,7 +52,7 @@ struct PythonQueryEngine {
     memory: Option<MemoryLimit>,
 }
 
-/// What Python said of a question.
+/// Converts a Python exception to an error at the query's position in the script.
 fn query_error(py: Python<'_>, e: &PyErr, q: &Question) -> Error {
     let text = e.value(py).to_string();
     let text = [
@@ -73,7 +68,7 @@ fn query_error(py: Python<'_>, e: &PyErr, q: &Question) -> Error {
 }
 
 impl PythonQueryEngine {
-    /// The answer's frame, and whoever tells what it left out.
+    /// Returns the result's data frame, and a callable that reports dropped records.
     fn start_query(
         &self,
         py: Python<'_>,
@@ -91,7 +86,7 @@ impl PythonQueryEngine {
                 // A file.
                 None if name.contains(['.', '/']) => {}
                 None => {
-                    let no = || Error::invalid_arg(format!("{name} is no topic that can be read"));
+                    let no = || Error::invalid_arg(format!("{name} is not a readable topic"));
                     return Err(place.of(&catalog.find(&name).err().unwrap_or_else(no)));
                 }
             }
@@ -129,7 +124,7 @@ impl Engine for PythonQueryEngine {
             Ok::<_, Error>((rows, dropped))
         })?;
         let schema = schema(&rows)?;
-        // It computes in `next`, for as long as it takes.
+        // The reader blocks in `next` for as long as the query takes, so it gets its own thread.
         let (to, receiver) = sync_channel(1);
         let work = move || {
             for batch in rows {
@@ -138,17 +133,16 @@ impl Engine for PythonQueryEngine {
                 }
             }
         };
-        std::thread::Builder::new()
-            .name("wellhead-answer".to_owned())
-            .spawn(work)
-            .map_err(|e| Error::new(Code::CRIT_SYS_RESOURCE, format!("a thread: {e}")))?;
+        std::thread::Builder::new().name("wellhead-answer".to_owned()).spawn(work).map_err(
+            |e| Error::new(Code::CRIT_SYS_RESOURCE, format!("cannot start a thread: {e}")),
+        )?;
         let memory = self.memory.map_or_else(MemoryLimit::detect, Ok)?;
-        Ok(Box::new(ResultBatches { schema, memory, receiver, told: dropped, query: q }))
+        Ok(Box::new(ResultBatches { schema, memory, receiver, dropped, query: q }))
     }
 }
 
-/// Names and types as the command shows them: what streams have no type for is JSON where it is
-/// nested or nothing, else text, and a day is a day.
+/// The result schema for display. Nested and null types that streams lack become JSON. Other
+/// unsupported types, and dates, become strings.
 fn schema(rows: &RecordBatchStreamReader) -> Result<Arc<Schema>> {
     let is_day = |t: &DataType| matches!(t, DataType::Date32 | DataType::Date64);
     let other = |t: &DataType| if t.is_nested() || t.is_null() { Type::Json } else { Type::String };
@@ -174,7 +168,7 @@ struct ResultBatches<'a> {
     schema: Arc<Schema>,
     memory: MemoryLimit,
     receiver: Receiver<std::result::Result<RecordBatch, ArrowError>>,
-    told: Py<PyAny>,
+    dropped: Py<PyAny>,
     query: &'a Question,
 }
 
@@ -230,6 +224,6 @@ impl Answers for ResultBatches<'_> {
         }
     }
     fn told(&self) -> Vec<String> {
-        Python::attach(|py| self.told.call0(py).and_then(|t| t.extract(py)).unwrap_or_default())
+        Python::attach(|py| self.dropped.call0(py).and_then(|t| t.extract(py)).unwrap_or_default())
     }
 }

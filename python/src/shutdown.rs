@@ -1,4 +1,4 @@
-//! The end of the program with clients that live: all of them together get the time that one gets.
+//! Closes the clients that are still open when the process exits, under one shared deadline.
 
 use crate::consumer::Consumer;
 use crate::producer::Producer;
@@ -9,9 +9,9 @@ use std::time::{Duration, Instant};
 /// How long consumers may take to commit and to leave their groups.
 const CONSUMER_CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Ends these clients without a callback. What producers have queued, also those that are gone,
-/// gets `timeout` seconds. `failed`: an error ended the program, so that consumers commit nothing
-/// more. Returns how many records were not delivered.
+/// Closes these clients without running callbacks, and returns the number of undelivered records.
+/// Producers, including dropped ones, get `timeout` seconds to flush. If the application `failed`,
+/// consumers do not commit.
 #[pyfunction]
 pub fn _end_clients(
     py: Python<'_>,
@@ -25,7 +25,7 @@ pub fn _end_clients(
     let until = Instant::now() + wait::seconds(Some(timeout));
     wait::run(py, move || {
         let left = || until.saturating_duration_since(Instant::now());
-        // First all of them send, then they are waited for.
+        // Start all flushes before waiting for any.
         for p in &producers {
             p.set_reports(false);
             p.hurry();
@@ -38,7 +38,7 @@ pub fn _end_clients(
         lost += wellhead::finish_forgotten(left());
         std::thread::scope(|s| {
             for c in &consumers {
-                // Where no thread can be started it is closed here, one after the other.
+                // If no thread can be spawned, close sequentially.
                 let close = || {
                     drop(if failed {
                         c.give_up(CONSUMER_CLOSE_TIMEOUT)

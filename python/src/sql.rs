@@ -1,11 +1,10 @@
-//! Questions for an engine that is not ours, as DataFusion of PyPI is for Python.
+//! Rewrites one-off queries for the `datafusion` Python package.
 //!
-//! Owns: that expressions over the columns of topics mean there what they mean in streams. Each is
-//! computed by the streams engine: the statement gets a function of its columns in its place, and
-//! the other engine keeps the comparisons, the joins and the aggregates. What is no expression over
-//! known columns stays, but for divisions and casts, whose failures are null. Windows, names of
-//! columns and aggregates are those of `wellhead_query::tree`, as for the command's own engine.
-//! Does not own: names of tables, and who answers.
+//! Expressions must mean the same as in streams. So each expression over known columns becomes a
+//! UDF that the streams engine evaluates, while DataFusion keeps comparisons, joins and aggregates.
+//! Other expressions are unchanged, except that failed divisions and casts give null. Windows,
+//! column names and aggregates come from `wellhead_query::tree`, as in the standalone command.
+//! Python resolves table names and runs the query.
 
 mod json_order;
 
@@ -38,19 +37,17 @@ use wellhead_query::tree::{self, Ready};
 use wellhead_query::walk::{Each, Look, walk, walk_expr, walk_items};
 
 type Columns = Vec<(String, String)>;
-/// A function that a statement calls: its name, the expression as JSON, the columns that it takes,
-/// and its type.
+/// A generated UDF: (name, expression as JSON, input columns, result type).
 type ScalarUdf = (String, String, Columns, String);
 
 fn value_error(e: &dyn std::fmt::Display) -> PyErr {
     PyValueError::new_err(e.to_string())
 }
 
-/// The question of a text. The names of its tables are one word each, as those of topics are that
-/// have dots.
+/// Parses one query. A dotted table name becomes one identifier, since topic names may have dots.
 fn parse_query(text: &str) -> PyResult<Question> {
-    const NONE: &str = "a question begins with SELECT, WITH, VALUES or COPY: the other statements \
-                        are the command's, `wellhead sql`";
+    const NONE: &str = "a query must begin with SELECT, WITH, VALUES or COPY: run other statements with \
+         `wellhead sql`";
     let first = text.split_whitespace().next().unwrap_or_default().to_ascii_uppercase();
     if ["CREATE", "INSERT", "DROP", "SHOW", "DESCRIBE"].contains(&first.as_str()) {
         return Err(PyValueError::new_err(NONE));
@@ -58,7 +55,7 @@ fn parse_query(text: &str) -> PyResult<Question> {
     let mut all = parse_script(text).map_err(|e| raise(&e))?;
     if all.len() != 1 {
         return Err(PyValueError::new_err(format!(
-            "a question is one statement, and here are {}",
+            "a query must be one statement, but found {}",
             all.len()
         )));
     }
@@ -68,28 +65,26 @@ fn parse_query(text: &str) -> PyResult<Question> {
             Ok(q)
         }
         Asked::Select(_) | Asked::Explain(_) => Err(PyValueError::new_err(
-            "a question ends, and EMIT begins a query that goes on: `App.sql` of wellhead.streams \
-             runs those",
+            "EMIT starts a continuous query: run it with `App.sql` of wellhead.streams",
         )),
         _ => Err(PyValueError::new_err(NONE)),
     }
 }
 
-/// A question's text with its place in the script before it, so that messages name that one.
+/// Pads a query's text so that error positions match the script that it came from.
 pub fn text_at_script_position(q: &Question) -> String {
     let lines = q.place.line.saturating_sub(1) as usize;
     let columns = q.place.column.saturating_sub(1) as usize;
     format!("{}{}{}", "\n".repeat(lines), " ".repeat(columns), q.text)
 }
 
-/// What stands behind a table's name: `WITH (dates = 'dmy')`.
+/// The options after a table name: `WITH (dates = 'dmy')`.
 type TableOptions = Vec<(String, String)>;
 
-/// What a statement reads: the names in FROM that are no subquery's, each once, with what is said
-/// of it there.
+/// The distinct tables that a statement reads, with their options. CTE names are excluded.
 #[pyfunction]
 pub fn _sql_names(text: &str) -> PyResult<Vec<(String, TableOptions)>> {
-    // What others write is put into our words first: `read_csv('a.csv')` is a name.
+    // Normalize other dialects first: `read_csv('a.csv')` becomes a table name.
     let mut statement = tree::ready(&parse_query(text)?, &|_| Some(tree::Known::default()))
         .map_err(|e| raise(&e))?
         .tree;
@@ -113,7 +108,7 @@ pub fn _sql_names(text: &str) -> PyResult<Vec<(String, TableOptions)>> {
         .collect())
 }
 
-/// Takes what is said of tables behind their names; no engine wants to read it.
+/// Collects table options and removes them from the statement, since DataFusion does not use them.
 #[derive(Default)]
 struct TableOptionsExtractor(Vec<(String, TableOptions)>);
 impl Look for TableOptionsExtractor {
@@ -125,7 +120,7 @@ impl Look for TableOptionsExtractor {
         for hint in std::mem::take(with_hints) {
             let ast::Expr::BinaryOp { left, op: Op::Eq, right } = &hint else {
                 return ControlFlow::Break(Error::invalid_arg(format!(
-                    "WITH takes name = 'value', such as dates = 'dmy', and not {hint}"
+                    "WITH expects name = 'value', such as dates = 'dmy', not {hint}"
                 )));
             };
             let value = match &**right {
@@ -152,14 +147,14 @@ pub fn _sql_limits(
     Ok((limit.bytes(), limit.settings(row_bytes).to_vec()))
 }
 
-/// A topic's columns, also those of every record; and, where it is a table, its key's.
+/// A topic's columns, including metadata columns, and its key columns if it is a table.
 type TopicSchema = (Columns, Option<Vec<String>>);
 
-/// The statement in words that mean the same to another engine, the functions that it calls,
-/// whether it reads the columns that every record has, whether its rows come as they lie in their
-/// topic, and the windows that it asks for (`_panes`). `topics` are by the names of FROM, and so
-/// are the columns of `others`: files and tables of other libraries. A column whose type streams do
-/// not have is left to the other engine. `scalars` names that engine's scalar functions.
+/// Rewrites a statement for DataFusion. Returns its text, its UDFs, whether it reads metadata
+/// columns, whether its rows keep topic order, and its window UDFs (see `_panes`).
+///
+/// `topics` and `others` (files and data frames) are keyed by their names in FROM. Columns with
+/// types that streams lack are left to DataFusion. `scalars` names DataFusion's scalar functions.
 #[pyfunction]
 pub fn _sql_ready(
     text: &str,
@@ -206,8 +201,7 @@ pub fn _sql_ready(
         }
     }
     writer.find_json_aliases(&mut statement);
-    // Outside of what a SELECT reads for itself such a name may be that of an expression and not
-    // the column's.
+    // In an outer scope, an alias may shadow a column of the same name.
     writer.all_columns = writer.known.clone();
     for name in names.aliases {
         writer.known.insert(name, None);
@@ -233,7 +227,7 @@ pub fn _sql_ready(
     ))
 }
 
-/// A name without quotes may be written in any case where that leaves no choice.
+/// Resolves unquoted column names case-insensitively where that is unambiguous.
 fn resolve_column_case(
     statement: &mut Statement,
     names: &StatementNames,
@@ -268,7 +262,7 @@ fn resolve_column_case(
     }
 }
 
-/// Makes one word of the name of a topic that has dots.
+/// Turns a dotted topic name into one quoted identifier.
 struct DottedNameRewriter;
 impl Look for DottedNameRewriter {
     fn pre_visit_table_factor(&mut self, t: &mut TableFactor) -> ControlFlow<Error> {
@@ -278,7 +272,7 @@ impl Look for DottedNameRewriter {
         {
             let whole = Ident { value: dotted(name), quote_style: Some('"'), span: last.span };
             *name = ObjectName::from(vec![whole]);
-            // Its columns may be written behind the last word.
+            // The last part can still qualify columns.
             alias.get_or_insert_with(|| TableAlias {
                 explicit: true,
                 name: last,
@@ -290,7 +284,7 @@ impl Look for DottedNameRewriter {
     }
 }
 
-/// Writes casts as SQL has them.
+/// Turns internal cast calls back into SQL CAST expressions.
 struct CastRewriter;
 impl Look for CastRewriter {
     fn post_visit_expr(&mut self, e: &mut ast::Expr) -> ControlFlow<Error> {
@@ -319,7 +313,7 @@ impl Look for CastRewriter {
     }
 }
 
-/// The type by which another engine knows ours.
+/// The SQL type for a streams type.
 fn sql_type(ty: &Type) -> Option<DataType> {
     Some(match ty {
         Type::Bool => DataType::Boolean,
@@ -342,8 +336,7 @@ fn sql_type(ty: &Type) -> Option<DataType> {
     })
 }
 
-/// A function that gives the starts of windows: its name, whether it asks all times of a group in
-/// their order, and the lengths.
+/// A UDF that computes window starts: (name, whether it needs a group's sorted times, lengths).
 type WindowUdf = (String, bool, (i64, i64, i64));
 
 fn needs_whole_group(pane: Pane) -> bool {
@@ -358,7 +351,7 @@ fn lengths(pane: Pane) -> (i64, i64, i64) {
     }
 }
 
-/// Of the times in the one column the starts of their windows, a list for each.
+/// Returns the list of window starts for each timestamp in the single input column.
 #[pyfunction]
 pub fn _panes(lengths: (i64, i64, i64), times: &Frame) -> PyResult<Frame> {
     let pane = match lengths {
@@ -408,12 +401,11 @@ fn schema(columns: &Columns) -> PyResult<Arc<Schema>> {
     Schema::new(columns.iter().map(field).collect::<PyResult<_>>()?, 0).map_err(|e| raise(&e))
 }
 
-/// The names of a statement.
+/// The table names and column aliases of a statement.
 #[derive(Default)]
 struct StatementNames {
-    /// Tables, and how their columns' names begin.
+    /// (table, qualifier) pairs.
     tables: Vec<(String, String)>,
-    /// What expressions are called.
     aliases: Vec<String>,
 }
 impl Look for StatementNames {
@@ -445,20 +437,19 @@ impl Look for StatementNames {
 
 type KnownColumns = BTreeMap<String, Option<(Type, ast::Expr)>>;
 
-/// Puts functions in the place of expressions.
+/// Replaces expressions with UDF calls.
 #[derive(Default)]
 struct ExprRewriter {
-    /// Columns by their names as a statement may write them: the type, and the name that the other
-    /// engine is told. None: several columns of several types have that name.
+    /// Maps each spelling of a column to its type and its reference in DataFusion. `None` if the
+    /// name is ambiguous.
     known: KnownColumns,
-    /// The same with those that are also what an expression is called.
+    /// Like `known`, but including the columns that an alias shadows.
     all_columns: KnownColumns,
     tables: Vec<String>,
     udfs: Vec<ScalarUdf>,
     /// Aliases of json expressions, which an outer query sees as text.
     json_aliases: HashSet<String>,
-    /// What is grouped by, and the name by which it stands within other expressions: it is one
-    /// value there.
+    /// GROUP BY expressions, and the placeholder columns that stand for them in other expressions.
     groups: Vec<(ast::Expr, String)>,
 }
 impl ExprRewriter {
@@ -468,8 +459,8 @@ impl ExprRewriter {
             *known = None;
         }
     }
-    /// The call that stands for an expression of known columns; None where streams do not know it.
-    /// What is JSON has to be a text there: one without quotes where it is a text in JSON too.
+    /// The UDF call for an expression over known columns, or `None` if streams cannot evaluate it.
+    /// A JSON result is cast to text, which removes the quotes of a JSON string.
     fn udf_call(&mut self, e: &ast::Expr) -> Option<ast::Expr> {
         let known = self.udfs.len();
         let (ty, call) = self.typed(e)?;
@@ -479,8 +470,8 @@ impl ExprRewriter {
         self.udfs.truncate(known);
         Some(self.typed(&cast(e.clone(), DataType::Varchar(None)))?.1)
     }
-    /// Whether a comparison means something else to an engine that sees texts where JSON is:
-    /// `place.height > 9`. One of two columns that are equal stays, as joins are planned by it.
+    /// Whether this compares JSON values, as in `place.height > 9`, which DataFusion would compare
+    /// as text. Equality of two columns is excluded, because join planning needs it.
     fn compares_json(&mut self, e: &ast::Expr) -> bool {
         let sides = match e {
             ast::Expr::BinaryOp { left, op: Op::Eq | Op::NotEq, right }
@@ -507,7 +498,7 @@ impl ExprRewriter {
             }
         };
         let _ = walk_expr(&mut e, &mut Each(grouped));
-        // Behind that: what is grouped by is known as it was written.
+        // This runs second, because GROUP BY expressions are matched as written.
         let column = |x: &mut ast::Expr| {
             // `e.user.tags[0]`, where `e` is a table.
             if let ast::Expr::CompoundFieldAccess { root, access_chain } = x
@@ -521,7 +512,7 @@ impl ExprRewriter {
                 }
             }
             if let ast::Expr::CompoundIdentifier(parts) = x {
-                // What stands behind a known column is a path into it.
+                // The parts after a known column are a path into it.
                 let named = |n: &usize| {
                     parts[..*n].iter().map(|p| p.value.as_str()).collect::<Vec<_>>().join(".")
                 };
@@ -610,7 +601,7 @@ fn call(name: &str, args: Vec<ast::Expr>) -> ast::Expr {
     })
 }
 
-/// A value as an engine of SQL reads it.
+/// Converts a value to a SQL literal.
 fn constant(ty: &Type, value: &ArrayRef) -> Option<ast::Expr> {
     let text = |s: String| ast::Expr::Value(ast::Value::SingleQuotedString(s).into());
     if value.is_null(0) {
@@ -634,8 +625,8 @@ fn constant(ty: &Type, value: &ArrayRef) -> Option<ast::Expr> {
     })
 }
 
-/// What is computed, and neither compared nor decided: the other engine plans joins and filters by
-/// that.
+/// Whether to evaluate this in a UDF. Comparisons and logic stay in DataFusion, which plans joins
+/// and filters with them.
 fn is_computation(e: &ast::Expr) -> bool {
     use ast::Expr as E;
     match e {
@@ -672,7 +663,7 @@ impl Look for ExprRewriter {
         if !s.from.is_empty()
             && s.from.iter().all(|f| ours(&f.relation) && f.joins.iter().all(|j| ours(&j.relation)))
         {
-            // Here nobody sees what the SELECT calls its expressions.
+            // A SELECT's own aliases are not visible in its select list or WHERE clause.
             let reduced = std::mem::replace(&mut self.known, self.all_columns.clone());
             let _ = walk_items(&mut s.projection, self);
             if let Some(e) = &mut s.selection {
@@ -685,7 +676,7 @@ impl Look for ExprRewriter {
     fn pre_visit_expr(&mut self, e: &mut ast::Expr) -> ControlFlow<Error> {
         self.aggregate_json_by_value(e);
         self.compare_json_aliases(e);
-        // A path into a column of JSON; `of.column` is none.
+        // A path into a JSON column, as opposed to `table.column`.
         let path = match &*e {
             ast::Expr::CompoundIdentifier(parts) => {
                 let parts: Vec<_> = parts.iter().map(|p| p.value.as_str()).collect();
@@ -722,7 +713,7 @@ impl Look for ExprRewriter {
                 }
             }
             ast::Expr::Cast { kind: kind @ CastKind::Cast, .. } => *kind = CastKind::TryCast,
-            // Its parser takes an AND behind it for a part of it.
+            // DataFusion's parser would take a following AND as part of the operand.
             ast::Expr::IsDistinctFrom(..) | ast::Expr::IsNotDistinctFrom(..) => {
                 *e = ast::Expr::Nested(Box::new(e.clone()));
             }

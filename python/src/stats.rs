@@ -1,6 +1,4 @@
-//! `stats_cb` and `throttle_cb`: what the engine has to tell of itself and of its brokers' quotas,
-//! given to the callbacks inside `poll()`. Does not own: the figures and their JSON
-//! (`wellhead::stats`).
+//! Calls `stats_cb` and `throttle_cb` from `poll()`. `wellhead::stats` produces the statistics.
 
 use crate::wait::lock;
 use pyo3::gc::{PyTraverseError, PyVisit};
@@ -11,7 +9,7 @@ use wellhead::stats::{Stats, Throttled};
 use wellhead_base::env::{Clock, SystemClock};
 
 pub struct StatsCallback {
-    /// None: nobody asked for statistics.
+    /// `None` if statistics are disabled.
     stats: Mutex<Option<Py<PyAny>>>,
     interval: Duration,
     last: Mutex<Instant>,
@@ -19,7 +17,7 @@ pub struct StatsCallback {
 }
 
 impl StatsCallback {
-    /// `callbacks`: `stats_cb`, or it and `throttle_cb`. None when there is nobody to tell.
+    /// `callbacks` is `stats_cb` or `(stats_cb, throttle_cb)`. Returns `None` if neither is active.
     pub fn new(callbacks: Option<Py<PyAny>>, interval_ms: u64) -> Option<Self> {
         let (stats, throttled) = Python::attach(|py| {
             let both = callbacks
@@ -36,7 +34,7 @@ impl StatsCallback {
         })
     }
 
-    /// Calls the callbacks for which there is something. Returns how many calls that were.
+    /// Runs the callbacks that are due, and returns the number of calls.
     pub fn serve(
         &self,
         py: Python<'_>,

@@ -1,10 +1,8 @@
-//! The base of `wellhead.streams`: plans as JSON in, programs and test drivers out. Python builds
-//! the JSON and keeps the functions.
+//! The native base of `wellhead.streams`: runs applications and test drivers from JSON plans.
 //!
-//! A function of the user is called on the program's thread, which takes the GIL for that call and
-//! nothing else. What it raises ends the program: the text with its traceback becomes the program's
-//! error, and the exception itself is kept to be raised (or named as the cause) where Python waits
-//! for the program.
+//! A user callback runs on the application's thread, which holds the GIL only for that call. An
+//! exception stops the application. Its traceback becomes the error message, and the exception is
+//! kept to be raised, or set as the cause, in the Python thread that waits.
 
 use crate::errors;
 use crate::exit;
@@ -25,7 +23,7 @@ use wellhead::streams::run;
 use wellhead::streams::{Expr, Keys, Plan, Schema};
 use wellhead_base::{Code, Error, Result};
 
-/// A mistake in a plan is a ValueError; what happens to a program is a KafkaException.
+/// An invalid plan raises `ValueError`; a runtime failure raises `KafkaException`.
 pub fn raise(e: &Error) -> PyErr {
     if e.code == Code::INVALID_ARG {
         PyValueError::new_err(e.message().to_owned())
@@ -34,7 +32,7 @@ pub fn raise(e: &Error) -> PyErr {
     }
 }
 
-/// The exception that ended a program.
+/// The callback exception that stopped an application.
 type CallbackException = Arc<Mutex<Option<PyErr>>>;
 
 /// Calls Python from the engine. The error's text is the traceback.
@@ -43,7 +41,7 @@ fn call<T>(
     raised: &CallbackException,
     work: impl FnOnce(Python<'_>) -> PyResult<T>,
 ) -> Result<T> {
-    let over = || Error::new(Code::DESTROY, "the interpreter is ending");
+    let over = || Error::new(Code::DESTROY, "the interpreter is shutting down");
     if exit::is_finalizing() {
         return Err(over());
     }
@@ -143,7 +141,7 @@ pub fn _configure_registry(
     Ok(properties)
 }
 
-/// What a registry has for a source's format: both as JSON, with the columns.
+/// Resolves a source's format in the schema registry. Returns the format and columns as JSON.
 #[pyfunction]
 pub fn _registered(
     py: Python<'_>,
@@ -164,9 +162,8 @@ fn columns(schema: &Schema) -> Columns {
     schema.fields().iter().map(|f| (f.name.clone(), f.ty.to_string())).collect()
 }
 
-/// What a node of a plan, the last without a number, gives: stream, table or global; its columns
-/// with their types; how many of them are the key; and whether the last two of those are a window's
-/// ends.
+/// Describes a plan node, by default the last: (kind, typed columns, number of key columns, whether
+/// the key ends with window bounds).
 #[pyfunction]
 #[pyo3(signature = (plan, node=None))]
 pub fn _plan_check(
@@ -192,7 +189,7 @@ pub fn _plan_describe(plan: &str) -> PyResult<String> {
     Ok(Plan::from_json(plan).and_then(|p| p.check()).map_err(|e| raise(&e))?.describe())
 }
 
-/// What becomes of the state of an old plan, as JSON.
+/// Compares the state stores of two plans, as JSON.
 #[pyfunction]
 pub fn _plan_diff(new: &str, old: &str) -> PyResult<String> {
     let new = Plan::from_json(new).and_then(|p| p.check()).map_err(|e| raise(&e))?;
@@ -200,7 +197,7 @@ pub fn _plan_diff(new: &str, old: &str) -> PyResult<String> {
     serde_json::to_string(&new.diff(&old)).map_err(|e| PyValueError::new_err(e.to_string()))
 }
 
-/// A running program.
+/// A running streams application.
 #[pyclass(name = "_App", module = "wellhead._wellhead", frozen)]
 pub struct App {
     engine: ForkGuard<Arc<run::App>>,
@@ -212,7 +209,7 @@ impl App {
         self.engine.check("App")?;
         Ok(self.engine.get().clone())
     }
-    /// The program's end as an exception whose cause is what a function raised.
+    /// Converts an error to an exception, with any callback exception as its cause.
     fn error(&self, py: Python<'_>, e: &Error) -> PyErr {
         let err = raise(e);
         if let Some(cause) = &*lock(&self.raised) {
@@ -243,7 +240,7 @@ impl App {
         work: impl FnOnce(&run::App) -> Result<T> + Send + 'static,
     ) -> PyResult<T> {
         let engine = self.engine()?;
-        // Asked here, as the work itself is another thread's.
+        // Check on this thread, because `work` runs on another.
         engine.outside().map_err(|e| self.error(py, &e))?;
         wait::run(py, move || work(&engine))?.map_err(|e| self.error(py, &e))
     }
@@ -319,12 +316,12 @@ impl App {
         let timeout = wait::seconds(timeout);
         self.request(py, move |a| a.catch_up(timeout))
     }
-    /// The rows of a table of the plan that this process has.
+    /// This process's rows of a table.
     fn table(&self, py: Python<'_>, node: usize, timeout: Option<f64>) -> PyResult<Frame> {
         let timeout = wait::seconds(timeout);
         self.request(py, move |a| a.table(node, timeout)?.to_record_batch()).map(|b| Frame::new(&b))
     }
-    /// Some rows of it; `keys` is JSON.
+    /// The rows of a table that match `keys`, given as JSON.
     fn find(
         &self,
         py: Python<'_>,
@@ -343,17 +340,17 @@ impl App {
         let m = self.request(py, move |a| a.metrics(timeout))?;
         serde_json::to_string(&m).map_err(|e| PyValueError::new_err(e.to_string()))
     }
-    /// What is in no answer, as JSON.
+    /// The dropped records, as JSON.
     fn told(&self, py: Python<'_>, timeout: Option<f64>) -> PyResult<String> {
         let timeout = wait::seconds(timeout);
-        let told = self.request(py, move |a| a.told(timeout))?;
-        serde_json::to_string(&told).map_err(|e| PyValueError::new_err(e.to_string()))
+        let dropped = self.request(py, move |a| a.told(timeout))?;
+        serde_json::to_string(&dropped).map_err(|e| PyValueError::new_err(e.to_string()))
     }
 }
 
 type Record = (Option<Vec<u8>>, Option<Vec<u8>>, i64);
 
-/// A program without a broker.
+/// Runs a topology without a broker.
 #[pyclass(name = "_TestDriver", module = "wellhead._wellhead", frozen)]
 pub struct TestDriver {
     driver: Mutex<driver::TestDriver>,
@@ -361,8 +358,8 @@ pub struct TestDriver {
 }
 
 impl TestDriver {
-    /// Works on the driver with the GIL released, so that its functions can take it. What a
-    /// function raised is raised here.
+    /// Runs `work` with the GIL released, so that callbacks can acquire it. Re-raises their
+    /// exceptions.
     fn with<T: Send>(
         &self,
         py: Python<'_>,
@@ -378,8 +375,8 @@ impl TestDriver {
         });
         match done {
             None => Err(PyRuntimeError::new_err(
-                "the test driver is at work: a function of the program, or another thread, cannot \
-                 use it meanwhile",
+                "the test driver is busy: it cannot be used from a callback or from two \
+                 threads at once",
             )),
             Some(Ok(v)) => Ok(v),
             Some(Err(e)) => Err(lock(&self.raised).take().unwrap_or_else(|| match e.code {
@@ -458,8 +455,8 @@ impl TestDriver {
         serde_json::to_string(&c).map_err(|e| PyValueError::new_err(e.to_string()))
     }
     fn told(&self, py: Python<'_>) -> PyResult<String> {
-        let told = self.with(py, |d| Ok(d.told()))?;
-        serde_json::to_string(&told).map_err(|e| PyValueError::new_err(e.to_string()))
+        let dropped = self.with(py, |d| Ok(d.told()))?;
+        serde_json::to_string(&dropped).map_err(|e| PyValueError::new_err(e.to_string()))
     }
     fn restart(
         &self,

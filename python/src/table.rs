@@ -1,10 +1,9 @@
-//! A topic as a table that other engines read: what it holds when they ask, as an Arrow stream.
+//! Exposes the current contents of a topic as an Arrow stream.
 //!
-//! Owns: the stream's life. Whoever imports it reads it, batch by batch, on threads that may know
-//! nothing of Python; nothing is read before the first batch is asked for, and letting go of the
-//! stream ends the reading. Does not own: what is a row, which is the streams engine's.
+//! The importer may read it on non-Python threads. The scan starts with the first batch request and
+//! stops when the stream is released. The streams engine decodes the rows.
 
-use crate::dropped_records::Told;
+use crate::dropped_records::ScanReport;
 use crate::errors;
 use crate::exit;
 use crate::frame::Frame;
@@ -27,16 +26,16 @@ use wellhead::streams::run::{Query, Until};
 use wellhead::streams::{Chunk, Plan};
 use wellhead_base::Code;
 
-/// A topic as a table with some of its columns.
+/// A projection of a topic.
 #[pyclass(name = "_Table", module = "wellhead._wellhead", frozen)]
 pub struct Table {
     plan: Plan,
     client: Vec<(String, String)>,
     timeout: Duration,
-    /// Where the columns stand in the node's rows.
+    /// The indexes of the columns in the node's output.
     columns: Vec<usize>,
     schema: SchemaRef,
-    dropped: Py<Told>,
+    dropped: Py<ScanReport>,
 }
 
 impl Table {
@@ -48,7 +47,7 @@ impl Table {
             let has = self.schema.field(at).data_type();
             if !arrow_cast::can_cast_types(has, f.data_type()) {
                 let text = format!(
-                    "the column {:?} is of type {has} and cannot be {}",
+                    "cannot cast the column {:?} from {has} to {}",
                     f.name(),
                     f.data_type()
                 );
@@ -62,15 +61,15 @@ impl Table {
 
 #[pymethods]
 impl Table {
-    /// `source` is that of a plan, as JSON; `columns` are the wanted ones, also `_timestamp`,
-    /// `_partition`, `_offset` and `_topic`.
+    /// `source` is a plan source as JSON. `columns` may include `_timestamp`, `_partition`,
+    /// `_offset` and `_topic`.
     #[new]
     fn new(
         source: &str,
         columns: Vec<String>,
         client: Vec<(String, String)>,
         timeout: f64,
-        told: Py<Told>,
+        told: Py<ScanReport>,
     ) -> PyResult<Self> {
         let wrong = |e: &dyn std::fmt::Display| PyValueError::new_err(e.to_string());
         let source: Value = serde_json::from_str(source).map_err(|e| wrong(&e))?;
@@ -115,9 +114,8 @@ impl Table {
             .map_err(|e| errors::raise_code(Code::FAIL, &e.to_string()))?;
         PyCapsule::new_with_value(py, schema, c"arrow_schema")
     }
-    /// A stream of what there is when its first batch is asked for. `keep` lives as long as it
-    /// does. `wish` has the schema that the reader wants: fewer columns, in another order, of other
-    /// types.
+    /// Exports a stream of the records that exist when its first batch is requested. The stream
+    /// keeps `keep` alive. `wish` is the requested schema, which may project, reorder and cast.
     #[pyo3(signature = (keep, wish=None))]
     fn stream<'py>(
         &self,
@@ -146,7 +144,6 @@ impl Table {
     }
 }
 
-/// These columns of a batch, of the types that the schema says.
 fn project_and_cast(
     rows: &RecordBatch,
     columns: &[usize],
@@ -158,17 +155,17 @@ fn project_and_cast(
     RecordBatch::try_new_with_options(schema.clone(), columns, &options)
 }
 
-/// The reading of one stream.
+/// One scan of a topic.
 struct TopicBatchReader {
-    /// What is opened, until it is.
+    /// The query's arguments, until the first batch opens it.
     open: Option<(Plan, Vec<(String, String)>, Duration)>,
     query: ForkGuard<Mutex<Option<Query>>>,
     ready: VecDeque<RecordBatch>,
     columns: Vec<usize>,
     schema: SchemaRef,
-    /// Hears what was left out, also where a reader has enough before the end.
-    dropped: Py<Told>,
-    /// Whoever opened the broker that is read.
+    /// Receives the dropped records, even if the reader stops early.
+    dropped: Py<ScanReport>,
+    /// Keeps an embedded broker open during the scan.
     _broker: Py<PyAny>,
 }
 
@@ -177,7 +174,7 @@ impl TopicBatchReader {
         if !self.query.in_owning_process() {
             return Err(wellhead_base::Error::new(
                 Code::STATE,
-                "the stream was begun before a fork, in the parent process",
+                "the stream was started before a fork and works only in the parent process",
             ));
         }
         let mut query = lock(self.query.get());
@@ -187,7 +184,10 @@ impl TopicBatchReader {
         }
         while let Some(q) = &mut *query {
             if exit::is_finalizing() {
-                return Err(wellhead_base::Error::new(Code::DESTROY, "the interpreter is ending"));
+                return Err(wellhead_base::Error::new(
+                    Code::DESTROY,
+                    "the interpreter is shutting down",
+                ));
             }
             let whole = q.is_table();
             let chunks = if whole {

@@ -1,4 +1,4 @@
-//! `TopicPartition`, and how lists of them cross the border.
+//! `TopicPartition`, and its conversions to and from the core types.
 
 use crate::errors::{self, KafkaError};
 use pyo3::basic::CompareOp;
@@ -9,8 +9,8 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use wellhead::TopicPartitionOffset;
 
-/// A topic's partition with an offset. In answers `error` tells about this partition alone. Equal
-/// when topic and partition are.
+/// A topic partition with an offset. In results, `error` is this partition's error. Equality
+/// compares only the topic and partition.
 #[pyclass(module = "wellhead", subclass)]
 pub struct TopicPartition {
     #[pyo3(get, set)]
@@ -29,7 +29,7 @@ pub struct TopicPartition {
 
 #[pymethods]
 impl TopicPartition {
-    /// Takes whatever a subclass is called with; `__init__` reads it.
+    /// Accepts any arguments so that subclasses work; `__init__` parses them.
     #[new]
     #[pyo3(signature = (*_args, **_kwargs))]
     fn new(_args: &Bound<'_, PyTuple>, _kwargs: Option<&Bound<'_, PyDict>>) -> Self {
@@ -106,7 +106,7 @@ impl TopicPartition {
             topic: t.topic.to_string(),
             partition: t.partition,
             offset: t.offset,
-            // librdkafka's clients commit the zero byte that ends a C string along.
+            // librdkafka-based clients include the C string's terminating NUL in commit metadata.
             metadata: t.metadata.as_deref().map(|m| m.strip_suffix('\0').unwrap_or(m).to_owned()),
             leader_epoch: (t.leader_epoch >= 0).then_some(t.leader_epoch),
             error,
@@ -124,7 +124,7 @@ impl TopicPartition {
     }
 }
 
-/// One TopicPartition of the caller.
+/// Converts one Python `TopicPartition`.
 pub fn extract_offset(item: &Bound<'_, PyAny>) -> PyResult<TopicPartitionOffset> {
     match item.cast::<TopicPartition>() {
         Ok(t) => Ok(t.borrow().to_engine()),
@@ -132,7 +132,7 @@ pub fn extract_offset(item: &Bound<'_, PyAny>) -> PyResult<TopicPartitionOffset>
     }
 }
 
-/// A list (or any sequence) of TopicPartition of the caller.
+/// Converts any iterable of `TopicPartition`.
 pub fn extract_offsets(list: &Bound<'_, PyAny>) -> PyResult<Vec<TopicPartitionOffset>> {
     let wrong = || PyTypeError::new_err("requires list of TopicPartition");
     if list.is_instance_of::<PyString>() {

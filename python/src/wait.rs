@@ -1,11 +1,8 @@
-//! How Python waits for the engine. Owns: the length of one wait with the GIL released, so that
-//! Ctrl-C is seen soon; the count of forks, so that an object made before a fork says so instead of
-//! hanging.
+//! Interruptible waits with the GIL released, and fork detection.
 //!
-//! Invariant: no thread of the engine ever takes the GIL, but for one that calls a Python function
-//! of a streams program (`streams::call`). What blocks long runs on a thread of its own that knows
-//! nothing of Python, and the Python thread looks in every `SLICE`; if the interpreter ends
-//! meanwhile, that thread touches nothing of it.
+//! Invariant: core threads never acquire the GIL, except to run a streams callback
+//! (`streams::call`). Long blocking calls run on a helper thread that never touches Python, so it
+//! can outlive the interpreter. The Python thread checks for Ctrl-C every `SIGNAL_CHECK_INTERVAL`.
 
 use crate::{errors, exit};
 use pyo3::exceptions::PyRuntimeError;
@@ -17,9 +14,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError, mpsc};
 use std::time::{Duration, Instant};
 use wellhead_base::{Code, Result};
 
-/// The longest wait without a look at signals.
 pub const SIGNAL_CHECK_INTERVAL: Duration = Duration::from_millis(100);
-/// What "for ever" means, so that deadlines can be added up.
+/// A finite stand-in for no timeout, so that deadline arithmetic cannot overflow.
 pub const FOREVER: Duration = Duration::from_secs(365 * 24 * 3600);
 
 static FORKS: AtomicU32 = AtomicU32::new(0);
@@ -30,7 +26,7 @@ pub fn _forked() {
     FORKS.fetch_add(1, Ordering::SeqCst);
 }
 
-/// Which side of a fork an object was made on.
+/// The fork count when an object was created.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct ForkGeneration(u32);
 
@@ -47,15 +43,14 @@ impl ForkGeneration {
             return Ok(());
         }
         Err(PyRuntimeError::new_err(format!(
-            "this {what} was made before a fork and works only in the parent process; make a new \
-             one in the child, or start child processes with the 'spawn' method"
+            "this {what} was created before a fork and works only in the parent process; \
+             create a new one in the child, or start child processes with the 'spawn' method"
         )))
     }
 }
 
-/// A handle of the engine. After a fork it is refused, and never dropped: the threads that its end
-/// would wait for live in the parent only, and files of the parent would be closed as if this were
-/// it.
+/// Guards a core handle against use after a fork. The child leaks it: dropping it would wait for
+/// threads that exist only in the parent, and would close the parent's files.
 pub struct ForkGuard<T>(Option<T>, ForkGeneration);
 
 impl<T> ForkGuard<T> {
@@ -81,13 +76,12 @@ impl<T> Drop for ForkGuard<T> {
     }
 }
 
-/// The mutex, also after a panic of another holder: each holds plain data that is whole at every
-/// step.
+/// Locks a mutex, ignoring poisoning. The guarded data is valid after every step.
 pub fn lock<T>(m: &Mutex<T>) -> MutexGuard<'_, T> {
     m.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// A number of seconds from the caller. A whole one makes no float object on the way.
+/// A timeout in seconds. An int is extracted without allocating a Python float.
 pub struct Seconds(pub f64);
 
 impl<'py> FromPyObject<'_, 'py> for Seconds {
@@ -103,7 +97,7 @@ impl<'py> FromPyObject<'_, 'py> for Seconds {
     }
 }
 
-/// The caller's seconds; negative (or None) is for ever.
+/// Converts seconds to a duration. A negative value or `None` means no timeout.
 pub fn seconds(timeout: Option<f64>) -> Duration {
     match timeout {
         Some(s) if s >= 0.0 => Duration::try_from_secs_f64(s).unwrap_or(FOREVER).min(FOREVER),
@@ -111,10 +105,10 @@ pub fn seconds(timeout: Option<f64>) -> Duration {
     }
 }
 
-/// A wait in slices.
+/// A wait that is split into slices, with a signal check between them.
 pub struct InterruptibleWait {
     timeout: Duration,
-    /// Known from the first slice on: who finds something at once asks no clock.
+    /// Set by the first slice, so that the fast path does not read the clock.
     end: Cell<Option<Instant>>,
 }
 
@@ -122,7 +116,7 @@ impl InterruptibleWait {
     pub fn new(timeout: Duration) -> Self {
         Self { timeout, end: Cell::new(None) }
     }
-    /// The next slice, or None when the time is over. Raises what a signal handler raised.
+    /// The next slice, or `None` on timeout. Propagates exceptions from signal handlers.
     pub fn next(&self, py: Python<'_>) -> PyResult<Option<Duration>> {
         py.check_signals()?;
         let now = Instant::now();
@@ -136,8 +130,8 @@ impl InterruptibleWait {
     }
 }
 
-/// Runs what may block long on a thread of its own and waits for it, with the GIL released and an
-/// eye on signals. When a signal handler raises, the work is left to itself.
+/// Runs blocking work on a new thread and waits with the GIL released. If a signal handler raises,
+/// the work continues detached.
 pub fn run<T: Send + 'static>(
     py: Python<'_>,
     work: impl FnOnce() -> T + Send + 'static,
@@ -169,12 +163,12 @@ pub fn run<T: Send + 'static>(
             Err(mpsc::RecvTimeoutError::Timeout) => py.check_signals()?,
         }
         if exit::is_finalizing() {
-            return Err(PyRuntimeError::new_err("the interpreter is ending"));
+            return Err(PyRuntimeError::new_err("the interpreter is shutting down"));
         }
     }
 }
 
-/// `run` for what returns the engine's result; `doing` begins the text of its error.
+/// Like `run`, for fallible work. `context` prefixes the error message.
 pub fn run_result<T: Send + 'static>(
     py: Python<'_>,
     context: &str,

@@ -35,7 +35,7 @@ def test_it_is_cut_as_a_sequence(batch):
         part = batch[cut]
         assert type(part) is Batch and len(part) == len(whole[cut]) and told(part.messages()) == told(whole[cut])
     assert batch[5:15][3:6][1].offset() == whole[9].offset()
-    with pytest.raises(ValueError, match="in order"):
+    with pytest.raises(ValueError, match="cannot have a step"):
         batch[::2]
     with pytest.raises(TypeError):
         batch["x"]

@@ -231,7 +231,7 @@ def test_gunicorn_preloads(tmp_path, broker):
                 return answer.read().decode()
 
         assert [get("/") for _ in range(4)] == ["left 0"] * 4
-        assert "made before a fork" in get("/early")
+        assert "created before a fork" in get("/early")
     finally:
         server.terminate()
         lines.append(server.communicate(timeout=60)[1])

@@ -76,7 +76,7 @@ def test_tables(broker):
 def test_rows_that_cannot_be_read(broker, tmp_path):
     path = tmp_path / "broken.csv"
     path.write_text("a,b\n1,2\n3\n5,6\n")
-    with pytest.warns(UserWarning, match="1 rows are left out, the first is line 3"):
+    with pytest.warns(UserWarning, match="1 rows were dropped; the first is line 3"):
         loaded = wellhead.load(path, bootstrap=broker)
     assert (loaded.rows, loaded.errors[0].line, loaded.errors[0].text) == (2, 3, "3")
     assert "line 3" in repr(loaded)
@@ -87,7 +87,7 @@ def test_rows_that_cannot_be_read(broker, tmp_path):
 def test_a_dry_run_and_corrections(tmp_path):
     path = tmp_path / "dates.csv"
     path.write_text("a,day\n1,01/02/2024\n")
-    with pytest.warns(UserWarning, match="dates= says otherwise"):
+    with pytest.warns(UserWarning, match="override with dates="):
         assert wellhead.load(path, dry_run=True).columns == {"a": "int", "day": "string"}
     with warnings.catch_warnings():
         warnings.simplefilter("error")

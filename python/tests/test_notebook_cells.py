@@ -117,7 +117,7 @@ def test_a_broker_of_the_notebook(cells, broker):
 
 def test_where_nothing_is(cells):
     said = cells.mistake(f"%wellhead {NOWHERE}")
-    assert said.startswith(f"UsageError: nobody answers at {NOWHERE} (")
+    assert said.startswith(f"UsageError: cannot connect to {NOWHERE} (")
     assert "`wellhead serve`" in said and "%wellhead ./data" in said
     assert "%wellhead data:9092, or %wellhead ./data" in cells.mistake("%wellhead data")
 
@@ -145,7 +145,7 @@ def test_mistakes(orders):
         said = orders.mistake(f"%%wellhead\n{text}")
         assert says in said and said.splitlines()[-1] == at, said
     assert "did you mean 'orders'" in orders.mistake("%%wellhead\nSELECT * FROM order_s")
-    assert "no question" in orders.mistake("%%wellhead\n\n")
+    assert "no query" in orders.mistake("%%wellhead\n\n")
     assert "%%wellhead [NAME]" in orders.mistake("%%wellhead a b\nSELECT 1")
     assert "--rows takes a number" in orders.mistake("%%wellhead --rows x\nSELECT 1")
     assert "EMIT CHANGES" in orders.mistake("%%wellhead --rows 3\nSELECT 1")
@@ -206,7 +206,7 @@ def test_what_clients_show(orders, broker, topic):
     with wellhead.Producer(servers) as p:
         p.produce(topic, json.dumps({"a": "<b>"}), key="k")
         p.flush(30)
-        assert "0 records on their way" in orders.html(p)
+        assert "0 records pending" in orders.html(p)
     assert "closed" in orders.html(p)
     with wellhead.Consumer({**servers, "group.id": topic, "auto.offset.reset": "earliest"}) as c:
         c.subscribe([topic])

@@ -213,7 +213,7 @@ def test_a_certificate(tmp_path):
             assert SchemaRegistryClient(conf).get_subjects() == []
         with pytest.raises(RegistryUnreachableError, match="certificate verify failed"):
             SchemaRegistryClient({"url": served.url, "max.retries": 0}).get_subjects()
-        with pytest.raises(FileNotFoundError, match="ssl.ca.location: there is no /nowhere"):
+        with pytest.raises(FileNotFoundError, match="ssl.ca.location: /nowhere does not exist"):
             SchemaRegistryClient({"url": served.url, "ssl.ca.location": "/nowhere"})
     finally:
         served.close()

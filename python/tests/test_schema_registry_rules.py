@@ -124,7 +124,7 @@ def test_the_rules_of_the_branch_that_is_written(client, ctx, value, said):
 
 @pytest.mark.parametrize(
     "expr, said",
-    [("this.isPrime()", "isPrime"), ("this >", "no expression"), ("this", "bool or string")],
+    [("this.isPrime()", "isPrime"), ("this >", "invalid CEL expression"), ("this", "bool or string")],
 )
 def test_a_rule_that_cannot_be_run_is_violated(client, ctx, expr, said):
     schema = json.dumps(_record("R", n={"type": "int", **_must(expr)}))

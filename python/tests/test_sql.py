@@ -77,7 +77,7 @@ def test_names(ask):
     assert ask("SELECT _offset, item FROM orders WHERE _offset > 1") == [
         {"_offset": 2, "item": "tea"}
     ]
-    with pytest.raises(ValueError, match="no topic and no table 'order'; did you mean 'orders'"):
+    with pytest.raises(ValueError, match="unknown topic or table 'order'; did you mean 'orders'"):
         ask('SELECT * FROM "order"')
 
 
@@ -97,7 +97,7 @@ def test_tables_of_others(ask, broker):
 def test_what_is_no_question(ask):
     for statement, why in [
         ("SELECT 1; SELECT 2", "one statement"),
-        ("CREATE TABLE t AS SELECT 1", "the other statements are the command's"),
+        ("CREATE TABLE t AS SELECT 1", "run other statements with"),
         ("SELEC", "SELEC"),
         ("SELECT nope FROM orders", "nope"),
     ]:
@@ -158,7 +158,7 @@ def test_files_are_one_table_by_the_names_of_their_columns(tmp_path):
 def test_what_is_open_about_a_file_is_told_and_corrected(tmp_path):
     path = tmp_path / "days.csv"
     path.write_text("day\n01/02/2024\n03/04/2024\n")
-    with pytest.warns(UserWarning, match=r"WITH \(dates = '...'\) behind its name says otherwise"):
+    with pytest.warns(UserWarning, match=r"WITH \(dates = '...'\) after the file name"):
         assert wellhead.sql(f"SELECT day FROM '{path}'").to_pylist()[0]["day"] == "01/02/2024"
     (row, _) = wellhead.sql(f"SELECT day FROM '{path}' WITH (dates = 'dmy')").to_pylist()
     assert row["day"].isoformat() == "2024-02-01T00:00:00+00:00"

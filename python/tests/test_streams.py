@@ -128,7 +128,7 @@ def test_expressions_are_not_true_or_false():
         bool(col("a") > 1)
     with pytest.raises(TypeError, match="write & for and"):
         1 < col("a") < 3  # noqa: B015 - it raises
-    with pytest.raises(TypeError, match="no constant"):
+    with pytest.raises(TypeError, match="not a valid literal"):
         col("a") == object()  # noqa: B015 - it raises
     with pytest.raises(TypeError, match="unhashable"):
         {col("a")}
@@ -257,7 +257,7 @@ def test_names_of_columns_that_are_arguments():
     assert g.agg({"emit": count()}, count().alias("name")).columns == ["symbol", "emit", "name"]
     with pytest.raises(ValueError, match="needs a name"):
         g.agg(count())
-    with pytest.raises(TypeError, match="no aggregation like"):
+    with pytest.raises(TypeError, match="not an aggregation like"):
         g.agg(n="price")
 
 
@@ -526,11 +526,11 @@ def test_map_batches_with_data_frames(library):
 WRONG_RESULTS = [
     (lambda f: None, TypeError, "not NoneType"),
     (lambda f: {"x": [1]}, ValueError, 'gave no column "y"'),
-    (lambda f: {"y": ["one"]}, TypeError, "\"y\" is of type int, and its value 0 is of type str"),
-    (lambda f: {"y": "one"}, TypeError, "must be a list of values, not one text"),
+    (lambda f: {"y": ["one"]}, TypeError, "\"y\" has type int, but the value in row 0 has type str"),
+    (lambda f: {"y": "one"}, TypeError, "must be a list of values, not a string"),
     (lambda f: {"y": 5}, TypeError, "must be a list of values"),
     (lambda f: {"y": [1, 2]}, ValueError, "without a column _timestamp"),
-    (lambda f: {"y": [1], "_timestamp": [1, 2]}, ValueError, "of the same length"),
+    (lambda f: {"y": [1], "_timestamp": [1, 2]}, ValueError, "must have the same length"),
     (lambda f: f.column("pric"), KeyError, "no column 'pric'"),
     (lambda f: {"y": [2**63]}, ValueError, "more than 64 bits"),
 ]
@@ -562,7 +562,7 @@ def test_a_function_cannot_use_its_driver():
     app, t = trades()
     t.foreach(lambda frame: d.read("out"))
     d = TestDriver(app)
-    with pytest.raises(RuntimeError, match="at work"):
+    with pytest.raises(RuntimeError, match="is busy"):
         d.pipe("trades", trade("a", 1.0))
 
 
@@ -651,7 +651,7 @@ def test_mistakes_are_raised_where_they_are_made():
         t.filter("price > > 1")
     with pytest.raises(ValueError, match="emit final needs a window"):
         t.group_by("symbol").agg(n=count(), emit="final")
-    with pytest.raises(ValueError, match="emit: 'finally' is none of every, changes, final"):
+    with pytest.raises(ValueError, match="emit: 'finally' is not one of every, changes, final"):
         t.group_by("symbol").agg(n=count(), emit="finally")
     with pytest.raises(ValueError, match="needs a name"):
         t.select(col("price") * 2)
@@ -659,7 +659,7 @@ def test_mistakes_are_raised_where_they_are_made():
         t.join(app.stream("other", schema={"x": int}))
     with pytest.raises(ValueError, match="belong to one App"):
         t.merge(trades()[1])
-    with pytest.raises(ValueError, match="read already"):
+    with pytest.raises(ValueError, match="already a source"):
         app.stream("trades", schema={"x": int})
     with pytest.raises(ValueError, match="the schema is missing"):
         app.stream("more")
@@ -667,7 +667,7 @@ def test_mistakes_are_raised_where_they_are_made():
         app.stream("more", schema={"x": int}, format="jso")
     with pytest.raises(ValueError, match='"strng" is not a type'):
         app.stream("more", schema={"x": "strng"})
-    with pytest.raises(TypeError, match="no type of a column"):
+    with pytest.raises(TypeError, match="not a column type"):
         app.stream("more", schema={"x": complex})
     with pytest.raises(ValueError, match="no topic|topic's name"):
         t.to("not a topic")
@@ -679,7 +679,7 @@ def test_durations():
     assert [ws._times.ms(d, "x") for d in ("10s", "1h30m", "250ms", "1.5 s", "2 days", dt.timedelta(minutes=1))] == [
         10_000, 5_400_000, 250, 1_500, 172_800_000, 60_000]
     for bad in ("", "10", "s", "10 parsecs", "-1s"):
-        with pytest.raises(ValueError, match="no duration"):
+        with pytest.raises(ValueError, match="not a duration"):
             tumble(bad)
     with pytest.raises(TypeError, match='like "10s"'):
         tumble(10)

@@ -36,7 +36,7 @@ def test_a_cell_twice(session, broker, producer, topic, group, capsys):
     second, totals = cell(broker.bootstrap_servers, group, topic)
     assert (
         first.state == "stopped"
-        and f"'{group}' ran already in this session" in capsys.readouterr().err
+        and f"'{group}' was already running in this session" in capsys.readouterr().err
     )
     producer.produce(topic, json.dumps({"who": "a"}))
     assert producer.flush(30) == 0

@@ -163,9 +163,9 @@ def test_errors_of_starting(broker, topic, group):
     app = App(group, broker.bootstrap_servers)
     app.stream(topic, schema=SCHEMA).to(f"{topic}-out")
     app.start()
-    with pytest.raises(RuntimeError, match="started already"):
+    with pytest.raises(RuntimeError, match="already been started"):
         app.start()
-    with pytest.raises(RuntimeError, match="cannot change any more"):
+    with pytest.raises(RuntimeError, match="plan cannot change"):
         app.stream("more", format="text")
     with pytest.raises(wellhead.KafkaException, match="is not there"):
         app.wait_running(60)
@@ -209,7 +209,7 @@ def test_live_view(broker, send, topic, group):
         out = io.StringIO()
         view.show(seconds=0.2, file=out)
         assert out.getvalue().count("word") == 1  # printed when it changes, and it did not
-        with pytest.raises(RuntimeError, match="no notebook"):
+        with pytest.raises(RuntimeError, match="needs a notebook"):
             view.start()
     out = io.StringIO()
     view.show(seconds=60, file=out)  # over with the program

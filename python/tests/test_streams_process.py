@@ -86,9 +86,9 @@ def test_mistakes():
         raise LookupError("not here")
 
     for fn, error, says in [
-        (lambda f, s: s.put(0, "text"), TypeError, "state is bytes"),
+        (lambda f, s: s.put(0, "text"), TypeError, "state must be bytes"),
         (lambda f, s: s.set_timer(0, 1, clock="sun"), ValueError, "neither event nor wall"),
-        (no_timers, ValueError, "no function timers="),
+        (no_timers, ValueError, "without timers="),
         (raises, LookupError, "not here"),
     ]:
         with pytest.raises(error, match=says):

@@ -123,5 +123,5 @@ def test_where_the_registry_is_not_known(tmp_path: Path, monkeypatch: Any) -> No
         App("a", "localhost:1").stream("orders", format="registry")
     with pytest.raises(ValueError, match="http://HOST"):
         App("a", "localhost:1", schema_registry_url="ftp://r").stream("o", format="registry")
-    with pytest.raises(ValueError, match="none of avro"):
+    with pytest.raises(ValueError, match="not one of avro"):
         registry(kind="xml")

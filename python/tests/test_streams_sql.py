@@ -60,12 +60,12 @@ def test_names():
         app.sql("SELECT n FROM bigg", other=clicks)
     with pytest.raises(ValueError, match="already"):
         app.name("big", clicks)
-    with pytest.raises(TypeError, match="no stream or table"):
+    with pytest.raises(TypeError, match="not a stream or table"):
         app.sql("SELECT 1 AS x FROM y", y=[1, 2])
     with pytest.raises(ValueError, match="another App"):
         app.sql("SELECT n FROM y", y=clicks_of(App("other")))
     app.sql("CREATE TABLE t AS SELECT user, count(*) AS n FROM c GROUP BY user")
-    with pytest.raises(ValueError, match="no Stream"):
+    with pytest.raises(ValueError, match="not a Stream"):
         app.stream("t")
     with pytest.raises(ValueError, match="schema is missing"):
         app.stream("nothing")

@@ -100,7 +100,7 @@ def test_what_is_finer_is_cut_off_towards_the_past():
 
 def test_a_length_that_milliseconds_cannot_say_is_refused():
     for odd in (np.timedelta64(1999, "us"), dt.timedelta(microseconds=1500), "1.5ms"):
-        with pytest.raises(ValueError, match="size.*no whole number of milliseconds"):
+        with pytest.raises(ValueError, match="size.*not a whole number of milliseconds"):
             ms(odd, "size")
     assert ms(np.timedelta64(2000, "us"), "size") == 2 and ms("0.1s", "size") == 100
 
@@ -110,9 +110,9 @@ def test_a_bound_is_rounded_down_with_a_warning(caplog):
     assert "grace: 0:00:00.333333 is rounded down to 333 ms" in caplog.text
     assert [bound_ms(t, "grace") for t in ("1.5ms", "0.3333s", "0s", "2s")] == [2, 333, 0, 2000]
     assert "grace: 1.5ms is rounded to 2 ms" in caplog.text
-    with pytest.raises(ValueError, match="grace.*no whole number of milliseconds"):
+    with pytest.raises(ValueError, match="grace.*not a whole number of milliseconds"):
         bound_ms("0.2ms", "grace")
-    with pytest.raises(ValueError, match="grace.*no whole number of milliseconds"):
+    with pytest.raises(ValueError, match="grace.*not a whole number of milliseconds"):
         bound_ms(dt.timedelta(microseconds=5), "grace")
 
 
@@ -120,9 +120,9 @@ def test_no_time_is_null_for_rows_and_a_mistake_elsewhere():
     for nothing in (np.datetime64("NaT"), pd.NaT, np.timedelta64("NaT")):
         assert lit(nothing)._json == {"lit": "null"}
     for nothing in (np.datetime64("NaT"), pd.NaT):
-        with pytest.raises(ValueError, match="no time"):
+        with pytest.raises(ValueError, match="not a valid time"):
             time_ms(nothing)
-    with pytest.raises(ValueError, match="grace.*no duration"):
+    with pytest.raises(ValueError, match="grace.*not a duration"):
         ms(np.timedelta64("NaT", "s"), "grace")
 
 

@@ -6,7 +6,7 @@ import json
 import pytest
 
 import wellhead
-from wellhead.streams import App, LeftOut, TestDriver, count, tumble
+from wellhead.streams import App, DroppedRecords, TestDriver, count, tumble
 
 
 def clicks(app, **more):
@@ -16,7 +16,7 @@ def clicks(app, **more):
 
 
 def kind(rows):
-    return rows.fate, rows.source, rows.count
+    return rows.kind, rows.source, rows.count
 
 
 ROWS = [
@@ -36,7 +36,7 @@ def test_a_driver_tells_each_kind_with_its_first():
     assert d.dropped_records() == [] and d.dropped_records(strict=True) == []
     d.pipe_all("clicks", ROWS)
     unreadable, skipped, late = d.dropped_records()
-    assert isinstance(unreadable, LeftOut)
+    assert isinstance(unreadable, DroppedRecords)
     assert kind(unreadable) == ("unreadable", "clicks", 1)
     assert (unreadable.partition, unreadable.offset) == (0, 1)
     assert kind(skipped) == ("skipped", "clicks", 1) and skipped.reason == "it has no key"

@@ -164,7 +164,7 @@ def test_strict(broker, producer, topic):
 def test_what_is_not_there(broker):
     with pytest.raises(Exception, match="no-such"):
         polars.DataFrame(wellhead.table("no-such", {"n": int}, bootstrap=broker))
-    with pytest.raises(wellhead.KafkaException, match="no-such is not there"):
+    with pytest.raises(wellhead.KafkaException, match="no-such does not exist"):
         wellhead.table("no-such", bootstrap=broker).columns  # noqa: B018 - it raises
     assert (
         "no-such"

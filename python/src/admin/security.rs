@@ -8,9 +8,9 @@ use wellhead_base::Result;
 
 /// (resource type, name, pattern, principal, host, operation, permission); Kafka's numbers.
 pub type AclBindingTuple = (i8, String, i8, String, String, i8, i8);
-/// The same, where 1 and None match any.
+/// Like a binding, but 1 (ANY) and `None` match everything.
 pub type AclFilterTuple = (i8, Option<String>, i8, Option<String>, Option<String>, i8, i8);
-/// (user, mechanism, (iterations, salt, salted password)); None takes the credential away.
+/// (user, mechanism, (iterations, salt, salted password)). `None` deletes the credential.
 pub type ScramChangeTuple = (String, i8, Option<(i32, Vec<u8>, Vec<u8>)>);
 
 pub fn acl(

@@ -1,9 +1,7 @@
-//! What a consumer tells its program, and asks it, on the way to the next record: rebalances,
-//! outcomes of commits, errors, ends of partitions. Owns: the callbacks. They run inside `poll`,
-//! `consume` and the like, on the caller's thread.
+//! Handles consumer events: rebalances, commit results, errors and partition EOF. Callbacks run on
+//! the caller's thread, inside `poll`, `consume` and similar calls.
 //!
-//! A rebalance callback that calls neither assign nor unassign (nor their incremental forms) leaves
-//! the default to us.
+//! If a rebalance callback does not change the assignment itself, the default change is applied.
 
 use super::Consumer;
 use crate::message::{Message, OwnedFields};
@@ -27,15 +25,14 @@ pub struct Callbacks {
     pub error: Option<Py<PyAny>>,
 }
 
-/// A message in place of a record: an error, or the end of a partition.
+/// A record, an error or a partition EOF, as a Python message.
 pub struct PolledMessage {
     pub message: Message,
-    /// None for the end of a partition.
+    /// `None` for a record or a partition EOF.
     pub error: Option<Error>,
 }
 
-/// Errors that only say that something on the way does not work at the moment; the client goes on
-/// by itself.
+/// Whether this is a connection error that the client retries automatically.
 fn is_connection_error(e: &Error) -> bool {
     !e.fatal
         && matches!(
@@ -49,9 +46,8 @@ fn is_connection_error(e: &Error) -> bool {
         )
 }
 
-/// Errors after which the next records may come without anybody doing anything: they do not end an
-/// iteration. The topic may be made, a leader or coordinator found, and a member that was too slow
-/// joins again.
+/// Whether iteration should continue after this error: the topic may be created, a leader or
+/// coordinator found, or a slow member may rejoin.
 pub fn is_transient(e: &Error) -> bool {
     !e.fatal
         && (e.retriable()
@@ -77,13 +73,12 @@ pub fn end_of_partition(
     }))
 }
 
-/// An error, as a message that says where it is.
+/// Wraps an error in a message with its topic, partition and offset.
 fn error_message(py: Python<'_>, e: &Error) -> PyResult<Message> {
     let place = e.place();
     Ok(Message::from_fields(OwnedFields {
         topic: place.map(|p| PyString::new(py, &p.topic).into_any().unbind()),
-        // What concerns the whole topic has partition 0, as confluent-kafka's: programs print it
-        // with %d.
+        // Topic-level errors use partition 0, as in confluent-kafka: applications print it with %d.
         partition: place.map(|p| p.partition.max(0)),
         offset: place.map(|p| p.offset).filter(|o| *o >= 0),
         error: Some(errors::to_kafka_error(py, e)?.into_any()),
@@ -93,7 +88,7 @@ fn error_message(py: Python<'_>, e: &Error) -> PyResult<Message> {
 }
 
 impl Consumer {
-    /// Runs the callbacks that an event is for, or makes a message of it.
+    /// Runs an event's callback, or converts the event to a message.
     pub(super) fn handle_event(
         &self,
         slf: &Bound<'_, Self>,
@@ -101,7 +96,7 @@ impl Consumer {
     ) -> PyResult<Option<PolledMessage>> {
         let py = slf.py();
         match event {
-            Event::Records(_) => Ok(None), // comes by itself only out of `take`
+            Event::Records(_) => Ok(None), // Only `take` returns these.
             Event::PartitionEof { topic, partition, offset } => Ok(Some(PolledMessage {
                 message: end_of_partition(py, &topic, partition, offset)?,
                 error: None,
@@ -134,7 +129,7 @@ impl Consumer {
         }
     }
 
-    /// An error that ends nothing: to `error_cb`, else to the log.
+    /// Reports a non-fatal error to `error_cb`, or else to the log.
     pub(super) fn report_error(&self, py: Python<'_>, e: &Error) -> PyResult<()> {
         let callback = lock(&self.callbacks).error.as_ref().map(|c| c.clone_ref(py));
         if let Some(callback) = callback {
@@ -166,14 +161,14 @@ impl Consumer {
             Some(callback) => callback.call1(py, (slf, types::list(py, partitions)?)).map(|_| ()),
             None => Ok(()),
         };
-        // Also when the callback raised: the group waits for an answer.
+        // The rebalance must complete even if the callback raised.
         if !self.rebalance_deferred.load(Ordering::Relaxed) {
             self.apply_default_assignment(py, revoke, partitions)?;
         }
         called
     }
 
-    /// The default answer to a rebalance, unless the program gave one.
+    /// Applies the rebalance, unless the application already has.
     pub(super) fn apply_default_assignment(
         &self,
         py: Python<'_>,

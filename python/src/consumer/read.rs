@@ -1,8 +1,6 @@
-//! How records come to the caller: one by one, as a list, as a batch of columns; to a thread that
-//! waits, and to an event loop that does not. Owns: the order of looking, running callbacks and
-//! waiting.
+//! Delivers records as messages, lists or Arrow batches, to blocking callers and event loops.
 //!
-//! Invariant: records are taken from the engine in the moment in which they are returned.
+//! Invariant: records are taken from the core client only at the moment they are returned.
 
 use super::Consumer;
 use super::events::{self, PolledMessage};
@@ -19,11 +17,11 @@ use std::time::Duration;
 use wellhead::{Done, Event, Ready};
 use wellhead_base::Error;
 
-/// Who waits when there is nothing.
+/// How to wait when no records are available.
 enum WaitMode {
-    /// This thread, with the GIL released.
+    /// Block this thread, with the GIL released.
     Blocking(InterruptibleWait),
-    /// An event loop, at the consumer's descriptor.
+    /// Return at once; an event loop watches the consumer's descriptor.
     EventLoop,
 }
 
@@ -36,18 +34,17 @@ impl WaitMode {
 enum Readiness {
     Records,
     Message(Box<PolledMessage>),
-    /// The time is over, the consumer was closed, or a coroutine has to answer a rebalance first.
+    /// The wait timed out, the consumer is closed, or an async rebalance callback is running.
     Nothing,
 }
 
 impl Consumer {
-    /// Whether records may be given out.
     fn can_deliver(&self) -> bool {
         !self.rebalance_deferred.load(Ordering::Relaxed) && self.is_open()
     }
 
-    /// Asks the engine, first without letting go of the GIL, as there is often something; then as
-    /// long as `wait` says. None: the time is over, or the consumer was closed.
+    /// Polls once while holding the GIL, since data is often ready, and then waits according to
+    /// `wait`. Returns `None` on timeout or close.
     fn poll_engine<T>(
         &self,
         py: Python<'_>,
@@ -78,7 +75,7 @@ impl Consumer {
         Ok(None)
     }
 
-    /// Looks until `records` are there, and runs the callbacks of what comes before them.
+    /// Waits until `records` records are available, handling the events that precede them.
     fn wait_for_records(
         slf: &Bound<'_, Self>,
         records: usize,
@@ -105,7 +102,7 @@ impl Consumer {
         Ok(Readiness::Nothing)
     }
 
-    /// The next message that `poll()` took on loan before.
+    /// The next message of the borrowed batch.
     #[inline]
     fn next_borrowed(&self) -> Option<Message> {
         let mut held = lock(&self.borrowed);
@@ -118,7 +115,7 @@ impl Consumer {
         Some(Message::fetched(borrowed.records().clone(), next.start))
     }
 
-    /// The next message, or what stands in its place.
+    /// The next record, error or partition EOF.
     fn next(slf: &Bound<'_, Self>, wait: &WaitMode) -> PyResult<Option<PolledMessage>> {
         let (me, py) = (slf.get(), slf.py());
         while me.can_deliver() {
@@ -145,7 +142,7 @@ impl Consumer {
         Ok(None)
     }
 
-    /// Everything that is there, at most `max`, as messages.
+    /// Takes up to `max` available records as messages.
     fn take<'py>(&self, py: Python<'py>, max: usize) -> PyResult<Bound<'py, PyList>> {
         let mut out: Vec<Message> = Vec::new();
         if self.can_deliver() {
@@ -165,14 +162,14 @@ impl Consumer {
         PyList::new(py, out)
     }
 
-    /// Everything that is there, at most `max_rows`, as columns.
+    /// Takes up to `max_rows` available records as a batch.
     fn take_batch(&self, max_rows: usize) -> PyResult<Option<Batch>> {
         let mut parts = Vec::new();
         if self.can_deliver() {
             for event in
                 self.engine()?.take(max_rows, Done::Asked).map_err(|e| errors::raise(&e))?
             {
-                // Columns have no place for the end of a partition.
+                // A batch cannot represent a partition EOF.
                 if let Event::Records(set) = event {
                     parts.push(RecordRange { from: 0, to: set.len(), set: Arc::new(set) });
                 }
@@ -185,7 +182,7 @@ impl Consumer {
         }
     }
 
-    /// An error in an iteration: one that passes is told, and others end it.
+    /// Reports a transient error, and raises any other.
     fn report_or_raise(&self, py: Python<'_>, e: &Error) -> PyResult<()> {
         if events::is_transient(e) { self.report_error(py, e) } else { Err(errors::raise(e)) }
     }
@@ -245,8 +242,8 @@ pub fn consume_now<'py>(
     try_consume(slf, max, &WaitMode::EventLoop, timed_out)
 }
 
-/// `max` messages, or with `over` what is there when `wait` ends; an error comes alone. None: not
-/// yet.
+/// Returns `max` messages or, with `timed_out`, those available after `wait`. An error is returned
+/// on its own. `None` means not ready.
 fn try_consume<'py>(
     slf: &Bound<'py, Consumer>,
     max: usize,
@@ -259,7 +256,7 @@ fn try_consume<'py>(
     }
     match Consumer::wait_for_records(slf, max, wait)? {
         Readiness::Message(polled) => PyList::new(py, [polled.message]).map(Some),
-        // They may have gone since: then there will be others.
+        // The records may have been discarded in the meantime; then keep waiting.
         Readiness::Records => Ok(Some(me.take(py, max)?).filter(|l| !l.is_empty())),
         Readiness::Nothing if timed_out && !me.rebalance_deferred.load(Ordering::Relaxed) => {
             me.take(py, max).map(Some)
@@ -268,7 +265,7 @@ fn try_consume<'py>(
     }
 }
 
-/// Whether so many records for a batch are there.
+/// Whether at least `records` records are available.
 fn has_records(slf: &Bound<'_, Consumer>, records: usize, wait: &WaitMode) -> PyResult<bool> {
     loop {
         match Consumer::wait_for_records(slf, records, wait)? {
