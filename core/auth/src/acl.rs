@@ -1,21 +1,21 @@
-//! Access control lists as Kafka's `StandardAuthorizer` reads them.
+//! Access control lists (ACLs), with the semantics of Kafka's `StandardAuthorizer`.
 //!
-//! A list entry says that somebody may, or may not, do something to one resource or to all whose
-//! names begin alike. What is denied is denied, whatever else is allowed; what nobody allows is
-//! not, unless no entry speaks of the resource at all and the broker lets everybody in then.
+//! An ACL allows or denies a principal an operation on one resource, or on all resources with a
+//! name prefix. DENY overrides ALLOW. Without a matching ALLOW, access is denied, unless the
+//! resource has no ACL and `allow.everyone.if.no.acl.found` is set.
 
 mod index;
 
 use crate::host::canonical;
 pub use index::Acls;
 
-/// Kafka's name for everything of a kind, everybody and every host.
+/// The wildcard for resource names, user names and hosts.
 pub const ANY: &str = "*";
-/// Kafka's name of the one cluster that there is.
+/// Kafka's name for the cluster resource.
 pub const CLUSTER: &str = "kafka-cluster";
 const WILDCARD_PRINCIPAL: &str = "User:*";
 
-/// A number of Kafka's protocol as one of ours, and its name for people.
+/// Defines an enum with Kafka's wire ids and display names.
 macro_rules! numbered {
     ($(#[$doc:meta])* $name:ident { $($variant:ident = $n:literal $text:literal),+ $(,)? }) => {
         $(#[$doc])*
@@ -35,12 +35,12 @@ macro_rules! numbered {
 }
 
 numbered! {
-    /// What is guarded.
+    /// The resource type.
     Kind { Topic = 2 "TOPIC", Group = 3 "GROUP", Cluster = 4 "CLUSTER", TransactionalId = 5 "TRANSACTIONAL_ID",
         DelegationToken = 6 "DELEGATION_TOKEN", User = 7 "USER" }
 }
 numbered! {
-    /// Whether a name means itself, or all that begin with it.
+    /// The pattern type: whether a resource name is literal or a prefix.
     Pattern { Literal = 3 "LITERAL", Prefixed = 4 "PREFIXED" }
 }
 numbered! {
@@ -54,7 +54,7 @@ numbered! {
 }
 
 impl Operation {
-    /// Whether who may do this may do `other`, too.
+    /// Whether allowing this operation also allows `other`.
     fn implies(self, other: Operation) -> bool {
         use Operation::{All, Alter, AlterConfigs, Delete, Describe, DescribeConfigs, Read, Write};
         match other {
@@ -66,13 +66,13 @@ impl Operation {
     }
 }
 
-/// One entry.
+/// One ACL (Kafka's `AclBinding`).
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Acl {
     pub kind: Kind,
     pub name: String,
     pub pattern: Pattern,
-    /// `User:NAME`, or `User:*` for everybody.
+    /// `User:NAME`, or `User:*` for all users.
     pub principal: String,
     /// An address, or `*`.
     pub host: String,
@@ -81,7 +81,7 @@ pub struct Acl {
 }
 
 impl Acl {
-    /// What it says to `operation`.
+    /// The permission for `operation`, if this ACL applies to it.
     fn permission_for(&self, operation: Operation) -> Option<Permission> {
         let applies = match self.permission {
             Permission::Deny => self.operation == Operation::All || self.operation == operation,
@@ -91,16 +91,16 @@ impl Acl {
     }
 }
 
-/// Which patterns a filter means.
+/// The pattern types that a filter selects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PatternFilter {
     Any,
-    /// Those that speak of the filter's name.
+    /// All patterns that match the filter's resource name.
     Match,
     Only(Pattern),
 }
 
-/// Which entries are asked for or deleted; None means any.
+/// Selects ACLs to describe or delete. None matches any value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Filter {
     pub kind: Option<Kind>,

@@ -1,4 +1,4 @@
-//! HTTP's Basic authentication (RFC 7617): a name and a password as they are.
+//! HTTP Basic authentication (RFC 7617).
 
 use crate::Secret;
 use crate::plain::PlainCredentials;
@@ -9,7 +9,7 @@ pub fn write(login: &[u8]) -> String {
     format!("Basic {}", BASE64.encode(login))
 }
 
-/// None: it is no such value, or lacks one of the two.
+/// None if the header is malformed, or the user name or password is empty.
 pub fn read(value: &str) -> Option<PlainCredentials> {
     let (scheme, coded) = value.trim().split_once(' ')?;
     let text = String::from_utf8(BASE64.decode(coded.trim().as_bytes()).ok()?).ok()?;

@@ -1,17 +1,17 @@
-//! SASL OAUTHBEARER (RFC 7628): the words around a token. Whether it is good, `jwt` knows.
+//! SASL OAUTHBEARER messages (RFC 7628). The token itself is validated in `jwt`.
 
 use crate::Secret;
 use data_encoding::BASE64URL_NOPAD;
 
 const SEPARATOR: char = '\u{1}';
-/// Longer tokens are nobody's.
+/// The size limit of a client message, in bytes.
 const TOKEN_MAX: usize = 64 * 1024;
-/// What the server answers to a token that it does not take; the client then ends the exchange.
+/// The server's response to a rejected token.
 pub const INVALID_TOKEN_CHALLENGE: &[u8] = br#"{"status":"invalid_token"}"#;
-/// How a client ends it.
+/// The client's reply to that response, which ends the exchange.
 pub const ERROR_ACKNOWLEDGEMENT: &[u8] = b"\x01";
 
-/// A client's words.
+/// Encodes the client's initial response.
 pub fn write(token: &str, extensions: &[(String, String)]) -> Vec<u8> {
     let mut out = format!("n,,{SEPARATOR}auth=Bearer {token}{SEPARATOR}");
     for (name, value) in extensions {
@@ -22,7 +22,7 @@ pub fn write(token: &str, extensions: &[(String, String)]) -> Vec<u8> {
     out.into_bytes()
 }
 
-/// A token without a signature, for trying things out.
+/// Creates an unsigned JWT, for development only.
 pub fn unsigned(
     subject_claim: &str,
     subject: &str,
@@ -30,7 +30,7 @@ pub fn unsigned(
     now_s: i64,
     expires_s: i64,
 ) -> String {
-    // As JSON has them; a name that needs more is nobody's.
+    // Minimal JSON quoting: valid names contain no control characters.
     let quoted = |text: &str| {
         format!(
             "\"{}\"",
@@ -50,27 +50,30 @@ pub fn unsigned(
     )
 }
 
-/// What a token says, as JSON, when it is a JWT. Nothing is checked.
+/// The claims of a JWT as JSON, without verification.
 pub fn claims(token: &str) -> Option<Vec<u8>> {
     BASE64URL_NOPAD.decode(token.split('.').nth(1)?.trim_end_matches('=').as_bytes()).ok()
 }
 
-/// The token in a client's words.
+/// Extracts the token from the client's initial response.
 pub fn read(bytes: &[u8]) -> Result<Secret, &'static str> {
     if bytes.len() > TOKEN_MAX {
         return Err("the token is too long");
     }
-    let text = std::str::from_utf8(bytes).map_err(|_| "the words of OAUTHBEARER are no UTF-8")?;
+    let text =
+        std::str::from_utf8(bytes).map_err(|_| "the OAUTHBEARER message is not valid UTF-8")?;
     let (header, fields) =
-        text.split_once(SEPARATOR).ok_or("the words of OAUTHBEARER lack a part")?;
+        text.split_once(SEPARATOR).ok_or("the OAUTHBEARER message is incomplete")?;
     if !header.starts_with("n,") {
-        return Err("channel binding is not served");
+        return Err("channel binding is not supported");
     }
-    let auth =
-        fields.split(SEPARATOR).find_map(|f| f.strip_prefix("auth=")).ok_or("there is no token")?;
-    let (scheme, token) = auth.split_once(' ').ok_or("there is no token")?;
+    let auth = fields
+        .split(SEPARATOR)
+        .find_map(|f| f.strip_prefix("auth="))
+        .ok_or("the message has no bearer token")?;
+    let (scheme, token) = auth.split_once(' ').ok_or("the message has no bearer token")?;
     if !scheme.eq_ignore_ascii_case("bearer") || token.trim().is_empty() {
-        return Err("there is no token");
+        return Err("the message has no bearer token");
     }
     Ok(Secret(token.trim().to_owned()))
 }

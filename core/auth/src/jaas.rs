@@ -1,6 +1,4 @@
-//! Lines of Java's login configuration, as Kafka's properties hold them:
-//! `org.apache.kafka.common.security.plain.PlainLoginModule required username="a" password="b"
-//! user_c="d";`
+//! Parses `sasl.jaas.config`, such as `PlainLoginModule required username="a" password="b";`.
 
 use crate::Secret;
 use std::collections::BTreeMap;
@@ -17,7 +15,7 @@ impl LoginModule {
     pub fn get(&self, option: &str) -> Option<&str> {
         self.options.get(option).map(|s| s.0.as_str())
     }
-    /// Names and values of `extension_NAME="VALUE"`, which go with a token.
+    /// The SASL extensions: `extension_NAME="VALUE"`.
     pub fn extensions(&self) -> impl Iterator<Item = (&str, &str)> {
         self.options
             .iter()
@@ -31,7 +29,7 @@ impl LoginModule {
     }
 }
 
-/// Reads a line. The error repeats no value, as it may be a password.
+/// Parses one entry. Errors never quote a value, which may be a password.
 pub fn parse(text: &str) -> Result<LoginModule, String> {
     let mut rest = text.trim().trim_end_matches(';').trim_end();
     let mut word = || {

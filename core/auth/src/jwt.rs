@@ -12,7 +12,7 @@ use serde_json::Value;
 /// The expected audience that accepts every token.
 pub const ANY_AUDIENCE: &str = "*";
 
-/// What a token must say, under the names of Kafka's `sasl.oauthbearer.*`.
+/// The required claims, from Kafka's `sasl.oauthbearer.*` properties.
 #[derive(Debug, Clone)]
 pub struct ValidationRules {
     /// `aud` must contain one of these. If there is none, a token must have no audience.
@@ -39,7 +39,7 @@ impl Default for ValidationRules {
     }
 }
 
-/// Whose token it is, and until when.
+/// The subject and expiry time of a valid token.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ValidatedToken {
     pub subject: String,
@@ -103,9 +103,9 @@ pub fn check(
     let TokenData { header, claims } = parse_token(&token.0)?;
     keys.verify(&token.0, &header)?;
     let number = |name: &str| claims.get(name).and_then(|v| v.as_f64()).map(|n| n as i64);
-    let expires_s = number("exp").ok_or("the token does not say until when it is good")?;
+    let expires_s = number("exp").ok_or("the token has no expiry time (exp)")?;
     if now_s >= expires_s.saturating_add(rules.skew_s) {
-        return Err(format!("the token has expired {} s ago", now_s.saturating_sub(expires_s)));
+        return Err(format!("the token expired {} s ago", now_s.saturating_sub(expires_s)));
     }
     for name in ["nbf", "iat"] {
         if !claims[name].is_null() && number(name).is_none() {
@@ -113,7 +113,7 @@ pub fn check(
         }
         if number(name).is_some_and(|from| from > now_s.saturating_add(rules.skew_s)) {
             return Err(format!(
-                "the token is not good yet ({name}): compare the clocks of this node and the \
+                "the token is not valid yet ({name}): compare the clocks of this node and the \
                  identity provider"
             ));
         }
@@ -121,7 +121,7 @@ pub fn check(
     if let Some(issuer) = &rules.issuer
         && claims.get("iss").and_then(Value::as_str) != Some(issuer)
     {
-        return Err(format!("the token is not of the issuer {issuer}"));
+        return Err(format!("the token is not from the issuer {issuer}"));
     }
     check_audience(&claims["aud"], &rules.audience)?;
     let scope: Vec<_> =
@@ -132,7 +132,7 @@ pub fn check(
     let subject =
         claims.get(&rules.subject_claim).and_then(Value::as_str).filter(|s| !s.is_empty());
     let subject = subject
-        .ok_or_else(|| format!("the token does not say whose it is ({})", rules.subject_claim))?;
+        .ok_or_else(|| format!("the token has no subject claim ({})", rules.subject_claim))?;
     Ok(ValidatedToken { subject: subject.to_owned(), expires_s })
 }
 

@@ -1,11 +1,9 @@
-//! Who somebody is and what he may do: Kafka's principals, the words of its SASL mechanisms, and
-//! its access control lists.
+//! Authentication and authorization: principals, SASL mechanisms and ACLs.
 //!
-//! Owns: both sides of each mechanism, so that they are tested against each other; the decision of
-//! an authorizer. Does not own: connections and Kafka's requests around the words (`net`, `broker`,
-//! `client`), where users and lists are kept (`state::image`), TLS (`net`).
+//! The client and server side of each mechanism are both here, and are tested against each other.
+//! Connections and TLS are in `net`; users and ACLs are stored in `state::image`.
 //!
-//! Pure: random bytes and the time come in as arguments. No secret has a `Debug` that shows it.
+//! This crate does no I/O: random bytes and the time are arguments. `Debug` never prints a secret.
 
 pub mod acl;
 pub mod basic;
@@ -23,7 +21,7 @@ pub mod scram;
 pub use constant_time::constant_time_eq;
 pub use principal::Principal;
 
-/// A text that is shown to nobody.
+/// A string that `Debug` redacts.
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct Secret(pub String);
 impl std::fmt::Debug for Secret {
@@ -32,5 +30,5 @@ impl std::fmt::Debug for Secret {
     }
 }
 
-/// Kafka's mechanisms that are served and spoken here, the strongest first.
+/// The supported SASL mechanisms, strongest first.
 pub const MECHANISMS: [&str; 4] = ["SCRAM-SHA-512", "SCRAM-SHA-256", "OAUTHBEARER", "PLAIN"];

@@ -1,9 +1,8 @@
-//! SASL PLAIN (RFC 4616): name and password as they are, so that only TLS makes it good for a
-//! network.
+//! SASL PLAIN (RFC 4616). It sends the password in clear text, so it needs TLS.
 
 use crate::Secret;
 
-/// What a client says. The names are not empty.
+/// A user name and a password, both non-empty.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PlainCredentials {
     pub user: String,
@@ -14,20 +13,20 @@ pub fn write(user: &str, password: &str) -> Vec<u8> {
     format!("\0{user}\0{password}").into_bytes()
 }
 
-/// Reads a client's words. The error says what is wrong with them and repeats none.
+/// Parses the client's message. Errors never quote it.
 pub fn read(bytes: &[u8]) -> Result<PlainCredentials, &'static str> {
-    let text = std::str::from_utf8(bytes).map_err(|_| "the words of PLAIN are no UTF-8")?;
+    let text = std::str::from_utf8(bytes).map_err(|_| "the PLAIN message is not valid UTF-8")?;
     let mut parts = text.split('\0');
     let (Some(authzid), Some(user), Some(password), None) =
         (parts.next(), parts.next(), parts.next(), parts.next())
     else {
-        return Err("PLAIN has three parts: whom to act as, who it is, the password");
+        return Err("a PLAIN message needs three fields: authorization id, user name and password");
     };
     if user.is_empty() || password.is_empty() {
-        return Err("PLAIN without a name or a password");
+        return Err("the PLAIN message has an empty user name or password");
     }
     if !authzid.is_empty() && authzid != user {
-        return Err("nobody may act as somebody else");
+        return Err("the authorization id must match the user name");
     }
     Ok(PlainCredentials { user: user.to_owned(), password: Secret(password.to_owned()) })
 }

@@ -3,18 +3,18 @@
 use std::fmt;
 use std::sync::Arc;
 
-/// Who asks. Cheap to clone.
+/// A client's identity (Kafka's `KafkaPrincipal`). Cheap to clone.
 #[derive(Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Principal {
     text: Arc<str>,
     /// Where the type ends.
     colon: usize,
-    /// It came by a delegation token, which cannot be used to make further ones.
+    /// The client authenticated with a delegation token, so it may not create further tokens.
     pub token_authenticated: bool,
 }
 
 impl Principal {
-    /// Who has not said who he is.
+    /// The principal of an unauthenticated client.
     pub fn anonymous() -> Principal {
         Principal::user("ANONYMOUS")
     }

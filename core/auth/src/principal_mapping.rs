@@ -78,7 +78,7 @@ impl PrincipalMapper {
     }
 }
 
-/// What stands before the next slash that is not escaped, and what follows it.
+/// Splits at the next unescaped slash.
 fn until_slash(text: &str) -> Option<(&str, &str)> {
     let mut escaped = false;
     for (at, c) in text.char_indices() {

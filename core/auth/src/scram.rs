@@ -1,15 +1,15 @@
-//! SCRAM (RFC 5802) with SHA-256 and SHA-512: neither the password nor what would do in its place
-//! travels, and the server keeps neither.
+//! SCRAM (RFC 5802, KIP-84) with SHA-256 and SHA-512. Neither the password nor an equivalent is
+//! transmitted or stored.
 //!
 //! ```text
 //! client  n,,n=ann,r=NONCE
-//! server  r=NONCE+ITS,s=SALT,i=ITERATIONS
-//! client  c=biws,r=NONCE+ITS,p=PROOF
+//! server  r=NONCE+SERVER_NONCE,s=SALT,i=ITERATIONS
+//! client  c=biws,r=NONCE+SERVER_NONCE,p=PROOF
 //! server  v=SIGNATURE
 //! ```
 //!
-//! Invariant: whoever asks for a user that does not exist gets the same words as for one who does,
-//! each time the same salt, and fails at the proof.
+//! To prevent user enumeration, an unknown user gets a normal challenge with a stable salt, and
+//! authentication fails only at the proof.
 
 use crate::{Secret, constant_time_eq};
 use data_encoding::BASE64;
@@ -17,11 +17,11 @@ use hmac::{Hmac, Mac};
 use sha2::{Digest, Sha256, Sha512};
 use std::fmt;
 
-/// Fewer are refused, on both sides.
+/// Both client and server reject a lower iteration count.
 pub const ITERATIONS_MIN: u32 = 4096;
-/// A server that asks for more wants the client's time and not its proof.
+/// Bounds the CPU time that a server can make a client spend.
 const ITERATIONS_MAX: u32 = 1_000_000;
-/// Longer messages are none of SCRAM's.
+/// The size limit of a message, in bytes.
 const MESSAGE_MAX: usize = 16 * 1024;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -60,7 +60,7 @@ impl Mechanism {
         }
     }
     fn hmac(self, key: &[u8], data: &[u8]) -> Vec<u8> {
-        const ANY: &str = "a key of any length will do";
+        const ANY: &str = "HMAC accepts keys of any length";
         match self {
             Mechanism::Sha256 => Hmac::<Sha256>::new_from_slice(key)
                 .expect(ANY)
@@ -76,7 +76,7 @@ impl Mechanism {
                 .to_vec(),
         }
     }
-    /// What follows from a password. Takes milliseconds.
+    /// Computes `SaltedPassword` with PBKDF2. Takes milliseconds.
     pub fn salted(self, password: &str, salt: &[u8], iterations: u32) -> Vec<u8> {
         let mut out = vec![0; self.hash(&[]).len()];
         match self {
@@ -91,13 +91,13 @@ impl Mechanism {
     }
 }
 
-/// The password of a delegation token, as Kafka makes it from the token's id and the secret of all
-/// brokers. SCRAM has it in base64.
+/// A delegation token's HMAC, derived as in Kafka from its id and the brokers' shared secret. Its
+/// base64 form is the SCRAM password.
 pub fn token_password(secret: &[u8], id: &str) -> Vec<u8> {
     Mechanism::Sha512.hmac(secret, id.as_bytes())
 }
 
-/// What a server keeps of a password.
+/// The password verifier that a server stores (Kafka's `ScramCredential`).
 #[derive(Clone, PartialEq, Eq)]
 pub struct Credential {
     pub salt: Vec<u8>,
@@ -127,7 +127,6 @@ impl Credential {
             iterations,
         )
     }
-    /// From what a client made of the password.
     pub fn from_salted_password(
         mechanism: Mechanism,
         salted: &[u8],
@@ -141,8 +140,8 @@ impl Credential {
             iterations,
         }
     }
-    /// Of somebody who does not exist; `secret` is the server's own. Nothing proves to know its
-    /// password.
+    /// A credential for an unknown user, derived from the server's `secret`. No password matches
+    /// it.
     pub fn decoy(mechanism: Mechanism, user: &str, secret: &[u8]) -> Credential {
         let drawn = |what: &str| mechanism.hmac(secret, format!("{what} {user}").as_bytes());
         Credential {
@@ -152,7 +151,7 @@ impl Credential {
             iterations: ITERATIONS_MIN,
         }
     }
-    /// Whether this is the password. Takes milliseconds.
+    /// Takes milliseconds.
     pub fn verify_password(&self, mechanism: Mechanism, password: &str) -> bool {
         constant_time_eq(
             &Self::from_password(mechanism, password, &self.salt, self.iterations).stored_key,
@@ -163,15 +162,15 @@ impl Credential {
 
 fn text(bytes: &[u8]) -> Result<&str, &'static str> {
     if bytes.len() > MESSAGE_MAX {
-        return Err("a message of SCRAM is too long");
+        return Err("the SCRAM message is too long");
     }
-    std::str::from_utf8(bytes).map_err(|_| "a message of SCRAM is no UTF-8")
+    std::str::from_utf8(bytes).map_err(|_| "the SCRAM message is not valid UTF-8")
 }
 
 /// The value of the attribute that the next field must have.
 fn field<'a>(fields: &mut std::str::Split<'a, char>, name: char) -> Result<&'a str, &'static str> {
     let next = fields.next().and_then(|f| f.strip_prefix(name)).and_then(|f| f.strip_prefix('='));
-    next.ok_or("a message of SCRAM lacks a part")
+    next.ok_or("the SCRAM message lacks a required attribute")
 }
 
 fn escaped(name: &str) -> String {
@@ -187,7 +186,7 @@ fn unescaped(name: &str) -> Result<String, &'static str> {
         } else if let Some(rest) = part.strip_prefix("3D") {
             ('=', rest)
         } else {
-            return Err("a name of SCRAM is not escaped");
+            return Err("the SCRAM user name has an invalid escape sequence");
         };
         out.push(c);
         out.push_str(rest);
@@ -195,7 +194,7 @@ fn unescaped(name: &str) -> Result<String, &'static str> {
     Ok(out)
 }
 
-/// What a client begins with.
+/// The `client-first-message`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClientFirst {
     pub user: String,
@@ -212,21 +211,21 @@ impl ClientFirst {
         let mut parts = text.splitn(3, ',');
         let (binding, authzid, bare) = match (parts.next(), parts.next(), parts.next()) {
             (Some(binding), Some(authzid), Some(bare)) => (binding, authzid, bare),
-            _ => return Err("the first message of SCRAM lacks a part"),
+            _ => return Err("the first SCRAM message is incomplete"),
         };
         if !matches!(binding, "n" | "y") {
-            return Err("channel binding is not served");
+            return Err("channel binding is not supported");
         }
         let mut fields = bare.split(',');
         let user = unescaped(field(&mut fields, 'n')?)?;
         let nonce = field(&mut fields, 'r')?;
         if user.is_empty() || nonce.is_empty() {
-            return Err("SCRAM without a name or a nonce");
+            return Err("the SCRAM message has an empty user name or nonce");
         }
         if !authzid.is_empty()
             && authzid.strip_prefix("a=").map(unescaped) != Some(Ok(user.clone()))
         {
-            return Err("nobody may act as somebody else");
+            return Err("the authorization id must match the user name");
         }
         let by_token = fields.any(|f| f.eq_ignore_ascii_case("tokenauth=true"));
         let header = format!("{binding},{authzid},");
@@ -234,7 +233,7 @@ impl ClientFirst {
     }
 }
 
-/// The answering side, after the first message.
+/// The server side of an exchange, after the first message.
 pub struct Server {
     mechanism: Mechanism,
     first: ClientFirst,
@@ -250,7 +249,7 @@ impl fmt::Debug for Server {
 }
 
 impl Server {
-    /// `random` is drawn for this exchange. Gives the message to send.
+    /// Returns the `server-first-message`. `random` must be fresh for each exchange.
     pub fn begin(
         mechanism: Mechanism,
         first: ClientFirst,
@@ -275,24 +274,24 @@ impl Server {
     pub fn by_token(&self) -> bool {
         self.first.by_token
     }
-    /// The last message to send, if the client has proven to know the password.
+    /// Verifies the client's proof, and returns the `server-final-message`.
     pub fn finish(&self, message: &[u8]) -> Result<Vec<u8>, &'static str> {
         let text = text(message)?;
         let (without_proof, proof) =
-            text.rsplit_once(",p=").ok_or("the last message of SCRAM has no proof")?;
+            text.rsplit_once(",p=").ok_or("the final SCRAM message has no proof")?;
         let mut fields = without_proof.split(',');
         let binding = BASE64
             .decode(field(&mut fields, 'c')?.as_bytes())
-            .map_err(|_| "the binding is no base64")?;
+            .map_err(|_| "the channel binding is not valid base64")?;
         if binding != self.first.header.as_bytes() {
-            return Err("the client says another channel binding than at first");
+            return Err("the client changed its channel binding during the exchange");
         }
         // librdkafka before 2.6.1 repeats its own nonce. The proof still covers the server's.
         let nonce = field(&mut fields, 'r')?;
         if nonce != self.nonce && nonce.strip_prefix(&self.first.nonce) != Some(&self.nonce) {
-            return Err("the client answers another exchange");
+            return Err("the client's nonce does not match this exchange");
         }
-        let proof = BASE64.decode(proof.as_bytes()).map_err(|_| "the proof is no base64")?;
+        let proof = BASE64.decode(proof.as_bytes()).map_err(|_| "the proof is not valid base64")?;
         let auth_message = format!("{},{},{without_proof}", self.first.bare, self.server_first);
         let signature = self.mechanism.hmac(&self.credential.stored_key, auth_message.as_bytes());
         let key: Vec<u8> = signature.iter().zip(&proof).map(|(a, b)| a ^ b).collect();
@@ -306,13 +305,13 @@ impl Server {
     }
 }
 
-/// The asking side.
+/// The client side of an exchange.
 pub struct Client {
     mechanism: Mechanism,
     password: Secret,
     nonce: String,
     bare: String,
-    /// What the server's last message must say.
+    /// The expected `server-final-message`.
     expected: Option<String>,
 }
 
@@ -323,7 +322,7 @@ impl fmt::Debug for Client {
 }
 
 impl Client {
-    /// `random` is drawn for this exchange. Gives the first message.
+    /// Returns the `client-first-message`. `random` must be fresh for each exchange.
     pub fn begin(
         mechanism: Mechanism,
         user: &str,
@@ -363,24 +362,23 @@ impl Client {
         )
     }
 
-    /// The proof. Takes milliseconds.
+    /// Returns the `client-final-message`, with the proof. Takes milliseconds.
     pub fn prove(&mut self, message: &[u8]) -> Result<Vec<u8>, String> {
         let text = text(message)?;
         let mut fields = text.split(',');
         let nonce = field(&mut fields, 'r')?;
         let salt = BASE64
             .decode(field(&mut fields, 's')?.as_bytes())
-            .map_err(|_| "the salt is no base64")?;
-        let iterations: u32 = field(&mut fields, 'i')?
-            .parse()
-            .map_err(|_| "the number of iterations is no number")?;
+            .map_err(|_| "the salt is not valid base64")?;
+        let iterations: u32 =
+            field(&mut fields, 'i')?.parse().map_err(|_| "the iteration count is not a number")?;
         if !nonce.starts_with(&self.nonce) || nonce.len() == self.nonce.len() {
-            return Err("the broker answers another exchange".into());
+            return Err("the broker's nonce does not match this exchange".into());
         }
         if !(ITERATIONS_MIN..=ITERATIONS_MAX).contains(&iterations) {
             return Err(format!(
-                "the broker wants {iterations} iterations, and {ITERATIONS_MIN} to \
-                 {ITERATIONS_MAX} make sense"
+                "the broker requests {iterations} iterations; the allowed range is \
+                 {ITERATIONS_MIN} to {ITERATIONS_MAX}"
             ));
         }
         let salted = self.mechanism.salted(&self.password.0, &salt, iterations);
@@ -397,12 +395,12 @@ impl Client {
         Ok(format!("{without_proof},p={}", BASE64.encode(&proof)).into_bytes())
     }
 
-    /// Whether the server, too, knows of the password.
+    /// Verifies the server's signature.
     pub fn finish(&self, message: &[u8]) -> Result<(), String> {
         let text = text(message)?;
         if let Some(reason) = text.strip_prefix("e=") {
             return Err(format!(
-                "the broker refuses: {}",
+                "the broker rejected authentication: {}",
                 reason.chars().filter(|c| !c.is_control()).take(200).collect::<String>()
             ));
         }
@@ -411,10 +409,11 @@ impl Client {
             Some(expected) if constant_time_eq(expected.as_bytes(), server_message.as_bytes()) => {
                 Ok(())
             }
-            _ => Err(
-                "the broker cannot prove that it knows this user: somebody else may listen there"
-                    .into(),
-            ),
+            _ => {
+                Err("the broker's SCRAM signature is invalid: the server may be impersonating the \
+                 broker"
+                    .into())
+            }
         }
     }
 }

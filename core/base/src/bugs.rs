@@ -1,85 +1,84 @@
-//! Deliberate bugs, which show that the seeded simulation would find such ones. They exist only in
-//! builds with the feature `bugs`, which nothing but the simulation (`tests/sim`) asks for; there
-//! one of them is switched on by name while the program runs. In every other build [`on`] is the
-//! constant `false` and the code behind it goes.
+//! Deliberate bugs, which prove that the simulations detect such defects.
+//!
+//! They exist only with the feature `bugs`, where a simulation enables one by name at run time. In
+//! other builds [`on`] is the constant `false`, and the code is optimized away.
 
-/// Where and what, one for each kind of mistake that costs a log its promises.
+/// A defect that breaks a durability or replication guarantee.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Bug {
-    /// A group commit says "durable" and has not synced the files.
+    /// A group commit reports durability without syncing the files.
     AckBeforeSync = 1,
-    /// A group commit syncs files and not the directory entries that lead to them.
+    /// A group commit syncs files but not their directory entries.
     NoDirectorySync,
     /// Under class `fsync` an append is visible before it is durable.
     HighWatermarkAhead,
-    /// A failed sync is tried again, and its second answer believed.
+    /// A failed sync is retried, and the second result is trusted.
     FailedSyncRetried,
-    /// Recovery leaves the torn tail in the file behind the last good batch.
+    /// Recovery leaves a torn tail after the last valid batch.
     TornTailKept,
-    /// Recovery does not look at checksums.
+    /// Recovery does not verify checksums.
     RecoverySkipsCrc,
-    /// Recovery cuts one batch more than it must.
+    /// Recovery truncates one batch too many.
     CutsOneBatchMore,
-    /// After a start nothing is known of idempotent producers.
+    /// Idempotent producer state is lost at a restart.
     ProducersForgotten,
-    /// Compaction drops a key's newest value when it stands last in its batch.
+    /// Compaction drops a key's newest value if it is the last in its batch.
     CompactionDropsNewest,
-    /// Compaction removes the old segments before the new one has its name.
+    /// Compaction deletes the old segments before it renames the new one.
     SwapOutOfOrder,
-    /// DeleteRecords does not write down the new log start.
+    /// DeleteRecords does not persist the new log start offset.
     LogStartNotKept,
-    /// A checkpoint says that everything written is durable.
+    /// A checkpoint marks unsynced data as durable.
     RecoveryPointAhead,
     /// The clean-shutdown marker stays when the directory is opened.
     MarkerKept,
-    /// An index entry is followed without a look at what it points to.
+    /// An index entry is used without validating its target.
     IndexTrusted,
-    /// An offset commit is answered when it is appended.
+    /// An offset commit is acknowledged before it is durable.
     CommitBeforeDurable,
-    /// A metadata command is answered when it is appended.
+    /// A metadata command is acknowledged before it is durable.
     MetadataBeforeDurable,
     /// The commit journal is written and not synced.
     JournalNotSynced,
-    /// A file of the journal is used again though partitions with entries in it are not synced in
-    /// their own place.
+    /// A journal file is reused before the partitions with entries in it are synced.
     JournalReusedEarly,
-    /// A voter answers before its vote is synced.
+    /// A voter responds before its vote is synced.
     VoteNotSynced,
-    /// A voter says that it has an entry before that is synced.
+    /// A voter acknowledges an entry before it is synced.
     EntryBeforeDurable,
-    /// What a snapshot replaces is dropped before the snapshot is there.
+    /// The log is deleted before the snapshot that replaces it exists.
     LogClearedBeforeSnapshot,
-    /// A voter whose disk was wiped votes under its old number.
+    /// A voter whose disk was wiped votes under its old id.
     VoterKeepsNumber,
-    /// A leader decides before everything committed is in its image, and in whatever term that was.
+    /// A leader makes decisions before it has applied all committed entries, regardless of the
+    /// term.
     LeadsTooEarly,
     /// The watermark does not wait for one member of the ISR.
     WatermarkWithoutFollower,
-    /// A follower's fetch says that it has what it has not synced.
+    /// A follower's fetch offset covers unsynced records.
     FetchBeforeSync,
     /// The watermark moves although the ISR is smaller than `min.insync.replicas`.
     WatermarkBelowMinIsr,
-    /// The watermark does not wait for those who were proposed for the ISR.
+    /// The high watermark ignores replicas that are proposed for the ISR.
     ProposedForgotten,
-    /// A follower cuts its log at its own watermark and not where the epochs part (KIP-101).
+    /// A follower truncates to its high watermark instead of the epoch divergence point (KIP-101).
     CutAtWatermark,
-    /// The leader does not look where the follower's last epoch ended.
+    /// The leader does not check the end offset of the follower's last epoch.
     DivergenceIgnored,
-    /// A follower gets into the ISR that has the watermark and not the beginning of the leader's
-    /// epoch (KAFKA-7128).
+    /// A follower joins the ISR before it reaches the start of the leader's epoch (KAFKA-7128).
     JoinsBeforeEpoch,
-    /// An AlterPartition may name an earlier life of a broker (KIP-903).
+    /// AlterPartition accepts a stale broker epoch (KIP-903).
     OldBrokerEpoch,
     /// An AlterPartition may name a broker that is fenced or stopping (KIP-841).
     FencedInIsr,
-    /// Who may have lost pages stays eligible.
+    /// A replica that may have lost data remains an eligible leader.
     EligibleAfterLoss,
-    /// A move ends without its new replicas in the ISR.
+    /// A reassignment completes before its new replicas are in the ISR.
     MoveDropsCopies,
-    /// Who has a partition in a directory that failed may still lead it.
+    /// A replica in a failed log directory can remain leader.
     FailedDirectoryLeads,
-    /// A leader whose log is deleted says that all epochs ended at its start.
+    /// A leader whose log was deleted reports that all epochs end at its start.
     GoneLogAnswers,
     /// A replica fills the offsets that its log has lost with an empty batch.
     ReplicaFillsGap,
@@ -97,7 +96,7 @@ pub enum Bug {
     UnreachableControllerStays,
 }
 
-/// Those of one node, by the name that switches them on.
+/// Single-node bugs, by name.
 pub const ALL: &[(&str, Bug)] = &[
     ("ack-before-sync", Bug::AckBeforeSync),
     ("no-directory-sync", Bug::NoDirectorySync),
@@ -119,7 +118,7 @@ pub const ALL: &[(&str, Bug)] = &[
     ("journal-reused-early", Bug::JournalReusedEarly),
 ];
 
-/// Those of the voters, which the simulation of a quorum finds (`tests/quorum`).
+/// Raft bugs, detected by the quorum simulation (`tests/quorum`).
 pub const QUORUM: &[(&str, Bug)] = &[
     ("vote-not-synced", Bug::VoteNotSynced),
     ("entry-before-durable", Bug::EntryBeforeDurable),
@@ -128,8 +127,7 @@ pub const QUORUM: &[(&str, Bug)] = &[
     ("leads-too-early", Bug::LeadsTooEarly),
 ];
 
-/// Those of a partition's replicas and of the controller, which the simulation of their machines
-/// finds (in `state`).
+/// Replica and controller bugs, detected by the state machine simulation in `state`.
 pub const CLUSTER: &[(&str, Bug)] = &[
     ("watermark-without-follower", Bug::WatermarkWithoutFollower),
     ("fetch-before-sync", Bug::FetchBeforeSync),
@@ -145,7 +143,7 @@ pub const CLUSTER: &[(&str, Bug)] = &[
     ("failed-directory-leads", Bug::FailedDirectoryLeads),
 ];
 
-/// Those that the simulation of whole nodes finds (`tests/cluster-sim`).
+/// Bugs detected by the cluster simulation (`tests/cluster-sim`).
 pub const NODES: &[(&str, Bug)] = &[
     ("watermark-without-follower", Bug::WatermarkWithoutFollower),
     ("fetch-before-sync", Bug::FetchBeforeSync),

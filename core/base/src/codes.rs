@@ -1,6 +1,7 @@
-//! Every error code there is: Kafka's (0 and up, -1) and, below -100, librdkafka's for what happens
-//! on the client's side. One table serves the wire, Rust, C, Go and Python: names are Kafka's and
-//! librdkafka's without the leading underscore.
+//! Error codes: Kafka's (-1 and up) and librdkafka's client-side codes (below -100).
+//!
+//! One table serves the protocol, Rust, C, Go and Python. It has librdkafka's names, without the
+//! leading underscore; `kafka_codes` adds Kafka's names where they differ.
 
 use std::fmt;
 

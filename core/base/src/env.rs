@@ -1,6 +1,5 @@
-//! The seam to the environment: time, randomness and the disk come in through these traits, so that
-//! a seeded run repeats. Nothing outside the rim asks the operating system for any of them
-//! (tests/tidy checks it).
+//! Abstractions of time, randomness and the disk, which make seeded simulations reproducible. Only
+//! the outer layers may call the operating system for these; tests/tidy.rs checks that.
 
 use std::fmt::Debug;
 use std::io;
@@ -11,7 +10,7 @@ use std::sync::Arc;
 pub trait Clock: Send + Sync + Debug {
     /// Milliseconds since the Unix epoch. May jump; for record timestamps and retention only.
     fn wall_ms(&self) -> i64;
-    /// Milliseconds that never go back; for timeouts, deadlines and sessions.
+    /// Monotonic milliseconds, for timeouts, deadlines and sessions.
     fn mono_ms(&self) -> i64;
     /// As `mono_ms`, in microseconds.
     fn mono_us(&self) -> i64 {
@@ -100,7 +99,7 @@ pub enum OpenMode {
     Read,
     /// The file must exist; reading and writing.
     ReadWrite,
-    /// Made when it is not there; reading and writing.
+    /// Created if missing; reading and writing.
     Create,
     /// Must not exist yet; reading and writing.
     CreateNew,
@@ -111,21 +110,21 @@ pub enum OpenMode {
 pub trait Disk: Send + Sync + Debug {
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn DiskFile>>;
     fn create_dir_all(&self, path: &Path) -> io::Result<()>;
-    /// The names in a directory, with whether each is a directory or leads to one; in no order.
+    /// The entries of a directory, unordered, and whether each is a directory or a link to one.
     fn read_dir(&self, path: &Path) -> io::Result<Vec<(PathBuf, bool)>>;
-    /// Something has this name, and be it a link that leads nowhere.
+    /// Also true for a dangling symbolic link.
     fn exists(&self, path: &Path) -> bool;
     /// The name is a symbolic link.
     fn is_link(&self, _path: &Path) -> bool {
         false
     }
-    /// Both lie on one file system, so that a sync of the one's reaches the other.
+    /// Whether one file system sync covers both paths.
     fn same_file_system(&self, _a: &Path, _b: &Path) -> bool {
         true
     }
     fn remove_file(&self, path: &Path) -> io::Result<()>;
-    /// Removes a directory with all in it. Of a link it removes the link, and what it leads to if
-    /// that is empty.
+    /// Removes a directory recursively. For a link, removes the link, and its target if that is
+    /// empty.
     fn remove_dir_all(&self, path: &Path) -> io::Result<()>;
     /// Replaces `to` atomically; durable after `sync_dir` of its parent.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
@@ -150,9 +149,8 @@ pub trait DiskFile: Send + Sync + Debug {
     /// Makes content and length durable (fdatasync). After an error the content must not be trusted
     /// and the call not repeated.
     fn sync_data(&self) -> io::Result<()>;
-    /// Makes everything durable that was written to the file system of this file before the call,
-    /// where the system can do that and says truly whether anything failed since the file was
-    /// opened: true. False: the caller syncs each file.
+    /// Syncs the whole file system. Returns true only if the OS can do that and reliably reports
+    /// errors since this file was opened. After false, the caller must sync each file.
     fn sync_file_system(&self) -> bool {
         false
     }

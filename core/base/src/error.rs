@@ -1,6 +1,4 @@
-//! The one error that crosses a border: a code (Kafka's, or librdkafka's for what happens on this
-//! side), a message for a person, and what the caller may do about it. Rooms have their own small
-//! enums inside and turn them into this at their edge.
+//! The error type of all public APIs. Crates convert their internal errors to it at their boundary.
 
 use crate::codes::Code;
 use std::fmt;
@@ -8,28 +6,28 @@ use std::sync::Arc;
 
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
-/// What went wrong, in the numbering that Kafka and librdkafka share.
+/// An error with a Kafka or librdkafka error code and a message.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Error {
     pub code: Code,
     message: Option<String>,
-    /// The object that reported it cannot go on and must be closed.
+    /// The client or broker that reported the error is unusable and must be closed.
     pub fatal: bool,
     place: Option<Box<ErrorPlace>>,
 }
 
-/// Which partition an error is about.
+/// The topic, partition and offset that an error refers to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ErrorPlace {
     pub topic: Arc<str>,
-    /// -1: the topic as a whole.
+    /// -1 for the whole topic.
     pub partition: i32,
-    /// -1001 (OFFSET_INVALID): none in particular.
+    /// -1001 (`OFFSET_INVALID`) if no offset applies.
     pub offset: i64,
 }
 
 impl Error {
-    /// An error whose message is the code's own.
+    /// An error with the code's default message.
     pub fn code(code: Code) -> Self {
         Self { code, message: None, fatal: false, place: None }
     }
@@ -39,22 +37,22 @@ impl Error {
     pub fn fatal(code: Code, message: impl Into<String>) -> Self {
         Self { code, message: Some(message.into()), fatal: true, place: None }
     }
-    /// A wrong argument or configuration of the caller.
+    /// An invalid argument or configuration.
     pub fn invalid_arg(message: impl Into<String>) -> Self {
         Self::new(Code::INVALID_ARG, message)
     }
-    /// The same error, which tells where it belongs.
+    /// Attaches a location to the error.
     pub fn at(self, topic: impl Into<Arc<str>>, partition: i32, offset: i64) -> Self {
         Self {
             place: Some(Box::new(ErrorPlace { topic: topic.into(), partition, offset })),
             ..self
         }
     }
-    /// The partition that it is about; None when it is about none in particular.
+    /// The topic, partition and offset that the error refers to, if any.
     pub fn place(&self) -> Option<&ErrorPlace> {
         self.place.as_deref()
     }
-    /// For a person: what was wrong and with what.
+    /// The human-readable message.
     pub fn message(&self) -> &str {
         self.message.as_deref().unwrap_or_else(|| self.code.description())
     }

@@ -1,5 +1,5 @@
-//! FNV-1a of 64 bits: the hash behind what outlives a run, such as names of topics and groups and
-//! entries of changelogs. It is the same on every machine, and must stay so in every version.
+//! 64-bit FNV-1a. Its values are persisted in topic names, group ids and changelogs, so they must
+//! be stable across machines and releases.
 
 use std::hash::Hasher;
 
@@ -26,7 +26,7 @@ impl Hasher for Fnv {
     }
 }
 
-/// Of these parts, one behind the other.
+/// Hashes the concatenation of `parts`.
 #[inline]
 pub fn hash(parts: &[&[u8]]) -> u64 {
     let mut fnv = Fnv::default();

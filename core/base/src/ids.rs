@@ -1,15 +1,14 @@
-//! What names a topic: its id and its name.
+//! Topic ids and topic name validation.
 
 use data_encoding::BASE64URL_NOPAD;
 use std::fmt;
 
-/// A topic's identity (KIP-516): a random UUID, so that a topic deleted and created again under one
-/// name is another topic.
+/// A topic id (KIP-516): a random UUID that distinguishes a recreated topic from its predecessor.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct TopicId(pub [u8; 16]);
 
 impl TopicId {
-    /// Kafka's null id: sent where a topic is named and not identified.
+    /// Kafka's null id, used when a topic is identified by name.
     pub const ZERO: Self = Self([0; 16]);
     /// Kafka's reserved id of `__cluster_metadata`.
     pub const METADATA: Self = Self([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]);

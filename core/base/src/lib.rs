@@ -1,5 +1,5 @@
-//! What every room shares: topic ids, every limit, the error codes, the one property table and the
-//! seam to the environment (clock, randomness, disk). Pure: no threads, no files, no sockets.
+//! Definitions shared by all crates: topic ids, limits, error codes, property tables, and the
+//! clock, randomness and disk abstractions. This crate uses no threads, files or sockets.
 
 pub mod bugs;
 pub mod build_info;

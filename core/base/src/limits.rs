@@ -1,5 +1,5 @@
-//! Every bound of the engine has its name here. A bound that users may set has its default in the
-//! property table instead.
+//! Limits shared by several crates. Configurable limits have their defaults in `props`, and limits
+//! of a single module are defined there.
 
 /// Kafka's limit of a topic name (`Topic.MAX_NAME_LENGTH`).
 pub const TOPIC_NAME_LEN_MAX: usize = 249;
@@ -9,34 +9,32 @@ pub const REQUEST_BYTES_MAX: usize = 104_857_600;
 pub const RESPONSE_BYTES_MAX: usize = 1_000_000_000;
 /// A read buffer grows by at most this much before the bytes that justify it have arrived.
 pub const READ_AHEAD_BYTES: usize = 64 * 1024;
-/// Requests of one connection that may be under way at once; a further one waits in the socket.
+/// In-flight requests per connection. Further requests wait in the socket.
 pub const IN_FLIGHT_PER_CONNECTION_MAX: usize = 64;
 /// Connections a server accepts (`max.connections`); one more is closed with a log line.
 pub const CONNECTIONS_MAX: usize = 10_000;
-/// Connections from one IPv4 address or one IPv6 network of 64 bits (`max.connections.per.ip`), so
-/// that no single host takes all.
+/// Connections per IPv4 address or IPv6 /64 network (`max.connections.per.ip`), so that one host
+/// cannot exhaust the limit.
 pub const CONNECTIONS_PER_IP_MAX: usize = 4_000;
-/// Bytes of half-received requests over all connections (`queued.max.request.bytes`).
+/// Bytes of partially received requests over all connections (`queued.max.request.bytes`).
 pub const QUEUED_REQUEST_BYTES_MAX: usize = 256 * 1024 * 1024;
-/// A half-sent request may rest this long (`wellhead.partial.request.ms`).
+/// How long a partially received request may stall (`wellhead.partial.request.ms`).
 pub const PARTIAL_REQUEST_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(30);
-/// And from then on it must come at least this fast.
+/// The minimum transfer rate of a request after that time.
 pub const FRAME_BYTES_PER_SECOND_MIN: u64 = 16 * 1024;
 /// Unknown tagged fields in one message; they are skipped and never kept.
 pub const UNKNOWN_TAGS_MAX: usize = 1_024;
 /// Elements of all arrays of one request: topics, partitions, groups, configs. A handler takes some
 /// hundred bytes for each, however short it is on the wire.
 pub const REQUEST_ELEMENTS_MAX: usize = 250_000;
-/// Partitions, topics or groups that our clients name in one request; more go with further ones.
+/// Partitions, topics or groups per request of our clients. Larger calls are split.
 pub const CLIENT_REQUEST_ELEMENTS_MAX: usize = 50_000;
 /// What one compressed batch may decompress to, whatever it claims.
 pub const DECOMPRESSED_BATCH_BYTES_MAX: usize = 256 * 1024 * 1024;
-/// A produced batch that decompresses to more than this is checked piece by piece, so that it takes
-/// little memory.
+/// A produced batch that decompresses to more than this is validated as a stream, to bound memory.
 pub const BUFFERED_VALIDATION_BYTES_MAX: usize = 4 * 1024 * 1024;
-/// What a broker lets a producer's compressed batch decompress to where it writes it anew (another
-/// codec), for which all of it is in memory: a hundred times its size, and
-/// `PRODUCED_BATCH_BYTES_FLOOR` at least.
+/// The decompressed size limit of a batch that the broker recompresses, and so holds in memory: 100
+/// times its compressed size, and at least `PRODUCED_BATCH_BYTES_FLOOR`.
 pub const fn produced_batch_bytes_max(compressed: usize) -> usize {
     let scaled = compressed.saturating_mul(100);
     let wanted =
@@ -44,40 +42,37 @@ pub const fn produced_batch_bytes_max(compressed: usize) -> usize {
     if wanted < DECOMPRESSED_BATCH_BYTES_MAX { wanted } else { DECOMPRESSED_BATCH_BYTES_MAX }
 }
 pub const PRODUCED_BATCH_BYTES_FLOOR: usize = 16 * 1024 * 1024;
-/// What a member of a group may say of itself when it joins, for all strategies together. The
-/// group's record, which holds it, must fit the offsets topic's `max.message.bytes`, so that more
-/// could not be kept anyway.
+/// A group member's JoinGroup metadata, over all protocols. More could not be stored, because the
+/// group's record must fit the offsets topic's `max.message.bytes`.
 pub const GROUP_MEMBER_METADATA_BYTES_MAX: usize = 1024 * 1024;
-/// Brokers that a client believes a cluster to have.
+/// Brokers that a client accepts in a Metadata response.
 pub const CLUSTER_BROKERS_MAX: usize = 10_000;
-/// How long a client keeps away from a connection at most because the broker's answer says that a
-/// quota was exceeded. A broker holds back longer by itself: it does not read.
+/// The longest client-side throttle. A broker enforces longer ones by not reading the connection.
 pub const THROTTLE_MAX: std::time::Duration = std::time::Duration::from_secs(10);
-/// A client opens the compressed batches that it fetched until they come to this much, and further
-/// ones when those are read.
+/// A consumer decompresses about this much at a time, and continues once those records are
+/// consumed.
 pub const FETCH_DECOMPRESSED_BYTES: usize = 16 * 1024 * 1024;
-/// Records of one batch that a client opens. The smallest record is 7 bytes in the batch and 48 in
-/// the client's list.
+/// Records per batch that a client decodes. The smallest record takes 7 bytes encoded and 48
+/// decoded.
 pub const RECORDS_PER_BATCH_MAX: i32 = 4_000_000;
-/// The largest window of a zstd frame that is opened, as a power of two: the format's decoders
-/// refuse more by default, Java's too.
+/// The base-2 logarithm of the largest zstd window. Other decoders, including Java's, have the same
+/// default.
 pub const ZSTD_WINDOW_LOG_MAX: u32 = 27;
 /// A thread keeps its zstd context from batch to batch unless a frame made it larger than this.
 pub const ZSTD_CONTEXT_KEPT_BYTES: usize = 8 * 1024 * 1024;
 /// A snapshot of the metadata log; a larger file is damaged.
 pub const METADATA_SNAPSHOT_BYTES_MAX: u64 = 1024 * 1024 * 1024;
-/// One metadata command's batch in the log that the voters share (Kafka:
-/// `KafkaRaftClient.MAX_BATCH_SIZE_BYTES`).
+/// One metadata command's batch in the Raft log (Kafka: `KafkaRaftClient.MAX_BATCH_SIZE_BYTES`).
 pub const QUORUM_BATCH_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// A message between voters. One carries entries up to `QUORUM_SEND_BYTES`, and one entry more.
 pub const QUORUM_MESSAGE_BYTES_MAX: usize = 16 * 1024 * 1024;
-/// Entries are gathered for one message until they come to this much.
+/// The target size of the entries in one Raft message.
 pub const QUORUM_SEND_BYTES: usize = 1024 * 1024;
 /// Entries of one message.
 pub const QUORUM_ENTRIES_MAX: usize = 4_096;
-/// Nodes of a cluster, which all get the quorum's log.
+/// Nodes per cluster. All of them replicate the metadata log.
 pub const QUORUM_MEMBERS_MAX: usize = 64;
-/// Listeners that a voter names.
+/// Listeners per voter.
 pub const QUORUM_ADDRESSES_MAX: usize = 16;
 /// The smallest `segment.bytes` a topic may have (Kafka: 1 MiB; ours also for tests, which roll
 /// often).
@@ -85,8 +80,7 @@ pub const SEGMENT_BYTES_MIN: i64 = 14;
 /// Batches remembered per idempotent producer and partition (Kafka:
 /// `ProducerStateEntry.NUM_BATCHES_TO_RETAIN`).
 pub const PRODUCER_BATCHES_RETAINED: usize = 5;
-/// A request of somebody who has not said who he is, where the listener asks for it (Kafka:
-/// `sasl.server.max.receive.size`).
+/// The size of a request before SASL authentication (Kafka: `sasl.server.max.receive.size`).
 pub const UNAUTHENTICATED_REQUEST_BYTES_MAX: usize = 524_288;
 /// Records of the metadata log that one CreateTopics or CreatePartitions may make: a topic, each of
 /// its settings, each partition (Kafka: `QuorumController.MAX_RECORDS_PER_USER_OP`).
@@ -94,13 +88,13 @@ pub const METADATA_RECORDS_PER_REQUEST_MAX: usize = 10_000;
 /// Length of an offset commit's metadata (`offset.metadata.max.bytes`), as Java counts it: in units
 /// of UTF-16.
 pub const OFFSET_METADATA_BYTES_MAX: usize = 4_096;
-/// How long ListOffsets and DeleteRecords wait for records that are appended and not durable yet,
-/// in milliseconds; after it they answer by the high watermark as it stands.
+/// How long ListOffsets and DeleteRecords wait for appended records to become durable. After that
+/// they use the current high watermark.
 pub const DURABILITY_WAIT_MS_MAX: u64 = 5_000;
 
 const _: () = assert!(READ_AHEAD_BYTES < REQUEST_BYTES_MAX);
 const _: () = assert!(REQUEST_BYTES_MAX < RESPONSE_BYTES_MAX);
-// Each may stand in a topic of its own, with a value.
+// In the worst case each element has its own topic and a value.
 const _: () = assert!(3 * CLIENT_REQUEST_ELEMENTS_MAX < REQUEST_ELEMENTS_MAX);
 const _: () = assert!(QUORUM_SEND_BYTES + QUORUM_BATCH_BYTES_MAX < QUORUM_MESSAGE_BYTES_MAX);
 const _: () = assert!(CONNECTIONS_PER_IP_MAX < CONNECTIONS_MAX);

@@ -1,9 +1,11 @@
-//! Locks that threads wait at for long. They keep who waits in the kernel, so a child of a fork
-//! finds them free of the threads that did not come along; `parking_lot` has one table of waiting
-//! threads for the whole process, whose memory is gone in a child, and is for locks that are held
-//! for a moment.
+//! A fork-safe mutex and condition variable, for long waits.
 //!
-//! As there, a panic of a holder leaves no mark: what is locked is whole at every step.
+//! Their waiters are kept in the kernel, so a forked child does not see the parent's threads.
+//! `parking_lot` keeps waiters in a process-wide table that is invalid in a child; use it only for
+//! short critical sections.
+//!
+//! As in `parking_lot`, a panic does not poison the lock: protected data is consistent at every
+//! step.
 
 use std::ops::{Deref, DerefMut};
 use std::sync::{self, PoisonError, TryLockError};
@@ -23,7 +25,7 @@ pub struct MutexGuard<'a, T> {
 #[derive(Debug, Default)]
 pub struct Condvar(sync::Condvar);
 
-/// Whether a wait ended because its time was over.
+/// Whether a wait timed out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WaitTimeoutResult(bool);
 
@@ -56,10 +58,10 @@ impl<T> Mutex<T> {
     }
 }
 
-const HELD: &str = "a guard is without its lock only inside a wait, which has it alone";
+const HELD: &str = "a guard releases its lock only during a wait, which borrows it exclusively";
 
 impl<T> MutexGuard<'_, T> {
-    /// Runs `work` without the lock, which is taken again whatever becomes of it.
+    /// Runs `work` unlocked, and relocks afterwards, even after a panic.
     pub fn unlocked<U>(guard: &mut Self, work: impl FnOnce() -> U) -> U {
         struct Again<'a, 'b, T>(&'a mut MutexGuard<'b, T>);
         impl<T> Drop for Again<'_, '_, T> {
@@ -95,7 +97,7 @@ impl Condvar {
     pub fn notify_all(&self) {
         self.0.notify_all();
     }
-    /// Gives the lock back, waits to be woken and takes it again. It may also return for no reason.
+    /// Releases the lock, waits and relocks. Spurious wakeups are possible.
     pub fn wait<T>(&self, guard: &mut MutexGuard<'_, T>) {
         let lock = guard.held.take().expect(HELD);
         guard.held = Some(self.0.wait(lock).unwrap_or_else(PoisonError::into_inner));

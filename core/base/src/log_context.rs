@@ -1,6 +1,6 @@
-//! Who a log line is about. A process may have several clients, each with a logger of its own, and
-//! a broker, while the engine says what it has to say to one listener for all of them. So the tasks
-//! of a client speak in its name, and the listener asks who speaks.
+//! Attributes log lines to clients. Each client of a process may have its own logger, but all lines
+//! go to one `tracing` subscriber. A client's tasks set a thread-local context, by which the
+//! subscriber routes their lines.
 
 use std::cell::Cell;
 use std::future::Future;
@@ -8,7 +8,7 @@ use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll};
 
-/// A client of this process; `NOBODY` is a broker and everything else.
+/// Identifies the client that a log line belongs to. `NO_CLIENT` covers the broker and all else.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Speaker(u64);
 
@@ -19,16 +19,16 @@ thread_local! {
 }
 
 impl Speaker {
-    /// One that there was not before.
+    /// A new, unique context.
     pub fn new() -> Self {
         static NEXT: AtomicU64 = AtomicU64::new(1);
         Self(NEXT.fetch_add(1, Ordering::Relaxed))
     }
-    /// Who speaks on this thread now.
+    /// The context of the task that is running on this thread.
     pub fn current() -> Self {
         CURRENT.get()
     }
-    /// `work`, in whose turns this one speaks.
+    /// Makes this context current whenever `work` is polled.
     pub fn scope<T>(self, work: impl Future<Output = T> + Send + 'static) -> Scoped<T> {
         Scoped { context: self, work: Box::pin(work) }
     }
@@ -40,13 +40,13 @@ impl Default for Speaker {
     }
 }
 
-/// See [`Speaker::says`].
+/// See [`LogContext::scope`].
 pub struct Scoped<T> {
     context: Speaker,
     work: Pin<Box<dyn Future<Output = T> + Send>>,
 }
 
-/// Gives the word back, also after a panic.
+/// Restores the previous context, also after a panic.
 struct RestoreGuard(Speaker);
 impl Drop for RestoreGuard {
     fn drop(&mut self) {

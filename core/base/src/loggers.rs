@@ -1,11 +1,10 @@
-//! The loggers of this process and who may change their levels. Owns: their names and the seam
-//! between a broker, which is asked over the wire, and the program that set up the log. Does not
-//! own: the log.
+//! Dynamic log levels (KIP-412). The broker receives the requests, and the program that configured
+//! logging installs a callback that applies them.
 
 use crate::error::{Error, Result};
 use std::sync::OnceLock;
 
-/// What may be told apart: the targets of log lines, and `root` for all of them.
+/// The logger names: log targets, and `root` for all of them.
 pub const NAMES: [&str; 7] = [
     "root",
     "wellhead_broker",
@@ -16,11 +15,10 @@ pub const NAMES: [&str; 7] = [
     "wellhead_streams",
 ];
 
-/// Levels as Kafka's tools name them, the quietest first; the log has no FATAL and takes it for
-/// ERROR.
+/// Kafka's level names, least verbose first. FATAL is treated as ERROR.
 pub const LEVELS: [&str; 6] = ["FATAL", "ERROR", "WARN", "INFO", "DEBUG", "TRACE"];
 
-/// Gives a logger a level, or with None that of `root`.
+/// Sets a logger's level. None inherits the level of `root`.
 type LevelSetter = Box<dyn Fn(&str, Option<&str>) + Send + Sync>;
 
 static LEVEL_SETTER: OnceLock<LevelSetter> = OnceLock::new();
@@ -30,26 +28,26 @@ pub fn install_level_setter(change: impl Fn(&str, Option<&str>) + Send + Sync + 
     let _ = LEVEL_SETTER.set(Box::new(change));
 }
 
-/// Checks a change and, unless it is only tried, makes it.
+/// Validates a level and applies it, unless `validate_only` is set.
 pub fn set_level(name: &str, level: Option<&str>, validate_only: bool) -> Result<()> {
     if !NAMES.contains(&name) {
         return Err(Error::invalid_arg(format!(
-            "there is no logger {name}; there are {}",
+            "unknown logger {name}: use one of {}",
             NAMES.join(", ")
         )));
     }
     if level.is_none() && name == NAMES[0] {
-        return Err(Error::invalid_arg("the level of root can be set and not be removed"));
+        return Err(Error::invalid_arg("the level of the root logger cannot be removed"));
     }
     if let Some(bad) = level.filter(|l| !LEVELS.contains(l)) {
         return Err(Error::invalid_arg(format!(
-            "{bad} is no level of {name}; there are {}",
+            "invalid level {bad} for {name}: use one of {}",
             LEVELS.join(", ")
         )));
     }
     let Some(change) = LEVEL_SETTER.get() else {
         return Err(Error::invalid_arg(
-            "the levels belong to the program that this broker runs in; change them there",
+            "log levels are controlled by the program that embeds this broker; change them there",
         ));
     };
     if !validate_only {

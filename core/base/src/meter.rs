@@ -1,16 +1,14 @@
-//! Counts of what happened, for whoever watches from outside. Lock-free: a few atomic additions
-//! each. Does not own: names, units on the page, who reads them (`broker::admin`).
+//! Lock-free counters and histograms for metrics. The broker names and exports them.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-/// The upper ends of a histogram's buckets, in microseconds. What took longer is in the count
-/// alone.
+/// The upper bounds of the buckets, in microseconds. Longer durations are in no bucket.
 pub const BUCKETS_US: [u64; 17] = [
     50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000,
     1_000_000, 2_500_000, 5_000_000, 10_000_000,
 ];
 
-/// How long something took.
+/// A histogram of durations.
 #[derive(Debug, Default)]
 pub struct Histogram {
     buckets: [AtomicU64; BUCKETS_US.len()],
@@ -18,18 +16,17 @@ pub struct Histogram {
     sum_us: AtomicU64,
 }
 
-/// What a histogram held at one moment. Its parts are read one after another: a sum may have a
-/// duration that a count does not have yet.
+/// A copy of a histogram. It is not atomic: the sum may include a value that the count lacks.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct HistogramSnapshot {
-    /// In each bucket alone, not below its upper end in all.
+    /// Not cumulative.
     pub buckets: [u64; BUCKETS_US.len()],
     pub count: u64,
     pub sum_us: u64,
 }
 
 impl Histogram {
-    /// `us` is in microseconds; what is negative counts as nothing.
+    /// Records a duration in microseconds. Negative values count as 0.
     pub fn observe(&self, us: i64) {
         let us = us.max(0) as u64;
         if let Some(b) = self.buckets.get(BUCKETS_US.partition_point(|upper| *upper < us)) {
@@ -39,14 +36,14 @@ impl Histogram {
         self.sum_us.fetch_add(us, Relaxed);
     }
     pub fn read(&self) -> HistogramSnapshot {
-        // The count last: it is never below its buckets then.
+        // Read the count last, so that it covers the buckets.
         let buckets = std::array::from_fn(|i| self.buckets[i].load(Relaxed));
         let sum_us = self.sum_us.load(Relaxed);
         HistogramSnapshot { buckets, count: self.count.load(Relaxed), sum_us }
     }
 }
 
-/// How often something happened, or how much of it.
+/// A monotonic counter.
 #[derive(Debug, Default)]
 pub struct Counter(AtomicU64);
 impl Counter {

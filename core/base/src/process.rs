@@ -1,10 +1,8 @@
-//! Which process this is, where a program forks. A fork copies the memory and the descriptors, and
-//! none of the threads: what was made before it belongs to the parent alone, and the child makes
-//! everything anew.
+//! Fork safety. A fork copies memory and file descriptors but no threads, so objects created before
+//! it work only in the parent.
 //!
-//! Owns: how many forks lie behind this process, what each process has one of, the list of
-//! descriptors that a child must let go. Does not own: the call that tells a child that it is one,
-//! and lets them go (`net/fork.rs`).
+//! This module tracks the fork generation, per-process singletons, and the descriptors that a child
+//! must release. The `pthread_atfork` handler is in `net/fork.rs`.
 
 use std::os::fd::{AsRawFd, RawFd};
 use std::sync::OnceLock;
@@ -17,7 +15,7 @@ pub fn forked() {
     FORKS.fetch_add(1, Ordering::Relaxed);
 }
 
-/// The process that something was made in.
+/// Identifies the process in which an object was created.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ForkGeneration(u32);
 
@@ -25,19 +23,18 @@ impl ForkGeneration {
     pub fn current() -> Self {
         Self(FORKS.load(Ordering::Relaxed))
     }
-    /// Whether this is still that process. Costs one load: every record that is sent may ask.
+    /// Whether this is still that process. One atomic load, so it can be called per record.
     pub fn is_current(self) -> bool {
         self == Self::current()
     }
-    /// How many forks lie between the first process of the program and this one.
+    /// The number of forks since the original process.
     pub fn forks(self) -> u32 {
         self.0
     }
 }
 
-/// Something that each process has one of. The parent's is never looked at in a child: another
-/// thread may have held its locks when the process forked, and would hold them for ever. It stays
-/// in memory, as nobody can end it.
+/// A per-process singleton. A child never touches the parent's value, whose locks may be held
+/// forever by threads that do not exist in the child. That value is leaked.
 pub struct PerProcess<T: 'static> {
     here: OnceLock<T>,
     child: OnceLock<Box<PerProcess<T>>>,
@@ -53,16 +50,16 @@ impl<T> PerProcess<T> {
     pub const fn new() -> Self {
         Self { here: OnceLock::new(), child: OnceLock::new() }
     }
-    /// This process's, made when it is first asked for.
+    /// This process's value, created on first use.
     pub fn get_or_init(&self, make: impl FnOnce() -> T) -> &T {
         self.at(ForkGeneration::current().0).get_or_init(make)
     }
-    /// This process's, if it was made.
+    /// This process's value, if it exists.
     pub fn get(&self) -> Option<&T> {
         self.at(ForkGeneration::current().0).get()
     }
-    /// Of each process only its own place is touched, and the way there was made by itself or by a
-    /// parent that had no thread on it.
+    /// Each process uses only its own slot. The links to it were initialized by this process, or by
+    /// an ancestor that had no thread using them.
     fn at(&self, forks: u32) -> &OnceLock<T> {
         let mut place = self;
         for _ in 0..forks {
@@ -72,21 +69,20 @@ impl<T> PerProcess<T> {
     }
 }
 
-/// Descriptors up to this number are known; Linux allows no more to a process unless `fs.nr_open`
-/// was raised.
+/// The highest tracked descriptor: Linux's limit unless `fs.nr_open` was raised.
 const DESCRIPTORS_MAX: usize = 1 << 20;
 
-/// A bit for each descriptor that is ours.
+/// One bit per registered descriptor.
 static CLOSE_ON_FORK: [AtomicU64; DESCRIPTORS_MAX / 64] =
     [const { AtomicU64::new(0) }; DESCRIPTORS_MAX / 64];
-/// The words of `OURS` that were ever used.
+/// The number of words of `CLOSE_ON_FORK` that were ever used.
 static USED: AtomicUsize = AtomicUsize::new(0);
 
-/// The mark of an open descriptor that a forked child must not keep: a lock, a port or a connection
-/// would outlive its owner there.
+/// Registers a descriptor that a forked child must release. Otherwise a lock, port or connection
+/// would outlive its owner.
 ///
-/// It must be dropped before what it marks is closed, since the number may be somebody else's from
-/// then on: [`Ours`] keeps that order.
+/// Drop it before closing the descriptor, whose number may then be reused. [`CloseOnFork`]
+/// guarantees that order.
 #[derive(Debug)]
 pub struct CloseOnForkGuard(RawFd);
 
@@ -114,7 +110,7 @@ fn bit_position(fd: RawFd) -> Option<(usize, u64)> {
     Some((fd / 64, 1 << (fd % 64)))
 }
 
-/// Something with a descriptor, marked for as long as it is open.
+/// An I/O object that is registered as close-on-fork while it is open.
 #[derive(Debug)]
 pub struct CloseOnFork<T> {
     _mark: CloseOnForkGuard, // first: fields are dropped in this order
@@ -127,7 +123,7 @@ impl<T: AsRawFd> CloseOnFork<T> {
     }
 }
 
-/// Gives each marked descriptor to `let_go` and forgets the marks. Takes no lock and no memory.
+/// Passes each registered descriptor to `release` and unregisters it. Does not lock or allocate.
 pub fn release_inherited(mut release: impl FnMut(RawFd)) {
     for (word, marks) in CLOSE_ON_FORK[..USED.load(Ordering::Relaxed)].iter().enumerate() {
         let mut marks = marks.swap(0, Ordering::Relaxed);

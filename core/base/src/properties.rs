@@ -1,4 +1,4 @@
-//! Properties as a program writes them: what `props` then reads and checks.
+//! A builder for configuration properties. They are validated in `props`.
 
 /// Configuration properties by name, for a broker, a client or a program of streams.
 ///
@@ -15,7 +15,7 @@ impl Properties {
     pub fn new() -> Self {
         Self::default()
     }
-    /// Sets one, also when it was set before.
+    /// Sets a property, replacing any earlier value.
     #[must_use]
     pub fn set(mut self, name: impl Into<String>, value: impl ToString) -> Self {
         let (name, value) = (name.into(), value.to_string());
@@ -28,7 +28,7 @@ impl Properties {
     pub fn get(&self, name: &str) -> Option<&str> {
         self.0.iter().find(|p| p.0 == name).map(|p| p.1.as_str())
     }
-    /// Each with its value, in the order in which they were first set.
+    /// Names and values, in insertion order.
     pub fn iter(&self) -> <&Self as IntoIterator>::IntoIter {
         self.into_iter()
     }

@@ -1,8 +1,8 @@
-//! Holds the property tables against Apache Kafka 4.3.1's own list,
-//! tests/vectors/kafka_properties.tsv, which tests/interop/java/src/ConfigTable.java prints. Owns:
-//! what we do differently on purpose, each with its reason, and the two files that are made from
-//! the tables: the rows of properties that have no effect here, and docs/reference/properties.md.
-//! WELLHEAD_REGENERATE=1 writes them anew.
+//! Compares the property tables with Apache Kafka 4.3.1's list in
+//! tests/vectors/kafka_properties.tsv (printed by tests/interop/java/src/ConfigTable.java).
+//!
+//! Also checks the generated files: src/props/unused.rs, and properties.md and client-properties.md
+//! in docs/reference. WELLHEAD_REGENERATE=1 rewrites them.
 
 use std::fmt::Write as _;
 use std::path::Path;

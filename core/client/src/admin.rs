@@ -1,14 +1,10 @@
-//! The admin client's public face. Every call blocks up to its timeout; a per-item outcome is in
-//! the item, a failure of the whole call is the call's error.
+//! The admin client (Kafka's `AdminClient`). Every call blocks up to its timeout. Each item has its
+//! own result; the outer error means that the whole call failed.
 //!
-//! What may pass is tried again with growing pauses until the timeout: a broker that cannot be
-//! reached, a controller, leader or coordinator that moved or is loading. What is then still open
-//! is `TIMED_OUT`, with what was waited for. A request whose answer got lost is repeated as well,
-//! so that a creation may report `TOPIC_ALREADY_EXISTS` for what its first attempt made.
-//!
-//! Owns: which broker is asked what, and which outcome is final (`admin/*`). Does not own:
-//! connections, versions and the metadata cache (`cluster`), the questions about offsets that the
-//! consumer asks too (`offsets`).
+//! Transient errors are retried with exponential backoff: an unreachable broker, or a controller,
+//! leader or coordinator that has moved or is loading. Items still pending at the timeout fail with
+//! `TIMED_OUT` and the last cause. A request whose response was lost is also retried, so creating a
+//! topic may report `TOPIC_ALREADY_EXISTS` because of its own first attempt.
 
 mod call;
 mod configs;
@@ -53,7 +49,7 @@ pub struct NewTopic {
     pub configs: Vec<(String, String)>,
 }
 
-/// What a config belongs to. The numbers are Kafka's.
+/// The type of a config resource, with Kafka's ids.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[repr(i8)]
 pub enum ResourceType {
@@ -85,7 +81,7 @@ pub struct ConfigEntry {
     /// Kafka's number: 1 topic, 2 dynamic broker, 4 static broker, 5 default, ...
     pub source: i8,
     pub synonyms: Vec<ConfigSynonym>,
-    /// Kafka's number; 0 where not told.
+    /// Kafka's config type id; 0 if unknown.
     pub kind: i8,
     pub documentation: Option<String>,
 }
@@ -95,7 +91,7 @@ pub struct ConfigSynonym {
     pub value: Option<String>,
     pub source: i8,
 }
-/// What IncrementalAlterConfigs does to one config.
+/// An IncrementalAlterConfigs operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(i8)]
 pub enum AlterOp {
@@ -116,7 +112,7 @@ pub struct ClusterDescription {
     pub cluster_id: String,
     pub controller_id: i32,
     pub brokers: Vec<BrokerMetadata>,
-    /// A bit per operation; i32::MIN when not told.
+    /// One bit per ACL operation; `i32::MIN` if unknown.
     pub authorized_operations: i32,
 }
 #[derive(Clone, Debug)]
@@ -124,9 +120,9 @@ pub struct GroupListing {
     pub group_id: String,
     /// `consumer` for consumers; "" for a group that only holds offsets.
     pub protocol_type: String,
-    /// As Kafka names it: `Stable`, `Empty`, ...; "" where not told.
+    /// Kafka's state name, such as `Stable` or `Empty`; empty if unknown.
     pub state: String,
-    /// `classic` or `consumer`; "" where not told.
+    /// `classic` or `consumer`; empty if unknown.
     pub group_type: String,
 }
 #[derive(Clone, Debug)]
@@ -147,7 +143,7 @@ pub struct MemberDescription {
     pub group_instance_id: Option<String>,
     pub client_id: String,
     pub client_host: String,
-    /// Empty also when the group's protocol is not that of consumers.
+    /// Empty if the group does not use the consumer protocol.
     pub assignment: Vec<TopicPartition>,
 }
 /// Which offset `list_offsets` asks for.
@@ -158,14 +154,14 @@ pub enum OffsetSpec {
     MaxTimestamp,
     EarliestLocal,
     LatestTiered,
-    /// The first at or after this many milliseconds.
+    /// The first offset at or after this time, in milliseconds since the Unix epoch.
     Timestamp(i64),
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ListedOffset {
-    /// -1: no record is that late.
+    /// -1 if no record is at or after the timestamp.
     pub offset: i64,
-    /// Of that record, in milliseconds; -1 where the question was not about one.
+    /// The record's timestamp in milliseconds; -1 unless the lookup was by timestamp.
     pub timestamp: i64,
     pub leader_epoch: i32,
 }
@@ -173,13 +169,13 @@ pub struct ListedOffset {
 /// A config's name and value; None: the default.
 pub type ConfigValue = (String, Option<String>);
 
-/// Outcomes by name, in the order asked for.
+/// Results by name, in request order.
 pub type Outcomes<T> = Vec<(String, Result<T>)>;
 
-/// How long after its timeout a call is given up that did not notice it by itself.
+/// How long after its timeout a call is cancelled, if it has not returned by itself.
 const GRACE: Duration = Duration::from_millis(500);
 
-/// A shared handle.
+/// Manages topics, configs, groups, ACLs and quotas. Clones share one client.
 #[derive(Clone)]
 pub struct Admin {
     inner: Arc<Inner>,
@@ -194,8 +190,8 @@ struct Inner {
 }
 
 impl Admin {
-    /// Reads librdkafka's property names; those of producers and consumers are accepted and
-    /// ignored. Connects to nobody yet.
+    /// Creates a client from librdkafka-style properties, without connecting. Producer and consumer
+    /// properties are ignored.
     pub fn new<K: AsRef<str>, V: AsRef<str>>(
         pairs: impl IntoIterator<Item = (K, V)>,
     ) -> Result<Admin> {
@@ -210,19 +206,18 @@ impl Admin {
             }),
         })
     }
-    /// Tells `listener`, from a task of the runtime, of brokers that cannot be reached (TRANSPORT,
-    /// RESOLVE) and that none can be (ALL_BROKERS_DOWN), also before anything is asked. It must not
-    /// block.
+    /// Starts connecting, and calls `listener` when a broker is unreachable (`TRANSPORT`,
+    /// `RESOLVE`) or all are (`ALL_BROKERS_DOWN`). The listener runs on the client's runtime and
+    /// must not block.
     pub fn watch_troubles(&self, listener: impl Fn(Error) + Send + Sync + 'static) {
         self.inner.cluster.on_connection_error(listener);
         self.inner.cluster.probe();
     }
-    /// What this client can tell about itself; begins new windows. Does not block.
+    /// Returns the client's statistics and resets their windows. Does not block.
     pub fn stats(&self) -> Stats {
         self.inner.cluster.stats(Stats::default())
     }
-    /// What brokers told of quotas since the last call: how long they made this client wait. Does
-    /// not block.
+    /// Returns the quota throttling events since the last call. Does not block.
     pub fn take_throttled(&self) -> Vec<Throttled> {
         self.inner.cluster.take_throttled()
     }
@@ -239,10 +234,9 @@ impl Admin {
         }
     }
 
-    /// Creates topics, and waits within the timeout until the metadata shows their partitions with
-    /// leaders, so that they can be written to at once. A topic that was created but does not show
-    /// in time is still a success. `validate_only`: nothing is created, the outcome tells what
-    /// would be.
+    /// Creates topics, and waits until their partitions have leaders, so that they are writable. A
+    /// created topic counts as a success even if that wait times out. `validate_only` checks the
+    /// request without creating anything.
     pub fn create_topics(
         &self,
         topics: &[NewTopic],
@@ -277,8 +271,8 @@ impl Admin {
             topics::add_partitions(call, topics, validate_only)
         })
     }
-    /// Deletes what lies before each offset (OFFSET_END: everything). The answer's offset is the
-    /// new first one.
+    /// Deletes the records before each offset, or all with `OFFSET_END`. Returns the new log start
+    /// offsets.
     pub fn delete_records(
         &self,
         before: &[TopicPartitionOffset],
@@ -288,12 +282,12 @@ impl Admin {
         let before: Arc<[_]> = before.into();
         self.run("deleting records", timeout, |call| topics::delete_records(call, before))
     }
-    /// One topic or all of them. Does not create it.
+    /// Fetches metadata for one topic or all. Never creates a topic.
     pub fn metadata(&self, topic: Option<&str>, timeout: Duration) -> Result<Metadata> {
         self.fetch_metadata(topic, timeout, false)
     }
-    /// As `metadata`, but a topic that does not exist is made where the broker allows that, unless
-    /// allow.auto.create.topics is false: what librdkafka's question does.
+    /// Like [`Self::metadata`], but may auto-create the topic, as librdkafka does, unless
+    /// `allow.auto.create.topics` is false.
     pub fn list_topics(&self, topic: Option<&str>, timeout: Duration) -> Result<Metadata> {
         let response =
             self.fetch_metadata(topic, timeout, self.inner.cluster.cfg.auto_create_topics);
@@ -311,7 +305,7 @@ impl Admin {
             call.cluster.metadata(one.as_ref().map(|t| &t[..]), create, call.remaining()).await
         })
     }
-    /// In the order asked for; a topic that does not exist has its `error` set.
+    /// Describes topics in request order. A missing topic has its `error` set.
     pub fn describe_topics(
         &self,
         topics: &[&str],
@@ -320,20 +314,22 @@ impl Admin {
         let topics = owned(topics);
         self.run("describing topics", timeout, |call| topics::describe(call, topics))
     }
-    /// What this client may do with each topic, as a set of bits by Kafka's numbers of operations;
-    /// `i32::MIN` where that is not told.
+    /// The authorized operations on each topic: one bit per ACL operation, or `i32::MIN` if
+    /// unknown.
     pub fn topic_operations(
         &self,
         topics: &[&str],
         timeout: Duration,
     ) -> Result<Vec<(String, i32)>> {
         let topics = owned(topics);
-        self.run("asking for rights on topics", timeout, |call| topics::operations(call, topics))
+        self.run("describing authorized operations", timeout, |call| {
+            topics::operations(call, topics)
+        })
     }
     pub fn describe_cluster(&self, timeout: Duration) -> Result<ClusterDescription> {
         self.run("describing the cluster", timeout, configs::describe_cluster)
     }
-    /// Every config of each resource. What belongs to a broker is asked of that broker.
+    /// Describes all configs of each resource. Broker configs are read from that broker.
     pub fn describe_configs(
         &self,
         resources: &[ConfigResource],
@@ -368,8 +364,9 @@ impl Admin {
             configs::alter_incrementally(call, resources, changes, validate_only)
         })
     }
-    /// Groups of all brokers, by name. `states` (e.g. `Stable`) and `types` (e.g. `classic`)
-    /// filter; empty: all. A broker that fails is in the second list.
+    /// Lists the groups of all brokers, sorted by id. Non-empty `states` (such as `Stable`) and
+    /// `types` (such as `classic`) filter them. The second list has the errors of brokers that
+    /// failed.
     pub fn list_groups(
         &self,
         states: &[&str],
@@ -379,7 +376,7 @@ impl Admin {
         let (states, types) = (owned(states), owned(types));
         self.run("listing groups", timeout, |call| groups::list(call, states, types))
     }
-    /// A group that does not exist is described as `Dead`, whatever the broker's age.
+    /// Describes groups. A missing group has the state `Dead`, on every broker version.
     pub fn describe_groups(
         &self,
         groups: &[&str],
@@ -394,8 +391,8 @@ impl Admin {
         let groups = owned(groups);
         self.run("deleting groups", timeout, |call| groups::delete(call, groups))
     }
-    /// None: every partition with a committed offset. OFFSET_INVALID where there is none.
-    /// `require_stable`: offsets of transactions that are not decided yet are waited for.
+    /// Fetches a group's committed offsets, for all partitions if `partitions` is None. A partition
+    /// without one has `OFFSET_INVALID`. `require_stable` waits for pending transactional commits.
     pub fn list_group_offsets(
         &self,
         group: &str,
@@ -405,11 +402,11 @@ impl Admin {
     ) -> Result<Vec<TopicPartitionOffset>> {
         reject_duplicates("partition", partitions.unwrap_or_default())?;
         let (group, partitions) = (group.to_owned(), partitions.map(<[_]>::to_vec));
-        self.run("a group's offsets", timeout, move |call| {
+        self.run("listing a group's offsets", timeout, move |call| {
             groups::offsets(call, group, partitions, require_stable)
         })
     }
-    /// Commits for a group without members; a partition's outcome is in its `error`.
+    /// Commits offsets for an empty group. Check each partition's `error`.
     pub fn alter_group_offsets(
         &self,
         group: &str,
@@ -430,7 +427,7 @@ impl Admin {
             groups::commit(call, group, offsets)
         })
     }
-    /// Forgets what a group committed; a partition's outcome is in its `error`.
+    /// Deletes a group's committed offsets. Check each partition's `error`.
     pub fn delete_group_offsets(
         &self,
         group: &str,
@@ -444,7 +441,8 @@ impl Admin {
             groups::delete_offsets(call, group, partitions)
         })
     }
-    /// In the order asked for. `read_committed`: `Latest` is the last stable offset.
+    /// Looks up offsets, in request order. With `read_committed`, `Latest` is the last stable
+    /// offset.
     pub fn list_offsets(
         &self,
         specs: &[(TopicPartition, OffsetSpec)],
@@ -465,24 +463,22 @@ impl Admin {
     pub fn client_id(&self) -> &str {
         &self.inner.client_id
     }
-    /// What this client logs in with from the next connection on, if it logs in by a password (SASL
-    /// PLAIN and SCRAM).
+    /// Sets the SASL PLAIN or SCRAM credentials for future connections.
     pub fn set_credentials(&self, user: &str, password: &str) {
         self.inner.cluster.set_credentials(user, password);
     }
-    /// The token that it shows from the next connection on (SASL OAUTHBEARER). STATE: it does not
-    /// log in that way.
+    /// Sets the OAUTHBEARER token for future connections. Fails with `STATE` for other mechanisms.
     pub fn set_token(&self, token: Token) -> Result<()> {
         self.inner.cluster.set_token(token)
     }
-    /// Cancels what is under way, which ends as `DESTROY`; further calls return `STATE`.
+    /// Cancels pending calls with `DESTROY`. Later calls return `STATE`.
     pub fn close(&self) {
         if !self.inner.closed.send_replace(true) && self.inner.owned {
             self.inner.cluster.close();
         }
     }
 
-    /// Runs a call on the runtime and blocks for its end.
+    /// Runs a call on the runtime and blocks until it completes.
     fn run<T, F>(
         &self,
         what: &'static str,
@@ -497,7 +493,7 @@ impl Admin {
         if *closed.borrow_and_update() {
             return Err(Error::new(Code::STATE, "the admin client is closed"));
         }
-        // At once, under the code that librdkafka gives it after its time-out.
+        // Fail at once, with the code that librdkafka returns after its timeout.
         if self.inner.cluster.cfg.bootstrap.is_empty() {
             return Err(Error::new(
                 Code::TIMED_OUT,
@@ -509,14 +505,14 @@ impl Admin {
             tokio::select! {
                 done = work => done,
                 _ = closed.wait_for(|c| *c) => {
-                    Err(Error::new(Code::DESTROY, "the admin client was closed meanwhile"))
+                    Err(Error::new(Code::DESTROY, "the admin client was closed during the call"))
                 }
             }
         })
     }
 }
 
-/// Nothing may be named twice: its outcome would be told by name.
+/// Results are keyed by name, so names must be unique.
 fn reject_duplicates<T: Eq + Hash + Display>(
     what: &str,
     names: impl IntoIterator<Item = T>,
@@ -524,7 +520,7 @@ fn reject_duplicates<T: Eq + Hash + Display>(
     let mut seen = HashSet::new();
     for n in names {
         if seen.contains(&n) {
-            return Err(Error::invalid_arg(format!("{what} {n} is named twice")));
+            return Err(Error::invalid_arg(format!("{what} {n} is listed twice")));
         }
         seen.insert(n);
     }

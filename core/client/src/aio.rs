@@ -1,10 +1,8 @@
-//! Producer, consumer and admin for programs of futures: what waits is awaited, on any runtime, and
-//! holds no thread of it. They are the other clients with another way to wait; whatever does not
-//! wait is asked of `sync()`.
+//! Async producer, consumer and admin clients, for any runtime. They wrap the blocking clients; use
+//! `sync()` for methods that never block.
 //!
-//! Owns: who waits for which delivery, and the loan that `recv` takes from. Every future here can
-//! be dropped at any time: a record that was queued is sent all the same, and one that was not
-//! handed out is handed out next.
+//! All futures are cancel-safe: a queued record is still sent, and a record that `recv` did not
+//! return is returned by the next call.
 
 mod admin;
 
@@ -24,7 +22,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use wellhead_base::{Code, Error, Result};
 
-/// Where a record was written.
+/// The partition, offset and timestamp of a delivered record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Written {
     pub partition: i32,
@@ -34,7 +32,7 @@ pub struct Written {
     pub timestamp_ms: i64,
 }
 
-/// The end of one record's way: await it. Dropping it forgets the answer and not the record.
+/// The future result of one record's delivery. Dropping it does not cancel the record.
 #[derive(Debug)]
 #[must_use = "await it to know whether the record was written"]
 pub struct Delivery(oneshot::Receiver<Result<Written>>);
@@ -43,13 +41,16 @@ impl Future for Delivery {
     type Output = Result<Written>;
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let lost = || {
-            Err(Error::new(Code::DESTROY, "the producer ended before the record had its answer"))
+            Err(Error::new(
+                Code::DESTROY,
+                "the producer was closed before the record was acknowledged",
+            ))
         };
         Pin::new(&mut self.0).poll(cx).map(|r| r.unwrap_or_else(|_| lost()))
     }
 }
 
-/// Who waits, by the token of the record.
+/// The pending deliveries.
 #[derive(Default)]
 struct Waiters {
     by_token: Mutex<HashMap<u64, oneshot::Sender<Result<Written>>>>,
@@ -66,13 +67,13 @@ impl Waiters {
                 offset: report.offsets().map(|o| o.start + i as i64),
                 timestamp_ms: report.timestamps.get(i).copied().unwrap_or(-1),
             };
-            // Who asked may have given up.
+            // The caller may have dropped its future.
             drop(waiter.send(report.error.clone().map_or(Ok(written), Err)));
         }
     }
 }
 
-/// A shared handle; see [`Producer`] for what happens when the last one goes.
+/// An async producer. Clones share one client; see [`Producer`] for its behaviour on drop.
 #[derive(Clone)]
 pub struct AsyncProducer {
     producer: Producer,
@@ -90,12 +91,11 @@ impl AsyncProducer {
         producer.reports().on_reports(move |report| listener.complete(report));
         Ok(Self { producer, waiters })
     }
-    /// Sends a record and waits until it is written, as `acks` means it. While the queue is full it
-    /// waits for room.
+    /// Sends a record and waits for its acknowledgement. If the queue is full, waits for space.
     pub async fn send(&self, record: &ProducerRecord<'_>) -> Result<Written> {
         loop {
             let mut room = pin!(self.producer.reports().capacity_freed().notified());
-            // From here on no room that is made is missed.
+            // Register before trying, so that no notification is lost.
             room.as_mut().enable();
             match self.enqueue(record) {
                 Err(e) if e.code == Code::QUEUE_FULL => room.await,
@@ -104,8 +104,7 @@ impl AsyncProducer {
             }
         }
     }
-    /// Queues a record, whose delivery may be awaited later, or together with others. `QUEUE_FULL`:
-    /// there is no room now.
+    /// Queues a record and returns a future for its delivery, or fails with `QUEUE_FULL`.
     pub fn enqueue(&self, record: &ProducerRecord<'_>) -> Result<Delivery> {
         let token = self.waiters.next.fetch_add(1, Ordering::Relaxed);
         let (listener, delivery) = oneshot::channel();
@@ -115,8 +114,7 @@ impl AsyncProducer {
         })?;
         Ok(Delivery(delivery))
     }
-    /// As `Producer::flush`: sends what lingers, and gives how many records are still under way
-    /// after `timeout`.
+    /// Like [`Producer::flush`]. Returns the number of records outstanding after `timeout`.
     pub async fn flush(&self, timeout: Duration) -> Result<usize> {
         let producer = self.producer.clone();
         self.producer.cluster().spawn_blocking(move || producer.flush(timeout)).await
@@ -129,18 +127,18 @@ impl AsyncProducer {
             .spawn_blocking(move || producer.metadata(topic.as_deref(), timeout))
             .await?
     }
-    /// Delivers what was sent, for `timeout` at most, and ends the producer.
+    /// Flushes for up to `timeout`, then closes the producer.
     pub async fn close(&self, timeout: Duration) -> Result<()> {
         let producer = self.producer.clone();
         self.producer.cluster().spawn_blocking(move || producer.close(timeout)).await
     }
-    /// The same producer, for calls that do not wait. Its reports are taken here.
+    /// The underlying producer, for non-blocking calls. This wrapper consumes its delivery reports.
     pub fn sync(&self) -> &Producer {
         &self.producer
     }
 }
 
-/// A record that keeps the buffer it came in.
+/// A consumed record. It keeps its fetch buffer alive.
 #[derive(Clone, Debug)]
 pub struct Received {
     records: Arc<RecordSet>,
@@ -163,11 +161,11 @@ impl Received {
     pub fn value(&self) -> Option<&[u8]> {
         self.record().value
     }
-    /// Everything about it: headers, time stamp.
+    /// The full record, including headers and timestamp.
     pub fn record(&self) -> RecordRef<'_> {
-        self.records.get(self.index).expect("the loan gave an index of its records")
+        self.records.get(self.index).expect("the index is from this batch")
     }
-    /// What to commit or to store when it is done with.
+    /// The offset to commit or store after processing this record.
     pub fn next(&self) -> TopicPartitionOffset {
         let next =
             TopicPartitionOffset::new(self.topic().clone(), self.partition(), self.offset() + 1);
@@ -175,7 +173,7 @@ impl Received {
     }
 }
 
-/// A shared handle; each record goes to one of those who wait.
+/// An async consumer. Clones share one client, and each record goes to one caller of `recv`.
 #[derive(Clone)]
 pub struct AsyncConsumer {
     consumer: Consumer,
@@ -200,24 +198,23 @@ impl AsyncConsumer {
     pub fn subscribe(&self, topics: &[&str]) -> Result<()> {
         self.consumer.subscribe(topics)
     }
-    /// From now on `told` hears inside `recv` of partitions that come (`Event::Assign`) and go
-    /// (`Event::Revoke`), before they do. It may answer by `assign`, say with other offsets to
-    /// begin at, and begin commits by `commit_async`, which partitions that go wait for. It must
-    /// not block. The first one stays.
+    /// Sets a listener that `recv` calls before partitions are assigned (`Event::Assign`) or
+    /// revoked (`Event::Revoke`). It may call `assign` with other start offsets, or `commit_async`,
+    /// which a revocation waits for. It must not block. Only the first listener is kept.
     pub fn on_rebalance(&self, listener: impl Fn(&Consumer, &Event) + Send + Sync + 'static) {
         let _ = self.rebalance_listener.set(Box::new(listener));
         self.consumer.set_rebalance_events(true);
     }
-    /// The next record. An error is one that `Consumer::poll` tells as an event, and the next call
-    /// goes on; with enable.partition.eof the end of a partition is one of them (`PARTITION_EOF`).
-    /// After `close` it is `STATE`.
+    /// Waits for the next record. Error events of [`Consumer::poll`] are returned as errors, after
+    /// which consuming can continue. They include `PARTITION_EOF` with `enable.partition.eof`.
+    /// Returns `STATE` after `close`.
     pub async fn recv(&self) -> Result<Received> {
         loop {
             if let Some(received) = self.take() {
                 return Ok(received);
             }
             let (events, batch) = self.consumer.next_borrowed().await?;
-            // Another may have asked meanwhile: this loan is the later one, and has ended that one.
+            // Another task may have stored a batch meanwhile; this newer one has ended its lease.
             if batch.is_some() {
                 *self.batch.lock() = batch;
             }
@@ -252,7 +249,7 @@ impl AsyncConsumer {
         (!taken.is_empty())
             .then(|| Received { records: batch.records().clone(), index: taken.start })
     }
-    /// As `Consumer::commit_all`: commits what was handed out, or `offsets`.
+    /// Like [`Consumer::commit_all`]: commits `offsets`, or the stored offsets.
     pub async fn commit(
         &self,
         offsets: Option<&[TopicPartitionOffset]>,
@@ -293,11 +290,11 @@ impl AsyncConsumer {
         let topic = topic.map(str::to_owned);
         self.call(move |c| c.metadata(topic.as_deref(), timeout)).await
     }
-    /// As `Consumer::close`: commits, leaves the group, ends.
+    /// Like [`Consumer::close`]: commits, leaves the group and stops.
     pub async fn close(&self, timeout: Duration) -> Result<()> {
         self.call(move |c| c.close(timeout)).await
     }
-    /// The same consumer, for calls that do not wait.
+    /// The underlying consumer, for non-blocking calls.
     pub fn sync(&self) -> &Consumer {
         &self.consumer
     }

@@ -1,11 +1,8 @@
-//! How a group's leader shares partitions among the members, and the bytes in which members tell
-//! what they want and get. Pure.
+//! Partition assignors (Kafka's `ConsumerPartitionAssignor`) and the consumer protocol encoding.
 //!
-//! Owns: the strategies `range`, `roundrobin`, `cooperative-sticky` (KIP-429) and `copartitioned`,
-//! and the embedded consumer protocol. Does not own: membership (the group machine). Invariant of
-//! every strategy: each partition of a topic that somebody subscribed goes to exactly one
-//! subscriber, except that `cooperative-sticky` leaves out a partition whose former owner must give
-//! it up first.
+//! The strategies are `range`, `roundrobin`, `cooperative-sticky` (KIP-429) and `copartitioned`.
+//! Each assigns every subscribed partition to exactly one subscriber, except that
+//! `cooperative-sticky` withholds a partition until its previous owner has revoked it.
 
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -20,7 +17,7 @@ use wellhead_wire::{DecodeError, Reader, Writer};
 
 /// A topic's name and a partition of it.
 pub type Partition = (String, i32);
-/// What each member gets, by member id; every member is in it.
+/// The partitions of every member, by member id.
 pub type Assignments = BTreeMap<String, Vec<Partition>>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,7 +26,7 @@ pub enum Assignor {
     Range,
     /// All partitions of all topics in turn.
     RoundRobin,
-    /// As even as can be, moving as little as can be, and in two steps so that what stays is never
+    /// Balanced with minimal movement, in two phases so that retained partitions are not
     /// interrupted.
     CooperativeSticky,
     /// The same partition of every topic to the same member, whatever the topics' numbers of
@@ -43,9 +40,9 @@ pub struct Member {
     pub id: String,
     pub instance_id: Option<String>,
     pub topics: Vec<String>,
-    /// What it says it owns; empty under the eager protocol.
+    /// The partitions that the member claims; empty under the eager protocol.
     pub owned: Vec<Partition>,
-    /// The generation in which it owned that; -1 where not known.
+    /// The generation of that claim; -1 if unknown.
     pub generation: i32,
 }
 
@@ -74,8 +71,7 @@ impl Assignor {
         self == Self::CooperativeSticky
     }
 
-    /// Shares the partitions of `counts` (topic to number of partitions; a topic that is not there
-    /// has none).
+    /// Assigns partitions. `counts` has the partition count of each existing topic.
     pub fn assign(self, members: &[Member], counts: &BTreeMap<String, i32>) -> Assignments {
         // Static members first and by their instance ids, so that a restart does not reshuffle them
         // (Java's order).
@@ -120,14 +116,13 @@ fn range(members: &[&Member], counts: &BTreeMap<String, i32>) -> Assignments {
     out
 }
 
-/// Partition p of every topic goes to one member, to the one that had it where that is even: what a
-/// member had comes with its state. Members of such a group subscribe to the same topics; while a
-/// new version of the program is rolled out, a topic that p's member does not know goes to another
-/// one.
+/// Assigns partition p of every topic to one member. It prefers the previous owner, which has the
+/// state, as far as balance allows. During a rolling upgrade subscriptions may differ; a topic that
+/// p's owner lacks then goes to another member.
 fn copartitioned(members: &[&Member], counts: &BTreeMap<String, i32>) -> Assignments {
     let mut out = empty(members);
     let n = counts.values().copied().max().unwrap_or(0).max(0) as usize;
-    // Who had it in the newest generation; of two claims in one generation the first one's counts.
+    // The claim from the newest generation wins, and within a generation the first.
     let mut claims: Vec<Option<(i32, usize)>> = vec![None; n];
     for (i, m) in members.iter().enumerate() {
         for (topic, p) in &m.owned {
@@ -190,13 +185,12 @@ fn round_robin(members: &[&Member], counts: &BTreeMap<String, i32>) -> Assignmen
     out
 }
 
-/// Keeps what each member rightly owns, gives the rest to whoever has least, then moves single
-/// partitions from the most to the least loaded while that evens out.
+/// Keeps valid claims, assigns the rest to the least loaded members, then moves single partitions
+/// until the load is balanced.
 fn sticky(members: &[&Member], counts: &BTreeMap<String, i32>) -> Assignments {
     let subscribed: Vec<BTreeSet<&str>> =
         members.iter().map(|m| m.topics.iter().map(String::as_str).collect()).collect();
-    // Who claims a partition in the newest generation owns it; two claims of one generation cancel
-    // each other (KIP-429's double ownership).
+    // The claim from the newest generation wins. Two claims in one generation cancel out (KIP-429).
     let mut claims: HashMap<&Partition, (i32, Option<usize>)> = HashMap::new();
     for (i, m) in members.iter().enumerate() {
         for p in &m.owned {
@@ -228,8 +222,7 @@ fn sticky(members: &[&Member], counts: &BTreeMap<String, i32>) -> Assignments {
             }
         }
     }
-    // Those that fewest may take go first, so that they do not land on members that are full by
-    // then.
+    // Assign partitions with the fewest subscribers first, before those members fill up.
     let subscribers = |topic: &str| subscribed.iter().filter(|s| s.contains(topic)).count();
     free.sort_by_cached_key(|p| (subscribers(&p.0), p.clone()));
     for p in free {
@@ -248,7 +241,7 @@ fn sticky(members: &[&Member], counts: &BTreeMap<String, i32>) -> Assignments {
     members.iter().zip(load).map(|(m, l)| (m.id.clone(), l.into_iter().collect())).collect()
 }
 
-/// A partition that a member with at least two more can give to one with less.
+/// Finds a partition to move to a member that has at least two fewer.
 fn balancing_move(
     load: &[BTreeSet<Partition>],
     subscribed: &[BTreeSet<&str>],
@@ -269,8 +262,7 @@ fn balancing_move(
     None
 }
 
-/// Takes out what another member still owns: it is given only in the rebalance after its owner gave
-/// it up.
+/// Withholds partitions that another member still owns, until the next rebalance.
 fn without_those_to_revoke(members: &[Member], mut assignments: Assignments) -> Assignments {
     let mut owners: HashMap<&Partition, Vec<&str>> = HashMap::new();
     for m in members {
@@ -292,7 +284,7 @@ const ASSIGNMENT_VERSION: i16 = 1;
 const SUBSCRIPTION_VERSION_MAX: i16 = 3;
 const ASSIGNMENT_VERSION_MAX: i16 = 3;
 
-/// What a member sends with its join: its topics, what it owns and since which generation.
+/// Encodes a member's JoinGroup metadata.
 pub fn encode_subscription(topics: &[String], owned: &[Partition], generation: i32) -> Bytes {
     let mut topics = topics.to_vec();
     topics.sort();
@@ -314,7 +306,7 @@ pub fn encode_subscription(topics: &[String], owned: &[Partition], generation: i
     w.into_bytes()
 }
 
-/// A member from what it sent with its join.
+/// Decodes a member's JoinGroup metadata.
 pub fn decode_subscription(
     id: String,
     instance_id: Option<String>,
@@ -333,7 +325,7 @@ pub fn decode_subscription(
     Ok(Member { id, instance_id, topics: s.topics, owned, generation })
 }
 
-/// What the leader sends for one member.
+/// Encodes one member's SyncGroup assignment.
 pub fn encode_assignment(partitions: &[Partition]) -> Bytes {
     let assigned_partitions = by_topic(partitions)
         .into_iter()
@@ -347,7 +339,7 @@ pub fn encode_assignment(partitions: &[Partition]) -> Bytes {
     w.into_bytes()
 }
 
-/// What this member got; nothing from empty bytes (a member whose leader knew nothing of it).
+/// Decodes a SyncGroup assignment. It has no bytes if the leader omitted the member.
 pub fn decode_assignment(bytes: &Bytes) -> Result<Vec<Partition>, DecodeError> {
     if bytes.is_empty() {
         return Ok(Vec::new());
@@ -358,8 +350,8 @@ pub fn decode_assignment(bytes: &Bytes) -> Result<Vec<Partition>, DecodeError> {
     pairs(a.assigned_partitions.into_iter().map(|t| (t.topic, t.partitions)))
 }
 
-/// Each partition with its topic's name, which other members sent: a name that no topic can have
-/// would be copied for each of them.
+/// Flattens topics to partitions. Names are untrusted and copied per partition, so their length is
+/// checked.
 fn pairs(topics: impl Iterator<Item = (String, Vec<i32>)>) -> Result<Vec<Partition>, DecodeError> {
     let mut out = Vec::new();
     for (topic, partitions) in topics {

@@ -1,4 +1,4 @@
-//! Typed configuration, read once from the property table; conflicts are explained here.
+//! Typed client configuration, and validation of conflicting properties.
 
 use crate::assignor::Assignor;
 use crate::partitioner::Partitioner;
@@ -12,20 +12,17 @@ use wellhead_net::connection::Family;
 use wellhead_net::{Address, ConnectOptions};
 use wellhead_record::Codec;
 
-/// What every client needs to reach a cluster.
+/// The connection settings of all client types.
 #[derive(Clone, Debug)]
 pub(crate) struct ClusterConfig {
     pub client_id: String,
-    /// Who this client is among those of its process. A second one with the same properties is
-    /// another.
+    /// Distinguishes this client from others in the process, even with equal properties.
     pub identity: ClientInstance,
-    /// Whether a producer's or an admin's question about a topic may make it: as long as nobody
-    /// says otherwise.
+    /// Whether a producer's or admin's metadata request may create a topic. True unless configured.
     pub auto_create_topics: bool,
     pub rack: String,
     pub bootstrap: Vec<Address>,
     pub connect: ConnectOptions,
-    /// How it says who it is.
     pub sasl: Option<Arc<SaslAuthenticator>>,
     pub request_timeout: Duration,
     pub reconnect_backoff: Backoff,
@@ -34,14 +31,14 @@ pub(crate) struct ClusterConfig {
     pub metadata_fast: Duration,
 }
 
-/// A pause that doubles.
+/// Exponential backoff.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Backoff {
     pub first_ms: u64,
     pub max_ms: u64,
 }
 impl Backoff {
-    /// The pause after `failures` (from 1) in a row, in milliseconds.
+    /// The delay after `failures` consecutive failures (from 1), in milliseconds.
     pub fn after(&self, failures: u32) -> u64 {
         let max = self.max_ms.max(self.first_ms);
         self.first_ms.saturating_mul(1 << failures.saturating_sub(1).min(20)).min(max)
@@ -98,7 +95,7 @@ pub(crate) struct ConsumerConfig {
     pub fetch_bytes: i32,
     pub fetch_min_bytes: i32,
     pub fetch_error_backoff_ms: i64,
-    /// How long a nearer replica is read from before the leader is asked again.
+    /// How long to fetch from a preferred replica before returning to the leader.
     pub preferred_replica_ttl_ms: i64,
     pub read_committed: bool,
     pub eof: bool,
@@ -110,7 +107,7 @@ pub(crate) struct ConsumerConfig {
     pub blacklist: Vec<regex_lite::Regex>,
 }
 
-/// Whether clients of each kind could be made of these properties. Connects to nobody.
+/// Validates properties for all client types, without connecting.
 pub fn check_properties<K: AsRef<str>, V: AsRef<str>>(
     pairs: impl IntoIterator<Item = (K, V)>,
 ) -> Result<()> {
@@ -173,8 +170,8 @@ impl Config {
         self.props.is_set(name)
     }
 
-    /// Warns of two values that were both given and contradict each other; a default gives way
-    /// silently. It is no error, since release 0.1.0 ran such programs correctly.
+    /// Warns if two explicit values conflict; a default yields silently. It is not an error,
+    /// because release 0.1.0 accepted such configurations.
     fn contradiction(&self, one: &str, other: &str, outcome: &str) {
         if self.is_set(one) && self.is_set(other) {
             let text = |name: &str| format!("{name}={}", self.text(name));
@@ -187,7 +184,7 @@ impl Config {
             self.contradiction(
                 "reconnect.backoff.ms",
                 "reconnect.backoff.max.ms",
-                "every pause is reconnect.backoff.ms",
+                "the backoff is always reconnect.backoff.ms",
             );
         }
         let protocol = self.text("security.protocol");
@@ -195,7 +192,7 @@ impl Config {
         let plain = |a: Address| match a {
             Address::Tls { host, port } if tls => Ok(Address::Tcp { host, port }),
             Address::Tls { .. } => Err(Error::invalid_arg(format!(
-                "bootstrap.servers has {a}, and security.protocol is {protocol}"
+                "bootstrap.servers has {a}, but security.protocol is {protocol}"
             ))),
             a => Ok(a),
         };
@@ -249,14 +246,14 @@ impl Config {
         if !self.text("transactional.id").is_empty() {
             return Err(Error::new(
                 Code::UNSUPPORTED_FEATURE,
-                "transactional.id: transactions are not built yet",
+                "transactional.id: transactions are not supported",
             ));
         }
         let acks: i16 = self.text("acks").parse().expect("the table checked it");
         let retries = self.int("retries");
         let asked_in_flight = self.int("max.in.flight.requests.per.connection") as usize;
         let in_flight_set = self.is_set("max.in.flight.requests.per.connection");
-        // On by default, it gives way to settings that exclude it; asked for, it refuses them.
+        // Conflicting settings disable default idempotence, but are an error if it is explicit.
         let excluded = if acks != -1 {
             Some("acks=all")
         } else if retries == 0 {
@@ -322,7 +319,7 @@ impl Config {
         if self.text("group.protocol") == "consumer" {
             return Err(Error::new(
                 Code::UNSUPPORTED_FEATURE,
-                "group.protocol=consumer is not built yet; classic works",
+                "group.protocol=consumer is not supported; use classic",
             ));
         }
         let non_empty = |name: &str| Some(self.text(name)).filter(|s| !s.is_empty());
@@ -331,8 +328,8 @@ impl Config {
         {
             let a = Assignor::parse(word).ok_or_else(|| {
                 Error::invalid_arg(format!(
-                    "partition.assignment.strategy: no assignor \"{word}\"; there are range, \
-                     roundrobin, cooperative-sticky, copartitioned"
+                    "partition.assignment.strategy: unknown assignor \"{word}\"; use range, \
+                     roundrobin, cooperative-sticky or copartitioned"
                 ))
             })?;
             if !assignors.contains(&a) {
@@ -395,7 +392,7 @@ impl Config {
                 .filter(|p| !p.is_empty()))
             .map(|p| {
                 regex_lite::Regex::new(p).map_err(|e| {
-                    Error::invalid_arg(format!("topic.blacklist: {p} cannot be read: {e}"))
+                    Error::invalid_arg(format!("topic.blacklist: invalid pattern {p}: {e}"))
                 })
             })
             .collect::<Result<_>>()?,

@@ -1,12 +1,9 @@
-//! The consumer's public face: subscribing, assigning, closing. Below it: `state` (where it stands,
-//! pure), with `cursor`, `queue` and `subscription` as its parts; `reading` and `offsets` (the rest
-//! of the public face); `inner` (what the tasks share, and commits, which wait in `asked`);
-//! `records` (fetched bytes as records); `session` and `fetch` (sources, one task per broker);
-//! `membership` and `group` (the group protocol).
+//! The consumer (Kafka's `KafkaConsumer`). This file has subscription, assignment and shutdown;
+//! `poll` and `offsets` have the rest of the public API.
 //!
-//! Tasks of one consumer: a source per broker, the group's driver, upkeep (metadata, places to
-//! find, automatic commits). They share `Inner`; its state mutex is held for moments and never
-//! across an await.
+//! `state` is the state machine, without I/O. Three kinds of tasks drive it: one fetcher per broker
+//! (`fetch`), the group protocol (`group`), and metadata refresh, offset lookup and auto-commit
+//! (`background`). They share `Inner`, whose state mutex is never held across an await.
 
 mod background;
 mod borrowed_batch;
@@ -50,7 +47,7 @@ use wellhead_base::log_context::Speaker;
 use wellhead_base::{Code, Error, Result};
 use wellhead_net::WakeFd;
 
-/// What `poll` returns.
+/// An item returned by [`Consumer::poll`].
 #[derive(Debug)]
 pub enum Event {
     Records(RecordSet),
@@ -77,7 +74,7 @@ pub enum Event {
     Error(Error),
 }
 
-/// Which membership of a group wrote something; for transactions.
+/// The consumer's group membership, as needed for transactional offset commits.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupMetadata {
     pub group_id: String,
@@ -86,13 +83,12 @@ pub struct GroupMetadata {
     pub group_instance_id: Option<String>,
 }
 
-/// How long a consumer that nobody has any more tries to leave its group.
+/// How long a dropped consumer tries to leave its group.
 const DROP_LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Stops the tasks when the last handle is dropped. A member of a group leaves it first, behind the
-/// program's back: whoever makes a consumer anew, as a notebook's cell does that is run twice,
-/// would wait until the session of the old one ends. It commits nothing more, as an error may have
-/// ended its work in the middle.
+/// Stops the tasks when the last handle is dropped. It first leaves the group in the background, so
+/// that a replacement, such as a rerun notebook cell, need not wait for the session timeout. It
+/// does not commit, because an error may have interrupted processing.
 struct Handle {
     inner: Arc<Inner>,
     config: Config,
@@ -101,7 +97,7 @@ impl Drop for Handle {
     fn drop(&mut self) {
         let inner = &self.inner;
         if inner.cluster.check_not_forked().is_err() {
-            return; // the parent's, and its tasks are not here
+            return; // a forked child: the tasks run in the parent
         }
         let member = !inner.membership().member_id.is_empty();
         if !member || std::mem::replace(&mut lock(inner).closed, true) {
@@ -110,7 +106,7 @@ impl Drop for Handle {
         inner.notify_tasks();
         let last = inner.clone();
         inner.cluster.spawn(async move {
-            // Who is out of reach learns by the session's end.
+            // If the coordinator is unreachable, the session timeout removes the member.
             let _ = tokio::time::timeout(
                 DROP_LEAVE_TIMEOUT,
                 commit_and_leave(&last, false, DROP_LEAVE_TIMEOUT),
@@ -121,8 +117,7 @@ impl Drop for Handle {
     }
 }
 
-/// Leaves the group when every commit that was begun has its outcome. `commits`: also a last one of
-/// what is stored (enable.auto.commit).
+/// Waits for pending commits, then leaves the group. `commits` adds a final auto-commit.
 async fn commit_and_leave(inner: &Arc<Inner>, commits: bool, timeout: Duration) {
     let Some(group) = &inner.cfg.group_id else { return };
     inner.commits_done(timeout).await;
@@ -132,7 +127,7 @@ async fn commit_and_leave(inner: &Arc<Inner>, commits: bool, timeout: Duration) 
     group::leave(
         inner,
         group,
-        if commits { "the consumer closed" } else { "the consumer gave up" },
+        if commits { "the consumer closed" } else { "the consumer closed without committing" },
     )
     .await;
 }
@@ -147,15 +142,16 @@ fn stop(inner: &Inner) {
     inner.cluster.close();
 }
 
-/// A shared handle. Several threads may use it, but records come in order only to one that polls.
+/// Reads records from topics. Clones share one client. It is thread-safe, but records are ordered
+/// only if a single thread polls.
 #[derive(Clone)]
 pub struct Consumer {
     handle: Arc<Handle>,
 }
 
 impl Consumer {
-    /// Reads librdkafka's property names. Without group.id the consumer can assign, but neither
-    /// subscribe nor commit.
+    /// Creates a consumer from librdkafka-style properties. Without `group.id` it can assign
+    /// partitions, but cannot subscribe or commit.
     pub fn new<K: AsRef<str>, V: AsRef<str>>(
         pairs: impl IntoIterator<Item = (K, V)>,
     ) -> Result<Consumer> {
@@ -196,8 +192,7 @@ impl Consumer {
         if s.closed { Err(Error::new(Code::STATE, "the consumer is closed")) } else { Ok(s) }
     }
 
-    /// As `open`, for what a member does: after a fatal error (another has taken its
-    /// group.instance.id) nothing would come of it.
+    /// Like `lock_open`, but also fails after a fatal error, such as a fenced `group.instance.id`.
     fn lock_member(&self) -> Result<MutexGuard<'_, ConsumerState>> {
         let s = self.lock_open()?;
         match &s.fatal {
@@ -206,8 +201,8 @@ impl Consumer {
         }
     }
 
-    /// Joins the group for these topics; a name that begins with ^ is a regular expression over all
-    /// topics. Replaces the former subscription, of which no record comes any more. Does not block.
+    /// Joins the group and replaces the subscription. A name that starts with `^` is a regular
+    /// expression. No further records of removed topics are returned. Does not block.
     pub fn subscribe(&self, topics: &[&str]) -> Result<()> {
         if self.inner().cfg.group_id.is_none() {
             return Err(Error::new(
@@ -223,7 +218,7 @@ impl Consumer {
         self.inner().request_metadata();
         Ok(())
     }
-    /// Leaves the group; what it had given is taken away.
+    /// Leaves the group and revokes its assignment.
     pub fn unsubscribe(&self) -> Result<()> {
         self.lock_open()?.subscribe(&[])?;
         self.inner().notify_tasks();
@@ -233,7 +228,7 @@ impl Consumer {
         lock(self.inner()).subscription.topics.clone()
     }
 
-    /// Changes the assignment, which is also the answer to a rebalance that waits for it.
+    /// Changes the assignment, which also acknowledges a pending rebalance.
     fn reassign(&self, change: impl FnOnce(&mut ConsumerState) -> Result<()>) -> Result<()> {
         let mut s = self.lock_open()?;
         change(&mut s)?;
@@ -246,8 +241,8 @@ impl Consumer {
         self.inner().request_metadata();
         Ok(())
     }
-    /// Replaces the assignment. An offset may be special; OFFSET_INVALID means the committed one,
-    /// else auto.offset.reset.
+    /// Replaces the assignment. Offsets may be `OFFSET_*` constants. `OFFSET_INVALID` starts at the
+    /// committed offset, or else applies `auto.offset.reset`.
     pub fn assign(&self, partitions: &[TopicPartitionOffset]) -> Result<()> {
         check(partitions)?;
         self.reassign(|s| {
@@ -275,12 +270,11 @@ impl Consumer {
     pub fn assignment(&self) -> Vec<TopicPartition> {
         lock(self.inner()).assignment()
     }
-    /// The assignment as it was given: with the offsets to begin at, special ones too. `position`
-    /// tells where it is.
+    /// The assignment with its original start offsets. See [`Self::position`] for the current ones.
     pub fn assigned(&self) -> Vec<TopicPartitionOffset> {
         lock(self.inner()).assigned()
     }
-    /// The assignment was taken away without a chance to commit (session lost, fenced).
+    /// Whether the assignment was lost without a chance to commit, by session expiry or fencing.
     pub fn assignment_lost(&self) -> bool {
         lock(self.inner()).assignment_lost
     }
@@ -294,12 +288,12 @@ impl Consumer {
             "EAGER"
         }
     }
-    /// Whether `Assign` and `Revoke` come out of `poll` and wait for the application's answer. Off:
-    /// handled inside.
+    /// If true, `poll` returns `Assign` and `Revoke` events, and rebalances wait for the
+    /// application to apply them. By default the consumer applies them itself.
     pub fn set_rebalance_events(&self, wanted: bool) {
         lock(self.inner()).rebalance_events = wanted;
     }
-    /// Answers an `Assign` or a `Revoke` as the group means it, unless the application has.
+    /// Applies an `Assign` or `Revoke` event, unless the application already has.
     pub(crate) fn apply_default_rebalance(&self, event: &Event) -> Result<()> {
         if !lock(self.inner()).rebalance_pending {
             return Ok(());
@@ -316,15 +310,14 @@ impl Consumer {
         }
     }
 
-    /// Goes on from `offset` (may be special). Records of before are not returned any more once
-    /// this returns.
+    /// Continues from `offset`, which may be an `OFFSET_*` constant. Prefetched records and
+    /// in-flight fetches are discarded.
     ///
-    /// Does not block, so that the timeout, which librdkafka's seek has, is not used: the place
-    /// changes here and now, and a fetch that is under way for the old one is dropped when it
-    /// comes. No broker is asked; what is wrong with the offset is told when it is fetched.
+    /// Does not block; the timeout exists only to match librdkafka. An invalid offset is reported
+    /// by the next fetch.
     pub fn seek(&self, partition: &TopicPartition, offset: i64, _timeout: Duration) -> Result<()> {
         let sought = self.lock_open()?.seek(partition, offset);
-        // librdkafka's distinction: a topic that was never heard of, and one that is not assigned.
+        // Like librdkafka, distinguish an unknown topic from an unassigned partition.
         let known = || self.inner().cluster.topic(&partition.topic).is_some();
         sought.map_err(|e| {
             if e.code == Code::STATE && !known() {
@@ -336,8 +329,8 @@ impl Consumer {
         self.inner().notify_tasks();
         Ok(())
     }
-    /// Gives nothing of these partitions until `resume`. That belongs to the partition: it need not
-    /// be assigned yet, and stays paused when a rebalance or `assign` gives it again.
+    /// Pauses partitions until [`Self::resume`]. They need not be assigned yet, and stay paused
+    /// across rebalances and `assign`.
     pub fn pause(&self, partitions: &[TopicPartition]) -> Result<()> {
         self.lock_open()?.pause(partitions);
         Ok(())
@@ -351,9 +344,9 @@ impl Consumer {
     pub fn paused(&self) -> Vec<TopicPartition> {
         lock(self.inner()).paused()
     }
-    /// Partitions that do not go on, for a reason that an `Event::Error` told: a record that cannot
-    /// be read, or no offset to begin at (auto.offset.reset=error). The offset is the one to seek
-    /// to for going on behind it; OFFSET_INVALID where it is not known.
+    /// The partitions stopped by an error that `Event::Error` reported: a corrupt record, or no
+    /// offset with `auto.offset.reset=error`. Seek to the returned offset to continue; it is
+    /// `OFFSET_INVALID` if unknown.
     pub fn halted(&self) -> Vec<TopicPartitionOffset> {
         lock(self.inner()).halted()
     }
@@ -373,35 +366,33 @@ impl Consumer {
     pub fn member_id(&self) -> String {
         self.inner().membership().member_id
     }
-    /// Readable while events wait. Poll it; do not read or close it.
+    /// A descriptor that is readable while events are pending. Poll it; do not read or close it.
     pub fn event_fd(&self) -> RawFd {
         self.inner().fd.raw()
     }
     pub fn fatal_error(&self) -> Option<Error> {
         lock(self.inner()).fatal.clone()
     }
-    /// What this client logs in with from the next connection on, if it logs in by a password (SASL
-    /// PLAIN and SCRAM).
+    /// Sets the SASL PLAIN or SCRAM credentials for future connections.
     pub fn set_credentials(&self, user: &str, password: &str) {
         self.inner().cluster.set_credentials(user, password);
     }
-    /// The token that it shows from the next connection on (SASL OAUTHBEARER). STATE: it does not
-    /// log in that way.
+    /// Sets the OAUTHBEARER token for future connections. Fails with `STATE` for other mechanisms.
     pub fn set_token(&self, token: Token) -> Result<()> {
         self.inner().cluster.set_token(token)
     }
-    /// Commits what is stored (enable.auto.commit), leaves the group, stops. Waits up to `timeout`.
-    /// A second call does nothing.
+    /// Commits the stored offsets (with `enable.auto.commit`), leaves the group and stops. Blocks
+    /// up to `timeout`. Idempotent.
     pub fn close(&self, timeout: Duration) -> Result<()> {
         self.end(timeout, true)
     }
-    /// An error ended the work on what was given last as a whole (`Done::Back`), and the program
-    /// will close: it is not done, and is read again.
+    /// Marks the records last taken with `Done::Back` as unprocessed, so that `close` does not
+    /// commit them.
     pub fn work_failed(&self) {
         lock(self.inner()).processing_failed();
     }
-    /// As `close`, and commits nothing more: for a program that an error ended in the middle of its
-    /// work. What it had in hand is read again, by it or by others.
+    /// Like [`Self::close`], without the final commit. Use it after a processing error, so that the
+    /// uncommitted records are consumed again.
     pub fn give_up(&self, timeout: Duration) -> Result<()> {
         self.end(timeout, false)
     }
@@ -429,7 +420,7 @@ impl Consumer {
         stop(&inner);
         done
     }
-    /// What this consumer can tell about itself; begins new windows. Does not block.
+    /// Returns the consumer's statistics and resets their windows. Does not block.
     pub fn stats(&self) -> Stats {
         let (inner, cluster) = (self.inner(), &self.inner().cluster);
         let (partitions, records, record_bytes, waiting) = {
@@ -452,15 +443,14 @@ impl Consumer {
             ..Stats::default()
         })
     }
-    /// What brokers told of quotas since the last call: how long they made this consumer wait. Does
-    /// not block.
+    /// Returns the quota throttling events since the last call. Does not block.
     pub fn take_throttled(&self) -> Vec<Throttled> {
         self.inner().cluster.take_throttled()
     }
     pub fn is_closed(&self) -> bool {
         lock(self.inner()).closed
     }
-    /// Whom its log lines are about.
+    /// Identifies this client's log lines.
     pub fn speaker(&self) -> Speaker {
         self.inner().cluster.log_context
     }
@@ -474,7 +464,7 @@ impl Consumer {
     }
 }
 
-/// Refuses a list that means nothing.
+/// Rejects invalid offsets, negative partitions and duplicates.
 fn check(partitions: &[TopicPartitionOffset]) -> Result<()> {
     let mut seen = BTreeSet::new();
     for p in partitions {
@@ -482,11 +472,11 @@ fn check(partitions: &[TopicPartitionOffset]) -> Result<()> {
         if p.partition < 0 {
             return Err(Error::new(
                 Code::UNKNOWN_PARTITION,
-                format!("{} is not a partition", p.tp()),
+                format!("{} is not a valid partition", p.tp()),
             ));
         }
         if !seen.insert((&p.topic, p.partition)) {
-            return Err(Error::invalid_arg(format!("{} is there twice", p.tp())));
+            return Err(Error::invalid_arg(format!("{} is listed twice", p.tp())));
         }
     }
     Ok(())

@@ -1,6 +1,5 @@
-//! A leader that says nothing any more while its connections stand (it was stopped, or its cable is
-//! cut), and another broker that leads since: clients waited for `request.timeout.ms` and longer,
-//! which these tests do not.
+//! Tests that clients fail over from a frozen or partitioned leader without waiting for
+//! `request.timeout.ms`.
 
 use crate::cluster::tests::{FakeBroker, answer};
 use crate::{Consumer, Event, Producer, ProducerRecord, TopicPartition};

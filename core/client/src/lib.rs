@@ -1,6 +1,7 @@
-//! Producer, consumer and admin of any Kafka cluster, over TCP or in process. Decisions (batching
-//! and retries, group membership, positions, assignment) are plain state machines; a thin
-//! asynchronous driver feeds them. The public calls block; `aio` has them for futures.
+//! Producer, consumer and admin clients for any Kafka cluster, over TCP or in process.
+//!
+//! Batching, retries, group membership and positions are synchronous state machines, fed by thin
+//! async drivers. The public calls block; [`aio`] has async versions.
 
 pub mod admin;
 pub mod aio;

@@ -1,5 +1,5 @@
-//! Where in a partition, without numbers that mean something else: the special offsets have names
-//! here, and what is not known is None.
+//! Typed alternatives to sentinel values: an enum for special offsets, and `Option` accessors for
+//! -1.
 
 use crate::admin::ClusterDescription;
 use crate::consumer::Consumer;
@@ -12,18 +12,18 @@ use std::ops::Range;
 use std::time::Duration;
 use wellhead_base::Result;
 
-/// Where to read, or what an answer tells. The numbers of `OFFSET_...` are the same places.
+/// An absolute or logical offset. Converts to and from the `OFFSET_*` constants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Offset {
-    /// The first record there is.
+    /// The log start offset.
     Beginning,
     /// The next record that will be written.
     End,
-    /// So many records before the end.
+    /// This many records before the end.
     Tail(i64),
-    /// What the group committed, else what auto.offset.reset says.
+    /// The group's committed offset, or else `auto.offset.reset`.
     Stored,
-    /// None: what the consumer chooses, or what is not known.
+    /// Unspecified or unknown.
     Invalid,
     At(i64),
 }
@@ -55,14 +55,14 @@ impl From<Offset> for i64 {
 }
 
 impl TopicPartition {
-    /// This partition from there on, to assign or to seek.
+    /// This partition with a start offset, for `assign`.
     pub fn starting(&self, from: Offset) -> TopicPartitionOffset {
         self.at(from.into())
     }
 }
 
 impl TopicPartitionOffset {
-    /// The offset by its name.
+    /// The offset as an [`Offset`].
     pub fn place(&self) -> Offset {
         self.offset.into()
     }
@@ -77,7 +77,7 @@ impl Consumer {
     pub fn seek_to(&self, partition: &TopicPartition, to: Offset) -> Result<()> {
         self.seek(partition, to.into(), Duration::ZERO)
     }
-    /// The offsets that the partition has, as its last fetch said; None before the first.
+    /// The range from the low to the high watermark, as of the last fetch. None before the first.
     pub fn known_offsets(&self, partition: &TopicPartition) -> Option<Range<i64>> {
         let (first, next) = self.cached_watermarks(partition);
         (first >= 0 && next >= 0).then_some(first..next)
@@ -85,7 +85,7 @@ impl Consumer {
 }
 
 impl Metadata {
-    /// The id of the node that takes changes, if there is one.
+    /// The controller's node id, if there is one.
     pub fn controller(&self) -> Option<i32> {
         known(self.controller_id)
     }
@@ -99,27 +99,27 @@ impl ClusterDescription {
 }
 
 impl PartitionMetadata {
-    /// The id of the broker that leads it, if one does.
+    /// The leader's node id, if there is one.
     pub fn leader(&self) -> Option<i32> {
         known(self.leader)
     }
-    /// None from brokers that do not tell it.
+    /// None if the broker does not report leader epochs.
     pub fn leader_epoch(&self) -> Option<i32> {
         known(self.leader_epoch)
     }
 }
 
-/// The protocol says -1 for none.
+/// The protocol uses -1 for none.
 fn known(number: i32) -> Option<i32> {
     (number >= 0).then_some(number)
 }
 
 impl DeliveryReport {
-    /// The partition, if the records ever got one.
+    /// The partition, if one was chosen.
     pub fn partition(&self) -> Option<i32> {
         known(self.partition)
     }
-    /// The records' offsets, in the order of `tokens`; None where the broker did not tell them.
+    /// The records' offsets in the order of `tokens`, if the broker returned them.
     pub fn offsets(&self) -> Option<Range<i64>> {
         (self.base_offset >= 0)
             .then(|| self.base_offset..self.base_offset + self.tokens.len() as i64)
@@ -127,16 +127,16 @@ impl DeliveryReport {
 }
 
 impl<'a> ProducerRecord<'a> {
-    /// A record with a text as key and one as value.
+    /// A record with a string key and value.
     pub fn text(topic: &'a str, key: &'a str, value: &'a str) -> Self {
         Self::to(topic).key(key.as_bytes()).value(value.as_bytes())
     }
-    /// In order; names may repeat.
+    /// Sets the headers. Order is preserved, and names may repeat.
     #[must_use]
     pub fn headers(self, headers: &'a [(&'a str, Option<&'a [u8]>)]) -> Self {
         Self { headers, ..self }
     }
-    /// Milliseconds since the Unix epoch, instead of now.
+    /// Sets the timestamp, in milliseconds since the Unix epoch. Defaults to the current time.
     #[must_use]
     pub fn timestamp(self, timestamp_ms: i64) -> Self {
         Self { timestamp_ms, ..self }

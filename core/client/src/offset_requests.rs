@@ -1,8 +1,7 @@
-//! Questions about offsets that consumer and admin share: where partitions begin and end, what a
-//! group committed, and committing.
+//! Offset requests shared by the consumer and the admin client: ListOffsets, OffsetForLeaderEpoch,
+//! OffsetFetch and OffsetCommit.
 //!
-//! Each function makes the requests that are needed, one per broker, and gives every partition its
-//! own outcome. Retries are the caller's, except that a commit follows its coordinator.
+//! Each function makes one attempt and returns per-partition results. The caller retries.
 
 use crate::cluster::{Cluster, RequestClass, Target};
 use crate::types::{OFFSET_INVALID, TopicPartition, TopicPartitionOffset};
@@ -55,7 +54,7 @@ fn by_topic<T>(
     out
 }
 
-/// Makes sure that the leaders of `topics` are known, asking once for those that are not.
+/// Fetches metadata for the topics that are not cached.
 pub(crate) async fn ensure_topics(
     cluster: &Cluster,
     topics: impl Iterator<Item = &Arc<str>>,
@@ -76,9 +75,8 @@ pub(crate) async fn ensure_topics(
 /// A partition, a timestamp, and the leader epoch that is known.
 type OffsetQuery = (TopicPartition, i64, i32);
 
-/// Asks the leaders for the offsets of timestamps. One attempt; a leader that moved is asked for
-/// anew by the next. A partition may be there several times, with a timestamp each: its answers
-/// come in that order.
+/// Looks up offsets by timestamp, and refreshes metadata after a retriable error. A partition may
+/// appear several times; its results are in request order.
 pub(crate) async fn list(
     cluster: &Arc<Cluster>,
     asked: &[(TopicPartition, i64)],
@@ -87,8 +85,7 @@ pub(crate) async fn list(
 ) -> Result<Vec<(TopicPartition, Result<Listed>)>> {
     ensure_topics(cluster, asked.iter().map(|(tp, _)| &tp.topic), timeout).await?;
     let mut out = Vec::with_capacity(asked.len());
-    // A broker takes a partition once in a request: the second timestamp of one goes with the
-    // second round.
+    // A request may list a partition only once, so repeats go into later rounds.
     let mut rounds: HashMap<&TopicPartition, usize> = HashMap::with_capacity(asked.len());
     let mut by_leader: BTreeMap<(usize, i32), Vec<OffsetQuery>> = BTreeMap::new();
     for (tp, timestamp) in asked {
@@ -129,7 +126,7 @@ pub(crate) async fn list(
         let mut topics: Vec<&str> = asked.iter().map(|(tp, _)| &*tp.topic).collect();
         topics.sort_unstable();
         topics.dedup();
-        // A failure here is told by the next attempt.
+        // The next attempt reports any failure.
         let _ = cluster.metadata_once(Some(&topics), false, timeout).await;
     }
     Ok(out)
@@ -193,7 +190,7 @@ async fn list_chunk(
                     a.unwrap_or_else(|| {
                         Err(Error::new(
                             Code::BAD_MSG,
-                            "the broker left the partition out of its answer",
+                            "the partition is missing from the broker's response",
                         ))
                     }),
                 ));
@@ -203,23 +200,22 @@ async fn list_chunk(
     }
 }
 
-/// Asks `node`, as the leader of `leader_epoch`, where its log leaves `epoch`. One attempt; the
-/// answer is the last epoch up to that one that the log has, and where it ends, -1 where it has
-/// none.
+/// Sends OffsetForLeaderEpoch for (partition, epoch, current leader epoch). Returns the leader's
+/// latest epoch up to the requested one and its end offset, or -1.
 pub(crate) async fn epoch_ends(
     cluster: &Cluster,
     node: i32,
     asked: &[(TopicPartition, i32, i32)],
     timeout: Duration,
 ) -> Result<HashMap<TopicPartition, Result<(i32, i64)>>> {
-    /// Before it, only other brokers may ask.
+    /// Earlier versions are restricted to brokers.
     const CLIENTS_FROM: i16 = 3;
     let connection = cluster.connection(Target::Node(node), RequestClass::Control).await?;
     let version = connection.versions.newest::<OffsetForLeaderEpochRequest>(i16::MAX)?;
     if version < CLIENTS_FROM {
         return Err(Error::new(
             Code::UNSUPPORTED_FEATURE,
-            "the broker tells clients of no leader epochs",
+            "the broker does not support OffsetForLeaderEpoch for clients",
         ));
     }
     let mut out = HashMap::with_capacity(asked.len());
@@ -251,7 +247,7 @@ pub(crate) async fn epoch_ends(
     Ok(out)
 }
 
-/// Whether to ask another broker, or the same a little later, for the coordinator's answer.
+/// Whether to look up the coordinator again and retry.
 pub(crate) fn coordinator_moved(code: Code) -> bool {
     matches!(
         code,
@@ -265,8 +261,7 @@ pub(crate) fn coordinator_moved(code: Code) -> bool {
     )
 }
 
-/// What a group committed; None: of every partition. Offsets are OFFSET_INVALID where nothing was.
-/// One attempt.
+/// Fetches committed offsets, of all partitions with None. A missing offset is `OFFSET_INVALID`.
 pub(crate) async fn fetch_committed(
     cluster: &Arc<Cluster>,
     group: &str,
@@ -343,7 +338,7 @@ async fn fetch_chunk(
     committed(r)
 }
 
-/// The offsets in an answer, which has them by group from version 8 on.
+/// Extracts the offsets, which are nested by group from version 8 on.
 fn committed(mut r: OffsetFetchResponse) -> Result<Vec<TopicPartitionOffset>> {
     let mut out = Vec::new();
     let mut row = |name: &str,
@@ -400,7 +395,7 @@ fn committed(mut r: OffsetFetchResponse) -> Result<Vec<TopicPartitionOffset>> {
     }
 }
 
-/// Who commits: a member in a generation, or nobody in particular (generation -1).
+/// The identity for a commit: a group member, or a non-member with generation -1.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Committer {
     pub group: String,
@@ -417,14 +412,14 @@ pub(crate) async fn commit(
     timeout: Duration,
 ) -> Result<Vec<TopicPartitionOffset>> {
     let mut out = Vec::with_capacity(offsets.len());
-    // At least one request, which tells whether the group would take any.
+    // Send at least one request, even without offsets.
     for chunk in
         offsets.chunks(CLIENT_REQUEST_ELEMENTS_MAX).chain(offsets.is_empty().then_some(offsets))
     {
         match commit_chunk(cluster, committer, chunk, timeout).await {
             Ok(rows) => out.extend(rows),
             Err(e) if out.is_empty() => return Err(e),
-            // What went before it is committed.
+            // The earlier chunks are committed.
             Err(e) => out.extend(
                 chunk.iter().map(|o| TopicPartitionOffset { error: Some(e.clone()), ..o.clone() }),
             ),

@@ -1,6 +1,5 @@
-//! The producer. Four nouns explain it: the accumulator (open batch of one partition) takes records
-//! as they are sent, the sender decides, the sink (outbox of one broker) holds what is under way,
-//! the report tells what became of it.
+//! The producer (Kafka's `KafkaProducer`). `accumulator` batches records per partition, `sender`
+//! decides what to send and retry, `driver` does the I/O, and `reports` queues delivery reports.
 
 mod accumulator;
 mod driver;
@@ -31,7 +30,7 @@ use wellhead_base::log_context::Speaker;
 use wellhead_base::process::PerProcess;
 use wellhead_base::{Code, Error, Result};
 
-/// What `send` takes; everything is borrowed and encoded before it returns.
+/// A record to send. Its fields are borrowed, and copied before `send` returns.
 #[derive(Clone, Copy, Debug)]
 pub struct ProducerRecord<'a> {
     pub topic: &'a str,
@@ -43,11 +42,11 @@ pub struct ProducerRecord<'a> {
     pub headers: &'a [(&'a str, Option<&'a [u8]>)],
     /// Milliseconds since the Unix epoch; 0 is now.
     pub timestamp_ms: i64,
-    /// Comes back in the delivery report.
+    /// An opaque value that is returned in the delivery report.
     pub token: u64,
 }
 impl<'a> ProducerRecord<'a> {
-    /// A record with neither key nor value, for any partition, now.
+    /// A record for `topic` with no key or value, an automatic partition and the current time.
     pub fn to(topic: &'a str) -> Self {
         Self {
             topic,
@@ -81,16 +80,16 @@ pub enum Persisted {
     Yes,
 }
 
-/// What became of one batch.
+/// The delivery result of one batch.
 #[derive(Clone, Debug)]
 pub struct DeliveryReport {
     pub topic: Arc<str>,
-    /// -1 when the records never got one.
+    /// -1 if no partition was chosen.
     pub partition: i32,
-    /// The offset of the first record, -1 when not known (an error, acks=0); the following records
-    /// have the following offsets.
+    /// The first record's offset; the others follow consecutively. -1 after an error or with
+    /// acks=0.
     pub base_offset: i64,
-    /// Of the broker's leader when it was appended; -1 when not known.
+    /// The leader epoch of the append; -1 if unknown.
     pub leader_epoch: i32,
     pub timestamp_type: TimestampType,
     /// Per record, in offset order, milliseconds.
@@ -103,13 +102,15 @@ pub struct DeliveryReport {
     pub latency: Duration,
 }
 
-/// A moment in what a producer sends.
+/// A point in a producer's sequence of sends. See [`Producer::flush_to`].
 #[derive(Clone, Copy, Debug)]
 pub struct Mark(i64);
 
-/// A shared handle. When the last one is dropped the producer goes on by itself until what was sent
-/// is delivered, for `FORGOTTEN` at most, and says what was not; the end of the process does not
-/// wait for it, unless it calls `finish_forgotten`. Call `flush` or `close`.
+/// Writes records to topics. Clones share one client.
+///
+/// Call [`Self::flush`] or [`Self::close`] before exiting. A dropped producer keeps delivering for
+/// up to 10 seconds and logs any loss, but process exit does not wait for it unless you call
+/// [`flush_dropped_producers`].
 #[derive(Clone)]
 pub struct Producer(Arc<Handle>);
 
@@ -118,19 +119,18 @@ struct Handle {
     config: Config,
 }
 
-/// How long a producer that nobody has any more tries to deliver what was sent.
+/// How long a dropped producer keeps delivering.
 const DROP_FLUSH_TIMEOUT: Duration = Duration::from_secs(10);
-/// How often it looks whether it is done.
 const DROP_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Producers of this process that were dropped with records under way.
+/// Producers that were dropped with outstanding records.
 static DROPPED: PerProcess<Mutex<Vec<Weak<ProducerCore>>>> = PerProcess::new();
 
 impl Drop for Handle {
     fn drop(&mut self) {
         let core = &self.core;
         if core.cluster.check_not_forked().is_err() {
-            return; // the parent's, and its tasks are not here
+            return; // a forked child: the tasks run in the parent
         }
         if core.closing.load(Ordering::Acquire) || core.reports.outstanding() == 0 {
             core.stop();
@@ -166,8 +166,8 @@ impl Drop for Handle {
     }
 }
 
-/// Waits up to `timeout` for what producers still send that were dropped without a flush, and ends
-/// them. Gives the records that were not delivered: for a program that ends.
+/// Waits up to `timeout` for producers that were dropped without a flush, then stops them. Returns
+/// the number of undelivered records. Call it before the process exits.
 pub fn finish_forgotten(timeout: Duration) -> usize {
     let left = DROPPED
         .get_or_init(Mutex::default)
@@ -186,8 +186,8 @@ pub fn finish_forgotten(timeout: Duration) -> usize {
 }
 
 impl Producer {
-    /// Reads librdkafka's property names; an unknown name or a wrong value is `INVALID_ARG`. Does
-    /// not wait for a broker.
+    /// Creates a producer from librdkafka-style properties, without waiting for a broker. An
+    /// unknown name or invalid value fails with `INVALID_ARG`.
     pub fn new<K: AsRef<str>, V: AsRef<str>>(
         pairs: impl IntoIterator<Item = (K, V)>,
     ) -> Result<Producer> {
@@ -221,26 +221,30 @@ impl Producer {
         Ok(Producer(Arc::new(Handle { core, config })))
     }
 
-    /// Queues a record. Never blocks. `QUEUE_FULL`: try again after reports were polled, or, in a
-    /// program that never polls them, after a flush. `MSG_SIZE_TOO_LARGE`: larger than
-    /// message.max.bytes. `UNKNOWN_PARTITION`, `INVALID_ARG`: this record cannot be sent. After a
-    /// fatal error: that error.
+    /// Queues a record without blocking.
+    ///
+    /// # Errors
+    /// - `QUEUE_FULL`: poll the delivery reports and retry. If you never poll them, flush and
+    ///   retry.
+    /// - `MSG_SIZE_TOO_LARGE`: the record exceeds `message.max.bytes`.
+    /// - `UNKNOWN_PARTITION`, `INVALID_ARG`: the record cannot be sent.
+    /// - The fatal error, if one has stopped the producer.
     pub fn send(&self, record: &ProducerRecord<'_>) -> Result<()> {
         self.send_as_of(record, None)
     }
 
-    /// message.max.bytes: a record that takes more is refused by `send`.
+    /// The largest record that `send` accepts (`message.max.bytes`).
     pub fn record_bytes_max(&self) -> usize {
         self.0.core.limits.record_bytes
     }
 
-    /// What the wall clock says, for `send_at`: milliseconds since the Unix epoch.
+    /// The current time for [`Self::send_at`], in milliseconds since the Unix epoch.
     pub fn wall_ms(&self) -> i64 {
         self.0.core.cluster.clock.wall_ms()
     }
 
-    /// As `send`, at a time that the caller has just asked for: whoever sends many records at once
-    /// asks once.
+    /// Like [`Self::send`], with the current time passed in, so that many sends can share one clock
+    /// read.
     pub fn send_at(&self, record: &ProducerRecord<'_>, wall_ms: i64) -> Result<()> {
         self.send_as_of(record, Some(wall_ms))
     }
@@ -279,7 +283,7 @@ impl Producer {
         let core = &*self.0.core;
         core.reports.admit(size)?;
         let clock = &*core.cluster.clock;
-        // A record with a time and a place of its own costs no look at a clock.
+        // A record with its own timestamp and partition needs no clock read.
         let wall = known_ms.or_else(|| (record.timestamp_ms == 0).then(|| clock.wall_ms()));
         let timestamp_ms =
             if record.timestamp_ms == 0 { wall.unwrap_or_default() } else { record.timestamp_ms };
@@ -294,8 +298,8 @@ impl Producer {
                 Ok(())
             }
             Ok(AppendOutcome::NewBatch(index)) => {
-                // Once per batch: a child of a fork has no driver, and must not go on as if its
-                // records were on their way.
+                // Checked once per batch: a forked child has no driver, and must not silently
+                // accept records.
                 if let Err(e) = core.cluster.check_not_forked() {
                     core.closing.store(true, Ordering::Release);
                     return Err(e);
@@ -320,7 +324,8 @@ impl Producer {
         }
         if !wellhead_base::ids::topic_name_valid(name) {
             return Err(Error::invalid_arg(format!(
-                "\"{name}\" is not a topic's name: 1 to 249 of a-z A-Z 0-9 . _ -"
+                "\"{name}\" is not a valid topic name: use 1 to 249 characters from a-z A-Z \
+                 0-9 . _ -"
             )));
         }
         Ok(core.topics.get_or_add(name))
@@ -333,8 +338,8 @@ impl Producer {
         }
         self.0.core.reports.poll(max, timeout)
     }
-    /// From now on brokers that cannot be reached are told of by `take_troubles`. With `at_once`
-    /// also before anything is sent.
+    /// Enables [`Self::take_connection_errors`]. With `at_once`, the producer connects before the
+    /// first send.
     pub fn watch_troubles(&self, at_once: bool) {
         let listener = Arc::downgrade(&self.0.core);
         self.0.core.cluster.on_connection_error(move |e| {
@@ -346,29 +351,30 @@ impl Producer {
             self.0.core.cluster.probe();
         }
     }
-    /// What went wrong since the last call and belongs to no record: TRANSPORT, RESOLVE,
-    /// ALL_BROKERS_DOWN. They wake `poll_reports` and the descriptor as reports do. Does not block.
+    /// Returns the `TRANSPORT`, `RESOLVE` and `ALL_BROKERS_DOWN` errors since the last call. Like
+    /// reports, they wake `poll_reports` and `event_fd`. Does not block.
     pub fn take_troubles(&self) -> Vec<Error> {
         self.0.core.reports.take_connection_errors()
     }
-    /// With false, reports are dropped as they come; then only `outstanding` and `flush` tell of
-    /// delivery.
+    /// Enables or disables delivery reports. Without them, only `outstanding` and `flush` show
+    /// progress.
     pub fn set_reports(&self, wanted: bool) {
         self.0.core.reports.set_wanted(wanted);
     }
-    /// Sends what lingers and waits up to `timeout` until all that was sent before the call is
-    /// delivered or failed. Returns 0 then, else the records still under way. What other threads
-    /// send meanwhile is not waited for. Reports are not consumed; but where none was ever polled
-    /// and `send` was refused for them, they make room now, and failures among them go to the log.
-    #[must_use = "what is still under way is not delivered yet"]
+    /// Sends all batches now, and waits up to `timeout` until every record sent before this call is
+    /// delivered or has failed. Returns 0 then, or else the number of outstanding records.
+    ///
+    /// Delivery reports are kept. The exception is a producer whose reports were never polled and
+    /// have filled the queue: they are then discarded, and failures are logged.
+    #[must_use = "a nonzero result means that records are still undelivered"]
     pub fn flush(&self, timeout: Duration) -> usize {
         self.flush_to(self.mark(), timeout)
     }
-    /// What was sent up to now, for a flush in several steps.
+    /// Marks the records sent so far, for flushing in several steps.
     pub fn mark(&self) -> Mark {
         Mark(self.0.core.cluster.clock.mono_us())
     }
-    /// As `flush`, for what was sent before the mark was taken.
+    /// Like [`Self::flush`], for the records sent before `mark`.
     pub fn flush_to(&self, mark: Mark, timeout: Duration) -> usize {
         let core = &*self.0.core;
         if core.cluster.check_not_forked().is_err() {
@@ -386,7 +392,7 @@ impl Producer {
         }
         left
     }
-    /// What the other way to wait (`aio`) needs: the reports, and who is told of room.
+    /// For the async wrapper.
     pub(crate) fn reports(&self) -> &ReportQueue {
         &self.0.core.reports
     }
@@ -401,19 +407,18 @@ impl Producer {
     pub fn reports_waiting(&self) -> usize {
         self.0.core.reports.waiting()
     }
-    /// Fails what is queued (`PURGE_QUEUE`) and, when asked, what is in flight (`PURGE_INFLIGHT`).
-    /// Does not wait for the reports.
+    /// Fails queued records with `PURGE_QUEUE` and in-flight records with `PURGE_INFLIGHT`, as
+    /// selected. Does not wait for the reports.
     pub fn purge(&self, queued: bool, in_flight: bool) {
         self.0.core.mailbox.lock().purges.push((queued, in_flight));
         self.0.core.notify.notify_one();
     }
-    /// Readable while reports wait. Poll it; do not read or close it.
+    /// A descriptor that is readable while reports are pending. Poll it; do not read or close it.
     pub fn event_fd(&self) -> RawFd {
         self.0.core.reports.fd()
     }
-    /// Asks the cluster: one topic, or all of them. Blocks up to `timeout`. A topic that is asked
-    /// for by name and does not exist is made where the broker allows that, unless
-    /// allow.auto.create.topics is false.
+    /// Fetches metadata for one topic or all. Blocks up to `timeout`. It may auto-create the named
+    /// topic, unless `allow.auto.create.topics` is false.
     pub fn metadata(&self, topic: Option<&str>, timeout: Duration) -> Result<Metadata> {
         let cluster = self.0.core.cluster.clone();
         let topic = topic.map(str::to_owned);
@@ -436,31 +441,28 @@ impl Producer {
         let _ = self.flush(timeout);
         self.0.core.stop();
     }
-    /// What this client logs in with from the next connection on, if it logs in by a password (SASL
-    /// PLAIN and SCRAM).
+    /// Sets the SASL PLAIN or SCRAM credentials for future connections.
     pub fn set_credentials(&self, user: &str, password: &str) {
         self.0.core.cluster.set_credentials(user, password);
     }
-    /// The token that it shows from the next connection on (SASL OAUTHBEARER). STATE: it does not
-    /// log in that way.
+    /// Sets the OAUTHBEARER token for future connections. Fails with `STATE` for other mechanisms.
     pub fn set_token(&self, token: Token) -> Result<()> {
         self.0.core.cluster.set_token(token)
     }
-    /// What this producer can tell about itself; begins new windows. Does not block.
+    /// Returns the producer's statistics and resets their windows. Does not block.
     pub fn stats(&self) -> Stats {
         self.0.core.stats()
     }
-    /// What brokers told of quotas since the last call: how long they made this producer wait. Does
-    /// not block.
+    /// Returns the quota throttling events since the last call. Does not block.
     pub fn take_throttled(&self) -> Vec<Throttled> {
         self.0.core.cluster.take_throttled()
     }
-    /// From now on nothing lingers: the program ends.
+    /// Permanently ignores `linger.ms`, for use during shutdown.
     pub fn hurry(&self) {
         self.0.core.flushing.fetch_add(1, Ordering::AcqRel);
         self.0.core.notify.notify_one();
     }
-    /// Whom its log lines are about.
+    /// Identifies this client's log lines.
     pub fn speaker(&self) -> Speaker {
         self.0.core.cluster.log_context
     }

@@ -1,7 +1,5 @@
-//! How a client proves who it is, and finds out that it is the broker who answers: librdkafka's
-//! properties, and Java's where they mean the same. Owns: reading them (those of TLS in
-//! `encryption`, those of an identity provider in `oidc`), and the conversation on a new
-//! connection. Does not own: the words of the mechanisms (`auth`), TLS itself (`net`).
+//! Client security: SASL authentication (Kafka's `SaslClientAuthenticator`), with TLS settings in
+//! `tls_config` and token retrieval in `oidc`. The mechanisms themselves are in the `auth` crate.
 
 #[cfg(feature = "tls")]
 mod oidc;
@@ -29,11 +27,10 @@ use wellhead_wire::messages::{
 };
 use wellhead_wire::{Message, Request};
 
-/// How long a new connection waits for the program's first token.
+/// How long a new connection waits for the application's first token.
 const FIRST_TOKEN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A client's way of logging in. Clones of a client share it, so that new credentials count for
-/// all.
+/// A client's SASL mechanism and credentials. Clones of a client share it, including updates.
 #[derive(Debug)]
 pub(crate) struct SaslAuthenticator {
     mechanism: Mechanism,
@@ -41,7 +38,7 @@ pub(crate) struct SaslAuthenticator {
     /// The user is a delegation token's id.
     by_token: bool,
     token: watch::Sender<Option<Token>>,
-    /// Who gives tokens, where it is not the program.
+    /// Fetches tokens, unless the application supplies them.
     provider: Option<Source>,
 }
 
@@ -52,7 +49,7 @@ enum Mechanism {
     Bearer,
 }
 
-/// What a program has that was compiled without TLS: nobody gives secrets away in plain text.
+/// Without the feature `tls`, tokens cannot be fetched: that would send secrets in plaintext.
 #[cfg(not(feature = "tls"))]
 #[derive(Debug)]
 enum Source {}
@@ -63,7 +60,7 @@ impl Source {
             None => Ok(None),
             Some(_) => Err(Error::new(
                 Code::UNSUPPORTED_FEATURE,
-                "tokens are fetched with the feature `tls` of the crate wellhead",
+                "fetching OAuth tokens needs the feature `tls` of the crate wellhead",
             )),
         }
     }
@@ -84,7 +81,7 @@ impl Mechanism {
 }
 
 impl SaslAuthenticator {
-    /// Where security.protocol asks for it.
+    /// None unless `security.protocol` uses SASL.
     pub fn read(props: &impl PropertySource) -> Result<Option<Arc<SaslAuthenticator>>> {
         if !props.text("security.protocol").starts_with("sasl") {
             return Ok(None);
@@ -102,9 +99,8 @@ impl SaslAuthenticator {
                 Some(m) => Mechanism::Scram(m),
                 None => {
                     let known = wellhead_auth::MECHANISMS.join(", ");
-                    let reason = format!(
-                        "sasl.mechanism={requested} is not spoken here: set one of {known}"
-                    );
+                    let reason =
+                        format!("sasl.mechanism={requested} is not supported: set one of {known}");
                     return Err(Error::new(Code::UNSUPPORTED_FEATURE, reason));
                 }
             },
@@ -140,12 +136,12 @@ impl SaslAuthenticator {
         })))
     }
 
-    /// For connections that are made from now on.
+    /// Applies to future connections.
     pub fn set_credentials(&self, user: &str, password: &str) {
         *self.user.write() = (user.to_owned(), Secret(password.to_owned()));
     }
-    /// False: this client shows no token. An empty one, of a program that got none, leaves the
-    /// last.
+    /// Returns false unless the mechanism is OAUTHBEARER. An empty token, from a failed refresh,
+    /// keeps the previous one.
     pub fn set_token(&self, token: Token) -> Result<bool> {
         if self.mechanism != Mechanism::Bearer {
             return Ok(false);
@@ -159,7 +155,7 @@ impl SaslAuthenticator {
         if !token.value.is_empty() {
             if token.expires_ms / 1000 <= now_s() {
                 return Err(Error::invalid_arg(format!(
-                    "the token's end, {} ms since 1970, has passed",
+                    "the token has expired (at {} ms since the Unix epoch)",
                     token.expires_ms
                 )));
             }
@@ -174,7 +170,7 @@ impl SaslAuthenticator {
         wellhead_auth::basic::write(format!("{user}:{}", password.0).as_bytes())
     }
 
-    /// The program may still be fetching the first one.
+    /// The current token. Waits if the application has not supplied one yet.
     pub async fn token(&self) -> std::result::Result<Token, NetError> {
         if let Some(provider) = &self.provider {
             return provider.token().await.map_err(NetError::Login);
@@ -184,12 +180,14 @@ impl SaslAuthenticator {
             tokio::time::timeout(FIRST_TOKEN_TIMEOUT, given.wait_for(Option::is_some)).await;
         let found = found.ok().and_then(|f| f.ok()?.clone());
         found.ok_or_else(|| {
-            NetError::Login("sasl.mechanism=OAUTHBEARER, and the program has set no token".into())
+            NetError::Login(
+                "sasl.mechanism=OAUTHBEARER, but the application has set no token".into(),
+            )
         })
     }
 
-    /// Makes itself known on a connection; nothing else may be under way on it. Gives how long it
-    /// is good for, where the broker says it.
+    /// Authenticates a connection that has no requests in flight. Returns the session lifetime, if
+    /// limited.
     pub async fn authenticate(
         &self,
         connection: &Connection,
@@ -217,7 +215,9 @@ impl SaslAuthenticator {
             Mechanism::Scram(m) => {
                 let mut random = [0; 24];
                 getrandom::fill(&mut random).map_err(|e| {
-                    NetError::Login(format!("the operating system gives no random bytes: {e}"))
+                    NetError::Login(format!(
+                        "cannot get random bytes from the operating system: {e}"
+                    ))
                 })?;
                 let begin = if self.by_token {
                     scram::Client::begin_by_token
@@ -226,7 +226,7 @@ impl SaslAuthenticator {
                 };
                 let (mut exchange, first) = begin(m, &user, &password.0, &random);
                 let response = sasl_authenticate(connection, client_id, id(), first).await?;
-                // Milliseconds of work, which others on this runtime would wait for.
+                // PBKDF2 takes milliseconds, and would block other tasks.
                 let proven = tokio::task::spawn_blocking(move || {
                     exchange.prove(&response.auth_bytes).map(|proof| (exchange, proof))
                 })
@@ -248,7 +248,7 @@ impl SaslAuthenticator {
                 )
                 .await?;
                 if !response.auth_bytes.is_empty() {
-                    // The reason stands in the broker's log; the exchange has to be ended.
+                    // RFC 7628 requires acknowledging the error. The broker's log has the reason.
                     let _ = sasl_authenticate(
                         connection,
                         client_id,
@@ -256,7 +256,7 @@ impl SaslAuthenticator {
                         bearer::ERROR_ACKNOWLEDGEMENT.to_vec(),
                     )
                     .await?;
-                    return Err(NetError::Login("the broker does not take the OAuth token".into()));
+                    return Err(NetError::Login("the broker rejected the OAuth token".into()));
                 }
                 response
             }
@@ -268,7 +268,7 @@ impl SaslAuthenticator {
     }
 }
 
-/// Whether the broker takes the mechanism of this name.
+/// Fails unless the broker has enabled the mechanism.
 fn check_handshake(
     name: &str,
     handshake: &SaslHandshakeResponse,
@@ -278,12 +278,15 @@ fn check_handshake(
         Code::UNSUPPORTED_SASL_MECHANISM => {
             let known: Vec<String> =
                 handshake.mechanisms.iter().take(10).map(|m| sanitize(m)).collect();
-            format!("the broker does not take sasl.mechanism={name}, but {}", known.join(", "))
+            format!(
+                "the broker has not enabled sasl.mechanism={name}: use one of {}",
+                known.join(", ")
+            )
         }
         Code::ILLEGAL_SASL_STATE => {
-            "the broker asks for no login there: set security.protocol=plaintext or ssl".into()
+            "the listener does not use SASL: set security.protocol=plaintext or ssl".into()
         }
-        code => format!("the broker refuses the login: {}", code.description()),
+        code => format!("the broker rejected the SASL handshake: {}", code.description()),
     };
     Err(NetError::Login(reason))
 }
@@ -325,7 +328,7 @@ async fn round_trip<R: Request>(
     decode_response::<R::Response>(&answer, version).map(|(_, m)| m).map_err(|e| bad(e.to_string()))
 }
 
-/// Text of a broker that has proven nothing, for one line.
+/// Limits text from an unauthenticated broker to one short line.
 fn sanitize(text: &str) -> String {
     text.chars().filter(|c| !c.is_control()).take(300).collect()
 }

@@ -1,9 +1,7 @@
-//! What a client can tell about itself: what went over the wire to each broker and how long the
-//! answers took, what waits, and where the partitions stand. Owns the counters per broker address,
-//! and who a client is among those of its process; the figures of partitions are read from their
-//! owners when asked. `json` has all of it in the form that librdkafka's users know.
+//! Client statistics: broker traffic and latency, queue sizes, offsets and consumer lag.
+//! [`Stats::json`] formats them as librdkafka does.
 //!
-//! Counters only grow, except the windows, which hold what came since the last look.
+//! Counters are cumulative. Each [`Window`] covers the time since the previous snapshot.
 
 mod json;
 mod window;
@@ -17,22 +15,21 @@ use wellhead_base::Error;
 use wellhead_net::Address;
 pub use window::Window;
 
-/// Who a client is among those of its process, and what its brokers told it of quotas that nobody
-/// has taken yet.
+/// A client's number within the process, and its client-wide statistics.
 #[derive(Clone, Debug)]
 pub(crate) struct ClientInstance {
     number: u32,
     since: Instant,
-    /// When the figures first had a topic.
+    /// When each topic first appeared in a snapshot.
     topics: Arc<Mutex<HashMap<Arc<str>, Instant>>>,
     quotas: Arc<Mutex<VecDeque<(Address, i32)>>>,
-    /// How often its group shared its partitions out, and when it last did.
+    /// The rebalance count, and the time of the last one.
     rebalances: Arc<Mutex<(u64, Option<Instant>)>>,
 }
-/// Quotas that wait to be taken at most; the oldest go.
+/// The maximum number of queued throttling events. The oldest are dropped.
 const QUOTAS_MAX: usize = 100;
 impl ClientInstance {
-    /// Clients are numbered as they are made, whatever their kind.
+    /// All client types share one sequence of numbers.
     pub fn new() -> ClientInstance {
         static LAST: AtomicU32 = AtomicU32::new(0);
         ClientInstance {
@@ -43,12 +40,11 @@ impl ClientInstance {
             rebalances: Arc::default(),
         }
     }
-    /// Its group shared its partitions out.
     pub fn rebalanced(&self) {
         let mut r = self.rebalances.lock();
         *r = (r.0 + 1, Some(Instant::now()));
     }
-    /// `generation` is below 0 while it is in none.
+    /// `generation` is negative outside a generation.
     pub fn group(&self, generation: i32, assigned: usize) -> GroupStats {
         let (rebalances, last) = *self.rebalances.lock();
         let (state, join_state) = match (generation, last) {
@@ -66,7 +62,7 @@ impl ClientInstance {
             assigned,
         }
     }
-    /// An answer of this broker said how long a quota made the client wait; 0: not any more.
+    /// Queues a throttling event. 0 means that throttling has ended.
     pub fn throttled(&self, broker: &Address, ms: i32) {
         let mut quotas = self.quotas.lock();
         if quotas.len() == QUOTAS_MAX {
@@ -74,11 +70,11 @@ impl ClientInstance {
         }
         quotas.push_back((broker.clone(), ms));
     }
-    /// What `throttled` was told since the last call.
+    /// Drains the throttling events.
     pub fn take_quotas(&self) -> VecDeque<(Address, i32)> {
         std::mem::take(&mut *self.quotas.lock())
     }
-    /// Gives the figures of its client their number and age, and these topics with theirs.
+    /// Adds the client's number and age to `stats`, and the topics with their ages.
     pub fn annotate(&self, stats: &mut Stats, mut topics: HashMap<Arc<str>, TopicStats>) {
         let mut since = self.topics.lock();
         since.retain(|name, _| topics.contains_key(name));
@@ -90,8 +86,7 @@ impl ClientInstance {
     }
 }
 
-/// Round trips in microseconds, from handing a request to the connection to its answer; a fetch
-/// that waits for data waits in here.
+/// Request round-trip times in microseconds, including the wait of long-polling fetches.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RoundTrips {
     pub count: u64,
@@ -113,7 +108,7 @@ pub(crate) struct BrokerCounters {
     retries: AtomicU64,
     timeouts: AtomicU64,
     in_flight: AtomicI64,
-    /// Microseconds behind `since`; 0: never.
+    /// Microseconds after `since`; 0: never.
     tx_last: AtomicU64,
     rx_last: AtomicU64,
     connects: AtomicU64,
@@ -130,18 +125,18 @@ struct Windows {
     queued: Window,
     /// By API key.
     requests: HashMap<i16, u64>,
-    /// Whether it was connected at the last look, and since when.
+    /// The connection state at the last snapshot, and since when it has held.
     state: Option<(bool, Instant)>,
 }
 
-/// A broker's quota made this client wait.
+/// A quota throttling event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Throttled {
     /// host:port.
     pub broker: String,
-    /// -1 where no metadata has named it.
+    /// The node id; -1 if unknown.
     pub node: i32,
-    /// 0 once it does not any more.
+    /// The throttle time; 0 when throttling has ended.
     pub ms: i32,
 }
 
@@ -169,7 +164,7 @@ impl Default for BrokerCounters {
     }
 }
 
-/// A request that waits for its answer, or for being forgotten.
+/// Tracks a request until it completes or is dropped.
 pub(crate) struct InFlightRequest {
     counters: Arc<BrokerCounters>,
     since: Instant,
@@ -192,7 +187,7 @@ impl InFlightRequest {
 }
 impl Drop for InFlightRequest {
     fn drop(&mut self) {
-        // Whoever waited has given up.
+        // A request dropped without a result counts as a timeout.
         self.counters.timeouts.fetch_add(u64::from(!self.answered), Ordering::Relaxed);
         self.counters.in_flight.fetch_sub(1, Ordering::Relaxed);
     }
@@ -222,11 +217,10 @@ impl BrokerCounters {
     pub fn disconnected(&self) {
         self.disconnects.fetch_add(1, Ordering::Relaxed);
     }
-    /// An answer that cannot be read.
     pub fn decode_failed(&self) {
         self.rx_errors.fetch_add(1, Ordering::Relaxed);
     }
-    /// A batch left its queue for this broker. `again`: not for the first time.
+    /// Records a batch's queue time, or a retry if `again` is set.
     pub fn left_queue(&self, after_us: i64, again: bool) {
         if again {
             self.retries.fetch_add(1, Ordering::Relaxed);
@@ -234,11 +228,10 @@ impl BrokerCounters {
             self.windows.lock().queued.add(after_us.max(0) as u64);
         }
     }
-    /// What an answer says of quotas. Gives whether that is worth telling: a wait, or the first
-    /// answer without one behind it.
+    /// Records a throttle time. Returns true if throttling is active or has just ended.
     pub fn throttled(&self, ms: i32) -> bool {
         let ms = ms.max(0);
-        // Nearly always nothing has changed, and nothing is locked.
+        // The common case takes no lock.
         if ms == 0 && self.throttle_last_ms.load(Ordering::Relaxed) == 0 {
             return false;
         }
@@ -247,7 +240,7 @@ impl BrokerCounters {
         }
         self.throttle_last_ms.swap(ms, Ordering::Relaxed) > 0 || ms > 0
     }
-    /// The figures of the broker at `address`; begins new windows.
+    /// Returns the broker's statistics and resets the windows.
     pub fn snapshot(&self, address: String, node: i32, connected: bool) -> BrokerStats {
         let now = Instant::now();
         let mut w = self.windows.lock();
@@ -303,74 +296,72 @@ impl BrokerCounters {
 #[derive(Clone, Debug)]
 pub struct BrokerStats {
     pub address: String,
-    /// -1 where no metadata has named it.
+    /// The node id; -1 if unknown.
     pub node: i32,
     pub connected: bool,
-    /// Requests and their bytes.
+    /// Requests sent.
     pub tx: u64,
     pub tx_bytes: u64,
-    /// Answers and their bytes.
+    /// Responses received.
     pub rx: u64,
     pub rx_bytes: u64,
-    /// Since the last look.
+    /// Since the previous snapshot.
     pub round_trips: RoundTrips,
-    /// For how long it is connected, or is not.
+    /// The time since `connected` changed.
     pub state_age: Duration,
-    /// Requests that ended with their connection.
+    /// Requests that failed with their connection.
     pub tx_errors: u64,
-    /// Answers that could not be read.
+    /// Malformed responses.
     pub rx_errors: u64,
-    /// Batches that were sent again.
+    /// Retried batches.
     pub retries: u64,
-    /// Requests that nobody waits for any more.
+    /// Requests that timed out or were abandoned.
     pub timeouts: u64,
-    /// Requests without an answer so far.
+    /// Requests in flight.
     pub under_way: u64,
-    /// Since the last request, and the last answer; None before the first.
+    /// The time since the last request; None before the first.
     pub tx_idle: Option<Duration>,
     pub rx_idle: Option<Duration>,
     pub connects: u64,
     pub disconnects: u64,
     /// The round trips, in microseconds.
     pub answers: Window,
-    /// What answers told of quotas, in milliseconds.
+    /// Throttle times, in milliseconds.
     pub throttled: Window,
-    /// How long batches waited here before they were first sent, in microseconds, counted from
-    /// their first record.
+    /// The time from a batch's first record to its first send, in microseconds.
     pub queued: Window,
     /// Requests by their API's key.
     pub requests: Vec<(i16, u64)>,
 }
 
-/// Where a partition stands. What the client's kind does not have is 0, or OFFSET_INVALID for
-/// offsets.
+/// Statistics of one partition. Fields that do not apply to the client type are 0 or
+/// `OFFSET_INVALID`.
 #[derive(Clone, Debug)]
 pub struct PartitionStats {
     pub topic: Arc<str>,
     pub partition: i32,
     /// -1 where not known.
     pub leader: i32,
-    /// Records and bytes that were fetched and not given out (consumer), or were never sent
-    /// (producer).
+    /// Prefetched records (consumer) or unsent records (producer).
     pub waiting_records: u64,
     pub waiting_bytes: u64,
-    /// A producer's acknowledged records, a consumer's records given out.
+    /// Records acknowledged (producer) or delivered (consumer).
     pub records: u64,
-    /// Bytes of these; a consumer counts what it fetched, as it came.
+    /// Bytes acknowledged (producer), or fetched before decompression (consumer).
     pub record_bytes: u64,
-    /// A producer's records that were sent and are neither acknowledged nor given up.
+    /// A producer's records in flight or awaiting a retry.
     pub under_way: u64,
-    /// The number that the next record of an idempotent producer gets.
+    /// An idempotent producer's next sequence number.
     pub next_sequence: i32,
-    /// One past the last record given out.
+    /// One past the last delivered record.
     pub position: i64,
     pub stored: i64,
     pub committed: i64,
     pub low: i64,
     pub high: i64,
-    /// Where the next fetch begins.
+    /// The next fetch offset.
     pub next: i64,
-    /// The end of what is decided, for readers of committed records.
+    /// The last stable offset.
     pub last_stable: i64,
     pub leader_epoch: i32,
     pub stored_epoch: i32,
@@ -407,22 +398,22 @@ impl PartitionStats {
     }
 }
 
-/// What belongs to a topic as a whole.
+/// Statistics of one topic.
 #[derive(Clone, Debug, Default)]
 pub struct TopicStats {
     pub topic: Arc<str>,
-    /// Since the figures first had it.
+    /// The time since the topic first appeared in a snapshot.
     pub age: Duration,
     pub metadata_age: Duration,
-    /// Batches that a producer sent since the last look: bytes on the wire, and records.
+    /// The encoded sizes of batches sent since the previous snapshot.
     pub batch_bytes: Window,
     pub batch_records: Window,
-    /// Of a producer, which wait for the topic's metadata.
+    /// A producer's records that wait for the topic's metadata.
     pub waiting_records: u64,
     pub waiting_bytes: u64,
 }
 
-/// Where a consumer stands in its group.
+/// Statistics of a consumer's group membership.
 #[derive(Clone, Debug, Default)]
 pub struct GroupStats {
     /// As librdkafka names it: `init`, `up` ...
@@ -443,9 +434,9 @@ pub struct ProducerIdStats {
     /// -1 while there is none.
     pub id: i64,
     pub epoch: i16,
-    /// Since when it is so.
+    /// The time since the id was assigned.
     pub age: Duration,
-    /// How many there were.
+    /// The number of ids assigned so far.
     pub count: u32,
 }
 
@@ -453,29 +444,28 @@ pub struct ProducerIdStats {
 pub struct Stats {
     pub brokers: Vec<BrokerStats>,
     pub partitions: Vec<PartitionStats>,
-    /// Records and bytes that wait or are under way (producer), or are fetched and not given out
-    /// (consumer).
+    /// Queued and in-flight records (producer), or prefetched records (consumer).
     pub waiting_records: u64,
     pub waiting_bytes: u64,
-    /// Records acknowledged (producer) or given out (consumer), also of partitions that are not
-    /// held any more.
+    /// Records acknowledged (producer) or delivered (consumer), including those of former
+    /// partitions.
     pub records: u64,
-    /// Bytes of these; a consumer counts what it fetched, as it came.
+    /// Bytes acknowledged (producer), or fetched before decompression (consumer).
     pub record_bytes: u64,
     pub topics_known: usize,
     /// client.id, or its default.
     pub client_id: String,
-    /// Which client of this process it is, from 1.
+    /// The client's number within the process, from 1.
     pub number: u32,
-    /// Since it was made, and what the monotonic clock says.
+    /// The time since the client was created.
     pub age: Duration,
     pub clock: Duration,
     /// Reports or events that wait to be polled.
     pub events_waiting: usize,
-    /// Bounds of what may wait; 0: none.
+    /// The queue limit; 0: none.
     pub records_max: u64,
     pub bytes_max: u64,
-    /// Readers of committed records lag behind what is decided.
+    /// Whether consumer lag is measured against the last stable offset.
     pub read_committed: bool,
     pub topics: Vec<TopicStats>,
     pub group: Option<GroupStats>,
@@ -484,7 +474,7 @@ pub struct Stats {
 }
 
 impl Stats {
-    /// `client.id#kind-number`, so that the figures of two clients do not fall together.
+    /// A name that is unique within the process: `client.id#kind-number`.
     pub fn name(&self, kind: &str) -> String {
         format!("{}#{kind}-{}", self.client_id, self.number)
     }

@@ -1,4 +1,4 @@
-//! The words that producer, consumer and admin share.
+//! Types shared by the producer, consumer and admin clients.
 
 use std::fmt;
 use std::sync::Arc;
@@ -6,11 +6,11 @@ use wellhead_base::{Error, TopicId};
 
 /// Let the partitioner choose.
 pub const PARTITION_ANY: i32 = -1;
-/// The first record there is.
+/// The log start offset.
 pub const OFFSET_BEGINNING: i64 = -2;
 /// The next record that will be written.
 pub const OFFSET_END: i64 = -1;
-/// What the group committed.
+/// The group's committed offset.
 pub const OFFSET_STORED: i64 = -1000;
 /// No offset.
 pub const OFFSET_INVALID: i64 = -1001;
@@ -47,8 +47,8 @@ impl fmt::Debug for TopicPartition {
     }
 }
 
-/// A partition with an offset (or one of the special offsets) and what belongs to it. In answers
-/// `error` tells about this partition alone.
+/// A partition with an offset or an `OFFSET_*` constant. In results, `error` applies to this
+/// partition only.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicPartitionOffset {
     pub topic: Arc<str>,
@@ -76,7 +76,7 @@ impl TopicPartitionOffset {
     }
 }
 
-/// Who set a record's timestamp. The numbers are librdkafka's.
+/// The source of a record's timestamp, with librdkafka's ids.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 #[repr(i32)]
 pub enum TimestampType {
@@ -86,7 +86,7 @@ pub enum TimestampType {
     LogAppendTime = 2,
 }
 
-/// What the cluster says about itself.
+/// Cluster metadata: brokers, topics and partitions.
 #[derive(Clone, Debug, Default)]
 pub struct Metadata {
     pub cluster_id: Option<String>,
@@ -94,7 +94,7 @@ pub struct Metadata {
     pub controller_id: i32,
     pub brokers: Vec<BrokerMetadata>,
     pub topics: Vec<TopicMetadata>,
-    /// The broker that answered.
+    /// The broker that returned this metadata.
     pub originating_broker: BrokerMetadata,
 }
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -110,7 +110,7 @@ pub struct TopicMetadata {
     /// Zero where the broker has no topic ids.
     pub id: TopicId,
     pub internal: bool,
-    /// By number.
+    /// Sorted by partition id.
     pub partitions: Vec<PartitionMetadata>,
     pub error: Option<Error>,
 }

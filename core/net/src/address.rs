@@ -1,4 +1,4 @@
-//! Where a broker is.
+//! Parsing and formatting of broker addresses.
 
 use std::fmt;
 use wellhead_base::{Error, Result};
@@ -10,7 +10,7 @@ pub enum Address {
         host: String,
         port: u16,
     },
-    /// The same where TLS is spoken.
+    /// A TCP address that requires TLS.
     Tls {
         host: String,
         port: u16,
@@ -19,8 +19,8 @@ pub enum Address {
     Embedded(String),
 }
 
-/// What would end an entry of a list, or be trimmed from it, is written as %2C, %25 and %20, so
-/// that any directory can be named.
+/// Percent-encodes commas, percent signs and outer spaces, so that any directory name survives in a
+/// comma-separated list.
 fn escaped(name: &str) -> String {
     let edge = |i: usize, c: char| c == ' ' && (i == 0 || i + 1 == name.len());
     let mut out = String::with_capacity(name.len());
@@ -35,8 +35,7 @@ fn escaped(name: &str) -> String {
     out
 }
 
-/// The name as it was before `escaped`; a percent sign that begins none of its three forms stands
-/// for itself.
+/// Reverses `escaped`. Other percent signs are kept.
 fn unescaped(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     let mut rest = text;
@@ -58,8 +57,7 @@ fn unescaped(text: &str) -> String {
 pub const DEFAULT_PORT: u16 = 9092;
 
 impl Address {
-    /// Reads `host:port`, `host`, `[v6]:port`, `embedded:NAME`, and a protocol of Kafka's before
-    /// them: `SASL_SSL://host:port`.
+    /// Parses `host:port`, `host`, `[v6]:port`, `embedded:NAME` or `PROTOCOL://host:port`.
     pub fn parse(text: &str) -> Result<Address> {
         let bad =
             |reason: &str| Err(Error::invalid_arg(format!("bad address \"{text}\": {reason}")));
@@ -77,8 +75,8 @@ impl Address {
                 "SSL" | "SASL_SSL" => (rest, true),
                 _ => {
                     return bad(&format!(
-                        "there is no security protocol {scheme}: PLAINTEXT, SSL, SASL_PLAINTEXT \
-                         and SASL_SSL are known"
+                        "unknown security protocol {scheme}: use PLAINTEXT, SSL, \
+                         SASL_PLAINTEXT or SASL_SSL"
                     ));
                 }
             },

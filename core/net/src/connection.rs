@@ -1,14 +1,12 @@
-//! The client's end of a connection: pipelined calls, matched by correlation id. One task writes,
-//! one reads.
+//! A client connection with pipelined requests. One task writes and one reads.
 //!
 //! Invariants:
-//! - Requests go out in the order of the calls; an answer goes to the call with its correlation id,
-//!   whatever the order.
-//! - When the connection ends every call under way gets `Closed`, once, and no bytes of it are used
-//!   any more.
-//! - A response that was begun comes on or ends the connection.
-//! - A read buffer grows with what arrives; a declared length is believed only up to twice the
-//!   largest frame that came whole.
+//! - Requests are sent in call order. Responses are matched by correlation id, in any order.
+//! - When the connection closes, each in-flight call fails exactly once, and its bytes are
+//!   released.
+//! - A partial response that stalls closes the connection.
+//! - The read buffer grows with the received data. A declared length is trusted only up to twice
+//!   the largest complete frame so far.
 
 #[cfg(feature = "tls")]
 use crate::guarded::Guarded;
@@ -31,15 +29,14 @@ use tokio::task::{AbortHandle, JoinSet};
 use wellhead_base::limits::{READ_AHEAD_BYTES, RESPONSE_BYTES_MAX};
 use wellhead_base::process::{CloseOnForkGuard, PerProcess};
 
-/// Requests that may wait to be written; callers bound what they have in flight far below.
+/// Capacity of the write queue. Callers keep far fewer requests in flight.
 const QUEUE_MAX: usize = 4096;
-/// A buffer that answers are read into is used up to here, and what is left is given away.
+/// A read buffer is replaced when less than this remains of it.
 const SPARE_CAPACITY_MIN: usize = READ_AHEAD_BYTES / 8;
-/// Attempts to other addresses of a name that is not this machine begin this much later, one after
-/// the other (RFC 8305).
+/// The delay between attempts to the non-loopback addresses of a name (RFC 8305).
 const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 
-/// How a broker answers plain text where it speaks TLS.
+/// The start of a TLS listener's response to a plaintext request.
 const TLS_ALERT: [u8; 2] = [0x15, 0x03];
 /// After a failed write, the reader has this long to report the cause.
 const ALERT_WAIT: Duration = Duration::from_secs(1);
@@ -53,19 +50,19 @@ pub enum Family {
     V6,
 }
 
-/// How a connection is made.
+/// Settings of a client connection.
 #[derive(Debug, Clone)]
 pub struct ConnectOptions {
-    /// Until the connection stands, name resolution included.
+    /// The connection timeout, including name resolution.
     pub setup_timeout: Duration,
     /// The largest response accepted, in bytes.
     pub response_bytes_max: usize,
-    /// A response that was begun must come on within this time, or the connection ends.
+    /// The connection closes if a partial response makes no progress for this long.
     pub stall_timeout: Duration,
     pub nagle_disable: bool,
     pub keepalive: bool,
-    /// The connection ends when the other machine is not there for so long, however long an answer
-    /// may take.
+    /// The connection closes if the peer's host is unreachable for this long, regardless of request
+    /// timeouts.
     pub dead_peer_timeout: Option<Duration>,
     pub family: Family,
     /// The connection is encrypted.
@@ -91,17 +88,17 @@ type Reply = oneshot::Sender<Result<Bytes, NetError>>;
 /// What the handle and its two tasks share.
 #[derive(Debug, Default)]
 struct Shared {
-    /// Calls under way, by correlation id. Locked for a map operation only.
+    /// In-flight calls by correlation id. Locked only for single map operations.
     pending: Mutex<HashMap<i32, Reply>>,
     closed: AtomicBool,
     /// In TLS 1.3, a client certificate may be rejected before the first call is made.
     tls_error: std::sync::OnceLock<NetError>,
-    /// Told when `closed` is set.
+    /// Notified when `closed` is set.
     ended: Notify,
 }
 
 impl Shared {
-    /// Ends every call under way. Later calls are refused before they are queued.
+    /// Fails all in-flight calls. Later calls are rejected before they are queued.
     fn fail(&self, reason: &NetError) {
         if matches!(reason, NetError::Tls(_)) {
             self.tls_error.get_or_init(|| reason.clone());
@@ -110,8 +107,7 @@ impl Shared {
         self.ended.notify_waiters();
         let mut calls: Vec<(i32, Reply)> =
             std::mem::take(&mut *self.pending.lock()).into_iter().collect();
-        // In the order in which they were made, as who asks again does that in the order in which
-        // he hears of it.
+        // Fail them in call order, because callers retry in the order of the failures.
         calls.sort_unstable_by_key(|(id, _)| *id);
         for (_, reply) in calls {
             let _ = reply.send(Err(reason.clone()));
@@ -124,11 +120,11 @@ impl Shared {
         };
         let id = i32::from_be_bytes(*head);
         match self.pending.lock().remove(&id) {
-            // The caller may have given up meanwhile; then the answer is dropped.
+            // The caller may have dropped its future.
             Some(reply) => drop(reply.send(Ok(frame))),
             None => {
                 return Err(NetError::BadFrame(format!(
-                    "answers request {id}, which was not asked"
+                    "response with unknown correlation id {id}"
                 )));
             }
         }
@@ -157,12 +153,11 @@ impl Drop for Inner {
 #[derive(Debug, Clone)]
 pub struct Connection(Arc<Inner>);
 
-/// The answer to one call; dropping it forgets the answer, not the request.
+/// The future response to a call. Dropping it does not cancel the request.
 #[derive(Debug)]
 pub struct Response(Result<oneshot::Receiver<Result<Bytes, NetError>>, Option<NetError>>);
 
-/// Has the kernel look whether the other machine is there: it answers probes while its process is
-/// busy.
+/// Enables TCP keep-alive. The peer's kernel answers probes even while its process is busy.
 fn detect_dead_peer(stream: &TcpStream, absence: Duration) -> io::Result<()> {
     const PROBES: u32 = 3;
     let socket = socket2::SockRef::from(stream);
@@ -173,7 +168,7 @@ fn detect_dead_peer(stream: &TcpStream, absence: Duration) -> io::Result<()> {
             .with_interval(between)
             .with_retries(PROBES - 1),
     )?;
-    // Probes are for a silent connection; this is for what was sent and not received.
+    // Keep-alive covers idle connections; this covers unacknowledged data.
     #[cfg(target_os = "linux")]
     socket.set_tcp_user_timeout(Some(absence))?;
     Ok(())
@@ -190,7 +185,7 @@ impl Connection {
                 Ok(Self::in_process(in_process::connect(name)?, &format!("embedded:{name}")))
             }
             Address::Tls { .. } if options.tls.is_none() => Err(NetError::Tls(format!(
-                "{address} speaks TLS, and this connection was to be plain text"
+                "{address} uses TLS, but this client is configured for plaintext"
             ))),
             Address::Tcp { host, port } | Address::Tls { host, port } => {
                 let until = tokio::time::Instant::now() + options.setup_timeout;
@@ -215,8 +210,7 @@ impl Connection {
                 match tokio::time::timeout_at(until, encrypt(tls, host, stream)).await {
                     Ok(stream) => Ok(Self::tls(stream?, options, address.to_string())),
                     Err(_) => Err(NetError::Tls(
-                        "TLS: nobody answers the handshake: that listener may speak plain text"
-                            .into(),
+                        "TLS: the handshake timed out: the listener may be plaintext".into(),
                     )),
                 }
             }
@@ -224,8 +218,7 @@ impl Connection {
     }
 
     fn tcp(stream: TcpStream, options: &ConnectOptions, peer: String) -> Connection {
-        // Each task holds the mark before its half, so that it is gone when the second half closes
-        // the socket.
+        // Each task drops its guard before its half, so the guard is gone when the socket closes.
         let mark = Arc::new((CloseOnForkGuard::new(&stream), LocalAddressGuard::new(&stream)));
         let (read, write) = stream.into_split();
         let (read, write) =
@@ -245,7 +238,7 @@ impl Connection {
         )
     }
 
-    /// `whole`: what is written goes out in few large pieces, as each one costs.
+    /// `whole` coalesces writes, because each TLS record has a cost.
     fn over<G: Send + Sync + 'static>(
         read: Half<G, impl AsyncRead + Unpin + Send + 'static>,
         write: Half<G, impl AsyncWrite + Unpin + Send + 'static>,
@@ -258,7 +251,7 @@ impl Connection {
         let (s, t) = (shared.clone(), shared.clone());
         let (max, stall) = (options.response_bytes_max, options.stall_timeout);
         let reader = tokio::spawn(async move {
-            let read = &mut { read }; // whole, with its mark, and not the one field that is used
+            let read = &mut { read }; // capture the guard too, not only `io`
             let e = read_loop(&mut read.io, max, stall, &s).await;
             s.fail(&e);
         });
@@ -338,8 +331,7 @@ impl Connection {
                     self.0.shared.tls_error.get().cloned().unwrap_or(NetError::Closed),
                 )));
             }
-            // Queued under the lock, so that the reader cannot see an answer before its call is
-            // known and `fail` misses none.
+            // Queue under the lock, so that neither the reader nor `fail` can miss this call.
             match self.0.outbox.try_send(parts) {
                 Ok(()) => drop(pending.insert(id, tx)),
                 Err(mpsc::error::TrySendError::Full(_)) => {
@@ -352,7 +344,7 @@ impl Connection {
         }
         Response(Ok(rx))
     }
-    /// Queues a request that is not answered (acks=0).
+    /// Queues a request that has no response (acks=0).
     pub fn send_one_way(&self, parts: Vec<Bytes>) -> Result<(), NetError> {
         if self.is_closed() {
             return Err(NetError::Closed);
@@ -365,23 +357,23 @@ impl Connection {
     pub fn is_closed(&self) -> bool {
         self.0.shared.closed.load(Ordering::Acquire)
     }
-    /// Calls that have no answer yet.
+    /// The number of calls that await a response.
     pub fn in_flight(&self) -> usize {
         self.0.shared.pending.lock().len()
     }
-    /// Ends when the connection does, whoever ends it. It does not keep the connection.
+    /// Completes when either side closes the connection. The future does not keep it open.
     pub fn ended(&self) -> impl Future<Output = ()> + Send + use<> {
         let shared = self.0.shared.clone();
         async move {
             let mut ended = std::pin::pin!(shared.ended.notified());
-            // From here on nothing is missed.
+            // Register before checking, so that no notification is lost.
             ended.as_mut().enable();
             if !shared.closed.load(Ordering::Acquire) {
                 ended.await;
             }
         }
     }
-    /// Ends the connection and every call under way.
+    /// Closes the connection and fails all in-flight calls.
     pub fn close(&self) {
         for t in &self.0.tasks {
             t.abort();
@@ -404,9 +396,8 @@ impl Future for Response {
     }
 }
 
-/// Connects to any address of `host`: all at once when the name means this machine, since one of
-/// `::1` and `127.0.0.1` is often not listened on; otherwise one after the other, each with a head
-/// start.
+/// Connects to any address of `host`, with staggered attempts. Loopback addresses are tried at
+/// once, because often only one of `::1` and `127.0.0.1` has a listener.
 async fn dial(host: &str, port: u16, family: Family) -> Result<TcpStream, NetError> {
     let resolve = |reason: String| NetError::Resolve { host: host.to_owned(), reason };
     let found = tokio::net::lookup_host((host, port)).await.map_err(|e| resolve(e.to_string()))?;
@@ -422,7 +413,7 @@ async fn dial(host: &str, port: u16, family: Family) -> Result<TcpStream, NetErr
         }
     }
     if addresses.is_empty() {
-        return Err(resolve("no address of the wanted family".into()));
+        return Err(resolve("no address matches broker.address.family".into()));
     }
     if let [only] = addresses[..] {
         return TcpStream::connect(only).await.map_err(|e| NetError::io(&e));
@@ -437,7 +428,7 @@ async fn dial(host: &str, port: u16, family: Family) -> Result<TcpStream, NetErr
             TcpStream::connect(a).await
         });
     }
-    // "Refused" only when all of them refuse: it says that nobody is there.
+    // Report "refused" only if all addresses refuse: callers infer that no process is listening.
     let mut why: Option<io::Error> = None;
     while let Some(done) = attempts.join_next().await {
         match done {
@@ -453,7 +444,7 @@ async fn dial(host: &str, port: u16, family: Family) -> Result<TcpStream, NetErr
     Err(why.map_or(NetError::Closed, |e| NetError::io(&e)))
 }
 
-/// This side's addresses of the connections that clients of this process have.
+/// The local addresses of this process's client connections.
 static CLIENTS: PerProcess<Mutex<HashSet<SocketAddr>>> = PerProcess::new();
 
 fn clients() -> &'static Mutex<HashSet<SocketAddr>> {
@@ -465,7 +456,7 @@ pub(crate) fn is_local_client(remote: &SocketAddr) -> bool {
     clients().lock().contains(remote)
 }
 
-/// An address among `CLIENTS`, for as long as its connection lasts.
+/// Keeps an address in `CLIENTS` while its connection is open.
 struct LocalAddressGuard(Option<SocketAddr>);
 
 impl LocalAddressGuard {
@@ -484,7 +475,7 @@ impl Drop for LocalAddressGuard {
     }
 }
 
-/// One direction of a socket that no child of a fork keeps.
+/// One half of a close-on-fork socket.
 struct Half<G, T> {
     _mark: Arc<G>, // first: fields are dropped in this order
     io: T,
@@ -495,7 +486,7 @@ type Socket = Guarded<(CloseOnForkGuard, LocalAddressGuard)>;
 #[cfg(feature = "tls")]
 type TlsStream<S> = tokio_rustls::client::TlsStream<S>;
 
-/// The handshake, with the broker named as in its address.
+/// Performs the TLS handshake, with `host` as the default server name.
 #[cfg(feature = "tls")]
 async fn encrypt(
     tls: &tls::Client,
@@ -504,8 +495,8 @@ async fn encrypt(
 ) -> Result<TlsStream<Socket>, NetError> {
     let name =
         tokio_rustls::rustls::pki_types::ServerName::try_from(tls.name.unwrap_or(host).to_owned());
-    let name = name
-        .map_err(|_| NetError::Tls(format!("TLS: no certificate could be for the name {host}")))?;
+    let name =
+        name.map_err(|_| NetError::Tls(format!("TLS: {host} is not a valid server name")))?;
     let socket =
         Guarded::new((CloseOnForkGuard::new(&stream), LocalAddressGuard::new(&stream)), stream);
     tokio_rustls::TlsConnector::from(tls.config.clone())
@@ -524,16 +515,15 @@ async fn read_loop(
     let mut believed = READ_AHEAD_BYTES;
     let mut answered = false;
     loop {
-        // Whole frames first, then read more: a large frame into a buffer of its own size, as far
-        // as it is believed.
+        // Deliver complete frames first, then read more.
         let want = loop {
             let Some(head) = buf.first_chunk::<4>() else { break 4 };
             let declared = i32::from_be_bytes(*head);
             let len = match usize::try_from(declared) {
-                // No first answer has 350 MB.
+                // Unambiguous: as a length, these bytes would mean a first response of 350 MB.
                 _ if !answered && head.starts_with(&TLS_ALERT) => {
                     return NetError::Tls(
-                        "the broker speaks TLS there: set security.protocol=ssl or sasl_ssl".into(),
+                        "the listener uses TLS: set security.protocol=ssl or sasl_ssl".into(),
                     );
                 }
                 Ok(n) if n >= 4 && n <= max => n,
@@ -555,13 +545,12 @@ async fn read_loop(
             }
         };
         let missing = want - buf.len();
-        // Who keeps an answer keeps the buffer it came in. Small ones share it: a new one is begun
-        // when too little is left of it.
+        // A response keeps its buffer alive. Small responses share a buffer until it is nearly
+        // full.
         if buf.capacity() - buf.len() < missing.max(SPARE_CAPACITY_MIN) {
             buf.reserve(missing.min(believed.max(buf.len())).max(READ_AHEAD_BYTES));
         }
-        // Between responses it may be quiet for as long as it likes: a request may wait for
-        // minutes.
+        // No timeout between responses: a request may legitimately wait for minutes.
         let come = if buf.is_empty() {
             read.read_buf(&mut buf).await
         } else {
@@ -569,7 +558,7 @@ async fn read_loop(
                 Ok(come) => come,
                 Err(_) => {
                     return NetError::BadFrame(format!(
-                        "a response was begun and stopped: {} of {want} bytes came",
+                        "the response stalled after {} of {want} bytes",
                         buf.len()
                     ));
                 }
@@ -581,7 +570,7 @@ async fn read_loop(
             // Many brokers just close the socket, which TLS calls an error.
             Err(e) if e.kind() == io::ErrorKind::UnexpectedEof => return NetError::Closed,
             #[cfg(feature = "tls")]
-            // Of a certificate that the broker does not accept TLS 1.3 hears only now.
+            // In TLS 1.3, the rejection of a client certificate arrives after the handshake.
             Err(e) if e.kind() == io::ErrorKind::InvalidData => {
                 return NetError::Tls(tls::client_handshake_error(&e));
             }

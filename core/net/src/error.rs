@@ -1,34 +1,32 @@
-//! What can go wrong between two ends of a connection.
+//! Network errors.
 
 use std::fmt;
 use std::io;
 use wellhead_base::{Code, Error};
 
-/// Why a connection could not be made, or a call was not answered. After anything but `Timeout` of
-/// a call the connection is dead.
+/// A failure to connect or to complete a call. Only a call's `Timeout` leaves the connection
+/// usable.
 #[derive(Debug, Clone)]
 pub enum NetError {
     /// The name could not be resolved.
     Resolve { host: String, reason: String },
-    /// Nobody accepted the connection, or the socket failed.
+    /// The connection was refused, or the socket failed.
     Io { kind: io::ErrorKind, reason: String },
-    /// Nothing was answered in time.
+    /// No response arrived in time.
     Timeout,
-    /// The connection was closed, by the peer or on this side; a request under way may or may not
-    /// have been served.
+    /// Either side closed the connection. In-flight requests may or may not have been processed.
     Closed,
-    /// The peer's frame is larger than allowed or shorter than a header, or answers nothing that
-    /// was asked.
+    /// A frame is too large, is shorter than a header, or matches no request.
     BadFrame(String),
-    /// What speaks against an encrypted connection.
+    /// The TLS handshake or configuration failed.
     Tls(String),
-    /// The broker does not let this client in, or cannot be told who it is.
+    /// SASL authentication failed.
     Login(String),
     /// No embedded broker is registered under this name in this process.
     NoSuchBroker(String),
-    /// More requests wait than the connection's queue holds.
+    /// The connection's request queue is full.
     Busy,
-    /// It was made before this process was forked, and belongs to the parent.
+    /// The object was created before a fork, and belongs to the parent process.
     Forked,
 }
 
@@ -62,14 +60,14 @@ impl fmt::Display for NetError {
             NetError::Timeout => f.write_str("timed out"),
             NetError::Tls(why) | NetError::Login(why) => f.write_str(why),
             NetError::Closed => f.write_str("connection closed"),
-            NetError::BadFrame(why) => write!(f, "unreadable frame: {why}"),
+            NetError::BadFrame(why) => write!(f, "invalid frame: {why}"),
             NetError::NoSuchBroker(name) => {
                 write!(f, "no embedded broker \"{name}\" is open in this process")
             }
-            NetError::Busy => f.write_str("too many requests wait on this connection"),
+            NetError::Busy => f.write_str("too many requests are queued on this connection"),
             NetError::Forked => f.write_str(
-                "it was made before a fork and works only in the parent process; make a new one in \
-                 this process",
+                "this object was created before a fork and works only in the parent process; \
+                 create a new one in this process",
             ),
         }
     }

@@ -1,12 +1,11 @@
-//! What a child of a fork does before anything else: it learns that it is one, and lets go of the
-//! descriptors that belong to its parent. (Every record that a producer takes asks which process
-//! this is, and the process id is a system call, which was a quarter of what a record cost in
-//! Python; so the child is told.)
+//! The `pthread_atfork` handler: in a child, it advances the fork generation and releases the
+//! parent's file descriptors. The generation replaces `getpid`, which costs a quarter of producing
+//! a record from Python.
 //!
-//! A lock of a data directory, a port and a connection live for as long as any process holds their
-//! descriptor. A worker that was forked and lives on would keep them from whoever comes after its
-//! parent. What the child cannot free are the locks that other threads of the parent held at that
-//! moment; so it uses nothing of the parent's (`wellhead_base::process`).
+//! Directory locks, ports and connections stay open while any process holds their descriptor, so a
+//! surviving worker would block its parent's successor. A child cannot release mutexes that other
+//! threads held during the fork, so it uses none of the parent's objects
+//! (`wellhead_base::process`).
 #![allow(unsafe_code)]
 
 use std::io;
@@ -34,12 +33,12 @@ fn open_dev_null() -> RawFd {
     unsafe { libc::open(c"/dev/null".as_ptr(), libc::O_RDWR | libc::O_CLOEXEC) }
 }
 
-/// The number stays taken: what the parent made of it lies in this memory, too, and may be closed
-/// by its owner's end. Where nothing could be opened, as no number is left, it is closed
-/// nevertheless: a lock that stays would be worse.
+/// Points `fd` at `source`. The number stays in use, because the child's copy of its owner may
+/// still close it. If no descriptor was free for `source`, `fd` is closed anyway: a leaked lock is
+/// worse.
 fn replace_fd(source: RawFd, fd: RawFd) {
-    // SAFETY: `fd` was marked as one of this program's own by who has it open, and nobody uses it
-    // in this process (tested: a_child_keeps_nothing_of_its_parent).
+    // SAFETY: the owner of `fd` registered it as close-on-fork, and nothing in this process uses it
+    // (tested: a_child_keeps_nothing_of_its_parent).
     if unsafe { libc::dup3(source, fd, libc::O_CLOEXEC) } < 0 {
         close(fd);
     }
@@ -51,8 +50,7 @@ fn close(fd: RawFd) {
     unsafe { libc::close(fd) };
 }
 
-/// Children that are forked from now on know it, and theirs too. (One that a program makes by a
-/// bare `clone` does not.)
+/// Installs the handler for all future descendants. A raw `clone` bypasses it.
 pub(crate) fn watch() -> io::Result<()> {
     if WATCHED.swap(true, Ordering::SeqCst) {
         return Ok(());

@@ -10,8 +10,7 @@ use wellhead_base::env::DiskFile;
 #[derive(Debug, Clone)]
 pub enum Part {
     Bytes(Bytes),
-    /// `len` bytes of `file` from `offset`. They must be there and not change until the frame was
-    /// written.
+    /// A file range. It must exist and stay unchanged until the frame is written.
     File {
         file: Arc<dyn DiskFile>,
         offset: u64,

@@ -1,4 +1,4 @@
-//! A TCP socket with what must go before it is closed, for those who take a socket whole.
+//! A TCP socket with a guard that is dropped before the socket closes.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;

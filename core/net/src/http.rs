@@ -40,11 +40,11 @@ impl std::fmt::Debug for HttpEndpoint {
     }
 }
 
-/// What is sent. The body's type stands among the headers.
+/// An HTTP request. Pass the content type in `headers`.
 #[derive(Debug, Default)]
 pub struct HttpRequest<'a> {
     pub method: &'a str,
-    /// Behind the address's own path.
+    /// Appended to the endpoint's path.
     pub path: &'a str,
     pub headers: &'a [(&'a str, &'a str)],
     pub body: &'a str,
@@ -199,7 +199,7 @@ pub fn file_path(url: &str) -> Option<std::path::PathBuf> {
     Some(path.strip_prefix("//").unwrap_or(path).into())
 }
 
-/// A part of a path, or a value of a form.
+/// Percent-encodes a path segment or form value.
 pub fn encoded(text: &str) -> String {
     /// All but what RFC 3986 calls unreserved.
     const ENCODED: &AsciiSet =

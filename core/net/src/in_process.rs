@@ -8,15 +8,14 @@ use std::collections::HashMap;
 use tokio::sync::mpsc;
 use wellhead_base::process::PerProcess;
 
-/// Requests (or responses) that wait in one direction; the sender waits for room.
+/// The channel capacity in each direction. A full channel applies backpressure.
 pub const QUEUE_MAX: usize = wellhead_base::limits::IN_FLIGHT_PER_CONNECTION_MAX;
 /// Connections that wait to be accepted.
 const BACKLOG_MAX: usize = 128;
 
 type Registry = Mutex<HashMap<String, mpsc::Sender<ServerEnd>>>;
 
-/// A child of a fork has no broker until it opens one: its parent's threads are not there to
-/// answer.
+/// Per process, because the threads of a parent's brokers do not exist in a forked child.
 static REGISTRY: PerProcess<Registry> = PerProcess::new();
 
 fn registry() -> &'static Registry {
@@ -31,8 +30,8 @@ pub struct Acceptor {
     incoming: mpsc::Receiver<ServerEnd>,
 }
 
-/// The server's end of a connection. Requests arrive without their length field and in order;
-/// answers must be sent in the order of their requests.
+/// The server end of a connection. Requests arrive without their length field, and responses must
+/// be sent in request order.
 #[derive(Debug)]
 pub struct ServerEnd {
     pub requests: mpsc::Receiver<Bytes>,
@@ -52,7 +51,7 @@ pub fn listen(name: &str) -> Result<Acceptor, NetError> {
     if map.get(name).is_some_and(|tx| !tx.is_closed()) {
         return Err(NetError::Io {
             kind: std::io::ErrorKind::AddrInUse,
-            reason: format!("embedded:{name} is taken"),
+            reason: format!("embedded:{name} is already in use"),
         });
     }
     let (tx, incoming) = mpsc::channel(BACKLOG_MAX);
@@ -80,7 +79,7 @@ impl Acceptor {
     pub fn name(&self) -> &str {
         &self.name
     }
-    /// The next connection; None once the name was taken away.
+    /// The next connection, or None once the name is unregistered.
     pub async fn accept(&mut self) -> Option<ServerEnd> {
         self.incoming.recv().await
     }

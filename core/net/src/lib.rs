@@ -1,6 +1,5 @@
-//! Framed Kafka connections. Owns: the process-wide runtime, addresses, the client's pipelined
-//! connection, the in-process transport and its registry, the server's accept loop and connections,
-//! pollable wake-ups. Does not own: what the frames say (`wire`), retries or leaders (`client`).
+//! Networking for the Kafka protocol: the shared runtime, client connections, the server, TLS and
+//! the in-process transport. Message contents are in `wire`; retries and routing are in `client`.
 
 pub mod address;
 pub mod connection;

@@ -1,9 +1,8 @@
-//! A produce request that is larger than any that is read (`socket.request.max.bytes`). Kafka
-//! closes the connection, and a producer sends the same again until its time is over, with nobody
-//! told why. Here its beginning is kept, which names what the records are for, the rest is read and
-//! thrown away, and the service answers.
+//! Discards a Produce request that exceeds `socket.request.max.bytes`.
 //!
-//! Does not own the clock of a half-sent frame: it runs on.
+//! Kafka closes the connection, so the producer retries until it times out, without learning the
+//! cause. Here the start of the request is kept, so that the service can respond with an error. The
+//! partial request timeout keeps running meanwhile.
 
 use bytes::{Buf, BytesMut};
 
@@ -11,7 +10,7 @@ use bytes::{Buf, BytesMut};
 const PRODUCE: [u8; 2] = [0, 0];
 /// Enough for the header, a transactional id and a topic's name.
 const HEAD_BYTES: usize = 2048;
-/// A length beyond what a client can be told to send (`message.max.bytes`) is no length.
+/// No client can be configured to send more (`message.max.bytes`), so such a length is garbage.
 const BYTES_MAX: usize = 1_100_000_000;
 
 pub(crate) struct Oversize {
@@ -21,8 +20,8 @@ pub(crate) struct Oversize {
 }
 
 impl Oversize {
-    /// `buf` begins with the length of a frame that is too large. `Err`: it is not for us;
-    /// `Ok(None)`: more of it has to come first.
+    /// `buf` starts with an oversize frame. Returns `Err` if it is not a plausible Produce request,
+    /// and `Ok(None)` if more data is needed.
     pub(crate) fn begin(buf: &mut BytesMut, bytes: usize) -> Result<Option<Self>, ()> {
         let about = buf.get(4..6);
         if !(HEAD_BYTES..BYTES_MAX).contains(&bytes) || about.is_some_and(|key| key != PRODUCE) {
@@ -35,7 +34,7 @@ impl Oversize {
         Ok(Some(Self { head: buf.split_to(HEAD_BYTES), bytes, left: bytes - HEAD_BYTES }))
     }
 
-    /// Throws away what came of it. Its beginning and its length once all of it has.
+    /// Discards received bytes. Returns the request's start and size once it has fully arrived.
     pub(crate) fn skip(mut self, buf: &mut BytesMut) -> Result<(BytesMut, usize), Self> {
         let n = self.left.min(buf.len());
         buf.advance(n);

@@ -1,7 +1,8 @@
-//! The one runtime of a process: made when the first broker or client needs it, shared by all,
-//! never shut down (its idle threads cost nothing). A fork copies the memory but not the threads,
-//! so a child gets one of its own, and what was made before the fork is refused there instead of
-//! hanging.
+//! The process-wide Tokio runtime. It starts with the first broker or client and is never shut
+//! down.
+//!
+//! A forked child gets its own runtime. Objects created before the fork return an error there
+//! instead of hanging.
 
 use crate::{NetError, fork, sigpipe};
 use parking_lot::Mutex;
@@ -21,7 +22,7 @@ static SHARED: PerProcess<Shared> = PerProcess::new();
 /// The handle of the process's runtime, which is started on the first call. Fails when threads
 /// cannot be started.
 pub fn runtime() -> Result<Handle, NetError> {
-    // First: whoever forks from here on has a child that knows it.
+    // Install the fork handler before any thread starts.
     fork::watch().map_err(|e| NetError::io(&e))?;
     let shared = SHARED.get_or_init(Shared::default);
     if let Some(r) = shared.runtime.get() {
@@ -43,32 +44,32 @@ pub fn runtime() -> Result<Handle, NetError> {
     shared.runtime.get().map(|r| r.handle().clone()).ok_or(NetError::Closed)
 }
 
-/// Awaits a call that blocks, on any runtime: it runs on a thread made for that, and goes on when
-/// nobody awaits it any more. DESTROY where it panics.
+/// Runs a blocking function on a thread pool and awaits its result, from any async runtime.
+///
+/// Dropping the future does not stop the function. Returns `DESTROY` if it panics.
 pub async fn aside<T: Send + 'static>(
     call: impl FnOnce() -> T + Send + 'static,
 ) -> wellhead_base::Result<T> {
     spawn_blocking_on(&runtime()?, call).await
 }
 
-/// The same, by the threads of this runtime.
+/// Like [`spawn_blocking`], on the thread pool of `runtime`.
 pub async fn spawn_blocking_on<T: Send + 'static>(
     runtime: &Handle,
     call: impl FnOnce() -> T + Send + 'static,
 ) -> wellhead_base::Result<T> {
     let done = runtime.spawn_blocking(call).await;
-    done.map_err(|e| Error::new(Code::DESTROY, format!("the call did not end: {e}")))
+    done.map_err(|e| Error::new(Code::DESTROY, format!("the blocking call did not complete: {e}")))
 }
 
-/// Fails in a child of a fork that has not started a runtime of its own yet: whatever the program
-/// has open is its parent's.
+/// Fails in a forked child that has not started its own runtime: all open clients belong to its
+/// parent.
 pub fn pid_check() -> Result<(), NetError> {
     let started = || SHARED.get().is_some_and(|s| s.runtime.get().is_some());
     if ForkGeneration::current().forks() == 0 || started() { Ok(()) } else { Err(NetError::Forked) }
 }
 
-/// Fails when something that was made at `birth` belongs to a parent of this process. Costs next to
-/// nothing.
+/// Fails if an object of this generation belongs to a parent process. Costs one atomic load.
 pub fn check_not_forked(generation: ForkGeneration) -> Result<(), NetError> {
     if generation.is_current() { Ok(()) } else { Err(NetError::Forked) }
 }

@@ -1,12 +1,12 @@
-//! Writes the parts of frames to a socket: buffers gathered into one call, file ranges by
-//! `sendfile` where the kernel and the process allow it, by pread and send elsewhere (a simulated
-//! disk, a file system without it, a process that dies of SIGPIPE).
+//! Writes frames to a socket: buffers with vectored writes, and file ranges with `sendfile`. It
+//! falls back to `pread` for simulated disks and for file systems without `sendfile`.
 //!
-//! Invariants: no call here ends the process by SIGPIPE. Buffers go out with MSG_NOSIGNAL.
-//! `sendfile` has no such flag, so it is used only where the process ignores or handles the signal;
-//! a bare C program does not. Go handles it on its own threads alone, and ours block it
-//! (`hung_up`). A file range shorter than its frame said is an error after which the connection
-//! must be closed, since the frame cannot be completed.
+//! Invariants:
+//! - No call terminates the process with SIGPIPE. Buffers use MSG_NOSIGNAL. `sendfile` has no such
+//!   flag, so it is used only if the process ignores or handles the signal, which a plain C program
+//!   does not. Go handles it only on its own threads; ours block it (`sigpipe`).
+//! - If a file is shorter than its range, the frame cannot be completed and the connection must
+//!   close.
 
 use crate::Part;
 use bytes::{Buf, BufMut, BytesMut};
@@ -20,7 +20,7 @@ use tokio::net::TcpStream;
 
 /// Buffers gathered into one call.
 const SLICES_MAX: usize = 32;
-/// What one `sendfile` is asked for, so that one connection does not hold its worker for long.
+/// Bytes per `sendfile` call, so that one connection does not monopolize a worker.
 const SENDFILE_BYTES_MAX: u64 = 1 << 20;
 /// The buffer of the pread path.
 const PREAD_BYTES: usize = 128 * 1024;
@@ -33,7 +33,7 @@ const SMALL_BYTES_MAX: u64 = 1024;
 #[derive(Debug, Default)]
 pub(crate) struct Outgoing {
     parts: VecDeque<Part>,
-    /// What follows them.
+    /// Coalesced small frames, which follow `parts`.
     small: BytesMut,
 }
 
@@ -42,8 +42,7 @@ impl Outgoing {
         self.parts.is_empty() && self.small.is_empty()
     }
 
-    /// Appends a frame with its 4-byte length. Fails when it is longer than the length field can
-    /// say.
+    /// Appends a frame with its 4-byte length. Fails if the length overflows.
     pub(crate) fn push(&mut self, frame: crate::Frame) -> io::Result<()> {
         let len = i32::try_from(frame.len()).map_err(|_| {
             io::Error::new(io::ErrorKind::InvalidData, "a response of more than 2 GiB")
@@ -62,7 +61,7 @@ impl Outgoing {
         }
         Ok(())
     }
-    /// Puts the small frames so far behind the other parts.
+    /// Moves the coalesced frames to the end of `parts`.
     fn seal(&mut self) {
         if !self.small.is_empty() {
             self.parts.push_back(Part::Bytes(self.small.split().freeze()));
@@ -89,7 +88,7 @@ impl Outgoing {
         Ok(())
     }
 
-    /// The same through what takes bytes alone: files are read.
+    /// Like `write`, but copies file ranges through user space, as TLS requires.
     #[cfg(feature = "tls")]
     pub(crate) async fn write_by_copy(
         &mut self,
@@ -109,7 +108,7 @@ impl Outgoing {
         tokio::time::timeout(stall, to.flush()).await.map_err(|_| stalled())?
     }
 
-    /// Puts the beginning of a file's range that is at the front there as bytes.
+    /// If the first part is a file range, reads its start into memory.
     fn read_front(&mut self) -> io::Result<()> {
         let Some(Part::File { file, offset, len }) = self.parts.front() else { return Ok(()) };
         let mut buf = vec![0; (*len).min(PREAD_BYTES as u64) as usize];
@@ -141,7 +140,7 @@ impl Outgoing {
                 }) {
                     Ok(0) => return Err(truncated()),
                     Ok(n) => return Ok(n as u64),
-                    // This file system cannot: read it instead.
+                    // The file system does not support `sendfile`.
                     Err(e)
                         if matches!(
                             e.raw_os_error().map(rustix::io::Errno::from_raw_os_error),
@@ -159,7 +158,7 @@ impl Outgoing {
             *slot = IoSlice::new(b);
             n += 1;
         }
-        // What follows at once shares the packet.
+        // MSG_MORE lets the next part share the packet.
         let flags = if n < self.parts.len() {
             SendFlags::NOSIGNAL | SendFlags::MORE
         } else {
@@ -205,7 +204,7 @@ fn truncated() -> io::Error {
     )
 }
 
-/// Whether SIGPIPE would not end this process. Asked once: a program decides this before it opens a
+/// Whether the process survives SIGPIPE. Cached, because programs set this up before opening a
 /// broker.
 fn sendfile_allowed() -> bool {
     static ALLOWED: OnceLock<bool> = OnceLock::new();

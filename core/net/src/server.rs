@@ -1,14 +1,12 @@
-//! The server's side of framed connections: listeners, draining at the end, and what its
-//! connections share. `service` says what the frames are for, `limits` has the bounds, `places` who
-//! may connect, `input` half-sent frames, `tcp` and `in_process` the connections. Does not own:
-//! what a frame says or how it is answered (`Service`).
+//! The socket server (Kafka's `SocketServer`): listeners, connections and graceful shutdown. A
+//! [`Service`] handles the requests.
 //!
 //! Invariants:
-//! - Requests of a connection are handed to the service in their order and answered in their order;
-//!   up to `in_flight_max` may be under way at once. `Service::call` runs when a request arrives:
-//!   what it does before it returns is ordered by arrival.
-//! - A frame of a wrong size, a half frame that does not come, or a protocol error closes that
-//!   connection only, with a log line.
+//! - A connection's requests reach the service in order, and responses are sent in that order. Up
+//!   to `in_flight_max` may be pending. The synchronous part of `Service::call` runs in arrival
+//!   order.
+//! - An invalid frame size, a stalled request or a protocol error closes only that connection, with
+//!   a log line.
 
 mod connection_quotas;
 mod in_process;
@@ -38,7 +36,7 @@ use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::Instant;
 use wellhead_base::process::CloseOnFork;
 
-/// What a connection is told: go on, finish what is under way, or end at once.
+/// The server's lifecycle: serving, finishing in-flight requests, or closing at once.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd)]
 enum Stage {
     Open,
@@ -46,8 +44,8 @@ enum Stage {
     Ended,
 }
 
-/// The stage, and who waits for a later one. They are woken in the order in which they came, which
-/// tokio's watch channel does not do: a simulated node stops in the same way each time.
+/// The current stage and its waiters. Unlike Tokio's watch channel, it wakes them in FIFO order,
+/// which keeps simulated shutdowns deterministic.
 struct Stages {
     now: Mutex<Stage>,
     changed: Notify,
@@ -61,7 +59,7 @@ impl Stages {
     async fn reached(&self, stage: Stage) {
         loop {
             let mut changed = std::pin::pin!(self.changed.notified());
-            // From here on no change is missed.
+            // Register before checking, so that no notification is lost.
             changed.as_mut().enable();
             if *self.now.lock() >= stage {
                 return;
@@ -88,18 +86,18 @@ struct Shared {
     per_ip: Mutex<HashMap<IpAddr, usize>>,
     accept_rate: Mutex<AcceptRateLimiter>,
     next_id: AtomicU64,
-    /// Permits of 1 KiB for half-received requests beyond their first READ_AHEAD_BYTES.
+    /// Permits of 1 KiB for partial requests, beyond their first `READ_AHEAD_BYTES`.
     budget: Arc<Semaphore>,
-    /// Whose holder needs no budget for its present frame.
+    /// A single permit whose holder may exceed the budget for its current frame.
     overdraft: Arc<Semaphore>,
-    /// Connections that wait for budget or the lane now.
+    /// The number of connections waiting for the budget or the overdraft.
     starving: AtomicUsize,
     disconnect_log: DisconnectLog,
 }
 
 impl Server {
     pub fn new(service: Arc<dyn Service>, options: ServerOptions, runtime: Handle) -> Server {
-        // A request of the largest size need not fit the budget: the lane is for it.
+        // The largest request need not fit the budget: it can use the overdraft.
         let kib = (options.buffered_bytes_max / 1024).clamp(1, u32::MAX as usize >> 1);
         let shared = Shared {
             service,
@@ -118,13 +116,12 @@ impl Server {
         Server { shared: Arc::new(shared), runtime }
     }
 
-    /// Binds `address` and accepts on it from now on; the address bound, with its port. Does not
-    /// block.
+    /// Binds `address`, starts accepting and returns the bound address. Does not block.
     pub fn listen_tcp(&self, address: SocketAddr) -> io::Result<SocketAddr> {
         self.listen_tcp_as(0, address)
     }
 
-    /// The same for one of several listeners, whose number its peers carry.
+    /// Like `listen_tcp`, and tags connections with the index `listener`.
     pub fn listen_tcp_as(&self, listener: usize, address: SocketAddr) -> io::Result<SocketAddr> {
         let _context = self.runtime.enter();
         let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
@@ -147,7 +144,7 @@ impl Server {
         self.accept(in_process::accept_in_process(self.shared.clone(), acceptor));
     }
 
-    /// Runs an accept loop, which owns what it listens on; `stop` waits until it has given that up.
+    /// Spawns an accept loop. `stop` waits until it has released its port or name.
     fn accept(&self, accepting: impl Future<Output = ()> + Send + 'static) {
         let shared = self.shared.clone();
         shared.listening.send_modify(|n| *n += 1);
@@ -166,11 +163,11 @@ impl Server {
         *self.shared.open.borrow()
     }
 
-    /// Stops accepting and reading, lets requests under way be answered for at most `grace`, then
-    /// ends every connection. The ports and names that it listened on are free when it returns.
+    /// Stops accepting and reading, waits up to `grace` for in-flight requests, then closes all
+    /// connections. All ports and names are free when it returns.
     pub async fn stop(&self, grace: Duration) {
         self.shared.stage.enter(Stage::Draining);
-        // Accept loops wait for nothing else, so this is as long as it takes to wake them.
+        // Accept loops exit as soon as they are woken.
         let _ = self.shared.listening.subscribe().wait_for(|n| *n == 0).await;
         let mut open = self.shared.open.subscribe();
         if tokio::time::timeout(grace, open.wait_for(|n| *n == 0)).await.is_err() {
@@ -192,10 +189,10 @@ impl Drop for Server {
     }
 }
 
-/// Keeps a flood of bad peers from becoming a flood of log lines: so many a second, then a count.
+/// Logs closed connections with a rate limit, and counts the suppressed lines.
 #[derive(Default)]
 struct DisconnectLog {
-    /// The second, the lines printed in it, the lines left out since the last one printed.
+    /// The start of the current second, the lines logged in it, and the suppressed count.
     state: Mutex<(Option<Instant>, u32, u64)>,
 }
 
@@ -216,7 +213,7 @@ impl DisconnectLog {
             std::mem::take(&mut s.2)
         };
         if left_out > 0 {
-            tracing::warn!(left_out, "more connections were closed than are logged");
+            tracing::warn!(left_out, "suppressed log lines about closed connections");
         }
         tracing::warn!(%peer, "connection closed: {reason}");
     }
@@ -224,7 +221,7 @@ impl DisconnectLog {
 
 /// Why a connection ended.
 enum CloseReason {
-    /// As clients end it, or we at shutdown.
+    /// The client disconnected, or the server is shutting down.
     Normal,
     Error(Cow<'static, str>),
 }
@@ -240,17 +237,17 @@ impl From<io::Error> for CloseReason {
     }
 }
 
-/// Waits for the server to come to `stage`; also when it was dropped.
+/// Waits until the server reaches `stage` or is dropped.
 async fn reached(shared: &Shared, stage: Stage) {
     shared.stage.reached(stage).await;
 }
 
-/// Whether another request may be begun.
+/// Whether the connection may start another request.
 fn has_capacity(queue: &VecDeque<ServiceReply>, options: &ServerOptions) -> bool {
     queue.len() < options.in_flight_max && !matches!(queue.back(), Some(ServiceReply::Exclusive(_)))
 }
 
-/// The answer at the head once it is there; never, when there is none.
+/// Resolves the first pending reply. Never completes if there is none.
 async fn head_reply(head: Option<&mut ServiceReply>) -> ServiceReply {
     match head {
         Some(ServiceReply::Later(future) | ServiceReply::Exclusive(future)) => future.await,

@@ -1,12 +1,11 @@
-//! Who hangs up must not end the program. A write to a connection that the other side has closed
-//! raises SIGPIPE, which ends a process that does not say otherwise: Rust and Python programs do,
-//! Go and C programs do not. So it is blocked on the threads that write.
+//! Blocks SIGPIPE on the runtime's threads. Writing to a closed connection raises it, which
+//! terminates Go and C programs; Rust and Python ignore it by default.
 #![allow(unsafe_code)]
 
 use std::mem::MaybeUninit;
 use std::ptr;
 
-/// From now on a write to a closed connection is an error on this thread, and nothing else.
+/// After this call, a write to a closed connection on this thread only returns an error.
 pub(crate) fn block() {
     let mut set = MaybeUninit::uninit();
     // SAFETY: the first call makes the set, the others read it, and it lives until the end of this
@@ -21,7 +20,7 @@ pub(crate) fn block() {
 
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
-    /// Killing a broker ended the Go programs that were connected with it.
+    /// Otherwise, killing a broker terminates the Go programs connected to it.
     #[test]
     fn a_write_to_who_hung_up_is_an_error() {
         let (done, wait) = std::sync::mpsc::channel();

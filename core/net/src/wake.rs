@@ -1,5 +1,4 @@
-//! A file descriptor that is readable while something waits: the bridge to event loops of other
-//! languages.
+//! An eventfd that signals pending events to the event loops of other languages.
 
 use rustix::event::{EventfdFlags, eventfd};
 use std::io;
@@ -9,7 +8,7 @@ use wellhead_base::process::CloseOnFork;
 /// An eventfd. It is readable from `raise` until `clear`.
 #[derive(Debug)]
 pub struct WakeFd {
-    /// No child of a fork keeps it: it would wake its parent.
+    /// Closed on fork, so that a child cannot wake its parent.
     fd: CloseOnFork<OwnedFd>,
 }
 

@@ -1,21 +1,20 @@
-//! Wellhead from Rust: an embedded durable broker, and a producer, a consumer and an admin for it
-//! or for any Kafka cluster.
+//! Wellhead for Rust: an embedded durable broker, and producer, consumer and admin clients for it
+//! or any Kafka cluster.
 //!
-//! The clients are always there. `broker` and `streams` are features that are on by default; a
-//! program that only talks to a cluster compiles a third without them:
-//! `default-features = false`. `files` brings tables of CSV, JSON, Parquet and the like, `sql` the
-//! engine of one-off SELECTs.
+//! The clients are always included. The features `broker`, `streams` and `tls` are on by default;
+//! `default-features = false` compiles about a third as much. `files` reads CSV, JSON, Parquet and
+//! other formats, and `sql` runs one-off SELECT queries.
 //!
-//! Calls that wait block. Programs of futures take [`AsyncProducer`], [`AsyncConsumer`],
-//! [`AsyncAdmin`] and `streams::run::AsyncApp`, and await any other such call, as the opening of a
-//! broker, by [`aside`].
+//! Calls block by default. Async applications use [`AsyncProducer`], [`AsyncConsumer`],
+//! [`AsyncAdmin`] and `streams::run::AsyncApp`, and wrap other blocking calls, such as opening a
+//! broker, in [`spawn_blocking`].
 
 /// The version of Wellhead.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// The first 12 digits of the git commit that this build was made from, or "unknown". The variable
 /// `WELLHEAD_COMMIT` sets it where the sources have no git history.
 pub const COMMIT: &str = env!("WELLHEAD_BUILD_COMMIT");
-/// Both for people: `0.2.0 (3541cc91a7e0)`.
+/// The version and commit for display: `0.2.0 (3541cc91a7e0)`.
 pub const VERSION_AND_COMMIT: &str =
     concat!(env!("CARGO_PKG_VERSION"), " (", env!("WELLHEAD_BUILD_COMMIT"), ")");
 
@@ -27,7 +26,7 @@ pub use wellhead_broker::placement;
 #[cfg(feature = "broker")]
 pub use wellhead_broker::{Broker, care, raise_open_files_limit};
 pub use wellhead_client::Token;
-/// The clients for programs of futures, on any runtime.
+/// An async client API, for any runtime.
 pub use wellhead_client::aio::{
     AsyncAdmin, AsyncConsumer, AsyncProducer, Delivery, Received, Written,
 };
@@ -40,15 +39,15 @@ pub use wellhead_client::{
     offset_tail,
 };
 pub use wellhead_client::{admin, stats};
-/// Files as people have them, read as columns.
+/// Reads CSV, JSON, Parquet and other files as columns.
 #[cfg(feature = "files")]
 pub use wellhead_files as files;
 pub use wellhead_net::{aside, pid_check, runtime};
-/// SELECT over what topics, tables and files hold now.
+/// One-off SELECT queries over topics, tables and files.
 #[cfg(feature = "sql")]
 pub mod query {
     pub use wellhead_query::{Answer, Engine};
 }
-/// Stream processing over any of them.
+/// Stream processing, on Wellhead or any Kafka cluster.
 #[cfg(feature = "streams")]
 pub use wellhead_streams as streams;

@@ -1,4 +1,4 @@
-//! The admin against this repository's broker: every call once, and the mistakes it has to name.
+//! Tests every admin call and its errors against an embedded broker.
 #![cfg(feature = "broker")]
 
 use std::time::Duration;

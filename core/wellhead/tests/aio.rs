@@ -1,5 +1,4 @@
-//! The clients of futures, on a runtime that they know nothing of: one thread that sleeps until it
-//! is woken.
+//! Tests the async clients on a minimal single-threaded executor, without Tokio.
 #![cfg(feature = "broker")]
 
 use std::future::{Future, poll_fn};

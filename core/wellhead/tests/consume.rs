@@ -1,5 +1,4 @@
-//! The consumer against this repository's broker: groups, positions, commits, what a newcomer
-//! tries.
+//! Tests the consumer against an embedded broker: groups, positions and commits.
 #![cfg(feature = "broker")]
 
 use std::collections::{BTreeMap, BTreeSet};

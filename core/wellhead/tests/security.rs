@@ -1,5 +1,5 @@
-//! Logins, TLS, rights and quotas from a program's side: clients of ours against a broker of ours,
-//! by TCP. What others' clients make of it is in tests/interop.
+//! Tests authentication, TLS, ACLs and quotas with our clients over TCP. tests/interop covers other
+//! clients.
 
 #![cfg(feature = "broker")]
 

@@ -1,5 +1,4 @@
-//! Readers and writers of topics that are made later, deleted and made anew, or get more
-//! partitions.
+//! Tests clients while topics are created, deleted, recreated or given more partitions.
 #![cfg(feature = "broker")]
 
 use std::time::{Duration, Instant};

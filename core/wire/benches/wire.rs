@@ -1,5 +1,5 @@
-//! Cost of reading and writing the hot messages: a produce request and a fetch response of many partitions, as structs and as views;
-//! a metadata response as an owned struct.
+//! Cost of reading and writing the hot messages: a produce request and a fetch response of many
+//! partitions, as structs and as views; a metadata response as an owned struct.
 
 use bytes::Bytes;
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};

@@ -1,5 +1,5 @@
-//! Writes src/messages, src/records, src/api_key.rs and the JSON conversions of the tests from schema/.
-//! Run: `cargo run -p wellhead-wire --example wire-gen`.
+//! Writes src/messages, src/records, src/api_key.rs and the JSON conversions of the tests from
+//! schema/. Run: `cargo run -p wellhead-wire --example wire-gen`.
 
 #[path = "mod.rs"]
 mod generator;

@@ -1,5 +1,5 @@
-//! The generator of `src/messages` and `src/records`. `generate` is pure but for reading `schema/`, so that a test can compare what it
-//! yields with what is committed.
+//! The generator of `src/messages` and `src/records`. `generate` is pure but for reading `schema/`,
+//! so that a test can compare what it yields with what is committed.
 
 pub mod api;
 pub mod json;

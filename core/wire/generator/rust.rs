@@ -1,5 +1,5 @@
-//! Writes Rust from the definitions: a plain struct per struct, an `Element` impl that reads and writes it, and one line that makes
-//! the outermost one a message. All cleverness is in `primitives`; what is written here is straight-line code.
+//! Generates straight-line Rust from the message definitions: structs, their `Element` impls, and a
+//! `message!` call for each top-level struct. The encoding logic is in `primitives`.
 
 use super::schema::{Field, Message, Range, Struct, Type};
 use std::collections::BTreeMap;
@@ -147,7 +147,8 @@ fn optional(f: &Field) -> bool {
     !f.nullable.is_empty()
 }
 
-/// Whether the default is null: where the definition says the text "null" (a JSON null counts as no default), and for nullable records.
+/// Whether the default is null: where the definition says the text "null" (a JSON null counts as no
+/// default), and for nullable records.
 fn default_null(f: &Field) -> bool {
     optional(f) && (f.default == "null" || f.ty == Type::Records)
 }
@@ -210,7 +211,8 @@ fn is_default(f: &Field) -> String {
     }
 }
 
-/// A condition on `v` for `r`, given that `v` is in `within`: "true" or "false" where that decides it.
+/// A condition on `v` for `r`, given that `v` is in `within`: "true" or "false" where that decides
+/// it.
 fn cond(r: Range, within: Range) -> String {
     let r = r.and(within);
     if r.is_empty() {
@@ -265,7 +267,8 @@ fn size_at(m: &Message, s: &Struct, v: i16) -> usize {
     n
 }
 
-/// The name of the reader's and writer's method for a struct that may be null: a tagged field says so in another way.
+/// The name of the reader's and writer's method for a struct that may be null: a tagged field says
+/// so in another way.
 fn opt_struct(tagged: bool) -> &'static str {
     if tagged { "opt_tagged_struct" } else { "opt_struct" }
 }
@@ -483,7 +486,8 @@ fn writing(m: &Message, s: &Struct) -> String {
     out
 }
 
-/// The check that a field which exists in the versions `has`, and which may not be dropped in others, is not set there.
+/// The check that a field which exists in the versions `has`, and which may not be dropped in
+/// others, is not set there.
 fn absent(f: &Field, has: Range, within: Range) -> Option<String> {
     if f.ignorable || cond(has, within) == "true" {
         return None;

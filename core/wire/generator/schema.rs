@@ -1,5 +1,5 @@
-//! Reads Kafka's message definitions into a form from which code is written without further thought: every struct in one flat list,
-//! every version range resolved.
+//! Parses Kafka's JSON message definitions into a flat list of structs with resolved version
+//! ranges.
 
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -81,9 +81,9 @@ pub struct Message {
     /// `request`, `response`, `header`, `data`, `metadata`, `coordinator-key`, `coordinator-value`.
     pub kind: String,
     pub api_key: i16,
-    /// Empty when Kafka 4 has removed the message. With those before that only our clients speak, to older brokers.
+    /// Includes old versions that only our clients use. Empty if Kafka 4 has removed the message.
     pub valid: Range,
-    /// The first version that a broker of today serves.
+    /// The lowest version that a current broker supports.
     pub served_from: i16,
     /// `i16::MAX` when no version is flexible.
     pub flexible_from: i16,
@@ -121,7 +121,7 @@ fn message(json: &str) -> Message {
     let v: Value = serde_json::from_str(json).expect("a definition in JSON");
     let name = text(&v, "name").expect("a name").to_owned();
     let served = Range::parse(text(&v, "validVersions").expect("valid versions"));
-    // Ours, not Kafka's: it has taken these out of its definitions, but for the fields' versions.
+    // `clientsFrom` is our addition: Kafka removed these versions but kept their fields.
     let valid = Range {
         lo: text(&v, "clientsFrom").map_or(served.lo, |n| n.parse().expect("a version")),
         ..served
@@ -151,7 +151,8 @@ fn message(json: &str) -> Message {
             Range::parse(text(c, "versions").expect("versions of a common struct")).and(valid);
         add_struct(&mut m, text(c, "name").expect("a name"), versions, &c["fields"]);
     }
-    // The definitions may name a common struct that no field uses in a valid version; it would be dead code.
+    // The definitions may name a common struct that no field uses in a valid version; it would be
+    // dead code.
     let mut used = BTreeSet::from([m.name.clone()]);
     for _ in 0..m.structs.len() {
         for s in m.structs.iter().filter(|s| used.contains(&s.name)).cloned().collect::<Vec<_>>() {

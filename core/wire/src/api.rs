@@ -1,9 +1,9 @@
-//! Looking things up in the table of APIs.
+//! Lookups in the API table (Kafka's `ApiKeys`).
 
 use crate::api_key::{APIS, Api, ApiKey};
 
-/// Produce is advertised from version 0, although 3 is the first that is served: older librdkafka takes a broker without it for one
-/// that cannot compress (KAFKA-18659).
+/// Produce is advertised from version 0, although 3 is the first that is served: older librdkafka
+/// takes a broker without it for one that cannot compress (KAFKA-18659).
 pub const PRODUCE_ADVERTISED_MIN: i16 = 0;
 
 impl ApiKey {
@@ -36,7 +36,7 @@ impl Api {
     pub fn serves(&self, version: i16) -> bool {
         (self.min..=self.max).contains(&version)
     }
-    /// The least version that ApiVersions names; differs from `min` for Produce alone.
+    /// The lowest version in ApiVersions. It differs from `min` only for Produce.
     pub fn advertised_min(&self) -> i16 {
         if self.key == ApiKey::Produce { PRODUCE_ADVERTISED_MIN } else { self.min }
     }

@@ -1,4 +1,4 @@
-//! What generated code stands on: the traits of messages and the one macro that makes a struct a message.
+//! The traits and the macro that generated messages use.
 
 pub(crate) use crate::primitives::absent;
 pub use crate::primitives::{DecodeError, Element, EncodeError, Reader, Writer};
@@ -32,14 +32,14 @@ pub trait Message: Element + Default + Clone + PartialEq + std::fmt::Debug {
     }
 }
 
-/// A request, and what answers it.
+/// A request message and its response type.
 pub trait Request: Message {
     type Response: Response;
 }
 
-/// What a broker answers.
+/// A response message.
 pub trait Response: Message {
-    /// How long the broker made this client wait, or wants it to, for its quotas; 0 where the answer does not tell.
+    /// The quota throttle time, or 0 if the response has no such field.
     fn throttle_ms(&self) -> i32;
 }
 

@@ -1,7 +1,9 @@
-//! Request and response headers. A frame is `length: i32 | header | body`; the length is the business of room `net`.
+//! Request and response headers. A frame is `length: i32 | header | body`; the `net` crate handles
+//! the length.
 //!
-//! The header's version follows from the API's: a flexible request has header 2 (tagged fields), others 1; a flexible response has
-//! header 1, others 0. The response of ApiVersions always has header 0, so that a client can read it before it knows the broker.
+//! Flexible requests use header version 2 (tagged fields), others 1. Flexible responses use version
+//! 1, others 0. The ApiVersions response always uses version 0, so that a client can read it before
+//! version negotiation.
 
 use crate::api_key::{Api, ApiKey};
 use crate::generated::Request;
@@ -20,7 +22,7 @@ pub fn response_header_version(api_key: i16, api_version: i16) -> i16 {
     Api::find(api_key).map_or(0, |a| i16::from(api_version >= a.response_flexible))
 }
 
-/// What every request begins with.
+/// The header of every request.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RequestHeader {
     pub api_key: i16,
@@ -30,7 +32,8 @@ pub struct RequestHeader {
 }
 
 impl RequestHeader {
-    /// Reads the header; the body follows in `r`. Keys and versions that are not known are read too, for the caller to answer.
+    /// Reads the header and leaves `r` at the body. Unknown keys and versions are left to the
+    /// caller.
     pub fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let h = Self {
             api_key: r.i16()?,
@@ -106,7 +109,8 @@ pub fn encode_request<R: Request>(
     Ok(w.into_bytes())
 }
 
-/// A whole response, header and body, as one frame without its length. `M` is the response's message.
+/// A whole response, header and body, as one frame without its length. `M` is the response's
+/// message.
 pub fn encode_response<M: crate::Message>(
     response: &M,
     api_version: i16,

@@ -1,17 +1,22 @@
-//! The words of the protocol: integers, varints, strings, byte strings, arrays, tagged fields; read by [`Reader`], written by
-//! [`Writer`]. Each exists in a classic form (fixed-size lengths) and, from a message's flexible versions on, in a compact one
-//! (unsigned varint lengths, one more than the length so that 0 is null); a `flexible` bool chooses at run time, which keeps the
-//! generated code small.
+//! The words of the protocol: integers, varints, strings, byte strings, arrays, tagged fields; read
+//! by [`Reader`], written by [`Writer`]. Each exists in a classic form (fixed-size lengths) and,
+//! from a message's flexible versions on, in a compact one (unsigned varint lengths, one more than
+//! the length so that 0 is null); a `flexible` bool chooses at run time, which keeps the generated
+//! code small.
 //!
-//! Owns: bounds. Does not own: which fields a message has (the generated modules), frames and headers (`headers`).
+//! Owns: bounds. Does not own: which fields a message has (the generated modules), frames and
+//! headers (`headers`).
 //!
 //! Invariants of reading:
 //! - Nothing is read beyond the frame, and nothing beyond its own length inside a tagged field.
-//! - A count or a length is checked against the bytes that remain before anything is allocated for it.
-//! - All arrays of one message together take at most `ARRAY_BYTES_FLOOR + ARRAY_BYTES_FACTOR * frame` bytes of memory: elements that
-//!   are smaller on the wire than in memory cannot multiply a frame at will. For a request it is less (`REQUEST_ARRAY_BYTES_*`), and
-//!   it may have `REQUEST_ELEMENTS_MAX` elements, since an answer takes memory for each of them.
-//! - `bytes` and `records` are slices of the frame, not copies, when the reader was made of a [`Bytes`].
+//! - A count or a length is checked against the bytes that remain before anything is allocated for
+//!   it.
+//! - All arrays of one message together take at most `ARRAY_BYTES_FLOOR + ARRAY_BYTES_FACTOR *
+//!   frame` bytes of memory: elements that are smaller on the wire than in memory cannot multiply a
+//!   frame at will. For a request it is less (`REQUEST_ARRAY_BYTES_*`), and it may have
+//!   `REQUEST_ELEMENTS_MAX` elements, since an answer takes memory for each of them.
+//! - `bytes` and `records` are slices of the frame, not copies, when the reader was made of a
+//!   [`Bytes`].
 //! - Recursion is as deep as the schema, which has no recursive struct; the peer cannot deepen it.
 
 use bytes::{BufMut, Bytes, BytesMut};
@@ -23,13 +28,14 @@ use wellhead_base::{Code, TopicId};
 pub const ARRAY_BYTES_FLOOR: usize = 1024 * 1024;
 /// And so many bytes more per byte of the frame.
 pub const ARRAY_BYTES_FACTOR: usize = 16;
-/// Likewise for a request, which anybody may send. With its strings and itself it stays below 8 bytes for each of its own.
+/// The lower budget for requests, which are untrusted. Including strings and the frame itself, a
+/// request takes less than 8 times its size.
 pub const REQUEST_ARRAY_BYTES_FLOOR: usize = 512 * 1024;
 pub const REQUEST_ARRAY_BYTES_FACTOR: usize = 6;
 /// Kafka's limit of a string's UTF-8 bytes, in the compact form too.
 pub const STRING_BYTES_MAX: usize = i16::MAX as usize;
 
-/// Why bytes are not the message they should be. The peer's fault, never ours: close the connection or answer with an error.
+/// A malformed message from the peer. Close the connection or respond with an error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DecodeError {
     /// `need` more bytes were expected, `have` remain.
@@ -44,7 +50,8 @@ pub enum DecodeError {
     Null,
     /// More elements than the remaining bytes can hold.
     Count { count: usize, have: usize },
-    /// The arrays of this message want more memory than a frame of its size may take, or have too many elements.
+    /// The arrays of this message want more memory than a frame of its size may take, or have too
+    /// many elements.
     Memory,
     /// Tagged fields not in ascending order, too many, or of another size than they say.
     Tags,
@@ -81,7 +88,8 @@ impl From<DecodeError> for wellhead_base::Error {
     }
 }
 
-/// Why a message cannot be written in a version. A programming error or a feature that the peer is too old for.
+/// Why a message cannot be written in a version. A programming error or a feature that the peer is
+/// too old for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum EncodeError {
     /// The field is set, cannot be dropped, and this version lacks it.
@@ -118,7 +126,8 @@ impl From<EncodeError> for wellhead_base::Error {
     }
 }
 
-/// Something an array may hold, and every generated struct. `v` is the version of the message, `f` whether it is flexible.
+/// Something an array may hold, and every generated struct. `v` is the version of the message, `f`
+/// whether it is flexible.
 pub trait Element: Sized {
     /// The least bytes one element takes in any version; at least 1.
     const MIN_SIZE: usize;
@@ -230,7 +239,8 @@ impl<'a> Reader<'a> {
     pub fn uuid(&mut self) -> Result<TopicId, DecodeError> {
         Ok(TopicId(self.fixed()?))
     }
-    /// An unsigned varint of at most 32 bits and five bytes. Zero padding within them is read, as Kafka reads it.
+    /// An unsigned varint of at most 32 bits and five bytes. Zero padding within them is read, as
+    /// Kafka reads it.
     #[inline]
     pub fn uvarint(&mut self) -> Result<u32, DecodeError> {
         let first = self.u8()?;
@@ -473,7 +483,8 @@ impl Writer {
     pub fn as_mut_slice(&mut self) -> &mut [u8] {
         &mut self.buf
     }
-    /// Takes what was written so far; the writer goes on, empty, in the same allocation where it can.
+    /// Takes what was written so far; the writer goes on, empty, in the same allocation where it
+    /// can.
     pub fn take(&mut self) -> Bytes {
         self.buf.split().freeze()
     }
@@ -519,7 +530,8 @@ impl Writer {
         }
         self.u8(v as u8);
     }
-    /// The length of `n` elements or bytes, in either form; used where the content goes another way (records of a file).
+    /// The length of `n` elements or bytes, in either form; used where the content goes another way
+    /// (records of a file).
     pub fn length(&mut self, n: usize, f: bool) -> Result<(), EncodeError> {
         let n = i32::try_from(n).ok().filter(|n| *n < i32::MAX).ok_or(EncodeError::Length(n))?;
         if f {
@@ -641,7 +653,8 @@ impl Writer {
         Ok(())
     }
 
-    /// Begins the tagged fields of a struct: writes their count, 0 so far. Fewer than 128 are known in any struct, so one byte holds it.
+    /// Begins the tagged fields of a struct: writes their count, 0 so far. Fewer than 128 are known
+    /// in any struct, so one byte holds it.
     #[inline]
     pub fn tags(&mut self) -> usize {
         self.u8(0);
@@ -655,7 +668,8 @@ impl Writer {
         self.u8(0);
         self.buf.len()
     }
-    /// Ends a field: its size goes before it. Moves the value by the bytes that the size needs beyond one.
+    /// Ends a field: its size goes before it. Moves the value by the bytes that the size needs
+    /// beyond one.
     pub fn end_tag(&mut self, start: usize) -> Result<(), EncodeError> {
         let size = self.buf.len() - start;
         let n = u32::try_from(size).map_err(|_| EncodeError::Length(size))?;
@@ -670,7 +684,8 @@ impl Writer {
     }
 }
 
-/// For generated code: an error when a field that must not be dropped is set in a version that lacks it.
+/// For generated code: an error when a field that must not be dropped is set in a version that
+/// lacks it.
 #[inline]
 pub fn absent(is_default: bool, field: &'static str, version: i16) -> Result<(), EncodeError> {
     if is_default { Ok(()) } else { Err(EncodeError::Field { field, version }) }

@@ -1,8 +1,9 @@
 //! How records of internal topics wrap their messages.
 //!
-//! - Coordinators (`__consumer_offsets` and its kin): a key is `type: i16 | body`, the type being the message's api key and the body in
-//!   version 0; a value is `version: i16 | body`.
-//! - The metadata log: `frame version: uvarint (1) | record type: uvarint | version: uvarint | body`, in the value; there is no key.
+//! - Coordinators (`__consumer_offsets` and its kin): a key is `type: i16 | body`, the type being
+//!   the message's api key and the body in version 0; a value is `version: i16 | body`.
+//! - The metadata log: `frame version: uvarint (1) | record type: uvarint | version: uvarint |
+//!   body`, in the value; there is no key.
 
 use crate::generated::Message;
 use crate::primitives::{DecodeError, EncodeError, Reader, Writer};
@@ -28,7 +29,8 @@ pub fn encode_value<M: Message>(value: &M, version: i16) -> Result<Bytes, Encode
     Ok(w.into_bytes())
 }
 
-/// Which type of key `key` is: its first two bytes. Compare with `OffsetCommitKey::API_KEY` and so on.
+/// Which type of key `key` is: its first two bytes. Compare with `OffsetCommitKey::API_KEY` and so
+/// on.
 pub fn key_type(key: &[u8]) -> Result<i16, DecodeError> {
     Reader::from_slice(key).i16()
 }
@@ -68,7 +70,8 @@ impl MetadataRecord {
         self.encode_body(&mut w, version)?;
         Ok(w.into_bytes())
     }
-    /// Reads a framed record. A type or version of a newer Kafka is an error: metadata must not be half understood.
+    /// Reads a framed record. A type or version of a newer Kafka is an error: metadata must not be
+    /// half understood.
     pub fn decode(value: &[u8]) -> Result<Self, DecodeError> {
         let mut r = Reader::from_slice(value);
         let mut word = |message| {

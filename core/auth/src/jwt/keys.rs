@@ -120,11 +120,14 @@ impl Jwks {
         {
             Ok(())
         } else if keys.is_empty() {
-            Err("the token is signed with a key that the identity provider does not name".into())
+            Err("the token's signing key is not in the identity provider's JWKS".into())
         } else if keys.iter().all(Option::is_none) {
             Err(format!("the token's key is not a supported signing key: use {SUPPORTED}"))
         } else {
-            Err(format!("the signature ({:?}) is not that of the identity provider", header.alg))
+            Err(format!(
+                "the signature ({:?}) does not match the identity provider's key",
+                header.alg
+            ))
         }
     }
 }

@@ -1,6 +1,8 @@
-//! The properties of a broker: Kafka 4.3's names, and its defaults unless the row says otherwise.
-//! `TABLE` has those that this node reads; Kafka's others (`unused`) are checked and accepted, so
-//! that an existing server.properties starts, and said aloud.
+//! Broker properties (Kafka's `KafkaConfig`), with Kafka 4.3's names and, unless noted, its
+//! defaults.
+//!
+//! `TABLE` has the properties that a node reads. Kafka's others (`unused`) are validated, logged
+//! and ignored, so that an existing server.properties works.
 
 mod network;
 mod records;
@@ -11,7 +13,7 @@ use crate::error::{Error, Result};
 
 const MAX: i64 = i64::MAX;
 const INT_MAX: i64 = i32::MAX as i64;
-/// Kafka's bound where it has none: such a value is taken, and means the least that makes sense.
+/// Used where Kafka has no lower bound. Such values are clamped to the lowest meaningful one.
 const INT_MIN: i64 = i32::MIN as i64;
 
 const fn row(name: &'static str, kind: Kind, default: &'static str, doc: &'static str) -> Property {
@@ -21,8 +23,7 @@ const fn row(name: &'static str, kind: Kind, default: &'static str, doc: &'stati
 const PARTS: &[&[Property]] = &[network::ROWS, records::ROWS];
 pub const TABLE: &[Property] = &joined::<{ rows(PARTS) }>(PARTS);
 
-/// What older versions of Kafka, and others that are made from it, have in their files; one that
-/// ends with a dot is the beginning of a name.
+/// Properties of older Kafka versions and of Kafka distributions. A trailing dot marks a prefix.
 const OBSOLETE: &[&str] = &[
     "auto.include.jmx.reporter",
     "broker.id.generation.enable",
@@ -47,27 +48,26 @@ const OBSOLETE: &[&str] = &[
     "zookeeper.",
 ];
 
-/// The row of `name`, whether anything here depends on it or not.
+/// Finds a property, whether or not it has an effect.
 pub fn find(name: &str) -> Option<&'static Property> {
     super::find(TABLE, name).or_else(|| super::find(UNUSED, name))
 }
 
-/// What a property of server.properties is to this node.
+/// The classification of an entry of server.properties.
 #[derive(Debug, Clone, Copy)]
 pub enum PropertyLookup {
-    /// Of one listener (`listener.name.NAME.PROPERTY`): read by [`of_listener`].
+    /// A per-listener override: see [`parse_listener_property`].
     Listener,
     /// A row of `TABLE` or `UNUSED`.
     Row(&'static Property),
-    /// Of an older Kafka, or of a plug-in: without effect, and nobody knows which values it takes.
+    /// A property of an older Kafka or of a plugin. It is ignored without validation.
     Foreign,
     /// A row with an invalid value that release 0.1.0 ignored. The default applies, with a warning.
     Invalid(&'static Property),
 }
 
-/// Finds a property and checks its value; an empty one is how server.properties says "not set".
-/// Refuses what nobody knows, and what would change who may connect or what they may do: starting
-/// without that would not be what was asked for.
+/// Finds a property and validates its value; an empty value means unset. Rejects unknown names, and
+/// unsupported security settings, which would be unsafe to ignore.
 pub fn look_up(name: &str, value: &str) -> Result<PropertyLookup> {
     let checked = |p: &'static Property, ignorable: bool| match p.check(value) {
         Err(_) if value.is_empty() => Ok(PropertyLookup::Row(p)),
@@ -89,8 +89,7 @@ pub fn look_up(name: &str, value: &str) -> Result<PropertyLookup> {
         && unused.is_none_or(|p| p.check(value).ok().as_deref() != Some(p.default))
     {
         return Err(Error::invalid_arg(format!(
-            "\"{name}\" is not supported yet, and starting without it would not be what was asked \
-             for"
+            "\"{name}\" is not supported, and a security setting cannot be ignored: remove it"
         )));
     }
     if let Some(p) = unused {
@@ -108,13 +107,12 @@ fn is_plugin_property(name: &str) -> bool {
     ["config.providers.", "rsm.config.", "rlmm.config."].iter().any(|p| name.starts_with(p))
 }
 
-/// What may stand for one listener alone.
 fn is_per_listener(name: &str) -> bool {
     name.starts_with("ssl.") || name.starts_with("sasl.") || name == "connections.max.reauth.ms"
 }
 
-/// Takes `listener.name.NAME.[MECHANISM.]PROPERTY` apart: the listener and the mechanism in
-/// capitals, and the property. None: it is another name, or of something that is not read here.
+/// Splits `listener.name.NAME.[MECHANISM.]PROPERTY`, with the listener and mechanism in upper case.
+/// None for other names and for unsupported properties.
 pub fn parse_listener_property(name: &str) -> Option<(String, Option<String>, &'static Property)> {
     let (listener, rest) = name.strip_prefix("listener.name.")?.split_once('.')?;
     let row = |name: &str| super::find(TABLE, name).filter(|p| is_per_listener(p.name));
@@ -125,7 +123,7 @@ pub fn parse_listener_property(name: &str) -> Option<(String, Option<String>, &'
     row(rest).map(|p| (listener.to_ascii_uppercase(), Some(mechanism.to_ascii_uppercase()), p))
 }
 
-/// The same of a key or certificate, which may change while the node runs.
+/// Like [`parse_listener_property`], for the key and certificate settings that are dynamic.
 pub fn parse_dynamic_listener_property(name: &str) -> Option<(String, &'static Property)> {
     let (listener, mechanism, property) = parse_listener_property(name)?;
     let live = ["ssl.keystore.", "ssl.key.", "ssl.truststore."]
@@ -134,7 +132,7 @@ pub fn parse_dynamic_listener_property(name: &str) -> Option<(String, &'static P
     (mechanism.is_none() && live).then_some((listener, property))
 }
 
-/// Whether the property would change who may connect or what they may do.
+/// Whether the property affects encryption or authentication.
 pub fn security_relevant(name: &str) -> bool {
     ["ssl.", "sasl.", "listener.name."].iter().any(|p| name.starts_with(p))
 }

@@ -1,9 +1,7 @@
-//! The properties of a client, under librdkafka's names; Java's spellings are aliases where they
-//! mean the same.
+//! Client properties, under librdkafka's names. Equivalent Java names are aliases.
 //!
-//! Where our default differs from librdkafka's the row says so: `enable.idempotence` is on (unless
-//! acks, retries or the in-flight bound were set to what excludes it), `check.crcs` is on. What is
-//! accepted and ignored says so too.
+//! Two defaults differ from librdkafka's: `check.crcs` is on, and so is `enable.idempotence` unless
+//! acks, retries or the in-flight limit rule it out.
 
 mod common;
 mod consumer;
@@ -27,14 +25,13 @@ const fn row(
 ) -> Property {
     Property { aliases, ..Property::new(side, name, kind, default, doc) }
 }
-/// Programs still set these; they change nothing here.
+/// A property that is accepted for compatibility and has no effect.
 const fn ignored(side: Side, name: &'static str, kind: Kind, default: &'static str) -> Property {
     row(side, name, &[], kind, default, "Accepted for compatibility; changes nothing.")
         .without_effect()
 }
 
-/// Properties that librdkafka keeps per topic: their names may begin with "topic.", as older
-/// programs write them.
+/// librdkafka's topic-level properties, which older programs write with the prefix "topic.".
 const TOPIC_LEVEL: [&str; 15] = [
     "acks",
     "request.timeout.ms",
@@ -53,7 +50,7 @@ const TOPIC_LEVEL: [&str; 15] = [
     "consume.callback.max.messages",
 ];
 
-/// The row that a name with the prefix "topic." means.
+/// Resolves a name with the prefix "topic.".
 pub(super) fn find_topic_prefixed<'a>(table: &'a [Property], name: &str) -> Option<&'a Property> {
     super::find(table, name.strip_prefix("topic.")?)
         .filter(|p| is_client_property(p) && TOPIC_LEVEL.contains(&p.name))
@@ -62,10 +59,9 @@ fn is_client_property(p: &Property) -> bool {
     matches!(p.side, Client | Producer | Consumer)
 }
 
-/// A client's value in the usual form. Whole numbers may come as the host language writes a product
-/// of floats ("30000.0", "3e4"), with a fraction that is left out, or in hexadecimal. More acks
-/// than 1 were a number of replicas once; brokers of today refuse it, and all in-sync replicas are
-/// never fewer than asked for unless fewer are in sync.
+/// Normalizes a client property's value. Integers may be written as floats ("30000.0", "3e4"),
+/// whose fraction is dropped, or in hexadecimal. `acks` above 1, once a replica count, becomes
+/// `all`, because current brokers reject it.
 pub(super) fn normalize<'v>(p: &Property, value: &'v str) -> Cow<'v, str> {
     let v = value.trim();
     let number = || -> Option<i64> {
@@ -75,7 +71,7 @@ pub(super) fn normalize<'v>(p: &Property, value: &'v str) -> Cow<'v, str> {
         if let Some(digits) = v.strip_prefix("0x").or_else(|| v.strip_prefix("0X")) {
             return i64::from_str_radix(digits, 16).ok();
         }
-        // Beyond this a float does not know its last digits.
+        // Larger floats cannot represent every integer.
         v.parse::<f64>().ok().filter(|n| n.abs() < (1i64 << 53) as f64).map(|n| n as i64)
     };
     match p.kind {

@@ -1,6 +1,5 @@
-//! The one property table: what a broker, a topic and a client can be told, under Kafka's and
-//! librdkafka's names. Rust, C, Go, Python and the command line all read their configuration
-//! through it, so a name, a default or a mistake is the same everywhere.
+//! The property tables of brokers, topics and clients (Kafka's `ConfigDef`). Rust, C, Go, Python
+//! and the command line all use them, so names, defaults and errors are the same everywhere.
 
 pub mod broker;
 pub mod client;
@@ -10,20 +9,20 @@ mod unused;
 
 use crate::error::{Error, Result};
 
-/// How a property's text is read.
+/// The type and valid values of a property.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Kind {
     Str,
     /// `true`/`false`, and `1`/`0`, `yes`/`no`, `t`/`f` as librdkafka accepts them.
     Bool,
-    /// A whole number within the bounds, both included.
+    /// An integer within inclusive bounds.
     Int(i64, i64),
-    /// One number that stands apart (-1 for "no limit"), or a whole number within the bounds behind
-    /// it.
+    /// A sentinel (such as -1 for unlimited), or an integer within the inclusive bounds that
+    /// follow.
     IntOr(i64, i64, i64),
     /// A number within the bounds, both included.
     Float(f64, f64),
-    /// One of the words; a word may be written `alias=word` in the table to read as another.
+    /// One of these values. `alias=value` defines an alias.
     OneOf(&'static [&'static str]),
     /// A comma-separated list of words.
     List,
@@ -37,7 +36,7 @@ pub enum Kind {
     Host,
 }
 
-/// Who reads a property.
+/// The component that a property configures.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Side {
     Broker,
@@ -48,7 +47,7 @@ pub enum Side {
     Client,
 }
 
-/// One row of the table.
+/// The definition of a property.
 #[derive(Debug, Clone, Copy)]
 pub struct Property {
     pub name: &'static str,
@@ -58,12 +57,12 @@ pub struct Property {
     pub kind: Kind,
     /// The value when none is given; "" where there is none.
     pub default: &'static str,
-    /// One sentence for a person, with the unit.
+    /// The description for users, including the unit.
     pub doc: &'static str,
-    /// Whether a broker takes a new value while it runs.
+    /// Whether the value can change while the broker runs.
     pub dynamic: bool,
-    /// Whether anything here depends on it. What has none is accepted, since Kafka's files and
-    /// tools set it, and said aloud.
+    /// False for properties that are accepted and logged only because Kafka's files and tools set
+    /// them.
     pub has_effect: bool,
 }
 
@@ -145,7 +144,7 @@ impl Property {
                 Ok(n) if (lo..=hi).contains(&n) => Ok(v.to_owned()),
                 _ => bad(&format!("expected a number from {lo} to {hi}")),
             },
-            // Java's files say by an empty text that there is none.
+            // Java configurations use an empty value for "none".
             Kind::OneOf(words) if v.is_empty() && words.contains(&"none") => Ok("none".to_owned()),
             Kind::OneOf(words) => {
                 for w in words {
@@ -162,16 +161,16 @@ impl Property {
     }
 }
 
-/// The words of a comma-separated list. A comma too many does no harm.
+/// The non-empty items of a comma-separated list.
 fn list_items(list: &str) -> impl Iterator<Item = &str> {
     list.split(',').map(str::trim).filter(|w| !w.is_empty())
 }
 
-/// "a whole number" with the bounds that say something.
+/// Describes an integer range for error messages.
 fn describe_integer(lo: i64, hi: i64) -> String {
     match (lo, hi) {
         (i64::MIN, i64::MAX) => "a whole number".into(),
-        (_, i64::MAX) => format!("a whole number from {lo} on"),
+        (_, i64::MAX) => format!("a whole number of at least {lo}"),
         _ => format!("a whole number from {lo} to {hi}"),
     }
 }
@@ -181,7 +180,7 @@ pub fn find<'a>(table: &'a [Property], name: &str) -> Option<&'a Property> {
     table.iter().find(|p| p.name == name || p.aliases.contains(&name))
 }
 
-/// The error for a name that no row has: it offers the nearest one.
+/// The error for an unknown name, with the closest known name as a suggestion.
 pub fn unknown(tables: &[&[Property]], name: &str) -> Error {
     let hint = nearest(
         tables
@@ -207,7 +206,7 @@ const fn rows(mut parts: &[&[Property]]) -> usize {
     count
 }
 
-/// A table of its parts, which have `N` rows.
+/// Concatenates parts that have `N` rows in total.
 const fn joined<const N: usize>(mut parts: &[&[Property]]) -> [Property; N] {
     let (mut table, mut at) = ([parts[0][0]; N], 0);
     while let [part, rest @ ..] = parts {
@@ -217,7 +216,7 @@ const fn joined<const N: usize>(mut parts: &[&[Property]]) -> [Property; N] {
     table
 }
 
-/// The candidate nearest to `name` by edit distance, when it is near enough to be meant.
+/// The candidate closest to `name` by edit distance, if it is a plausible correction.
 pub fn nearest<'a>(candidates: impl Iterator<Item = &'a str>, name: &str) -> Option<&'a str> {
     let name = name.trim().to_ascii_lowercase().replace('_', ".");
     if name.len() > 200 {
@@ -228,7 +227,7 @@ pub fn nearest<'a>(candidates: impl Iterator<Item = &'a str>, name: &str) -> Opt
     (distance <= 2 + best.len().min(name.len()) / 5).then_some(best)
 }
 
-/// Properties with checked values: what was set, under canonical names, over a table's defaults.
+/// Validated properties by canonical name.
 #[derive(Clone, Default)]
 pub struct Properties {
     set: std::collections::BTreeMap<&'static str, String>,
@@ -249,7 +248,7 @@ impl Properties {
                 .find_map(|t| find(t, k).or_else(|| client::find_topic_prefixed(t, k)))
                 .ok_or_else(|| unknown(tables, k))?;
             let value = client::normalize(p, v.as_ref());
-            // What was written is what a complaint names.
+            // The error quotes the original value.
             set.insert(p.name, p.check(&value).or_else(|_| p.check(v.as_ref()))?);
         }
         Ok(Self { set })

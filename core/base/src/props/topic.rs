@@ -1,5 +1,6 @@
-//! The properties of a topic: Kafka 4.3's names and defaults, and ours for durability. A topic that
-//! does not set one takes the broker's (`broker_synonyms`), which takes the default here.
+//! Topic properties (Kafka's `LogConfig`): Kafka 4.3's names and defaults, plus
+//! `wellhead.durability`. An unset property falls back to the broker's (`broker_synonyms`), then to
+//! the default here.
 
 use super::{Kind, Property, Side};
 
@@ -15,20 +16,20 @@ pub const TABLE: &[Property] = &[
         "cleanup.policy",
         Kind::ListOf(&["delete", "compact"]),
         "delete",
-        "What happens to old records: delete (by time and size), compact (the last record of each \
-         key stays), or both.",
+        "The retention policy: delete (by time and size), compact (keep the latest record of \
+         each key), or both.",
     ),
     row(
         "compression.gzip.level",
         Kind::IntOr(-1, 1, 9),
         "-1",
-        "The gzip level where this topic compresses itself; -1 is the codec's default.",
+        "The compression level if compression.type is gzip; -1 is the codec's default.",
     ),
     row(
         "compression.lz4.level",
         Kind::Int(1, 17),
         "9",
-        "The lz4 level where this topic compresses itself.",
+        "The compression level if compression.type is lz4.",
     ),
     row(
         "compression.type",
@@ -40,7 +41,7 @@ pub const TABLE: &[Property] = &[
         "compression.zstd.level",
         Kind::Int(-131_072, 22),
         "3",
-        "The zstd level where this topic compresses itself.",
+        "The compression level if compression.type is zstd.",
     ),
     row(
         "delete.retention.ms",
@@ -52,41 +53,40 @@ pub const TABLE: &[Property] = &[
         "file.delete.delay.ms",
         Kind::Int(0, MAX),
         "60000",
-        "How long a removed segment's file stays, in milliseconds. Here files go when their last \
-         reader goes.",
+        "Has no effect: a deleted segment's file is removed when its last reader finishes.",
     )
     .without_effect(),
     row(
         "flush.messages",
         Kind::Int(1, MAX),
         "9223372036854775807",
-        "With wellhead.durability=page-cache, a sync after so many records; with fsync each is \
-         synced anyway.",
+        "The number of records between syncs with wellhead.durability=page-cache. With fsync, \
+         every record is synced.",
     ),
     row(
         "flush.ms",
         Kind::Int(0, MAX),
         "9223372036854775807",
-        "With wellhead.durability=page-cache, a sync after so many milliseconds; with fsync each \
-         record is synced anyway.",
+        "The time between syncs with wellhead.durability=page-cache, in milliseconds. With \
+         fsync, every record is synced.",
     ),
     row(
         "follower.replication.throttled.replicas",
         Kind::Replicas,
         "",
-        "Replicas that follower.replication.throttled.rate of their node is for.",
+        "The replicas that follower.replication.throttled.rate applies to.",
     ),
     row(
         "index.interval.bytes",
         Kind::Int(0, INT_MAX),
         "4096",
-        "An offset index entry at most every so many bytes of log.",
+        "The minimum bytes of log between two offset index entries.",
     ),
     row(
         "leader.replication.throttled.replicas",
         Kind::Replicas,
         "",
-        "Leaders that leader.replication.throttled.rate of their node is for.",
+        "The replicas that leader.replication.throttled.rate applies to.",
     ),
     row(
         "local.retention.bytes",
@@ -130,13 +130,13 @@ pub const TABLE: &[Property] = &[
         "message.timestamp.type",
         Kind::OneOf(&["createtime=CreateTime", "logappendtime=LogAppendTime"]),
         "CreateTime",
-        "Whether a record keeps its producer's timestamp or takes the time of its append.",
+        "Whether records keep the producer's timestamp or get the broker's append time.",
     ),
     row(
         "min.cleanable.dirty.ratio",
         Kind::Float(0.0, 1.0),
         "0.5",
-        "The share of a log not compacted yet from which it is due.",
+        "The uncompacted fraction of a log at which it becomes eligible for compaction.",
     ),
     row(
         "min.compaction.lag.ms",
@@ -144,21 +144,21 @@ pub const TABLE: &[Property] = &[
         "0",
         "A record younger than this is not compacted, in milliseconds.",
     ),
-    row("min.insync.replicas", Kind::Int(1, INT_MAX), "1", "In-sync replicas that acks=all needs."),
     row(
-        "preallocate",
-        Kind::Bool,
-        "false",
-        "Whether a segment's file is allocated when it is made.",
-    )
-    .without_effect(),
+        "min.insync.replicas",
+        Kind::Int(1, INT_MAX),
+        "1",
+        "The minimum ISR size for writes with acks=all.",
+    ),
+    row("preallocate", Kind::Bool, "false", "Whether segment files are preallocated.")
+        .without_effect(),
     row("remote.log.copy.disable", Kind::Bool, "false", "Whether tiered data becomes read-only.")
         .without_effect(),
     row(
         "remote.log.delete.on.disable",
         Kind::Bool,
         "false",
-        "Whether tiered data goes when tiering is switched off.",
+        "Whether tiered data is deleted when tiering is disabled.",
     )
     .without_effect(),
     row("remote.storage.enable", Kind::Bool, "false", "Whether sealed segments are tiered.")
@@ -167,20 +167,20 @@ pub const TABLE: &[Property] = &[
         "retention.bytes",
         Kind::Int(i64::MIN, MAX),
         "-1",
-        "The oldest segments of a partition go while more bytes than this would stay; -1: no \
-         limit.",
+        "The bytes to retain per partition; older segments are deleted. -1: no limit.",
     ),
     row(
         "retention.ms",
         Kind::Int(-1, MAX),
         "604800000",
-        "Segments whose newest record is older than this go, in milliseconds; -1: no limit.",
+        "A segment is deleted when its newest record is older than this, in milliseconds; -1: \
+         no limit.",
     ),
     row(
         "segment.bytes",
         Kind::Int(crate::limits::SEGMENT_BYTES_MIN, INT_MAX),
         "1073741824",
-        "A segment is sealed before it would grow past this, in bytes.",
+        "The maximum size of a segment, in bytes.",
     ),
     row(
         "segment.index.bytes",
@@ -192,20 +192,20 @@ pub const TABLE: &[Property] = &[
         "segment.jitter.ms",
         Kind::Int(0, MAX),
         "0",
-        "Up to this much is taken off segment.ms so that segments do not all roll at once, in \
-         milliseconds.",
+        "The maximum random time subtracted from segment.ms, so that segments do not all roll \
+         at once, in milliseconds.",
     ),
     row(
         "segment.ms",
         Kind::Int(1, MAX),
         "604800000",
-        "A segment is sealed when its first record is this old, in milliseconds.",
+        "A segment is rolled when its first record is this old, in milliseconds.",
     ),
     row(
         "unclean.leader.election.enable",
         Kind::Bool,
         "false",
-        "Whether a replica that is not in sync may lead, at the price of acknowledged records.",
+        "Whether a replica outside the ISR may become leader. This can lose acknowledged records.",
     ),
     row(
         "wellhead.durability",
@@ -216,8 +216,8 @@ pub const TABLE: &[Property] = &[
     ),
 ];
 
-/// The broker properties that give a topic property its default, the strongest first, each with the
-/// factor that turns its unit into the topic property's.
+/// The broker properties that supply a topic property's default, in order of precedence, each with
+/// its unit conversion factor.
 pub fn broker_synonyms(topic_property: &str) -> &'static [(&'static str, i64)] {
     match topic_property {
         "cleanup.policy" => &[("log.cleanup.policy", 1)],

@@ -1,8 +1,6 @@
-//! One admin call: how long it may still take, when it is tried again, and which of its items are
-//! still open.
+//! The deadline and retries of one admin call.
 //!
-//! Invariants: no request waits longer than the call; an outcome that is final is never asked for
-//! again.
+//! No request outlives the call, and an item with a final result is never requested again.
 
 use crate::cluster::{Cluster, RequestClass, Target};
 use std::collections::HashMap;
@@ -14,11 +12,10 @@ use tokio::task::JoinSet;
 use wellhead_base::{Code, Error, Result};
 use wellhead_wire::Request;
 
-/// What a request may take longer than the call, so that its own error is told rather than that of
-/// the whole.
+/// Lets a request time out first, because its error is more specific than the call's.
 const TIMER_SLACK: Duration = Duration::from_millis(20);
 
-/// Outcomes, each with the place of its item.
+/// Results with their item indexes.
 type Rows<T> = Vec<(usize, Result<T>)>;
 
 #[derive(Clone)]
@@ -28,12 +25,11 @@ pub(super) struct AdminCall {
     operation: &'static str,
     timeout: Duration,
     deadline_ms: i64,
-    /// Attempts in a row that came to nothing.
+    /// Consecutive failed attempts.
     failures: u32,
 }
 
-/// What may pass by itself or with fresh metadata. Not that a topic is unknown: the metadata was
-/// asked for just before.
+/// Whether a retry may succeed. An unknown topic is final, because the metadata was just refreshed.
 pub(super) fn is_transient(code: Code) -> bool {
     matches!(
         code,
@@ -58,7 +54,7 @@ pub(super) fn is_transient(code: Code) -> bool {
     )
 }
 
-/// The outcome that a code and a message of the wire tell.
+/// Converts a response's error code and message to a result.
 pub(super) fn outcome(code: i16, message: Option<String>) -> Result<()> {
     match (Code(code), message) {
         (Code::NO_ERROR, _) => Ok(()),
@@ -67,19 +63,20 @@ pub(super) fn outcome(code: i16, message: Option<String>) -> Result<()> {
     }
 }
 
-/// The rows of `items`, from the answers by name. What the broker left out is an error of its own.
+/// Matches results to `items` by key. An item that the broker omitted gets an error.
 pub(super) fn match_results<K: Eq + Hash, T>(
     items: &[usize],
     key: impl Fn(usize) -> K,
     responses: impl IntoIterator<Item = (K, Result<T>)>,
 ) -> Vec<(usize, Result<T>)> {
     let mut responses: HashMap<K, Result<T>> = responses.into_iter().collect();
-    let left_out = || Err(Error::new(Code::BAD_MSG, "the broker left it out of its answer"));
+    let left_out =
+        || Err(Error::new(Code::BAD_MSG, "the item is missing from the broker's response"));
     items.iter().map(|&i| (i, responses.remove(&key(i)).unwrap_or_else(left_out))).collect()
 }
 
-/// `items` in portions of which each fits a request: their weights come to `max` at most, but for
-/// one that is heavier alone.
+/// Splits `items` into chunks with a total weight of at most `max`. A heavier item gets its own
+/// chunk.
 pub(super) fn weighted_chunks(
     items: &[usize],
     max: usize,
@@ -105,7 +102,7 @@ pub(super) fn all_failed<T>(items: &[usize], e: &Error) -> Vec<(usize, Result<T>
     items.iter().map(|&i| (i, Err(e.clone()))).collect()
 }
 
-/// Asks several brokers at once, so that one that is silent does not hold up the others' answers.
+/// Runs requests concurrently, so that an unresponsive broker does not delay the others.
 pub(super) async fn concurrently<T, F>(requests: impl IntoIterator<Item = F>) -> Vec<T>
 where
     T: Send + 'static,
@@ -127,12 +124,12 @@ impl AdminCall {
     pub fn remaining(&self) -> Duration {
         Duration::from_millis((self.deadline_ms - self.cluster.now_ms()).max(0) as u64)
     }
-    /// What the broker may take, for requests that tell it.
+    /// The value for a request's `timeout_ms` field.
     pub fn remaining_ms(&self) -> i32 {
         self.remaining().as_millis() as i32
     }
 
-    /// At most as long as the call.
+    /// Applies the call's deadline to `work`.
     pub async fn bounded<T>(&self, work: impl Future<Output = Result<T>>) -> Result<T> {
         match tokio::time::timeout(self.remaining() + TIMER_SLACK, work).await {
             Ok(done) => done,
@@ -149,7 +146,7 @@ impl AdminCall {
         let timeout = self.remaining().min(self.cluster.cfg.request_timeout);
         let node = match target {
             Target::Node(node) => Some(node),
-            // Any broker is asked in the place of one that has no address.
+            // If the controller's address is unknown, any broker is used.
             Target::Controller => {
                 self.cluster.with_cache(|c| c.address(c.controller).map(|_| c.controller))
             }
@@ -164,11 +161,11 @@ impl AdminCall {
         }
     }
 
-    /// Learns the cluster's brokers and `topics`.
+    /// Refreshes the broker list and `topics`.
     pub async fn refresh_metadata(&self, topics: &[&str]) -> Result<crate::types::Metadata> {
         self.bounded(self.cluster.metadata_once(Some(topics), false, self.remaining())).await
     }
-    /// Learns the brokers if none is known, or if what is known led nowhere.
+    /// Refreshes the broker list if it is empty or the last attempt failed.
     pub async fn ensure_brokers(&self) -> Result<()> {
         if self.failures > 0 || self.cluster.with_cache(|c| c.addresses().is_empty()) {
             self.refresh_metadata(&[]).await?;
@@ -180,17 +177,16 @@ impl AdminCall {
         self.bounded(self.cluster.coordinator(group, self.remaining())).await
     }
 
-    /// Pauses before another attempt; when there is no time left for one, the error that ends the
-    /// call.
+    /// Sleeps before a retry, or returns `TIMED_OUT` if no time remains for one.
     pub async fn back_off(&mut self, reason: Error) -> Result<()> {
         if self.cluster.is_closed() {
-            return Err(Error::new(Code::DESTROY, "the client was closed meanwhile"));
+            return Err(Error::new(Code::DESTROY, "the client was closed during the call"));
         }
         self.failures += 1;
         let pause = Duration::from_millis(self.cluster.retry_backoff().after(self.failures));
         if pause >= self.remaining() {
             let text = format!(
-                "{} was not done within {} ms: {}",
+                "{} did not complete within {} ms: {}",
                 self.operation,
                 self.timeout.as_millis(),
                 reason.message()
@@ -200,12 +196,11 @@ impl AdminCall {
         tokio::time::sleep(pause).await;
         Ok(())
     }
-    /// A new thing to wait for begins with short pauses.
     pub fn reset_backoff(&mut self) {
         self.failures = 0;
     }
 
-    /// Asks until the outcome is final or the time is up.
+    /// Retries until the result is final or the deadline passes.
     pub async fn retry<T, F>(&mut self, mut request: impl FnMut(AdminCall) -> F) -> Result<T>
     where
         F: Future<Output = Result<T>>,
@@ -218,8 +213,8 @@ impl AdminCall {
         }
     }
 
-    /// As `each`, with requests that name no more than a broker takes: the weights of one request's
-    /// items come to `max` at most. What one of them fails with is the outcome of its items.
+    /// Like `retry_items`, with a total item weight of at most `max` per request. A failed request
+    /// fails only its own items.
     pub async fn retry_items_chunked<T, F>(
         &mut self,
         count: usize,
@@ -252,8 +247,8 @@ impl AdminCall {
         .await
     }
 
-    /// Asks about `count` items until each has its final outcome or the time is up; only those that
-    /// are open are asked for again. A failure of all without any outcome is the call's error.
+    /// Retries the pending items until all `count` have a final result or the deadline passes. If
+    /// none has a result, the error is the call's.
     pub async fn retry_items<T, F>(
         &mut self,
         count: usize,

@@ -1,5 +1,5 @@
-//! Configs and the cluster as a whole. What belongs to one broker is that broker's business; the
-//! rest any broker answers.
+//! Config and DescribeCluster calls. A broker's own configs go to that broker, all others to any
+//! broker.
 
 use super::call::{AdminCall, all_failed, concurrently, match_results, outcome, weighted_chunks};
 use super::{
@@ -24,30 +24,29 @@ use wellhead_wire::messages::{
     alter_configs_request as replace, incremental_alter_configs_request as change,
 };
 
-/// Kafka's numbers for who set a config.
+/// Kafka's `ConfigSource` ids.
 const SOURCE_TOPIC: i8 = 1;
 const SOURCE_BROKER_FILE: i8 = 4;
 const SOURCE_DEFAULT: i8 = 5;
-/// Resources in one DescribeConfigs: their answers come to some tens of megabytes.
+/// Resources per DescribeConfigs request. The response then has tens of megabytes.
 const DESCRIBED_MAX: usize = 2_000;
-/// DescribeConfigs tells where a value comes from, and which others there are, from this version
-/// on.
+/// The first DescribeConfigs version with sources and synonyms.
 const WITH_SYNONYMS: i16 = 1;
-/// DescribeConfigs tells documentation from this version on.
+/// The first DescribeConfigs version with documentation.
 const DOCUMENTED: i16 = 3;
-/// DescribeCluster knows kinds of endpoints from this version on; 1 is brokers.
+/// DescribeCluster's endpoint type for brokers.
 const BROKERS: i8 = 1;
 
 type ResourceResults<T> = Vec<((i8, String), Result<T>)>;
 
-/// Who answers for a resource; None: anybody.
+/// The broker that must handle a resource, or None for any.
 fn node_of(r: &ConfigResource) -> Result<Option<i32>> {
     match r.kind {
-        // A broker without a name is the default of all brokers, which is the cluster's.
+        // An empty name means the cluster-wide broker defaults.
         ResourceType::Broker if r.name.is_empty() => Ok(None),
         ResourceType::Broker | ResourceType::BrokerLogger => match r.name.parse() {
             Ok(id) => Ok(Some(id)),
-            Err(_) => Err(Error::invalid_arg(format!("\"{}\" is not a broker's id", r.name))),
+            Err(_) => Err(Error::invalid_arg(format!("\"{}\" is not a broker id", r.name))),
         },
         ResourceType::Unknown => {
             Err(Error::invalid_arg(format!("\"{}\": a resource needs a type", r.name)))
@@ -56,7 +55,7 @@ fn node_of(r: &ConfigResource) -> Result<Option<i32>> {
     }
 }
 
-/// One attempt at the open items: a request for each broker that has some.
+/// One attempt for the pending items, with one request per broker.
 async fn request_by_node<R, T, M>(
     call: AdminCall,
     resources: Arc<[ConfigResource]>,
@@ -117,8 +116,7 @@ fn named<T>(
 
 /// `of`: the resource's type.
 fn entry(c: DescribeConfigsResourceResult, of: i8) -> ConfigEntry {
-    // Before Kafka 1.1 a broker told no more than whether somebody set it, and that was done in one
-    // place for each type.
+    // Before Kafka 1.1 there is only `is_default`, and each resource type has one other source.
     let source = match c.config_source {
         -1 if c.is_default => SOURCE_DEFAULT,
         -1 if of == ResourceType::Topic as i8 => SOURCE_TOPIC,
@@ -161,7 +159,7 @@ pub(super) async fn describe(
                 include_synonyms: version >= WITH_SYNONYMS,
                 include_documentation: version >= DOCUMENTED,
             };
-            // Each answers with all its settings, of which there are some hundreds.
+            // Each resource returns hundreds of settings.
             request_by_node(call, resources.clone(), pending, (DESCRIBED_MAX, |_| 1), make, |r| {
                 let row = |r: DescribeConfigsResult| {
                     let entries =
@@ -293,8 +291,7 @@ pub(super) async fn describe_cluster(mut call: AdminCall) -> Result<ClusterDescr
                     authorized_operations: r.cluster_authorized_operations,
                 })
             }
-            // Brokers before DescribeCluster say the same in their metadata, but for the
-            // operations.
+            // Older brokers lack DescribeCluster. Metadata has all but the authorized operations.
             Err(e) if e.code == Code::UNSUPPORTED_FEATURE => {
                 let m = call.refresh_metadata(&[]).await?;
                 Ok(ClusterDescription {

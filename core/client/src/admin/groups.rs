@@ -1,4 +1,4 @@
-//! Groups: what their coordinators answer, and the list that all brokers make together.
+//! Admin calls for consumer groups and their offsets.
 
 use super::call::{
     AdminCall, all_failed, concurrently, is_transient, match_results, outcome, weighted_chunks,
@@ -22,9 +22,9 @@ use wellhead_wire::messages::{
     DeleteGroupsRequest, DescribeGroupsRequest, ListGroupsRequest, OffsetDeleteRequest,
 };
 
-/// DescribeGroups tells the allowed operations from this version on.
+/// The first DescribeGroups version with authorized operations.
 const WITH_OPERATIONS: i16 = 3;
-/// The kind of group whose members are consumers.
+/// The protocol type of consumer groups.
 const CONSUMER: &str = "consumer";
 
 pub(super) async fn list(
@@ -59,7 +59,7 @@ pub(super) async fn list(
     let (mut groups, mut errors) = (BTreeMap::new(), Vec::new());
     for row in concurrently(requests).await {
         match row {
-            // A group that moves to another coordinator meanwhile may be told twice.
+            // A group whose coordinator is changing may be listed twice.
             Ok(g) => {
                 let g = GroupListing {
                     group_id: g.group_id,
@@ -75,8 +75,8 @@ pub(super) async fn list(
     Ok((groups.into_values().collect(), errors))
 }
 
-/// After an error that another coordinator may not have, it is asked for anew; one that is not in
-/// the metadata comes or goes.
+/// Invalidates the cached coordinator after a transient error. A coordinator that is missing from
+/// the metadata is starting or stopping, which is also transient.
 pub(super) fn coordinator_error(cluster: &Cluster, group: &str, e: Error) -> Error {
     let e = if e.code == Code::UNKNOWN_BROKER {
         Error::new(Code::COORDINATOR_NOT_AVAILABLE, e.message())
@@ -89,7 +89,7 @@ pub(super) fn coordinator_error(cluster: &Cluster, group: &str, e: Error) -> Err
     e
 }
 
-/// Asks each group's coordinator until each group has its final outcome.
+/// Sends each group to its coordinator, and retries until all results are final.
 async fn by_coordinator<T, F>(
     call: &mut AdminCall,
     groups: &Arc<[String]>,
@@ -130,7 +130,7 @@ where
 }
 
 fn member(m: DescribedGroupMember, consumer: bool) -> MemberDescription {
-    // What cannot be read is some other protocol's, which nobody promised us to understand.
+    // An undecodable assignment belongs to another protocol.
     let assigned = if consumer {
         decode_assignment(&m.member_assignment).unwrap_or_default()
     } else {
@@ -149,8 +149,7 @@ fn member(m: DescribedGroupMember, consumer: bool) -> MemberDescription {
 }
 
 fn description(g: DescribedGroup, coordinator: &BrokerMetadata) -> Result<GroupDescription> {
-    // Since KIP-1043 an unknown group is an error; before, and for those who use it, it is a dead
-    // one.
+    // Since KIP-1043 an unknown group is an error. Report it as `Dead`, as older brokers do.
     let unknown = Code(g.error_code) == Code::GROUP_ID_NOT_FOUND;
     if !unknown {
         outcome(g.error_code, g.error_message)?;
@@ -238,7 +237,7 @@ pub(super) async fn offsets(
                 ))
                 .await;
             let response = response.map_err(|e| coordinator_error(&call.cluster, &group, e))?;
-            // Undecided offsets are waited for: the whole answer is asked for anew, as one picture.
+            // Retry the whole request for unstable offsets, to return a consistent snapshot.
             match response.iter().find_map(|o| o.error.clone().filter(|e| is_transient(e.code))) {
                 Some(e) => Err(coordinator_error(&call.cluster, &group, e)),
                 None => Ok(response),

@@ -1,4 +1,4 @@
-//! Members of a group that somebody else takes out of it.
+//! Removes members from a consumer group.
 
 use super::call::outcome;
 use super::groups::coordinator_error;
@@ -10,8 +10,7 @@ use wellhead_wire::messages::LeaveGroupRequest;
 use wellhead_wire::messages::leave_group_request::MemberIdentity;
 
 impl Admin {
-    /// Removes members from a group by their ids, as if each had left it. A member that lives joins
-    /// again.
+    /// Removes members from a group by member id. A member that is still running rejoins.
     pub fn remove_members(
         &self,
         group: &str,
@@ -26,7 +25,7 @@ impl Admin {
             let node = call.coordinator(&group).await?;
             let moved = |e| coordinator_error(&call.cluster, &group, e);
             let mut out = Vec::with_capacity(members.len());
-            // One by one: old brokers take no more.
+            // One request per member: old brokers accept no more.
             for id in members {
                 let make = |version: i16| {
                     let mut request = LeaveGroupRequest {

@@ -1,4 +1,4 @@
-//! What clients may take of each broker in a second.
+//! Admin calls for client quotas (KIP-546).
 
 use super::Admin;
 use super::call::{AdminCall, outcome};
@@ -11,21 +11,21 @@ use wellhead_wire::messages::{AlterClientQuotasRequest, DescribeClientQuotasRequ
 /// One quota of one entity.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Quota {
-    /// `user`, `client-id` or `ip`, each with a name, or None for all without one of their own.
+    /// `user`, `client-id` or `ip`, each with a name, or None for the default entity.
     pub entity: Vec<(String, Option<String>)>,
-    /// `producer_byte_rate`, `consumer_byte_rate`, `request_percentage`,
-    /// `controller_mutation_rate`; of addresses `connection_creation_rate`.
+    /// `producer_byte_rate`, `consumer_byte_rate`, `request_percentage` or
+    /// `controller_mutation_rate`; for an `ip`, `connection_creation_rate`.
     pub key: String,
     /// None removes it.
     pub value: Option<f64>,
 }
 
 impl Admin {
-    /// Every quota there is.
+    /// Lists all quotas.
     pub fn describe_quotas(&self, timeout: Duration) -> Result<Vec<Quota>> {
         self.run("describing quotas", timeout, describe)
     }
-    /// Sets and removes quotas; the outcomes are in their order.
+    /// Sets or removes quotas. Results are in request order.
     pub fn alter_quotas(&self, quotas: &[Quota], timeout: Duration) -> Result<Vec<Result<()>>> {
         let quotas = quotas.to_vec();
         self.run("altering quotas", timeout, |call| alter(call, quotas))

@@ -1,4 +1,4 @@
-//! Replicas that move between brokers, and brokers that go for good.
+//! Partition reassignment (KIP-455), quorum description and broker unregistration.
 
 use super::call::{AdminCall, match_results, outcome};
 use super::{Admin, reject_duplicates};
@@ -20,7 +20,7 @@ use wellhead_wire::messages::{
     UnregisterBrokerRequest,
 };
 
-/// A partition whose replicas move: those it has now, old and new, and which of them come and go.
+/// A reassignment in progress. `replicas` includes both `adding` and `removing`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Moving {
     pub partition: TopicPartition,
@@ -30,9 +30,8 @@ pub struct Moving {
 }
 
 impl Admin {
-    /// Has these partitions have their replicas on these brokers, the preferred leader first; None
-    /// takes a move under way back. It is begun when this returns; [`Self::moves`] tells what is
-    /// left.
+    /// Starts reassigning partitions to these replicas, preferred leader first. None cancels a
+    /// reassignment. Use [`Self::list_reassignments`] to follow the progress.
     pub fn reassign(
         &self,
         moves: &[(TopicPartition, Option<Vec<i32>>)],
@@ -60,12 +59,12 @@ impl Admin {
         let partitions: Vec<TopicPartition> = moves.iter().map(|m| m.0.clone()).collect();
         reject_duplicates("partition", &partitions)?;
         let moves: Arc<[_]> = moves.into();
-        self.run("moving replicas", timeout, |call| reassign(call, moves, factor_may_change))
+        self.run("reassigning partitions", timeout, |call| reassign(call, moves, factor_may_change))
     }
 
-    /// The partitions whose replicas move at the moment.
+    /// Lists the reassignments in progress.
     pub fn moves(&self, timeout: Duration) -> Result<Vec<Moving>> {
-        self.run("listing moves", timeout, |mut call| async move {
+        self.run("listing reassignments", timeout, |mut call| async move {
             call.retry(|call| async move {
                 call.ensure_brokers().await?;
                 let request = |_| ListPartitionReassignmentsRequest {
@@ -95,14 +94,14 @@ impl Admin {
         })
     }
 
-    /// The nodes that vote on the cluster's metadata: more than half of them must be up.
-    /// UNSUPPORTED_FEATURE from clusters of before Kafka 3.3.
+    /// The voters of the metadata quorum, of which a majority must be up. Fails with
+    /// `UNSUPPORTED_FEATURE` before Kafka 3.3.
     pub fn voters(&self, timeout: Duration) -> Result<Vec<i32>> {
         self.keepers(timeout).map(|(voters, _)| voters)
     }
-    /// The same, and the nodes that keep the metadata without a vote.
+    /// The node ids of the metadata quorum's voters and observers.
     pub fn keepers(&self, timeout: Duration) -> Result<(Vec<i32>, Vec<i32>)> {
-        self.run("asking who votes", timeout, |mut call| async move {
+        self.run("describing the quorum", timeout, |mut call| async move {
             call.retry(|call| async move {
                 let partition = describe_quorum(&call).await?;
                 let ids = |all: &[ReplicaState]| all.iter().map(|r| r.replica_id).collect();
@@ -112,9 +111,9 @@ impl Admin {
         })
     }
 
-    /// Takes out a broker that was stopped for good and holds nothing any more.
+    /// Unregisters a broker that is permanently stopped and has no replicas.
     pub fn unregister_broker(&self, id: i32, timeout: Duration) -> Result<()> {
-        self.run("taking out a broker", timeout, move |mut call| async move {
+        self.run("unregistering a broker", timeout, move |mut call| async move {
             call.retry(|call| async move {
                 call.ensure_brokers().await?;
                 let response = call
@@ -137,8 +136,9 @@ pub(super) async fn describe_quorum(call: &AdminCall) -> Result<QuorumState> {
         call.request(Target::Controller, |_| DescribeQuorumRequest { topics: vec![log] }).await?;
     outcome(response.error_code, response.error_message)?;
     let partition = response.topics.into_iter().flat_map(|t| t.partitions).next();
-    let partition = partition
-        .ok_or_else(|| Error::new(Code::BAD_MSG, "the answer says nothing of the metadata log"))?;
+    let partition = partition.ok_or_else(|| {
+        Error::new(Code::BAD_MSG, "the DescribeQuorum response lacks the metadata partition")
+    })?;
     outcome(partition.error_code, partition.error_message.clone())?;
     Ok(partition)
 }

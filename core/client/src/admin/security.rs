@@ -1,8 +1,7 @@
-//! Who may do what (ACLs, users' SCRAM credentials), and elections of leaders: what the controller
-//! answers about the cluster's keeping.
+//! Admin calls for ACLs, SCRAM credentials and leader elections.
 //!
-//! Kinds, operations and permissions are Kafka's numbers, as they are on the wire: a broker may
-//! know more of them than this client.
+//! Resource types, operations and permissions are Kafka's numeric ids, because a broker may know
+//! more of them than this client.
 
 use super::call::{AdminCall, match_results, outcome};
 use super::{Admin, Outcomes, reject_duplicates};
@@ -25,10 +24,10 @@ use wellhead_wire::messages::{
     DescribeUserScramCredentialsRequest, ElectLeadersRequest,
 };
 
-/// Of a new password (Kafka: 4096 to 16384).
+/// The PBKDF2 iteration count for new passwords (Kafka allows 4096 to 16384).
 const ITERATIONS: u32 = 8192;
 
-/// One permission: a principal may, or may not, do something with a resource.
+/// An ACL, which allows or denies a principal an operation on a resource.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Acl {
     /// 2 topic, 3 group, 4 cluster, 5 transactional id, ...
@@ -46,12 +45,12 @@ pub struct Acl {
     pub permission: i8,
 }
 
-/// Which permissions are meant; 1 in a number and None in a text match any.
+/// Selects ACLs. The id 1 and None match any value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AclFilter {
     pub resource_type: i8,
     pub name: Option<String>,
-    /// Also 2: those that apply to `name`, however they are written.
+    /// 2 (MATCH) selects all literal, wildcard and prefixed patterns that apply to `name`.
     pub pattern: i8,
     pub principal: Option<String>,
     pub host: Option<String>,
@@ -72,7 +71,7 @@ impl Default for AclFilter {
     }
 }
 
-/// What one filter deleted; `error` when it could not be applied, or not to all that it matches.
+/// The ACLs that one filter deleted. `error` is set if the deletion failed in whole or in part.
 #[derive(Clone, Debug, Default)]
 pub struct DeletedAcls {
     pub acls: Vec<Acl>,
@@ -89,7 +88,7 @@ pub struct ScramCredential {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ScramChange {
-    /// Sets a credential. `salted` is PBKDF2 of the password, so that this itself is never sent.
+    /// Sets a credential. `salted` is the PBKDF2 hash, so the password itself is never sent.
     Set {
         credential: ScramCredential,
         salt: Vec<u8>,
@@ -101,18 +100,17 @@ pub enum ScramChange {
 }
 
 impl Admin {
-    /// Adds permissions; the outcomes are in their order.
+    /// Creates ACLs. Results are in request order.
     pub fn create_acls(&self, acls: &[Acl], timeout: Duration) -> Result<Vec<Result<()>>> {
         let acls: Arc<[Acl]> = acls.into();
         self.run("creating ACLs", timeout, |call| create(call, acls))
     }
-    /// The permissions that match.
+    /// Lists the matching ACLs.
     pub fn describe_acls(&self, filter: &AclFilter, timeout: Duration) -> Result<Vec<Acl>> {
         let filter = filter.clone();
         self.run("describing ACLs", timeout, |call| describe(call, filter))
     }
-    /// Deletes the permissions that match any of the filters; the outcomes are in the filters'
-    /// order.
+    /// Deletes the ACLs that match any filter. Results are in request order.
     pub fn delete_acls(
         &self,
         filters: &[AclFilter],
@@ -121,7 +119,7 @@ impl Admin {
         let filters: Arc<[AclFilter]> = filters.into();
         self.run("deleting ACLs", timeout, |call| delete(call, filters))
     }
-    /// The SCRAM credentials of these users; None: of all that have some.
+    /// Describes the SCRAM credentials of these users, or of all with None.
     pub fn describe_scram(
         &self,
         users: Option<&[&str]>,
@@ -131,7 +129,7 @@ impl Admin {
         let users: Option<Vec<String>> = users.map(|u| u.iter().map(|u| (*u).to_owned()).collect());
         self.run("describing credentials", timeout, |call| describe_scram(call, users))
     }
-    /// Sets and deletes SCRAM credentials; the outcomes are by user.
+    /// Sets or deletes SCRAM credentials. Returns one result per user.
     pub fn alter_scram(
         &self,
         changes: &[(String, ScramChange)],
@@ -140,14 +138,17 @@ impl Admin {
         let changes: Arc<[_]> = changes.into();
         self.run("altering credentials", timeout, |call| alter_scram(call, changes))
     }
-    /// Makes a user, or changes his password: a credential of each mechanism, so that he can log in
-    /// by any. The password itself is not sent.
+    /// Creates a user or changes a password, for both SCRAM mechanisms. The password itself is not
+    /// sent.
     pub fn set_password(&self, user: &str, password: &str, timeout: Duration) -> Result<()> {
         let mut changes = Vec::new();
         for m in Mechanism::ALL {
             let mut salt = [0; 20];
             getrandom::fill(&mut salt).map_err(|e| {
-                Error::new(Code::FAIL, format!("the operating system gives no random bytes: {e}"))
+                Error::new(
+                    Code::FAIL,
+                    format!("cannot get random bytes from the operating system: {e}"),
+                )
             })?;
             let salted = m.salted(password, &salt, ITERATIONS);
             let credential = ScramCredential { mechanism: m.id(), iterations: ITERATIONS as i32 };
@@ -158,9 +159,9 @@ impl Admin {
         }
         self.alter_scram(&changes, timeout)?.into_iter().try_for_each(|(_, done)| done)
     }
-    /// Has the leaders of these partitions elected anew (None: of all that need it): the preferred
-    /// ones, or, `unclean`, any replica there is where none that has everything is left, which
-    /// loses records. `ELECTION_NOT_NEEDED` is an outcome, too.
+    /// Elects the preferred leaders of these partitions, or with None of all that need it.
+    /// `unclean` instead elects any live replica if no in-sync replica is left, which can lose
+    /// records. A partition's result may be `ELECTION_NOT_NEEDED`.
     pub fn elect_leaders(
         &self,
         unclean: bool,
@@ -345,8 +346,7 @@ async fn alter_scram(
     .await
 }
 
-/// ElectLeaders knows kinds of elections from this version on; before, each is that of preferred
-/// leaders.
+/// The first ElectLeaders version that supports unclean elections.
 const WITH_ELECTION_TYPE: i16 = 1;
 
 async fn elect(
@@ -371,7 +371,7 @@ async fn elect(
             let timeout_ms = call.remaining_ms();
             let request = |version| {
                 too_old = unclean && version < WITH_ELECTION_TYPE;
-                // Nobody is elected where the broker would misunderstand what is asked.
+                // Send no partitions to a broker that would run a preferred election instead.
                 let topic_partitions = if too_old { Some(Vec::new()) } else { by_topic };
                 ElectLeadersRequest {
                     election_type: i8::from(unclean && !too_old),
@@ -383,7 +383,8 @@ async fn elect(
             if too_old {
                 return Err(Error::new(
                     Code::UNSUPPORTED_FEATURE,
-                    "the broker knows no unclean elections: it takes version 0 of ElectLeaders",
+                    "the broker does not support unclean elections: it has only version 0 of \
+                     ElectLeaders",
                 ));
             }
             outcome(r.error_code, None)?;

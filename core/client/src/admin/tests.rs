@@ -1,5 +1,4 @@
-//! Each API against scripted brokers over the in-process transport: what is asked of whom, how
-//! outcomes are told, what is asked again.
+//! Tests the routing, results and retries of admin calls against scripted brokers.
 
 mod chunking;
 mod groups;

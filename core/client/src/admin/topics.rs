@@ -1,4 +1,4 @@
-//! Topics, partitions, records: what the controller and the leaders of partitions answer.
+//! Admin calls for topics, partitions and records.
 
 use super::call::{AdminCall, all_failed, concurrently, match_results, outcome, weighted_chunks};
 use super::{ListedOffset, NewTopic, OffsetSpec, Outcomes};
@@ -29,12 +29,10 @@ use wellhead_wire::messages::{
 /// DeleteTopics identifies topics by name or id from this version on.
 const DELETE_BY_STATE: i16 = 6;
 
-/// What a topic without a number of partitions is taken to have, when requests are filled: the
-/// broker's default is not known.
+/// The assumed partition count, for sizing requests, of a topic that uses the broker's default.
 const PARTITIONS_GUESSED: usize = 100;
 
-/// A topic as CreateTopics makes it: with as many partitions as one request may make. The rest is
-/// added.
+/// Caps the partition count at the limit of one request. `grow` adds the rest.
 fn creatable(t: &NewTopic) -> CreatableTopic {
     let (given, most) = (!t.assignment.is_empty(), first_partitions(t));
     let assignments = t.assignment.iter().take(most).zip(0..);
@@ -57,12 +55,12 @@ fn creatable(t: &NewTopic) -> CreatableTopic {
             .collect(),
     }
 }
-/// The controller writes a record for the topic, each setting and each partition, and takes no more
-/// than so many in one request.
+/// The controller limits the records per request, and writes one for the topic, each config and
+/// each partition.
 fn first_partitions(t: &NewTopic) -> usize {
     METADATA_RECORDS_PER_REQUEST_MAX.saturating_sub(1 + t.configs.len()).max(1)
 }
-/// How many partitions it is to have; None: the broker's default.
+/// The requested partition count, or None for the broker's default.
 fn total(t: &NewTopic) -> Option<usize> {
     if t.assignment.is_empty() {
         usize::try_from(t.partitions).ok()
@@ -118,8 +116,7 @@ pub(super) async fn create(
             }
         }
         let count = |t: &NewTopic, response: i32| {
-            // Older brokers do not tell how many partitions there are; then it is what was asked
-            // for, or at least one.
+            // Older brokers do not return the partition count.
             if response > 0 { response as usize } else { total(t).unwrap_or(1).max(1) }
         };
         let new = topics
@@ -135,8 +132,8 @@ pub(super) async fn create(
         .collect())
 }
 
-/// Adds partitions from `have` to `total`, as many at once as a request may make. `replicas` are
-/// those of all partitions, or none. An error comes with the number that there is.
+/// Adds partitions from `have` to `total` in steps that fit a request. `replicas` is empty or
+/// covers all partitions. An error includes the count reached.
 async fn grow(
     call: &mut AdminCall,
     name: &str,
@@ -163,7 +160,8 @@ async fn grow(
                     validate_only: false,
                 };
                 let r = call.request(Target::Controller, make).await?;
-                let left_out = Error::new(Code::BAD_MSG, "the broker left it out of its answer");
+                let left_out =
+                    Error::new(Code::BAD_MSG, "the topic is missing from the broker's response");
                 r.results
                     .into_iter()
                     .next()
@@ -250,8 +248,7 @@ pub(super) async fn add_partitions(
     topics: Arc<[MorePartitions]>,
     validate_only: bool,
 ) -> Result<Outcomes<()>> {
-    // How many are new is not known before; those that may be too many for one request are added in
-    // steps.
+    // The current counts are unknown, so any topic that might exceed one request grows in steps.
     let (small, large): (Vec<usize>, Vec<usize>) = (0..topics.len())
         .partition(|&i| validate_only || topics[i].1 <= METADATA_RECORDS_PER_REQUEST_MAX as i32);
     let weight = |at: usize| topics[small[at]].1.max(1) as usize;
@@ -315,10 +312,10 @@ async fn add_many(call: &mut AdminCall, (name, total, replicas): &MorePartitions
     let have = response.topics.iter().find(|t| *t.name == **name).map_or(0, |t| t.partitions.len());
     let total = *total as usize;
     if have == 0 || have >= total {
-        // Its error is the broker's to tell.
+        // Let the broker report the error.
         return grow(call, name, total.saturating_sub(1), total, &[]).await.map_err(|(_, e)| e);
     }
-    // Replicas are named for the new ones alone.
+    // `replicas` covers only the new partitions.
     let all: Vec<Vec<i32>> = if replicas.is_empty() {
         Vec::new()
     } else {
@@ -369,7 +366,7 @@ pub(super) async fn describe(
         .collect())
 }
 
-/// The first version of Metadata that tells what a client may do.
+/// The first Metadata version with authorized operations.
 const WITH_OPERATIONS: i16 = 8;
 
 pub(super) async fn operations(
@@ -389,7 +386,7 @@ pub(super) async fn operations(
                 };
                 let request = |version: i16| MetadataRequest {
                     topics: Some(topics.iter().map(topic).collect()),
-                    // Older ones cannot be told.
+                    // Older versions lack this field.
                     allow_auto_topic_creation: version < 4,
                     include_topic_authorized_operations: version >= WITH_OPERATIONS,
                     ..MetadataRequest::default()
@@ -406,7 +403,7 @@ pub(super) async fn operations(
     Ok(topics.iter().map(|t| (t.clone(), of.get(t).copied().unwrap_or(i32::MIN))).collect())
 }
 
-/// The leader of a partition as the metadata has it, which was just asked for.
+/// A partition's leader in the freshly updated cache.
 fn leader(call: &AdminCall, topic: &str, partition: i32) -> Result<i32> {
     match call.cluster.with_cache(|c| c.leader(topic, partition)) {
         Some(p) if p.leader >= 0 => Ok(p.leader),
@@ -423,7 +420,7 @@ fn leader(call: &AdminCall, topic: &str, partition: i32) -> Result<i32> {
     }
 }
 
-/// A broker that is no longer in the metadata may come back, or another becomes leader.
+/// A leader missing from the metadata is transient: it returns or is replaced.
 fn leader_error(e: Error) -> Error {
     if e.code == Code::UNKNOWN_BROKER {
         Error::new(Code::LEADER_NOT_AVAILABLE, e.message())
@@ -436,10 +433,10 @@ pub(super) async fn delete_records(
     mut call: AdminCall,
     before: Arc<[TopicPartitionOffset]>,
 ) -> Result<Vec<TopicPartitionOffset>> {
-    // Everything: up to the high watermark, which is -1 in this request.
+    // `OFFSET_END` (-1) means the high watermark in this request.
     if let Some(o) = before.iter().find(|o| o.offset < 0 && o.offset != OFFSET_END) {
         return Err(Error::invalid_arg(format!(
-            "{}: delete before an offset of 0 or more, or before the end, not {}",
+            "{}: the offset to delete before must be 0 or more, or OFFSET_END, not {}",
             o.tp(),
             o.offset
         )));

@@ -1,4 +1,4 @@
-//! The admin for programs of futures: each call of [`Admin`] that waits, awaited.
+//! Async versions of the blocking [`Admin`] calls.
 
 use crate::admin::{
     Acl, AclFilter, Admin, ClusterDescription, ConfigChange, ConfigEntry, ConfigResource,
@@ -9,7 +9,8 @@ use crate::types::{Metadata, TopicMetadata, TopicPartition, TopicPartitionOffset
 use std::time::Duration;
 use wellhead_base::{Error, Result};
 
-/// A shared handle. A call whose future is dropped goes on until its timeout, or until `close`.
+/// An async admin client. Clones share one client. Dropping a future does not cancel its call,
+/// which runs until its timeout or `close`.
 #[derive(Clone)]
 pub struct AsyncAdmin(Admin);
 
@@ -30,7 +31,7 @@ impl AsyncAdmin {
     pub fn close(&self) {
         self.0.close();
     }
-    /// The same admin, for calls that do not wait.
+    /// The underlying admin client, for non-blocking calls.
     pub fn sync(&self) -> &Admin {
         &self.0
     }

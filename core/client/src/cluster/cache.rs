@@ -1,4 +1,4 @@
-//! The metadata cache: who the brokers are, and who leads what.
+//! The client's cache of brokers, topics and partition leaders.
 
 use crate::types::{BrokerMetadata, TopicMetadata};
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -7,7 +7,7 @@ use wellhead_base::limits::CLUSTER_BROKERS_MAX;
 use wellhead_base::{Code, TopicId};
 use wellhead_net::Address;
 
-/// A topic as last told.
+/// The latest metadata of a topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct TopicInfo {
     pub name: Arc<str>,
@@ -33,13 +33,13 @@ pub(crate) struct MetadataCache {
     pub cluster_id: Option<String>,
     pub topics: HashMap<Arc<str>, Arc<TopicInfo>>,
     pub ids: HashMap<TopicId, Arc<str>>,
-    /// Grows with each answer taken in.
+    /// Incremented by each update.
     pub version: u64,
 }
 
 impl MetadataCache {
-    /// How a broker is reached that an answer from `from` named. An embedded broker that is alone
-    /// is reached the way we came, whatever address it tells to the outside.
+    /// The address of a broker listed in a response from `from`. A single embedded broker is always
+    /// reached in process, whatever it advertises.
     pub fn address_of(from: &Address, host: &str, port: i32, alone: bool) -> Option<Address> {
         if alone && matches!(from, Address::Embedded(_)) {
             return Some(from.clone());
@@ -63,7 +63,7 @@ impl MetadataCache {
         if cluster_id.is_some() {
             self.cluster_id = cluster_id;
         }
-        // A broker that is starting may answer without any; then what was known stays.
+        // A starting broker may return an empty list.
         if !brokers.is_empty() {
             self.brokers = brokers
                 .iter()
@@ -77,7 +77,7 @@ impl MetadataCache {
         }
     }
 
-    /// As `learn_brokers`, of a broker that may be behind: whom it does not know stays.
+    /// Like `update_brokers` for a possibly stale response: it removes no broker.
     pub fn merge_stale_brokers(
         &mut self,
         from: &Address,
@@ -91,7 +91,7 @@ impl MetadataCache {
         self.brokers.extend(known.into_iter().take(room));
     }
 
-    /// A broker named outside of metadata, as a coordinator is.
+    /// Adds a broker from another response, such as FindCoordinator.
     pub fn add_node(&mut self, from: &Address, id: i32, host: &str, port: i32) {
         if id >= 0
             && !self.brokers.contains_key(&id)
@@ -102,8 +102,8 @@ impl MetadataCache {
         }
     }
 
-    /// `asked`: the topics asked for; what of them is not in the answer is forgotten. None: all
-    /// were asked for.
+    /// Updates topics. If all topics were requested (None), those missing from the response are
+    /// removed.
     pub fn update_topics(
         &mut self,
         requested: Option<&[&str]>,
@@ -112,7 +112,7 @@ impl MetadataCache {
     ) {
         self.version += 1;
         if requested.is_none() {
-            // A consumer with a pattern comes here each second, with every topic of the cluster.
+            // A pattern subscription runs this every second, with all topics.
             let names: HashSet<&str> = response.iter().map(|t| &*t.name).collect();
             self.topics.retain(|name, _| names.contains(&**name));
         }
@@ -136,11 +136,11 @@ impl MetadataCache {
                 && let Some(b) = &before
                 && !b.partitions.is_empty()
             {
-                // A passing trouble (leaders not elected) does not take away what is known.
+                // Keep the cached partitions during a transient error, such as a leader election.
                 continue;
             }
             if !t.id.is_zero() {
-                // Who tells of fewer has not heard yet that the topic has grown.
+                // A response with fewer partitions is stale.
                 let known = before.iter().filter(|_| error.is_ok()).flat_map(|b| &b.partitions);
                 partitions.extend(known.skip(partitions.len()));
                 self.ids.insert(t.id, t.name.clone());
@@ -151,8 +151,8 @@ impl MetadataCache {
         }
     }
 
-    /// As `learn_topics`, of a broker that may be behind: what it says against a topic that is
-    /// known does not count.
+    /// Like `update_topics` for a possibly stale response: entries that contradict the cache are
+    /// ignored.
     pub fn merge_stale_topics(&mut self, response: &[TopicMetadata], now_ms: i64) {
         let agrees = |t: &&TopicMetadata| {
             let known = self.topics.get(&t.name).filter(|known| known.error.is_ok());
@@ -162,7 +162,8 @@ impl MetadataCache {
         self.update_topics(Some(&[]), &response, now_ms);
     }
 
-    /// A leader told by an answer to produce or fetch (KIP-951). Gives whether it was news.
+    /// Applies a leader hint from a Produce or Fetch response (KIP-951). Returns whether it was
+    /// new.
     pub fn update_leader(&mut self, topic: &str, partition: i32, leader: i32, epoch: i32) -> bool {
         let Some(info) = self.topics.get(topic) else { return false };
         let Some(p) = usize::try_from(partition).ok().and_then(|i| info.partitions.get(i)) else {
@@ -184,7 +185,7 @@ impl MetadataCache {
     pub fn address(&self, node: i32) -> Option<Address> {
         self.brokers.get(&node).map(|b| b.0.clone())
     }
-    /// The node with this address; -1 where no metadata named it.
+    /// The id of the node at this address; -1 if unknown.
     pub fn node_at(&self, address: &Address) -> i32 {
         self.brokers.iter().find(|(_, b)| b.0 == *address).map_or(-1, |(id, _)| *id)
     }

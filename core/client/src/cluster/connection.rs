@@ -1,4 +1,4 @@
-//! One connection with what its broker can do.
+//! A broker connection: version negotiation, authentication and client-side throttling.
 
 use super::Cluster;
 use crate::stats::{BrokerCounters, ClientInstance};
@@ -15,11 +15,10 @@ use wellhead_wire::headers::{decode_response, encode_request};
 use wellhead_wire::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use wellhead_wire::{Api, ApiKey, Request};
 
-/// The newest ApiVersions that we speak; a broker that does not know it answers in version 0, with
-/// what it knows.
+/// Our highest ApiVersions version. An older broker responds in version 0 with its own range.
 const API_VERSIONS: i16 = 4;
 
-/// What the broker serves: key, lowest and highest version, by key.
+/// The broker's supported APIs as (key, lowest version, highest version), sorted by key.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct BrokerApiVersions(Vec<(i16, i16, i16)>);
 
@@ -40,12 +39,12 @@ impl BrokerApiVersions {
             Err(Error::new(Code::UNSUPPORTED_FEATURE, format!("the broker {what} {}", api.name)))
         };
         let Ok(i) = self.0.binary_search_by_key(&key, |v| v.0) else {
-            return lacking("does not serve".into());
+            return lacking("does not support".into());
         };
         let (_, low, high) = self.0[i];
         let newest = api.max.min(high).min(max);
         if newest < low.max(api.clients_from) {
-            lacking(format!("serves only versions {low} to {high} of"))
+            lacking(format!("supports only versions {low} to {high} of"))
         } else {
             Ok(newest)
         }
@@ -59,21 +58,21 @@ pub(crate) struct BrokerConnection {
     pub address: Address,
     pub counters: Arc<BrokerCounters>,
     identity: ClientInstance,
-    /// It has not said who it is, and was answered nothing yet but what the broker serves.
+    /// SASL is not configured, and no request after ApiVersions has succeeded yet.
     may_need_sasl: AtomicBool,
-    /// The broker reads no further request of this connection before (KIP-219).
+    /// The broker does not read from this connection until then (KIP-219).
     muted_until: Mutex<Option<Instant>>,
-    /// When to log in again, where logins end.
+    /// When to re-authenticate, if the session expires.
     reauth_due: Mutex<Option<Instant>>,
 }
 
-/// When the next login is due after one that is good for `lifetime` (KIP-368).
+/// When to renew a session of this lifetime (KIP-368).
 fn reauth_due(lifetime: Duration) -> Instant {
     Instant::now() + lifetime.mul_f64(0.85)
 }
 
-/// Whether a broker answers at once and makes the client wait afterwards: the first version of each
-/// API in which it does. Before, it has waited itself.
+/// Whether the client must apply the throttle time (KIP-219). In older versions the broker delays
+/// the response.
 fn client_should_throttle(api: ApiKey, version: i16) -> bool {
     let first = match api {
         ApiKey::Fetch => 8,
@@ -101,7 +100,7 @@ fn client_should_throttle(api: ApiKey, version: i16) -> bool {
         | ApiKey::AddOffsetsToTxn
         | ApiKey::EndTxn
         | ApiKey::TxnOffsetCommit => 1,
-        // Those that came later never did otherwise, or tell of no quota.
+        // Newer APIs always work this way, or have no throttle time.
         _ => 0,
     };
     version >= first
@@ -114,7 +113,7 @@ impl Drop for BrokerConnection {
 }
 
 impl BrokerConnection {
-    /// Connects and asks what the broker serves.
+    /// Connects, negotiates versions and authenticates.
     pub async fn connect(
         address: &Address,
         cluster: &Cluster,
@@ -147,8 +146,8 @@ impl BrokerConnection {
                 let refused =
                     bytes.get(4..6) == Some(&Code::UNSUPPORTED_VERSION.get().to_be_bytes()[..]);
                 if refused && version > 0 {
-                    // Kafka says in version 0 what it knows; others answer in a form of their own,
-                    // then the next lower ones are tried.
+                    // Kafka returns its range in version 0. Other brokers use their own format;
+                    // then try lower versions.
                     let response = decode_response::<ApiVersionsResponse>(&bytes, 0).ok();
                     let known = response.and_then(|(_, r)| {
                         BrokerApiVersions::of(&r).newest::<ApiVersionsRequest>(version - 1).ok()
@@ -164,7 +163,7 @@ impl BrokerConnection {
                 if let Some(k) =
                     r.api_keys.iter().find(|k| k.min_version < 0 || k.min_version > k.max_version)
                 {
-                    // It would be believed for as long as the connection lasts.
+                    // An invalid range would otherwise be used for the connection's lifetime.
                     return Err(bad(format!(
                         "versions {} to {} of API {}",
                         k.min_version, k.max_version, k.api_key
@@ -205,12 +204,12 @@ impl BrokerConnection {
         })
     }
 
-    /// In how long the next login is due; None: this one does not end.
+    /// The time until re-authentication, or None if the session does not expire.
     pub fn reauth_due(&self) -> Option<Duration> {
         self.reauth_due.lock().map(|due| due.saturating_duration_since(Instant::now()))
     }
-    /// Logs in again on the same connection when that is due, once all that is under way is
-    /// answered. An error: the broker may know this client no more.
+    /// Waits for in-flight requests, then re-authenticates. After an error the connection is
+    /// unusable.
     pub async fn reauthenticate_if_due(&self, cluster: &Cluster) -> Result<(), NetError> {
         const POLL_INTERVAL: Duration = Duration::from_millis(2);
         let Some(sasl) =
@@ -228,11 +227,11 @@ impl BrokerConnection {
             .await
             .map_err(|_| NetError::Timeout)??;
         *self.reauth_due.lock() = lifetime.map(reauth_due);
-        tracing::debug!(broker = %self.address, "logged in again");
+        tracing::debug!(broker = %self.address, "re-authenticated");
         Ok(())
     }
 
-    /// Takes in what an answer says of quotas.
+    /// Applies a response's throttle time.
     pub fn throttled(&self, api: i16, version: i16, ms: i32) {
         if ms > 0 && ApiKey::from_i16(api).is_some_and(|api| client_should_throttle(api, version)) {
             let until = Instant::now() + Duration::from_millis(ms as u64).min(THROTTLE_MAX);
@@ -242,7 +241,7 @@ impl BrokerConnection {
             self.identity.throttled(&self.address, ms);
         }
     }
-    /// How long the broker wants to be left alone on this connection.
+    /// The remaining throttle time.
     pub fn muted(&self) -> Duration {
         let mut until = self.muted_until.lock();
         let left = until.map_or(Duration::ZERO, |t| t.saturating_duration_since(Instant::now()));
@@ -251,7 +250,6 @@ impl BrokerConnection {
         }
         left
     }
-    /// Ends when the broker reads the next request.
     pub async fn wait_unthrottled(&self) {
         let left = self.muted();
         if !left.is_zero() {
@@ -259,8 +257,7 @@ impl BrokerConnection {
         }
     }
 
-    /// Queues a request here and now, and counts it and its answer. The connection says what
-    /// `parts` are.
+    /// Queues a request immediately and records its statistics. See `Connection::call` for `parts`.
     pub fn call(
         &self,
         parts: Vec<Bytes>,
@@ -276,7 +273,7 @@ impl BrokerConnection {
             answer
         }
     }
-    /// As `call`, for a request that has no answer.
+    /// Like `call`, for a request without a response.
     pub fn send_one_way(&self, parts: Vec<Bytes>) -> Result<(), NetError> {
         self.sent(&parts);
         self.conn.send_one_way(parts)
@@ -286,8 +283,7 @@ impl BrokerConnection {
             .sent(parts.first().map_or(&[], |p| &p[..]), parts.iter().map(Bytes::len).sum())
     }
 
-    /// Waits for an answer. No answer in time ends the connection: what comes later would hold up
-    /// what is asked next.
+    /// A timeout closes the connection, because the late response would block subsequent requests.
     pub async fn await_response(
         &self,
         timeout: Duration,
@@ -302,8 +298,8 @@ impl BrokerConnection {
                 Err(Error::new(
                     Code::TRANSPORT,
                     format!(
-                        "{}: the connection was closed at its first question: the broker may want a \
-                     login (security.protocol=sasl_plaintext or sasl_ssl)",
+                        "{}: the connection closed at the first request: the broker may \
+                         require authentication (security.protocol=sasl_plaintext or sasl_ssl)",
                         self.address
                     ),
                 ))
@@ -315,16 +311,16 @@ impl BrokerConnection {
                 self.conn.close();
                 Err(Error::new(
                     Code::TIMED_OUT,
-                    format!("{}: no answer within {} ms", self.address, timeout.as_millis()),
+                    format!("{}: no response within {} ms", self.address, timeout.as_millis()),
                 ))
             }
         }
     }
 
-    /// An answer that cannot be read: the connection ends.
+    /// Closes the connection after a malformed response.
     pub fn decode_failed(&self, what: &str, e: &wellhead_wire::DecodeError) -> Error {
         self.conn.close();
         self.counters.decode_failed();
-        Error::new(Code::BAD_MSG, format!("{}: unreadable answer to {what}: {e}", self.address))
+        Error::new(Code::BAD_MSG, format!("{}: malformed response to {what}: {e}", self.address))
     }
 }

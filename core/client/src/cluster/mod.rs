@@ -1,15 +1,11 @@
-//! What a client knows of its cluster, and how it asks: bootstrap, one connection per broker and
-//! class of requests, version negotiation, the metadata cache, coordinators. Shared by producer,
-//! consumer and admin.
-//!
-//! Does not own: how a broker is reached (`reach`), which one is asked when any may answer
-//! (`turns`), which request to send when, and what to retry (the callers).
+//! Request routing for all client types (Kafka's `NetworkClient` and `Metadata`): bootstrap, the
+//! metadata cache and coordinator lookup. `pool` holds the connections, and `rotation` picks a
+//! broker when any will do. Callers decide what to retry.
 //!
 //! Invariants:
-//! - A version is one that both sides know, and the newest such.
-//! - A leader of an older epoch never replaces one of a newer epoch of the same topic id, and the
-//!   partitions of one topic id never become fewer.
-//! - An answer that is `unsure` takes no broker or topic away, and replaces no topic.
+//! - Requests use the highest version that both sides support.
+//! - For one topic id, leader epochs and the partition count never decrease.
+//! - A response that `may_be_stale` removes no broker or topic, and replaces no topic.
 
 mod cache;
 mod cluster_id;
@@ -49,7 +45,7 @@ use wellhead_wire::messages::metadata_request::MetadataRequestTopic;
 use wellhead_wire::messages::{FindCoordinatorRequest, MetadataRequest, MetadataResponse};
 use wellhead_wire::{Request, Response};
 
-/// Who is to answer.
+/// The destination of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Target {
     /// Any broker; bootstrap addresses while none is known.
@@ -58,26 +54,25 @@ pub(crate) enum Target {
     Controller,
 }
 
-/// After so long without an answer of a coordinator the others are asked whether it still is one.
+/// After this long without a response, the client checks whether the coordinator has changed.
 const COORDINATOR_RECHECK_INTERVAL: Duration = Duration::from_secs(3);
 
-/// Requests that may keep a connection waiting have one of their own, so that none waits behind
-/// another: a broker may answer the requests of one connection one after the other.
+/// Each class has its own connection to a broker, which avoids head-of-line blocking.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum RequestClass {
     Control,
     Produce,
     Fetch,
-    /// Fetches that must not wait behind a fetch that waits for data.
+    /// Fetches that must not wait for a pending long poll.
     ImmediateFetch,
     /// Heartbeat, OffsetCommit, OffsetFetch, LeaveGroup.
     Group,
-    /// JoinGroup and SyncGroup, which wait for other members: commits and the goodbye must not wait
-    /// behind them.
+    /// JoinGroup and SyncGroup wait for other members, and must not block commits or LeaveGroup.
     Join,
 }
 
-pub(crate) const NO_BOOTSTRAP: &str = "bootstrap.servers is not set: no broker to begin with";
+pub(crate) const NO_BOOTSTRAP: &str =
+    "bootstrap.servers is not set: there is no broker to connect to";
 
 /// A boxed future.
 pub(crate) type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -97,12 +92,11 @@ pub(crate) struct Cluster {
     changed: watch::Sender<u64>,
     closed: watch::Sender<bool>,
     fork_generation: ForkGeneration,
-    /// Whom its tasks speak for.
     pub log_context: Speaker,
 }
 
 impl Cluster {
-    /// Starts the runtime if need be; connects to nobody yet.
+    /// Starts the runtime if needed. Does not connect.
     pub fn new(cfg: ClusterConfig) -> Result<Arc<Cluster>> {
         let handle = wellhead_net::runtime()?;
         Ok(Arc::new(Cluster {
@@ -122,13 +116,12 @@ impl Cluster {
         }))
     }
 
-    /// Fails in a child of a fork: the tasks of this client run in the parent alone. Costs next to
-    /// nothing.
+    /// Fails in a forked child, where this client's tasks do not run. Costs one atomic load.
     pub fn check_not_forked(&self) -> Result<()> {
         Ok(wellhead_net::check_not_forked(self.fork_generation)?)
     }
 
-    /// Runs a task of this client; what it has to say is said in the client's name.
+    /// Spawns a task in this client's log context.
     pub fn spawn<T: Send + 'static>(
         &self,
         work: impl Future<Output = T> + Send + 'static,
@@ -136,10 +129,8 @@ impl Cluster {
         self.handle.spawn(self.log_context.scope(work))
     }
 
-    /// Runs `work` on the runtime and blocks this thread for its end, which is an error `TIMED_OUT`
-    /// after `timeout`. May be called from anywhere but a task of the runtime itself. Closing the
-    /// cluster ends it with DESTROY, however long it may take: a thread must not wait for an answer
-    /// that nobody fetches any more.
+    /// Runs `work` on the runtime and blocks until it completes, or fails with `TIMED_OUT`. Closing
+    /// the client interrupts it with `DESTROY`. Must not be called from a task of that runtime.
     pub fn block_on<T: Send + 'static>(
         &self,
         timeout: Duration,
@@ -165,8 +156,7 @@ impl Cluster {
         rx.recv().unwrap_or_else(|_| Err(Error::new(Code::DESTROY, "the runtime has stopped")))
     }
 
-    /// Runs a call that blocks on a thread made for that, so that who awaits it holds none. It goes
-    /// on when nobody awaits it any more.
+    /// Runs a blocking call on the thread pool. Dropping the future does not stop it.
     pub async fn spawn_blocking<T: Send + 'static>(
         &self,
         call: impl FnOnce() -> T + Send + 'static,
@@ -175,7 +165,7 @@ impl Cluster {
         wellhead_net::runtime::spawn_blocking_on(&self.handle, call).await
     }
 
-    /// Closes every connection; what is under way fails with TRANSPORT.
+    /// Closes all connections. In-flight requests fail with `TRANSPORT`.
     pub fn close(&self) {
         self.closed.send_replace(true);
         self.pool.close();
@@ -206,9 +196,8 @@ impl Cluster {
 
     // --- requests ---
 
-    /// Sends one request and gives its answer, in the newest version that both sides know. One
-    /// attempt; a failure of the transport is TRANSPORT or RESOLVE, no answer in time TIMED_OUT, an
-    /// API that the broker lacks UNSUPPORTED_FEATURE.
+    /// Sends one request, without retries. Fails with `TRANSPORT`, `RESOLVE`, `TIMED_OUT`, or
+    /// `UNSUPPORTED_FEATURE` if the broker lacks the API.
     pub async fn call<R: Request>(
         &self,
         target: Target,
@@ -236,8 +225,8 @@ impl Cluster {
         self.call_on(&connection, version, timeout, &make(version)).await
     }
 
-    /// Asks any broker what all of them know, in one attempt. Who keeps silent is not waited for
-    /// alone: the next one is asked beside it.
+    /// Sends a request to any broker. If that one is unresponsive, a hedged request goes to the
+    /// next.
     pub async fn call_any<R: Request>(
         &self,
         timeout: Duration,
@@ -295,15 +284,15 @@ impl Cluster {
         Ok((version, response))
     }
 
-    /// Ends, with what is to be said, when the cluster goes on without this broker. For who waits
-    /// for its answer: one that stands still or is cut off closes no connection.
+    /// Completes with an error once `node` has left the cluster. Race it with a request: a frozen
+    /// or partitioned broker does not close its connections.
     pub fn broker_departed(&self, node: i32) -> BoxFuture<'_, Error> {
         Box::pin(async move {
             loop {
                 tokio::time::sleep(UNRESPONSIVE_AFTER).await;
                 let response = self.metadata_once(Some(&[]), false, self.cfg.request_timeout).await;
                 if response.is_ok() && self.broker(node).is_none() {
-                    let reason = format!("broker {node} gave no answer, and has left the cluster");
+                    let reason = format!("broker {node} did not respond and has left the cluster");
                     return Error::new(Code::TRANSPORT, reason);
                 }
             }
@@ -312,8 +301,8 @@ impl Cluster {
 
     // --- metadata ---
 
-    /// Asks any broker about topics (None: all), updates the cache and gives the answer. `create`:
-    /// a topic that does not exist may be made. Tries again until `timeout`.
+    /// Fetches metadata for `topics` (None: all) and updates the cache. Retries until `timeout`.
+    /// `create` allows automatic topic creation.
     pub async fn metadata(
         &self,
         topics: Option<&[&str]>,
@@ -336,15 +325,14 @@ impl Cluster {
                 Ok(m) => return Ok(m),
                 Err(e) => {
                     failures += 1;
-                    // That the last try was still under way at the end says less than why others
-                    // failed.
+                    // An earlier security error is more useful than the last attempt's timeout.
                     let e =
                         if e.code == Code::TIMED_OUT { refused.clone().unwrap_or(e) } else { e };
                     refused = Some(e.clone())
                         .filter(|e| matches!(e.code, Code::AUTHENTICATION | Code::SSL));
                     let pause = self.cfg.retry_backoff.after(failures) as i64;
-                    // A user who was just made may not be known everywhere yet, and a broker that
-                    // starts may end a handshake. What such an error asks for it names.
+                    // Retry security errors briefly: a new user may not have propagated yet, and a
+                    // starting broker may abort a handshake.
                     let misconfigured = match e.code {
                         Code::AUTHENTICATION => failures > 1,
                         _ => failures > 3 && e.message().contains("security.protocol"),
@@ -362,9 +350,8 @@ impl Cluster {
         }
     }
 
-    /// A client without bootstrap.servers fails a question with the code that librdkafka gives for
-    /// it, so that programs that know this code go on as they did there; but at once, and with a
-    /// text that says why.
+    /// Without bootstrap.servers a call fails at once. This gives it librdkafka's error code, for
+    /// compatibility.
     pub fn without_bootstrap(&self, e: Error, code: Code) -> Error {
         if e.code == Code::INVALID_ARG && self.cfg.bootstrap.is_empty() {
             Error::new(code, e.message())
@@ -373,11 +360,10 @@ impl Cluster {
         }
     }
 
-    /// A question that no broker was reached for in time fails as it does with librdkafka: the way
-    /// to the brokers is what is wrong.
+    /// Turns a timeout without any broker connection into `TRANSPORT`, as librdkafka does.
     pub fn map_unreachable(&self, e: Error) -> Error {
         let reached = e.code != Code::TIMED_OUT || !self.pool.connected_addresses().is_empty();
-        if reached { e } else { Error::new(Code::TRANSPORT, "no broker has answered in time") }
+        if reached { e } else { Error::new(Code::TRANSPORT, "no broker responded in time") }
     }
 
     fn counters(&self, address: &Address) -> Arc<BrokerCounters> {
@@ -427,7 +413,7 @@ impl Cluster {
         let (connection, response) = self.call_any(timeout, request).await?;
         if response.brokers.len() > CLUSTER_BROKERS_MAX {
             let message = format!(
-                "{}: a cluster of {} brokers; at most {CLUSTER_BROKERS_MAX} are believed",
+                "{}: the metadata lists {} brokers; the limit is {CLUSTER_BROKERS_MAX}",
                 connection.address,
                 response.brokers.len()
             );
@@ -446,8 +432,8 @@ impl Cluster {
         Ok(self.apply_metadata(&connection, topics, response))
     }
 
-    /// Where `first` is `unsure`: the answer of another broker that is not, if one comes soon
-    /// enough for `first` to be given within `left` otherwise.
+    /// If `first` may be stale, tries other brokers for a current response. Leaves enough of `left`
+    /// to fall back to `first`.
     async fn replace_stale_metadata(
         &self,
         from: &BrokerConnection,
@@ -474,7 +460,7 @@ impl Cluster {
         tokio::time::timeout(UNRESPONSIVE_AFTER.min(left / 2), found).await.ok()?
     }
 
-    /// Takes an answer into the cache.
+    /// Updates the cache from a response.
     fn apply_metadata(
         &self,
         connection: &BrokerConnection,
@@ -549,7 +535,7 @@ impl Cluster {
         }
     }
 
-    /// A leader that an answer named; gives whether it was news.
+    /// Applies a leader hint. Returns whether it was new.
     pub fn update_leader(&self, topic: &str, partition: i32, leader: i32, epoch: i32) -> bool {
         let mut cache = self.cache.lock();
         let changed = cache.update_leader(topic, partition, leader, epoch);
@@ -563,7 +549,7 @@ impl Cluster {
 
     // --- coordinators ---
 
-    /// The broker that coordinates `group`; asked for when not known. One attempt.
+    /// The coordinator of `group`, from the cache or from one lookup.
     pub async fn coordinator(&self, group: &str, timeout: Duration) -> Result<i32> {
         if let Some(&n) = self.coordinators.lock().get(group) {
             return Ok(n);
@@ -572,8 +558,8 @@ impl Cluster {
     }
     async fn find_coordinator(&self, group: &str, timeout: Duration) -> Result<i32> {
         if self.cache.lock().addresses().is_empty() {
-            // The brokers are learned first, so that the coordinator has an address whatever way we
-            // came.
+            // Fetch the broker list first, so that the coordinator's address suits the transport in
+            // use.
             self.metadata_once(Some(&[]), false, timeout).await?;
         }
         let request = |version| {
@@ -602,8 +588,8 @@ impl Cluster {
         self.coordinators.lock().insert(group.to_owned(), node);
         Ok(node)
     }
-    /// An answer of the group's coordinator, waited for as long as it is that: one that stands
-    /// still or is cut off cannot say that another has its place.
+    /// Awaits a response while `node` remains the group's coordinator. A frozen or partitioned
+    /// coordinator cannot report its own failover.
     pub async fn while_coordinator<T>(
         &self,
         group: &str,
@@ -621,7 +607,7 @@ impl Cluster {
             tokio::select! {
                 outcome = &mut answer => return outcome,
                 found = self.find_coordinator(group, timeout) => if found.is_ok_and(|n| n != node) {
-                    tracing::debug!(group, node, "another broker coordinates");
+                    tracing::debug!(group, node, "the group coordinator has changed");
                     return Err(Error::code(Code::NOT_COORDINATOR));
                 }
             }
@@ -637,8 +623,8 @@ impl Cluster {
     }
 }
 
-/// Whether an answer may be old news. One of several brokers that knows no controller is cut off
-/// from the others, or the cluster has none; only another broker can tell which.
+/// A cluster member that reports no controller is either partitioned, or the cluster has none. Only
+/// another broker can show which.
 pub(crate) fn may_be_stale(controller: i32, brokers: usize) -> bool {
     controller < 0 && brokers > 1
 }
@@ -648,8 +634,7 @@ pub(crate) fn error_of(code: i16) -> Option<Error> {
     (code != 0).then(|| Error::code(Code(code)))
 }
 
-/// Everything on the way to a broker is TRANSPORT, except what the user can mend: a name that does
-/// not resolve, a fork.
+/// Maps network errors to `TRANSPORT`, except those that the user can fix.
 fn transport_code(e: &NetError) -> Code {
     match e {
         NetError::Resolve { .. } => Code::RESOLVE,
@@ -661,19 +646,15 @@ fn transport_code(e: &NetError) -> Code {
 }
 
 impl Cluster {
-    /// What this client logs in with from the next connection on, if it logs in by a password.
+    /// Sets the SASL PLAIN or SCRAM credentials for future connections.
     pub fn set_credentials(&self, user: &str, password: &str) {
         if let Some(login) = &self.cfg.sasl {
             login.set_credentials(user, password);
         }
     }
     pub fn set_token(&self, token: Token) -> Result<()> {
-        let no = || {
-            Error::new(
-                Code::STATE,
-                "sasl.mechanisms of this client is not OAUTHBEARER: it shows no token",
-            )
-        };
+        let no =
+            || Error::new(Code::STATE, "cannot set a token: sasl.mechanisms is not OAUTHBEARER");
         self.cfg.sasl.as_ref().ok_or_else(no)?.set_token(token)?.then_some(()).ok_or_else(no)
     }
 }

@@ -1,11 +1,10 @@
-//! How a client reaches its brokers: one connection for each address and class of requests, when an
-//! address is tried again, who is told of those that cannot be reached.
+//! The connection pool: one connection per address and request class, with reconnect backoff and
+//! error reporting.
 //!
 //! Invariants:
-//! - An address that could not be reached is tried again only after its pause, whoever asks and
-//!   whatever for.
-//! - Nobody waits for an address that its broker has left, nor for the pause of one that somebody
-//!   else has reached meanwhile or that the cluster names again.
+//! - An address's backoff applies to all callers and request classes.
+//! - A caller stops waiting when the broker changes address, another caller connects, or the
+//!   address reappears in the metadata.
 
 use super::rotation::BrokerRotation;
 use super::{BrokerConnection, Cluster, NO_BOOTSTRAP, RequestClass, Target, transport_code};
@@ -20,23 +19,21 @@ use tokio::sync::watch;
 use wellhead_base::{Code, Error, Result};
 use wellhead_net::{Address, NetError};
 
-/// While no broker can be reached at all, each address is tried this often at least, whatever
-/// reconnect.backoff.max.ms allows: a cluster that is back is found within a second, also where it
-/// came back at another of its addresses.
+/// Caps `reconnect.backoff.max.ms` while all brokers are down, so that a recovered cluster is found
+/// within a second, at any of its addresses.
 const OUTAGE_BACKOFF_MAX_MS: u64 = 1000;
 
-/// A broker that says nothing for so long beyond what it was asked to wait may have been replaced,
-/// and cannot say so: it is stopped, or its cable is cut. Others are asked then; it is waited for
-/// as before.
+/// A broker whose response is this late may be frozen or partitioned. The client then checks with
+/// other brokers for a failover, while it keeps waiting.
 pub(crate) const UNRESPONSIVE_AFTER: Duration = Duration::from_secs(1);
 
-/// The connection of one broker and class. The lock is asynchronous because connecting happens
-/// under it, so that those who ask meanwhile wait for the one attempt.
+/// The connection for one address and class. The async lock is held while connecting, so concurrent
+/// callers share one attempt.
 #[derive(Default)]
 struct Slot(tokio::sync::Mutex<Option<Arc<BrokerConnection>>>);
 
 impl Slot {
-    /// Whether its connection stands; one that is being made does not yet.
+    /// False while connecting.
     fn is_connected(&self) -> bool {
         self.0
             .try_lock()
@@ -44,7 +41,7 @@ impl Slot {
     }
 }
 
-/// An address that could not be reached.
+/// The backoff state of an unreachable address.
 struct ReconnectBackoff {
     failures: u32,
     since_ms: i64,
@@ -56,14 +53,13 @@ struct ReconnectBackoff {
 pub(super) struct ConnectionPool {
     slots: Mutex<HashMap<(Address, RequestClass), Arc<Slot>>>,
     backoffs: Mutex<HashMap<Address, ReconnectBackoff>>,
-    /// Counts connections that were made, for those who wait out a pause.
+    /// Wakes callers in backoff when a connection succeeds.
     connected: watch::Sender<u64>,
     rotation: Mutex<BrokerRotation>,
     errors: ErrorReporter,
 }
 
-/// Who is told of brokers that cannot be reached. Each is told once, until it was reached again;
-/// and once that none can be.
+/// Reports each unreachable broker, and `ALL_BROKERS_DOWN`, once per outage.
 #[derive(Default)]
 struct ErrorReporter {
     listener: OnceLock<Listener>,
@@ -87,7 +83,6 @@ impl ConnectionPool {
             }
         }
     }
-    /// The addresses with a connection.
     pub fn connected_addresses(&self) -> HashSet<Address> {
         self.slots
             .lock()
@@ -102,8 +97,7 @@ impl ConnectionPool {
     }
 
     fn on_connected(&self, address: &Address) {
-        // After an outage the others are tried at once as well: what their pauses were made from is
-        // over.
+        // The outage is over, so retry the other addresses at once too.
         let mut backoffs = self.backoffs.lock();
         if backoffs.remove(address).is_some() {
             backoffs.clear();
@@ -114,7 +108,7 @@ impl ConnectionPool {
         reported.all = false;
         reported.addresses.remove(address);
     }
-    /// The cluster names these, and did not before: who was away is back.
+    /// Called for addresses that have reappeared in the metadata.
     pub fn clear_backoff(&self, addresses: &[Address]) {
         let mut backoffs = self.backoffs.lock();
         let before = backoffs.len();
@@ -139,8 +133,8 @@ impl ConnectionPool {
             ReconnectBackoff { failures, since_ms: now_ms, until_ms, error: reason.clone() };
         backoffs.insert(address.clone(), pause);
     }
-    /// How many milliseconds the address is left alone from now on, and why. An outage also
-    /// shortens a pause that began before it.
+    /// The remaining backoff in milliseconds, and its cause. A total outage also shortens earlier
+    /// backoffs.
     fn remaining_backoff(&self, address: &Address, now_ms: i64) -> Option<(u64, NetError)> {
         let (since_ms, mut until_ms, reason) =
             self.backoffs.lock().get(address).map(|p| (p.since_ms, p.until_ms, p.error.clone()))?;
@@ -153,9 +147,8 @@ impl ConnectionPool {
 }
 
 impl Cluster {
-    /// Tells `listener`, from a task of the runtime, of each broker that cannot be reached
-    /// (TRANSPORT, RESOLVE) and that none can be (ALL_BROKERS_DOWN). It must not block. The first
-    /// one stays.
+    /// Sets the listener for `TRANSPORT`, `RESOLVE` and `ALL_BROKERS_DOWN`. It runs on the runtime
+    /// and must not block. Only the first listener is kept.
     pub fn on_connection_error(&self, listener: impl Fn(Error) + Send + Sync + 'static) {
         let _ = self.pool.errors.listener.set(Box::new(listener));
     }
@@ -172,9 +165,7 @@ impl Cluster {
             listener(error());
         }
     }
-    /// Sees to it that whoever listens for troubles hears of them although nothing is asked: a
-    /// broker is asked for at the beginning, and whenever a connection has ended, until one
-    /// answers.
+    /// Keeps one connection open, so that even an idle client reports connection errors.
     pub fn probe(self: &Arc<Self>) {
         let cluster = self.clone();
         self.spawn(async move {
@@ -201,14 +192,14 @@ impl Cluster {
                     drop(connection);
                     ended.await;
                 }
-                Err(e) => tracing::debug!(error = %e, "gone again"),
+                Err(e) => tracing::debug!(error = %e, "connection probe failed"),
             }
             tokio::time::sleep(Duration::from_millis(self.cfg.reconnect_backoff.after(1))).await;
         }
     }
 
-    /// Ends when no broker could be reached for `long`: who only wants to say goodbye need not wait
-    /// for one.
+    /// Completes once no broker has been connected for `long`, so that a closing client can stop
+    /// waiting.
     pub async fn outage(&self, long: Duration) {
         const POLL_INTERVAL: Duration = Duration::from_millis(50);
         let mut missing = Duration::ZERO;
@@ -222,34 +213,34 @@ impl Cluster {
         }
     }
 
-    /// Others are asked before this broker, for a while.
+    /// Temporarily prefers other brokers.
     fn deprioritize(&self, address: &Address) {
         if self.pool.rotation.lock().mark_unresponsive(address, self.now_ms()) {
             tracing::debug!(
                 broker = %address,
-                "no answer for {} ms: others are asked first",
+                "no response for {} ms: preferring other brokers",
                 UNRESPONSIVE_AFTER.as_millis()
             );
         }
     }
 
-    /// This broker leaves a question open for longer than a `SILENCE`.
+    /// Called when a response is later than `UNRESPONSIVE_AFTER`.
     pub fn mark_unresponsive(&self, node: i32) {
         if let Some(address) = self.with_cache(|c| c.address(node)) {
             self.deprioritize(&address);
         }
     }
 
-    /// After a `SILENCE`: a connection to a broker that is none of `asked`, which kept it. None
-    /// where there is no other.
+    /// Waits for `UNRESPONSIVE_AFTER`, then connects to a broker that was not tried yet, if there
+    /// is one.
     pub async fn hedge_connection(&self, requested: &[Address]) -> Option<Arc<BrokerConnection>> {
         tokio::time::sleep(UNRESPONSIVE_AFTER).await;
         requested.iter().for_each(|a| self.deprioritize(a));
         self.any_connection(RequestClass::Control, requested).await.ok()
     }
 
-    /// What `ask` gets first from the next few of these brokers, all asked at once. One whose pause
-    /// is not over is left out.
+    /// Queries the next few brokers concurrently and returns the first result. Skips those in
+    /// backoff.
     pub(super) async fn first_among<T, F: Future<Output = Option<T>>>(
         &self,
         brokers: Vec<Address>,
@@ -268,8 +259,7 @@ impl Cluster {
         None
     }
 
-    /// The connection of a broker, made if need be. An attempt that is not due yet is waited for
-    /// when `patient`, else it is the error of the last attempt.
+    /// Returns or opens a connection. During backoff it either waits or returns the last error.
     async fn connect_to(
         &self,
         address: &Address,
@@ -290,13 +280,12 @@ impl Cluster {
                         broker = %address,
                         ?class,
                         error = %e,
-                        "logs in on another connection"
+                        "re-authentication failed; reconnecting"
                     );
                 }
             }
         }
-        // One that stood and broke is tried once again at once: a connection that was made has left
-        // no pause.
+        // A previously working connection has no backoff, so the first reconnect is immediate.
         *current = None;
         let mut made = self.pool.connected.subscribe();
         while let Some((left, reason)) = self.pool.remaining_backoff(address, self.now_ms()) {
@@ -332,8 +321,7 @@ impl Cluster {
         }
     }
 
-    /// The connection of node `n`; None when no metadata names it. One that moves to another
-    /// address meanwhile is followed.
+    /// Connects to node `n` and follows address changes. None if it is not in the metadata.
     async fn connect_to_node(
         &self,
         n: i32,
@@ -357,7 +345,7 @@ impl Cluster {
         }
     }
 
-    /// A connection to who is to answer.
+    /// Returns or opens a connection to `target`.
     pub async fn connection(
         &self,
         target: Target,
@@ -400,9 +388,8 @@ impl Cluster {
         }
     }
 
-    /// The first broker that answers and is none of `but`. The next one is tried when one fails,
-    /// and also when it only takes long: an address that swallows packets must not hold up the
-    /// others.
+    /// Connects to any broker that is not excluded. Attempts are staggered, so that an address that
+    /// drops packets does not delay the others.
     async fn any_connection(
         &self,
         class: RequestClass,
@@ -438,7 +425,7 @@ impl Cluster {
     }
 }
 
-/// The first of these to end, and its place among them.
+/// The index and output of the first future to complete.
 pub(super) async fn first_of<F: Future>(all: &mut [Pin<Box<F>>]) -> (usize, F::Output) {
     poll_fn(|cx| {
         let done = all.iter_mut().enumerate().find_map(|(i, f)| match f.as_mut().poll(cx) {

@@ -1,24 +1,23 @@
-//! Whose turn it is when any broker may answer. Pure: the time is an argument.
+//! Round-robin broker selection, for requests that any broker can handle.
 //!
-//! A broker that is cut off from its cluster goes on answering, with what was true before. So no
-//! broker keeps the first place: they take turns, and whoever was put behind the others comes back
-//! by itself.
+//! A partitioned broker keeps returning stale metadata, so no broker stays first. Unresponsive
+//! brokers move to the end of the order for a limited time.
 
 use std::collections::HashMap;
 use wellhead_net::Address;
 
-/// So long a broker that kept silent stands behind the others, unless it does so again.
+/// How long an unresponsive broker stays at the end of the order.
 const DEPRIORITIZE_MS: i64 = 5_000;
 
 #[derive(Default)]
 pub(super) struct BrokerRotation {
     turn: usize,
-    /// Who left a question open, and until when that counts.
+    /// Unresponsive brokers, and when their penalty expires.
     unresponsive: HashMap<Address, i64>,
 }
 
 impl BrokerRotation {
-    /// Gives whether that is news.
+    /// Returns whether the broker was considered responsive until now.
     pub fn mark_unresponsive(&mut self, address: &Address, now_ms: i64) -> bool {
         let before =
             self.unresponsive.insert(address.clone(), now_ms.saturating_add(DEPRIORITIZE_MS));
@@ -29,8 +28,8 @@ impl BrokerRotation {
         self.unresponsive.remove(address);
     }
 
-    /// Whom to try, from the first to the last: the `known` brokers, each time from the next one
-    /// on, then what else `bootstrap` has.
+    /// The order to try: the `known` brokers, rotated on each call, then the remaining `bootstrap`
+    /// addresses.
     pub fn next(
         &mut self,
         mut known: Vec<Address>,

@@ -1,4 +1,4 @@
-//! What the cluster adds to the figures of a client: brokers, leaders, the age of metadata, quotas.
+//! The statistics that all client types share: brokers, leaders, metadata age and throttling.
 
 use super::Cluster;
 use crate::stats::{BrokerStats, Stats, Throttled, TopicStats};
@@ -8,7 +8,7 @@ use std::time::Duration;
 use wellhead_net::Address;
 
 impl Cluster {
-    /// A client's own figures, with what is known here.
+    /// Completes a client's statistics.
     pub fn stats(&self, mut own: Stats) -> Stats {
         let now_ms = self.now_ms();
         let mut topics: HashMap<Arc<str>, TopicStats> =
@@ -40,7 +40,7 @@ impl Cluster {
         }
     }
 
-    /// What brokers told of quotas since the last call. Does not block.
+    /// The throttling events since the last call. Does not block.
     pub fn take_throttled(&self) -> Vec<Throttled> {
         let quotas = self.cfg.identity.take_quotas();
         if quotas.is_empty() {
@@ -54,7 +54,7 @@ impl Cluster {
         })
     }
 
-    /// What went over the wire to each broker that was ever reached, by address.
+    /// The traffic to each broker that was ever connected, sorted by address.
     fn broker_stats(&self) -> Vec<BrokerStats> {
         let open = self.pool.connected_addresses();
         let counters: Vec<_> =

@@ -1,5 +1,4 @@
-//! What a consumer does beside fetching and its group: keeps its metadata fresh, finds the places
-//! of new partitions, commits in intervals.
+//! The consumer's background tasks: metadata refresh, offset lookup and auto-commit.
 
 use super::Event;
 use super::cursor::{FetchPosition, OffsetLookup};
@@ -14,20 +13,17 @@ use std::sync::Arc;
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
 
-/// A topic or partition that is read and not there is asked for this often, at least.
+/// The refresh interval while a topic or partition is missing.
 const MISSING_TOPIC_REFRESH: Duration = Duration::from_secs(1);
-/// The member that shares a group's partitions looks this often, at least, whether there are more
-/// of them.
+/// How often the group leader checks for new partitions, at least.
 const GROUP_LEADER_REFRESH: Duration = Duration::from_secs(5);
-/// Metadata is not asked for more often than this, however many ask.
-/// While something that is read has no leader: nobody tells when it has one.
+/// The refresh interval while a partition has no leader. Brokers do not announce elections.
 const LEADERLESS_REFRESH: Duration = Duration::from_millis(250);
 const METADATA_PAUSE: Duration = Duration::from_millis(20);
 /// How long one automatic commit may take before the next is due anyway.
 const AUTO_COMMIT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Tries until it succeeds, fails for good, or `timeout` is over; then the last error is given. The
-/// pauses grow.
+/// Retries with backoff until success, a permanent error or `timeout`. Returns the last error.
 pub(super) async fn with_retries<T, F: Future<Output = Result<T, (Error, bool)>>>(
     cluster: &Cluster,
     timeout: Duration,
@@ -57,23 +53,23 @@ pub(super) async fn with_retries<T, F: Future<Output = Result<T, (Error, bool)>>
 pub(super) async fn run(inner: Arc<Inner>) {
     if let Some(method) = &inner.cfg.offset_store_method {
         tracing::warn!(
-            "offset.store.method={method} changes nothing: offsets are committed to the group, and \
-             no file is read or written"
+            "offset.store.method={method} has no effect: offsets are committed to the group, \
+             not to a file"
         );
     }
     tokio::join!(metadata(&inner), resolve_positions(&inner), commits(&inner));
 }
 
-/// What this consumer reads, or would if it were there.
+/// The topics and partitions that the consumer needs metadata for.
 struct Interests {
     topics: Vec<String>,
     /// Those it subscribed by name.
     subscribed: Vec<String>,
     assigned: Vec<TopicPartition>,
     patterns: bool,
-    /// Something of it is not there.
+    /// A topic or partition does not exist.
     missing: bool,
-    /// Something assigned has no leader, or none that is known.
+    /// An assigned partition has no known leader.
     leaderless: bool,
 }
 
@@ -110,7 +106,7 @@ fn interests(inner: &Inner) -> Interests {
     }
 }
 
-/// How long metadata may be left as it is, when nobody asks for news.
+/// The interval of periodic metadata refreshes.
 fn refresh_every(inner: &Inner, i: &Interests) -> Duration {
     let usual = inner.cluster.cfg.metadata_refresh;
     match usual {
@@ -126,7 +122,7 @@ async fn metadata(inner: &Arc<Inner>) {
     let mut failures = 0;
     let mut requested = tokio::time::Instant::now();
     loop {
-        // What it reads, and whether it shares partitions out, may change at any time.
+        // The subscription and the group leadership may change at any time.
         let due = requested + refresh_every(inner, &interests(inner));
         let wanted = tokio::select! {
             () = inner.metadata_wanted.notified() => true,
@@ -165,7 +161,7 @@ async fn metadata(inner: &Arc<Inner>) {
                         )
                     })
                     .collect();
-                // What a pattern matches comes and goes.
+                // Topics that match a pattern may disappear without an error.
                 let assigned = if now.patterns { &[][..] } else { &now.assigned };
                 for e in
                     missing.update(&now.subscribed, assigned, |topic| shown.get(topic).copied())
@@ -187,7 +183,7 @@ async fn metadata(inner: &Arc<Inner>) {
     }
 }
 
-/// Finds where partitions begin that do not say so by a number.
+/// Resolves logical start offsets, such as earliest or committed.
 async fn resolve_positions(inner: &Arc<Inner>) {
     let mut tick = inner.tick.subscribe();
     loop {
@@ -225,7 +221,7 @@ async fn find(inner: &Arc<Inner>, lookups: Vec<(TopicPartition, u64, OffsetLooku
     }
 }
 
-/// Looks for a place again after a while. What waiting does not cure is told, once.
+/// Schedules another lookup. A permanent error is reported once.
 fn retry_lookup(inner: &Inner, tp: &TopicPartition, version: u64, e: Error) {
     let pause = inner.cluster.retry_backoff().after(1) as i64;
     if lock(inner).lookup_failed(tp, version, e, inner.cluster.now_ms(), pause) {
@@ -292,7 +288,7 @@ async fn find_committed(inner: &Arc<Inner>, lookups: &[(TopicPartition, u64, Off
     }
 }
 
-/// The reset policy as a place.
+/// The position that `auto.offset.reset` selects.
 fn reset(cfg: &ConsumerConfig) -> FetchPosition {
     match cfg.reset {
         OffsetReset::Earliest => FetchPosition::Lookup(OffsetLookup::Earliest),

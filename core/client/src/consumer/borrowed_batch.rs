@@ -1,26 +1,25 @@
-//! Records lent to a reader who takes them one by one: taking one is an atomic step on a counter
-//! and needs no lock of the consumer.
+//! Batches leased to a reader, which takes records with an atomic counter instead of the consumer's
+//! lock.
 //!
-//! Invariant: each record is either taken by the reader or handed back to the consumer, whoever
-//! comes first. The consumer ends the loan before it looks at a position or changes one, so that a
-//! commit has exactly what was taken, and a record that was given to another member of the group is
-//! never taken afterwards.
+//! Each record is either taken by the reader or returned to the consumer. The consumer ends the
+//! lease before it reads or changes a position. So a commit covers exactly the taken records, and
+//! no record is taken after its partition is revoked.
 
 use super::records::RecordSet;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// The loan is over. What is below it counts records: a set has fewer, as each takes some bytes of
-/// less than 4 GiB.
+/// Marks an ended lease. The lower bits suffice for the count: a buffer is below 4 GiB, and a
+/// record takes several bytes.
 const ENDED: u32 = 1 << 31;
 
-/// How many records of a loan were taken.
+/// The number of records taken from a borrowed batch.
 #[derive(Debug, Default)]
 pub(super) struct TakenCounter(AtomicU32);
 
 impl TakenCounter {
-    /// Ends the loan: the count stands from here on.
+    /// Ends the lease and freezes the count.
     pub fn end(&self) {
         self.0.fetch_or(ENDED, Ordering::AcqRel);
     }
@@ -29,8 +28,8 @@ impl TakenCounter {
     }
 }
 
-/// Records of one partition to be taken in order. They are the consumer's again when it is asked
-/// for more, and when it gives up or moves the partition.
+/// Records of one partition, borrowed from a consumer and taken in order. The lease ends at the
+/// next poll, seek or revocation, and untaken records return to the consumer.
 #[derive(Debug)]
 pub struct Loan {
     records: Arc<RecordSet>,
@@ -41,21 +40,20 @@ impl Loan {
     pub(super) fn new(records: RecordSet, taken: Arc<TakenCounter>) -> Self {
         Self { records: Arc::new(records), taken }
     }
-    /// In `counter`: the loan is over, and nothing more may be taken.
+    /// The bit of [`Self::counter`] that is set when the lease has ended.
     pub const ENDED: u32 = ENDED;
 
-    /// Where it is counted how many were taken, for a reader beyond a border that cannot call
-    /// `take` for each record: it goes from n to n + 1 by compare-and-swap, as long as `ENDED` is
-    /// not set and there are more than n records.
+    /// The count of taken records, for FFI readers that cannot call `take` per record. Advance it
+    /// from n to n + 1 by compare-and-swap, while `ENDED` is clear and n is below the record count.
     pub fn counter(&self) -> &AtomicU32 {
         &self.taken.0
     }
-    /// All that was lent, also what may not be taken any more.
+    /// All records of the batch, including those that can no longer be taken.
     pub fn records(&self) -> &Arc<RecordSet> {
         &self.records
     }
-    /// Takes the next records, at most `max`: indexes into `records`. An empty range: none is left,
-    /// or the loan is over.
+    /// Takes up to `max` records and returns their indexes in [`Self::records`]. The range is empty
+    /// if none remain or the lease has ended.
     #[inline]
     pub fn take(&self, max: usize) -> Range<usize> {
         let mut taken = self.taken.0.load(Ordering::Relaxed);

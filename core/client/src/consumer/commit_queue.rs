@@ -1,10 +1,8 @@
-//! Commits that wait for their turn. Pure.
+//! The queue of pending offset commits.
 //!
-//! Invariants:
-//! - An older one never overtakes a newer.
-//! - Those that nobody waits for go out together. Of each partition the last that was asked for
-//!   counts, and each commit still has an outcome of its own: a program that commits message by
-//!   message would wait at its end for as many answers as it read records.
+//! Commits are sent in order. Consecutive asynchronous commits are coalesced, with the last offset
+//! of each partition, and each still gets its own result. Otherwise an application that commits
+//! every record would wait for one round trip per record when it closes.
 
 use crate::types::{TopicPartition, TopicPartitionOffset};
 use std::collections::{HashMap, VecDeque};
@@ -15,9 +13,9 @@ pub(super) type CommitResult = Result<Vec<TopicPartitionOffset>>;
 pub(super) struct PendingCommit {
     pub offsets: Vec<TopicPartitionOffset>,
     pub deadline: tokio::time::Instant,
-    /// None: the outcome is an event.
+    /// None for an asynchronous commit, whose result is an event.
     pub reply: Option<tokio::sync::oneshot::Sender<CommitResult>>,
-    /// What the state said when it was begun.
+    /// From `ConsumerState::commit_begins`.
     pub ticket: u64,
 }
 
@@ -28,7 +26,7 @@ impl CommitQueue {
     pub fn push(&mut self, pending: PendingCommit) {
         self.0.push_back(pending);
     }
-    /// Those whose turn it is.
+    /// Removes the commits for the next request.
     pub fn next(&mut self) -> Vec<PendingCommit> {
         let Some(first) = self.0.pop_front() else { return Vec::new() };
         let ticket = first.ticket;
@@ -38,7 +36,7 @@ impl CommitQueue {
     }
 }
 
-/// What one request says for all of them.
+/// Merges commits, keeping the last offset of each partition.
 pub(super) fn coalesce(pending: &[PendingCommit]) -> Vec<TopicPartitionOffset> {
     let mut indexes: HashMap<TopicPartition, usize> = HashMap::new();
     let mut out: Vec<TopicPartitionOffset> = Vec::new();
@@ -54,13 +52,13 @@ pub(super) fn coalesce(pending: &[PendingCommit]) -> Vec<TopicPartitionOffset> {
     out
 }
 
-/// The refusals in the outcome of what went out together.
+/// The per-partition errors of a coalesced commit.
 pub(super) fn partition_errors(outcome: &CommitResult) -> HashMap<TopicPartition, Error> {
     let rows = outcome.iter().flatten();
     rows.filter_map(|r| Some((r.tp(), r.error.clone()?))).collect()
 }
 
-/// The share that one of them has in the outcome.
+/// One commit's part of the coalesced result.
 pub(super) fn result_for(
     outcome: &CommitResult,
     refused: &HashMap<TopicPartition, Error>,

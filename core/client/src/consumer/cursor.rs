@@ -1,22 +1,21 @@
-//! Where one partition stands: what is asked for next, what was handed out, stored and committed,
-//! and what holds it back. Pure.
+//! The state of one assigned partition (Kafka's `TopicPartitionState`): its fetch position and its
+//! delivered, stored and committed offsets.
 //!
-//! Invariant: `next` is the first offset that the application neither got nor passed. Whatever
-//! outdates what was fetched (`go_back`) makes the partition go on there, so that nothing is
-//! skipped; `version` changes with it, and what was fetched before is dropped.
+//! `next` is the first offset that was neither delivered nor skipped. `rewind` resumes fetching
+//! there, so no record is lost. It also changes `version`, which invalidates prefetched data.
 
 use super::epoch_history::EpochHistory;
 use crate::types::{OFFSET_BEGINNING, OFFSET_END, OFFSET_INVALID, OFFSET_STORED, OFFSET_TAIL_BASE};
 use wellhead_base::{Code, Error, Result, TopicId};
 
-/// How a partition without a place finds one.
+/// How to find a partition's start offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum OffsetLookup {
     Earliest,
     Latest,
-    /// So many before the end.
+    /// This many records before the end.
     Tail(i64),
-    /// What the group committed, else auto.offset.reset.
+    /// The committed offset, or else `auto.offset.reset`.
     Committed,
 }
 
@@ -25,26 +24,26 @@ pub(crate) enum OffsetLookup {
 pub(crate) enum FetchPosition {
     At(i64),
     Lookup(OffsetLookup),
-    /// auto.offset.reset=error found none: stays until a seek.
+    /// No offset, with `auto.offset.reset=error`. Needs a seek.
     Unset,
 }
 
 /// Offset, epoch and metadata that the next commit takes.
 pub(crate) type StoredOffset = (i64, i32, Option<String>);
 
-/// The longest pause between two attempts to read what cannot be read.
+/// The maximum backoff for a halted partition.
 const HALT_BACKOFF_MAX_MS: i64 = 30_000;
-/// Brokers are asked in turn for so long before a topic that was taken for deleted is read again.
+/// How long brokers must keep returning a supposedly deleted topic id before it is accepted.
 pub(super) const STALE_TOPIC_ID_MS: i64 = 10_000;
 
-/// A replica that the leader has named for this reader, which asks the leader again after a while.
+/// A read replica chosen by the leader (KIP-392), and when that choice expires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct PreferredReplica {
     pub node: i32,
     pub until_ms: i64,
 }
 
-/// Why a partition does not go on. It was told.
+/// A persistent error that stops a partition and has been reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Halt {
     pub at: i64,
@@ -56,60 +55,55 @@ pub(super) struct Halt {
 #[derive(Debug)]
 pub(crate) struct Cursor {
     pub version: u64,
-    /// Where it was to begin, as the assignment said it.
+    /// The start offset given in the assignment.
     pub assigned_offset: i64,
-    /// The topic that `place` is of; zero before it was fetched, and where the broker has no ids.
+    /// The topic that the position refers to. Zero before the first fetch, or if the broker has no
+    /// ids.
     pub topic_id: TopicId,
-    /// The one before it under the same name: a broker that is behind may still tell it.
+    /// The previous id under this name, which a stale broker may still return.
     pub former_id: TopicId,
-    /// Since when the cache has had that one without a break.
+    /// Since when the cache has continuously had `former_id`.
     former_since_ms: Option<i64>,
     pub fetch_position: FetchPosition,
-    /// The leader epochs of the records before `place`.
+    /// The leader epochs of the records before the fetch position.
     pub epochs: EpochHistory,
-    /// The newest leader epoch whose log is known to have them.
+    /// The latest leader epoch in which the position was validated.
     pub validated_epoch: i32,
-    /// The leader epoch that a broker did not take: with a newer one it is asked without a pause.
+    /// The leader epoch that a broker rejected. A newer one ends the backoff.
     pub rejected_epoch: Option<i32>,
     pub preferred_replica: Option<PreferredReplica>,
-    /// Until then the leader is not told where this reader is, as the replica it named could not
-    /// serve.
+    /// Until then, fetches omit `client.rack`, because the preferred replica failed.
     pub hide_rack_until_ms: i64,
-    /// The first offset that the application neither got nor passed; OFFSET_INVALID as long as the
-    /// place is to be found.
+    /// The first offset neither delivered nor skipped; `OFFSET_INVALID` during a lookup.
     pub next: i64,
-    /// One past the last record given out; OFFSET_INVALID before the first.
+    /// One past the last delivered record; `OFFSET_INVALID` before the first.
     pub position: i64,
-    /// Of the last record given out.
+    /// The epoch of the last delivered record.
     pub leader_epoch: i32,
     pub stored: Option<StoredOffset>,
     pub committed: i64,
-    /// Commits of it that have no outcome yet: what is committed is not known before.
+    /// While this is nonzero, `committed` may be outdated.
     pub commits_in_flight: u32,
-    /// The offset that the last of them asks for.
     pub last_commit_offset: i64,
-    /// The application wants nothing of it at the moment.
     pub paused: bool,
-    /// A new subscription gives it up: it is the group's, which may give it again.
+    /// A subscription change released it. The group may assign it again.
     pub unsubscribed: bool,
-    /// It is being given back to the group.
     pub revoking: bool,
-    /// And its last commit has gone out: what is done later is the next owner's.
+    /// During a revocation: later progress is not committed.
     pub final_commit_sent: bool,
     pub low: i64,
     pub high: i64,
     pub last_stable: i64,
-    /// The end that is queued, or was given out last.
+    /// The offset of the last EOF event that was queued or delivered.
     pub eof_at: i64,
     pub eof_delivered: i64,
-    /// What waits of it, as the batches' headers say.
+    /// Prefetched records, according to the batch headers.
     pub queued_records: usize,
     pub queued_bytes: usize,
-    /// Not 0: enough is queued, and the sources are woken when fewer records than this are. That is
-    /// half of what is enough, so that they fetch several times in a row instead of once for each
-    /// wake-up.
+    /// Nonzero under backpressure: fetching resumes below this record count. It is half the limit,
+    /// so that each wakeup allows several fetches.
     pub resumes_below: usize,
-    /// Records given out since it was assigned, and bytes that were fetched.
+    /// Records delivered and bytes fetched since the assignment.
     pub delivered: u64,
     pub received: u64,
     /// Not fetched or looked up before this time, after an error.
@@ -157,7 +151,7 @@ impl Cursor {
         }
     }
 
-    /// Whether what is stored is still to be committed, for all that is known.
+    /// Whether the stored offset may differ from the committed one.
     pub fn needs_commit(&self) -> bool {
         !self.final_commit_sent
             && self
@@ -166,12 +160,12 @@ impl Cursor {
                 .is_some_and(|s| s.0 != self.committed || self.commits_in_flight > 0)
     }
 
-    /// Whether it is fetched and given out.
+    /// Whether records are fetched and delivered.
     pub fn is_fetchable(&self) -> bool {
         !(self.paused || self.unsubscribed || self.revoking)
     }
 
-    /// What was fetched of it is void; it goes on behind what the application got.
+    /// Invalidates prefetched data, and resumes after the last delivered record.
     pub fn rewind(&mut self, version: u64) {
         self.version = version;
         self.eof_at = self.eof_delivered;
@@ -181,7 +175,7 @@ impl Cursor {
         }
     }
 
-    /// Goes on at a place that was asked for or found; nothing is known of the records before it.
+    /// Moves to a new position and clears the epoch history.
     pub fn reset_to(&mut self, position: FetchPosition) {
         self.fetch_position = position;
         (self.epochs, self.validated_epoch) = (EpochHistory::default(), -1);
@@ -189,8 +183,7 @@ impl Cursor {
         self.retry_at_ms = 0;
     }
 
-    /// Waiting does not cure what is at this place. Gives whether that is news; the next attempt is
-    /// put off.
+    /// Records a persistent error and backs off. Returns whether the error is new.
     pub fn record_halt(
         &mut self,
         at: i64,
@@ -207,20 +200,18 @@ impl Cursor {
         attempts == 0
     }
 
-    /// Whether this is the id of the topic before the present one.
     pub fn is_former_topic_id(&self, topic_id: TopicId) -> bool {
         !topic_id.is_zero() && topic_id == self.former_id
     }
-    /// The cache has this id: gives whether that is taken for the word of a broker that is behind.
-    /// Ids have no order, so the present one may be the old one: what all brokers say for long is
-    /// believed.
+    /// Whether the cached id should be ignored as stale. Ids are unordered, so the current one may
+    /// be the old one: an id that persists is eventually accepted.
     pub fn is_stale_topic_id(&mut self, topic_id: TopicId, now_ms: i64) -> bool {
         let since_ms = self.former_since_ms.unwrap_or(now_ms);
         self.former_since_ms = self.is_former_topic_id(topic_id).then_some(since_ms);
         self.former_since_ms.is_some() && now_ms - since_ms < STALE_TOPIC_ID_MS
     }
 
-    /// Begins anew in a topic that was made anew under its name.
+    /// Restarts from the beginning of a recreated topic.
     pub fn reset_for_new_topic(&mut self, version: u64, topic_id: TopicId) {
         let Self {
             assigned_offset,
@@ -256,7 +247,7 @@ pub(super) fn position_of(offset: i64) -> FetchPosition {
     }
 }
 
-/// Refuses an offset that means nothing.
+/// Rejects negative offsets other than the `OFFSET_*` constants.
 pub(crate) fn check_offset(offset: i64) -> Result<()> {
     match offset {
         0..
@@ -266,7 +257,7 @@ pub(crate) fn check_offset(offset: i64) -> Result<()> {
         | OFFSET_INVALID
         | ..=OFFSET_TAIL_BASE => Ok(()),
         _ => Err(Error::invalid_arg(format!(
-            "{offset} is neither an offset nor one of the special offsets"
+            "invalid offset {offset}: use 0 or more, or one of the special offsets"
         ))),
     }
 }

@@ -1,23 +1,22 @@
-//! Records on their way to another process. Owns: writing a set as whole batches, which
-//! `RecordSet::from_batches` reads there.
+//! Encodes a record set for another process, which decodes it with `RecordSet::from_batches`.
 
 use super::records::RecordSet;
 use crate::types::TimestampType;
 use wellhead_base::{Code, Error, Result};
 use wellhead_record::{BatchBuilder, BuilderOptions, TimestampType as Stamps};
 
-/// A batch ends once it has this much.
+/// The target batch size.
 const PACKED_BATCH_BYTES: usize = 16 << 20;
 
 impl RecordSet {
     /// These records as whole batches (magic 2), with their offsets, times and headers.
     pub fn to_batches(&self) -> Result<Vec<u8>> {
         let failed = |e: wellhead_record::BatchError| {
-            Error::new(Code::FAIL, format!("these records fit into no batch: {e}"))
+            Error::new(Code::FAIL, format!("cannot encode the records as a batch: {e}"))
         };
         let (mut out, mut batch): (_, Option<BatchBuilder>) = (Vec::new(), None);
         for r in self.iter() {
-            // Times that the broker gave are the batch's, not each record's.
+            // `LogAppendTime` is stored per batch, not per record.
             let appended = r.timestamp_type == TimestampType::LogAppendTime;
             let fits = |b: &BatchBuilder| {
                 let o = b.options();

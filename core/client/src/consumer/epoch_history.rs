@@ -1,23 +1,21 @@
-//! Which leader epochs the records before a position were written in, as far as this reader saw
-//! them: the proof that a new leader's log still has what was read (KIP-320). Pure.
+//! The leader epochs of fetched records, for detecting log truncation (KIP-320).
 //!
-//! Invariant: epochs and offsets both rise, and no entry lies behind the place that is fetched
-//! next.
+//! Epochs and offsets both increase, and no entry is past the fetch position.
 
-/// Epochs that are remembered; with fewer the place where logs part is only found later.
+/// A shorter history only makes the divergence offset less precise.
 const EPOCHS_MAX: usize = 16;
 
-/// Leader epochs, each with the first offset that is known to be of it.
+/// Leader epochs, each with its first known offset.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct EpochHistory(Vec<(i32, i64)>);
 
 impl EpochHistory {
-    /// Of a position that somebody noted with the epoch of the record before it; -1: not known.
+    /// `epoch` is that of the record before `offset`, or -1 if unknown.
     pub fn from_position(offset: i64, epoch: i32) -> Self {
         if offset > 0 && epoch >= 0 { Self(vec![(epoch, offset - 1)]) } else { Self::default() }
     }
 
-    /// Records from `from` on are of this epoch; -1 from brokers that do not say it.
+    /// Records that `epoch` starts at `from`. Old brokers send -1.
     pub fn record(&mut self, epoch: i32, from: i64) {
         if epoch < 0 || self.0.last().is_some_and(|(newest, _)| *newest >= epoch) {
             return;
@@ -33,13 +31,12 @@ impl EpochHistory {
         self.0.iter().rev().find(|(_, from)| *from < offset).map_or(-1, |(epoch, _)| *epoch)
     }
 
-    /// The first offset at which what was read is another record than the leader has, whose log
-    /// leaves `epoch` at `end`.
+    /// The first offset at which fetched records differ from a leader whose `epoch` ends at `end`.
     pub fn divergence_offset(&self, epoch: i32, end: i64) -> i64 {
         self.0.iter().find(|(read, _)| *read > epoch).map_or(end, |(_, from)| end.min(*from))
     }
 
-    /// What follows is read anew from `offset` on.
+    /// Removes the entries at or after `offset`.
     pub fn truncate(&mut self, offset: i64) {
         self.0.retain(|(_, from)| *from < offset);
     }

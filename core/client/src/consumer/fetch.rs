@@ -1,9 +1,8 @@
-//! Sources: one task per broker that assigned partitions are read from. It asks for what the state
-//! wants, in a fetch session, and hands the answers back. While a fetch waits for data, partitions
-//! that were added or moved meanwhile are fetched beside it.
+//! Fetcher tasks (Kafka's `Fetcher`), one per broker, each with a fetch session. During a long
+//! poll, newly assigned or repositioned partitions are fetched on a second connection.
 //!
-//! A broker that keeps silent may have been replaced without being able to say so: others are asked
-//! who leads, and what they name is read there, while this one is still waited for.
+//! If a broker is unresponsive, the fetcher refreshes metadata from other brokers to detect a
+//! failover, while it keeps waiting.
 
 use super::inner::{Inner, lock};
 use super::records::{AbortedTransactions, FetchedBatches, TransactionState};
@@ -26,7 +25,7 @@ use wellhead_wire::{Reader, headers};
 /// Fetch identifies topics by id from version 13 on.
 const NAMED_VERSION_MAX: i16 = 12;
 
-/// What makes a task look again: a change of the state, or of the metadata.
+/// Wakes a task when the consumer state or the metadata changes.
 struct ChangeWatcher {
     tick: watch::Receiver<u64>,
     metadata: watch::Receiver<u64>,
@@ -36,12 +35,12 @@ impl ChangeWatcher {
     fn of(inner: &Inner) -> ChangeWatcher {
         ChangeWatcher { tick: inner.tick.subscribe(), metadata: inner.cluster.watch() }
     }
-    /// Called before a look: what happened until now is no news.
+    /// Call before reading the state.
     fn mark_seen(&mut self) {
         self.tick.borrow_and_update();
         self.metadata.borrow_and_update();
     }
-    /// Waits for news; false when none can come any more.
+    /// Waits for a change. Returns false if the channels are closed.
     async fn changed(&mut self) -> bool {
         tokio::select! {
             r = self.tick.changed() => r.is_ok(),
@@ -50,7 +49,7 @@ impl ChangeWatcher {
     }
 }
 
-/// Starts a source for every broker that leads something, and ends when the consumer closes.
+/// Starts a fetcher for each broker in use, until the consumer closes.
 pub(super) async fn run(inner: Arc<Inner>) {
     let mut changes = ChangeWatcher::of(&inner);
     let mut fetchers: BTreeMap<i32, tokio::task::JoinHandle<()>> = BTreeMap::new();
@@ -73,14 +72,14 @@ pub(super) async fn run(inner: Arc<Inner>) {
     }
 }
 
-/// The brokers that something is read from.
+/// The brokers to fetch from.
 fn nodes(inner: &Inner) -> BTreeSet<i32> {
     let now = inner.cluster.now_ms();
     let state = lock(inner);
     inner.cluster.with_cache(|c| state.fetch_nodes(c, now))
 }
 
-/// What is wanted of `node`, which first proves that it has what was read before (KIP-320).
+/// The partitions to fetch from `node`, after checking for log truncation (KIP-320).
 async fn validated_targets(inner: &Inner, node: i32) -> BTreeMap<TopicPartition, FetchTarget> {
     let now = inner.cluster.now_ms();
     let validations = {
@@ -123,12 +122,12 @@ async fn validate_positions(
                 tracing::debug!(
                     %tp,
                     error = %e,
-                    "a leader does not say yet whether it has what was read"
+                    "position validation failed; retrying"
                 );
                 state.retry_validation(tp, *validation, retry_at_ms);
                 refresh = true;
             }
-            // What it refuses for good the fetch will be told, too.
+            // The fetch will report a permanent error too.
             Err(_) => state.skip_validation(tp, *validation),
         }
     }
@@ -141,8 +140,8 @@ async fn validate_positions(
     inner.notify_tasks();
 }
 
-/// Waits for a broker that may take `patience` to answer. When it is silent for longer, others are
-/// asked who leads: None once nothing is read from it any more.
+/// Awaits `work`, and refreshes metadata once it is overdue. Returns None if all partitions have
+/// failed over to other brokers.
 async fn until_replaced<T>(
     inner: &Inner,
     node: i32,
@@ -158,8 +157,7 @@ async fn until_replaced<T>(
             biased;
             done = &mut work => return Some(done),
             r = metadata.changed(), if silent => if r.is_err() || !nodes(inner).contains(&node) {
-                tracing::info!(node, "a broker that does not answer is not waited for: others lead \
-                                      what was read from it");
+                tracing::info!(node, "abandoning an unresponsive broker: its partitions have new leaders");
                 return None;
             },
             () = tokio::time::sleep_until(look) => {
@@ -172,7 +170,7 @@ async fn until_replaced<T>(
     }
 }
 
-/// What is read from this broker because it is nearer is asked of the leaders.
+/// Falls back to the leaders of partitions that use `node` as their preferred replica.
 fn drop_preferred_replica(inner: &Inner, node: i32) {
     if lock(inner).on_unreachable(node, &inner.cfg, inner.cluster.now_ms()) {
         inner.notify_tasks();
@@ -240,7 +238,7 @@ async fn fetcher(inner: Arc<Inner>, node: i32) {
             }
         };
         let Some(outcome) = outcome else {
-            // What it may still say would hold up what is asked of it later.
+            // A late response would block later requests.
             link.conn.close();
             session.reset();
             continue;
@@ -264,7 +262,7 @@ async fn fetcher(inner: Arc<Inner>, node: i32) {
     }
 }
 
-/// Waits until something may be wanted again; false when the consumer has closed.
+/// Waits until there may be something to fetch. Returns false once the consumer is closed.
 async fn wait_idle(inner: &Inner, changes: &mut ChangeWatcher) -> bool {
     let now = inner.cluster.now_ms();
     let (closed, retry) = {
@@ -275,15 +273,15 @@ async fn wait_idle(inner: &Inner, changes: &mut ChangeWatcher) -> bool {
     !closed && tokio::time::timeout(pause, changes.changed()).await.unwrap_or(true)
 }
 
-/// Fetches, without waiting and outside of the session, what is wanted now and was not when the
-/// waiting fetch was sent.
+/// Fetches partitions that changed since the pending long poll was sent, without a session or a
+/// wait.
 async fn fetch_immediately(
     inner: &Arc<Inner>,
     node: i32,
     requested: &mut BTreeMap<TopicPartition, FetchTarget>,
 ) {
     let mut new = validated_targets(inner, node).await;
-    // A partition that merely went on is what the waiting fetch will answer for, or already did.
+    // The pending fetch covers the unchanged partitions.
     new.retain(|tp, w| {
         requested.get(tp).is_none_or(|a| a.offset != w.offset || a.topic_id != w.topic_id)
     });
@@ -302,9 +300,9 @@ async fn fetch_immediately(
         request.session_epoch = -1;
         exchange(inner, &connection, &new, request).await.ok()
     };
-    // Meanwhile nobody hears what the waiting fetch brings.
+    // Bounded, because the long poll's response is not handled meanwhile.
     if let Ok(Some(frame)) = tokio::time::timeout(UNRESPONSIVE_AFTER, fetch).await {
-        // An error here is told again by the fetch that follows.
+        // The next regular fetch reports any error.
         let _ = handle_response(inner, node, &frame, &new, None);
     }
 }
@@ -325,8 +323,8 @@ fn request(
     }
 }
 
-/// What one fetch may bring: an answer stays in memory until the last of its records is given out,
-/// however few are left of it, so that several must fit into queued.max.messages.kbytes.
+/// A response stays in memory until its last record is delivered, so several must fit into
+/// `queued.max.messages.kbytes`.
 fn fetch_bytes_max(cfg: &ConsumerConfig) -> i32 {
     i32::try_from(cfg.queued_bytes_max / 4).unwrap_or(i32::MAX).max(cfg.partition_bytes)
 }
@@ -369,7 +367,7 @@ async fn exchange(
     Ok(Frame { bytes, version })
 }
 
-/// Hands each partition's share to the state.
+/// Passes each partition of a response to the state machine.
 fn handle_response(
     inner: &Inner,
     node: i32,
@@ -378,7 +376,7 @@ fn handle_response(
     mut session: Option<&mut FetchSession>,
 ) -> Result<()> {
     let unreadable = |e: wellhead_wire::DecodeError| {
-        Error::new(Code::BAD_MSG, format!("unreadable answer to Fetch: {e}"))
+        Error::new(Code::BAD_MSG, format!("malformed response to Fetch: {e}"))
     };
     let mut reader = Reader::new(&frame.bytes);
     headers::decode_response_header(&mut reader, FetchRequest::API_KEY, frame.version)
@@ -396,7 +394,7 @@ fn handle_response(
     let now = inner.cluster.now_ms();
     let (mut wake, mut refresh, mut moved) = (false, false, false);
     let mut named = BTreeSet::new();
-    // An answer may tell of thousands of topics by their ids.
+    // A response may have thousands of topic ids.
     let names = LazyCell::new(|| {
         targets.iter().map(|(tp, w)| (w.topic_id, tp.topic.clone())).collect::<HashMap<_, _>>()
     });
@@ -440,8 +438,7 @@ fn handle_response(
             moved |= actions.moved;
         }
     }
-    // A consumer that goes to the end of a partition which the session knows gets no answer about
-    // it; that is the answer.
+    // After a seek to the end, an incremental response omits the partition. That implies EOF.
     if let Some(s) = session.filter(|_| inner.cfg.eof) {
         for (tp, offset, ends) in s.unchanged(&named) {
             let leader_epoch = targets.get(tp).map_or(-1, |w| w.leader_epoch);
@@ -461,7 +458,7 @@ fn handle_response(
     Ok(())
 }
 
-/// One partition's share of a frame; its records stay where they are.
+/// Extracts one partition's response without copying its records.
 fn partition_response(
     cfg: &ConsumerConfig,
     node: i32,
@@ -495,7 +492,7 @@ fn partition_response(
     }
 }
 
-/// What it means that a session's answer leaves a partition out.
+/// The implied response for a partition that an incremental fetch omits.
 fn unchanged_response(
     node: i32,
     tp: &TopicPartition,
@@ -525,7 +522,7 @@ fn unchanged_response(
     }
 }
 
-/// After a failure: new metadata, and a pause that grows.
+/// Requests a metadata refresh and sleeps.
 async fn back_off(inner: &Inner, e: &Error, failures: u32) {
     tracing::debug!(error = %e, "fetch failed");
     inner.request_metadata();

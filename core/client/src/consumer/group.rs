@@ -1,11 +1,9 @@
-//! The driver of the group membership: finds the coordinator, joins, shares partitions when it
-//! leads, keeps the heartbeat, and hands partitions over to the application. What each answer means
-//! is decided in `membership`; what each member gets, in `assignor`.
+//! The classic group protocol (Kafka's `ConsumerCoordinator`): join, sync, heartbeats and
+//! rebalances. `membership` interprets the responses, and `assignor` computes assignments.
 //!
-//! Order of a rebalance: commit what is stored and take partitions away (all of them under the
-//! eager protocol), join, sync, give the new ones. Under the cooperative protocol only those that
-//! the subscription gave up are taken before, and those that went elsewhere after the sync; then a
-//! second round follows.
+//! An eager rebalance commits, revokes all partitions, joins, syncs and assigns. A cooperative
+//! rebalance (KIP-429) revokes only unsubscribed partitions before the join. It revokes reassigned
+//! ones after the sync, and then rejoins.
 
 use super::Event;
 use super::inner::{Inner, lock};
@@ -28,9 +26,9 @@ use wellhead_wire::messages::{
 };
 
 const PROTOCOL_TYPE: &str = "consumer";
-/// On top of the rebalance timeout, for the answer to travel.
+/// Added to the rebalance timeout, for network latency.
 const JOIN_GRACE: Duration = Duration::from_secs(5);
-/// How long the last commit and the leave may take when the application takes its topics back.
+/// The timeout of the final commit and of LeaveGroup.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Runs while the consumer lives.
@@ -47,7 +45,7 @@ pub(super) async fn run(inner: Arc<Inner>, group: String) {
     };
     let mut tick = driver.inner.tick.subscribe();
     loop {
-        // Before it is looked, so that no change in between is missed; so in every loop here.
+        // Mark as seen before reading the state, so that no change is lost. All loops here do this.
         tick.borrow_and_update();
         let subscribed = {
             let s = lock(&driver.inner);
@@ -60,7 +58,7 @@ pub(super) async fn run(inner: Arc<Inner>, group: String) {
             driver.rebalance().await;
         } else {
             if driver.inner.membership().generation >= 0 {
-                // Who has unsubscribed may have assigned others by itself since.
+                // After unsubscribing, the application may have assigned partitions manually.
                 let taken = if subscribed {
                     lock(&driver.inner).assignment()
                 } else {
@@ -80,13 +78,13 @@ struct GroupDriver {
     failures: u32,
     /// The topics of the current subscription, patterns resolved.
     topics: Vec<String>,
-    /// Partitions of the topics that the leader shared out.
+    /// The partition counts used for the last assignment, if this member is the leader.
     counts: BTreeMap<String, i32>,
     subscription_version: u64,
-    /// What it had before the rebalance took it. `copartitioned` gives it back where it can.
+    /// Lets `copartitioned` keep partitions with their previous owner.
     previous_assignment: Vec<Partition>,
-    /// What it had when everything before a join was finished. The group is told of these: what the
-    /// application gives back later may have a commit under way.
+    /// The owned partitions to report in JoinGroup, as of the last completed revocation. A
+    /// partition unassigned since then may still have a commit in flight.
     claims: BTreeSet<TopicPartition>,
 }
 
@@ -102,8 +100,7 @@ impl GroupDriver {
         let ms = self.inner.cluster.retry_backoff().after(self.failures);
         tokio::time::sleep(Duration::from_millis(ms)).await;
     }
-    /// What is assigned. None: the application has unsubscribed meanwhile, and what it has assigned
-    /// by itself since is not the group's to take.
+    /// The current assignment. None after unsubscribing, when any assignment is manual.
     fn group_assignment(&self) -> Option<Vec<TopicPartition>> {
         let s = lock(&self.inner);
         (!s.subscription.topics.is_empty()).then(|| s.assignment())
@@ -112,13 +109,13 @@ impl GroupDriver {
         self.inner.push(Event::Error(e));
     }
 
-    /// One join, sync and the time until the next is due.
+    /// Joins and syncs, then sends heartbeats until the next rebalance.
     async fn rebalance(&mut self) {
         let version = lock(&self.inner).subscription.version;
         self.topics = match self.inner.subscribed_topics().await {
             Ok(t) => t,
             Err(e) => {
-                tracing::debug!(error = %e, "the subscribed topics are not known");
+                tracing::debug!(error = %e, "cannot resolve the subscribed topics");
                 return self.back_off().await;
             }
         };
@@ -134,8 +131,8 @@ impl GroupDriver {
             self.revoke(owned, false).await;
         }
         if self.poll_overdue() {
-            // It did not even answer that its partitions go. Who joined for it would hold a share
-            // that nobody reads.
+            // The application did not handle the revocation. Rejoining would claim partitions that
+            // it does not consume.
             return self.leave_on_poll_timeout().await;
         }
         let next = match self.join_and_sync().await {
@@ -250,15 +247,14 @@ impl GroupDriver {
         if member.leader {
             let members: Vec<_> = r.members.into_iter().map(|m| self.member(m)).collect();
             if !members.iter().any(|m| m.id == member.member_id) {
-                // Everything would be shared among others, and this member would wait for ever.
+                // Otherwise this member would never get an assignment.
                 return Err(Error::new(
                     Code::BAD_MSG,
                     "the group's leader is not among its members",
                 ));
             }
             self.count_partitions(&members).await?;
-            // Who leads again after a restart finds the partitions shared, and looks after their
-            // number.
+            // A restarted static leader skips the assignment, but still watches partition counts.
             if !r.skip_assignment {
                 assignments = self.compute_assignments(strategy, &members);
             }
@@ -285,22 +281,20 @@ impl GroupDriver {
             return Ok(next);
         }
         cluster.cfg.identity.rebalanced();
-        let mine = assignor::decode_assignment(&r.assignment).map_err(|e| {
-            Error::new(Code::BAD_MSG, format!("the assignment cannot be read: {e}"))
-        })?;
+        let mine = assignor::decode_assignment(&r.assignment)
+            .map_err(|e| Error::new(Code::BAD_MSG, format!("cannot decode the assignment: {e}")))?;
         Ok(self.apply_assignment(strategy, mine).await)
     }
 
-    /// As the leader: what another member asks for. One whose subscription cannot be read gets
-    /// nothing: it is in the group all the same, and a leader that gave up on it would keep the
-    /// others from their partitions for as long as it stays.
+    /// Decodes a member's subscription. If it is malformed, the member gets no partitions; failing
+    /// instead would block the whole group.
     fn member(&self, m: JoinGroupResponseMember) -> assignor::Member {
         assignor::decode_subscription(m.member_id.clone(), m.group_instance_id.clone(), &m.metadata)
             .unwrap_or_else(|e| {
                 tracing::warn!(
                     group = %self.group,
                     member = %m.member_id,
-                    "a member's subscription cannot be read, it gets no partitions: {e}"
+                    "cannot decode a member's subscription, so it gets no partitions: {e}"
                 );
                 assignor::Member {
                     id: m.member_id,
@@ -311,7 +305,7 @@ impl GroupDriver {
             })
     }
 
-    /// As the leader: learns how many partitions everybody's topics have.
+    /// Fetches the partition counts of all members' topics.
     async fn count_partitions(&mut self, members: &[assignor::Member]) -> Result<()> {
         let topics: BTreeSet<&str> =
             members.iter().flat_map(|m| m.topics.iter().map(String::as_str)).collect();
@@ -327,7 +321,7 @@ impl GroupDriver {
         self.counts = self.counts_of(topics.iter().copied());
         Ok(())
     }
-    /// As the leader: shares those partitions.
+    /// Runs the assignor, as the group leader.
     fn compute_assignments(
         &self,
         strategy: Assignor,
@@ -338,7 +332,7 @@ impl GroupDriver {
             group = %self.group,
             strategy = strategy.name(),
             members = members.len(),
-            "shared the partitions"
+            "computed the group assignment"
         );
         shared
             .into_iter()
@@ -361,7 +355,6 @@ impl GroupDriver {
         lock(&self.inner).cursors.keys().map(|tp| (tp.topic.to_string(), tp.partition)).collect()
     }
 
-    /// Hands over what this member got.
     async fn apply_assignment(&mut self, strategy: Assignor, mine: Vec<Partition>) -> GroupAction {
         let mine: BTreeSet<TopicPartition> =
             mine.into_iter().map(|(t, p)| TopicPartition::new(t, p)).collect();
@@ -376,7 +369,7 @@ impl GroupDriver {
         if let Err(e) =
             offset_requests::ensure_topics(&self.inner.cluster, topics.iter(), timeout).await
         {
-            tracing::debug!(error = %e, "metadata of the assigned topics");
+            tracing::debug!(error = %e, "cannot fetch metadata of the assigned topics");
             self.inner.request_metadata();
         }
         let Some(has) = self.group_assignment().map(BTreeSet::from_iter) else {
@@ -398,7 +391,7 @@ impl GroupDriver {
         }
     }
 
-    /// Gives partitions to the application, or assigns them when it did not ask to be told.
+    /// Assigns partitions, through a rebalance event if the application enabled those.
     async fn assign(&mut self, partitions: &[TopicPartition], incremental: bool) {
         let requested = lock(&self.inner).offer(partitions, incremental);
         self.inner.wake_application();
@@ -423,7 +416,7 @@ impl GroupDriver {
         self.revoke(all, lost).await;
     }
 
-    /// Takes partitions away, in the order that the state knows.
+    /// Runs the steps of a revocation.
     async fn revoke(&mut self, partitions: Vec<TopicPartition>, lost: bool) {
         let mut tick = self.inner.tick.subscribe();
         lock(&self.inner).begin_revocation(
@@ -454,13 +447,12 @@ impl GroupDriver {
         self.inner.notify_tasks();
     }
 
-    /// Waits for a change, at most until the next heartbeat, which goes out: a group gives up
-    /// members that it does not hear of.
+    /// Waits for a state change, or sends a heartbeat when one is due, to keep the session alive.
     async fn wait_heartbeating(&mut self, tick: &mut tokio::sync::watch::Receiver<u64>) {
         tokio::select! {
             _ = tick.changed() => {}
             () = tokio::time::sleep(Duration::from_millis(self.inner.cfg.heartbeat_ms as u64)) => {
-                // What it says about a new round is heard again once this one is over.
+                // `REBALANCE_IN_PROGRESS` is returned again after this rebalance.
                 if let Ok(GroupAction::Lost) = self.heartbeat().await {
                     lock(&self.inner).lost_meanwhile();
                 }
@@ -496,7 +488,7 @@ impl GroupDriver {
         Ok(next)
     }
 
-    /// The application does not poll any more: the others need not wait for it.
+    /// Reports `MAX_POLL_EXCEEDED` and leaves the group.
     async fn report_poll_timeout(&mut self) {
         let ms = self.inner.cfg.max_poll_interval_ms;
         self.report(Error::new(
@@ -505,7 +497,7 @@ impl GroupDriver {
                 "the application did not poll for {ms} ms (max.poll.interval.ms): leaving the group"
             ),
         ));
-        // Before the group hears of it, so that no commit comes behind that.
+        // Set before leaving, so that no commit can follow LeaveGroup.
         lock(&self.inner).expelled = true;
         self.leave("max.poll.interval.ms exceeded").await;
     }
@@ -514,7 +506,7 @@ impl GroupDriver {
         self.lose().await;
     }
 
-    /// Heartbeats until something asks for another round.
+    /// Sends heartbeats until a rebalance is needed.
     async fn stable(&mut self) -> GroupAction {
         let beat = Duration::from_millis(self.inner.cfg.heartbeat_ms as u64);
         let mut metadata = self.inner.cluster.watch();
@@ -562,16 +554,16 @@ impl GroupDriver {
             if self.inner.cluster.now_ms() - answered_ms > self.inner.cfg.session_timeout_ms {
                 self.report(Error::new(
                     Code::TIMED_OUT,
-                    "no heartbeat was answered for session.timeout.ms: the group has given this \
-                     member up",
+                    "no heartbeat succeeded within session.timeout.ms: the group has removed \
+                     this member",
                 ));
                 return GroupAction::Lost;
             }
         }
     }
 
-    /// Partitions were added (the leader shares anew), or a pattern matches other topics (every
-    /// member says so).
+    /// Whether partitions were added (checked by the leader), or a pattern matches other topics
+    /// (checked by every member).
     fn topics_changed(&self) -> bool {
         let leads = self.inner.membership().leader;
         (leads
@@ -580,7 +572,7 @@ impl GroupDriver {
             || self.has_new_topic(leads)
             || self.inner.resolve_now().is_some_and(|t| t != self.topics)
     }
-    /// A subscribed topic that was not there when the partitions were shared.
+    /// Whether a subscribed topic was created since the last assignment.
     fn has_new_topic(&self, leads: bool) -> bool {
         leads
             && self.topics.iter().any(|t| {
@@ -594,10 +586,10 @@ impl GroupDriver {
     }
 }
 
-/// Leaves the group, so that the others need not wait for the session to end. A static member
-/// stays: it is expected back.
+/// Sends LeaveGroup, so that the group need not wait for the session timeout. Static members do not
+/// leave.
 pub(super) async fn leave(inner: &Arc<Inner>, group: &str, why: &str) {
-    // Who closes right after it has unsubscribed would else end the leave that is under way.
+    // Otherwise a close right after an unsubscribe would cancel the in-flight LeaveGroup.
     let _one_at_a_time = inner.leaving.lock().await;
     let member = std::mem::take(&mut *inner.member.lock());
     if member.member_id.is_empty() || inner.cfg.instance_id.is_some() {
@@ -632,6 +624,6 @@ pub(super) async fn leave(inner: &Arc<Inner>, group: &str, why: &str) {
             .await
     };
     if let Ok(Err(e)) = tokio::time::timeout(LEAVE_TIMEOUT, send).await {
-        tracing::debug!(error = %e, "leaving the group");
+        tracing::debug!(error = %e, "LeaveGroup failed");
     }
 }

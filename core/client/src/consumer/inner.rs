@@ -1,5 +1,4 @@
-//! What the handle and the tasks of one consumer share, and how commits go out: one after the
-//! other, in the order in which they were asked for, each with its outcome told.
+//! The state shared by a consumer's handle and tasks, and the ordered sending of offset commits.
 
 use super::Event;
 use super::commit_queue::{self, CommitResult, PendingCommit};
@@ -17,35 +16,32 @@ use wellhead_base::lock::{Condvar, Mutex, MutexGuard};
 use wellhead_base::{Code, Error, Result};
 use wellhead_net::WakeFd;
 
-/// A consumer that closes while its cluster is away tries for so long to commit.
+/// How long a closing consumer tries to commit while all brokers are down.
 const CLOSE_OUTAGE_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a commit is tried while the group shares its partitions anew.
+/// How long a commit is retried during a rebalance.
 const REBALANCE_RETRY_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) struct Inner {
     pub cluster: Arc<Cluster>,
     pub cfg: ConsumerConfig,
-    /// Taken before `member`, for moments only.
+    /// Lock before `member`, and only briefly.
     pub state: Mutex<ConsumerState>,
     pub arrived: Condvar,
     pub fd: WakeFd,
-    /// As `arrived`, for who waits without a thread.
+    /// Like `arrived`, for async callers.
     pub arrived_async: tokio::sync::Notify,
-    /// Counts changes that tasks wait for: assignment, places, room in the queue, subscription,
-    /// close.
+    /// Signals changes of the assignment, positions, queue space and subscription, and close.
     pub tick: watch::Sender<u64>,
     pub metadata_wanted: tokio::sync::Notify,
     pub member: Mutex<Membership>,
-    /// Held while the group is told that this member leaves.
+    /// Held while LeaveGroup is in flight.
     pub leaving: tokio::sync::Mutex<()>,
     pub cooperative: AtomicBool,
-    /// Commits that wait for their turn: an older one must not overtake a newer.
     commit_queue: Mutex<commit_queue::CommitQueue>,
     committing: tokio::sync::Mutex<()>,
     pub tasks: Mutex<Vec<tokio::task::JoinHandle<()>>>,
 }
 
-/// The state, for a moment.
 pub(super) fn lock(inner: &Inner) -> MutexGuard<'_, ConsumerState> {
     inner.state.lock()
 }
@@ -75,7 +71,6 @@ impl Inner {
         }
     }
 
-    /// Something changed that a task may wait for.
     pub fn notify_tasks(&self) {
         self.tick.send_modify(|n| *n += 1);
     }
@@ -107,8 +102,7 @@ impl Inner {
         self.cooperative.store(cooperative, Ordering::Release);
     }
 
-    /// The subscribed topics from what is cached; None when there is no pattern, so that nothing
-    /// can have changed.
+    /// Resolves the subscription against cached metadata. None if it has no pattern.
     pub fn resolve_now(&self) -> Option<Vec<String>> {
         if !lock(self).subscription.has_patterns() {
             return None;
@@ -140,7 +134,7 @@ impl Inner {
         })
     }
 
-    /// Queues a commit, here and now, and sends it when its turn comes.
+    /// Queues a commit synchronously, which fixes its order, and sends it in the background.
     fn enqueue_commit(
         self: &Arc<Self>,
         offsets: Vec<TopicPartitionOffset>,
@@ -153,12 +147,13 @@ impl Inner {
         self.cluster.spawn(async move {
             let _turn = me.committing.lock().await;
             let run = me.commit_queue.lock().next();
-            // It went out with the one before it.
+            // Already coalesced with an earlier commit.
             let Some(last) = run.last() else { return };
             let outcome =
                 me.commit_now(&commit_queue::coalesce(&run), last.deadline, last.ticket).await;
             let refused = commit_queue::partition_errors(&outcome);
-            // Who hears of the outcome may ask at once what is left to commit.
+            // Update the state before replying: the caller may immediately check what is
+            // uncommitted.
             let mut state = lock(&me);
             let mut has_events = false;
             for PendingCommit { offsets, reply, .. } in run {
@@ -169,7 +164,7 @@ impl Inner {
                 }
                 state.commit_ends(&offsets);
                 match reply {
-                    // Who asked may have given up.
+                    // The caller may have timed out.
                     Some(reply) => drop(reply.send(outcome)),
                     None => {
                         state.queue.events.push_back(committed_event(outcome, offsets));
@@ -184,11 +179,11 @@ impl Inner {
             me.notify_tasks();
         });
     }
-    /// Commits in its turn; the outcome is an event.
+    /// Commits asynchronously. The result is an event.
     pub fn begin_commit(self: &Arc<Self>, offsets: Vec<TopicPartitionOffset>) {
         self.enqueue_commit(offsets, deadline_after(self.cluster.cfg.request_timeout), None);
     }
-    /// Commits in its turn, following the coordinator, until `timeout`. Outcomes are per partition.
+    /// Commits, and retries across coordinator changes until `timeout`. Results are per partition.
     pub async fn commit(
         self: &Arc<Self>,
         offsets: Vec<TopicPartitionOffset>,
@@ -217,15 +212,15 @@ impl Inner {
                 offsets,
                 self.cluster.cfg.request_timeout,
             );
-            let outcome = tokio::time::timeout_at(deadline, once).await.unwrap_or_else(|_| {
-                Err(Error::new(Code::TIMED_OUT, "the commit was not answered in time"))
-            });
+            let outcome = tokio::time::timeout_at(deadline, once)
+                .await
+                .unwrap_or_else(|_| Err(Error::new(Code::TIMED_OUT, "the commit timed out")));
             let any = |is: &dyn Fn(Code) -> bool| match &outcome {
                 Ok(rows) => rows.iter().filter_map(|r| r.error.as_ref()).any(|e| is(e.code)),
                 Err(e) => is(e.code),
             };
             let moved = any(&offset_requests::coordinator_moved);
-            // Its partitions are still this member's, and wait for this commit before they go.
+            // This member still owns the partitions, and their revocation waits for this commit.
             let rebalancing = any(&|c| {
                 c == Code::REBALANCE_IN_PROGRESS
                     || c == Code::ILLEGAL_GENERATION
@@ -243,9 +238,8 @@ impl Inner {
             tokio::time::sleep(pause).await;
         }
     }
-    /// The commit of a consumer that is closed. A rebalance that is under way refuses it until each
-    /// member has its share, which takes moments: who gives up at once has all of it read again by
-    /// others.
+    /// The final commit on close. It is retried briefly during a rebalance, to avoid duplicate
+    /// processing by the next owner.
     pub async fn commit_last(self: &Arc<Self>, timeout: Duration) {
         let deadline = tokio::time::Instant::now() + timeout.min(REBALANCE_RETRY_TIMEOUT);
         loop {
@@ -275,21 +269,19 @@ impl Inner {
             return;
         }
     }
-    /// Waits for the outcome of every commit that was begun: one that came later would set back
-    /// what the next owner has committed.
+    /// Waits for all pending commits. A late one could overwrite the next owner's newer offset.
     pub async fn commits_done(&self, timeout: Duration) {
         let mut tick = self.tick.subscribe();
         let begun = lock(self).begun();
         let done = async {
             while lock(self).has_pending_commits(begun) && tick.changed().await.is_ok() {}
         };
-        // Whoever waits has something to do that cannot wait for ever.
         tokio::select! {
             _ = tokio::time::timeout(timeout.min(Duration::from_secs(86_400)), done) => {}
             () = self.cluster.outage(CLOSE_OUTAGE_TIMEOUT) => {}
         }
     }
-    /// Commits these and tells the application how it went.
+    /// Commits and emits `Event::Committed`.
     pub async fn commit_and_report(
         self: &Arc<Self>,
         offsets: Vec<TopicPartitionOffset>,
@@ -300,20 +292,19 @@ impl Inner {
     }
 }
 
-/// Why nothing is committed for a member that its group goes on without.
+/// The error for a commit by a member that was removed from its group.
 pub(super) fn expelled() -> Error {
-    let reason = "the group goes on without this member, and gave its partitions to others: its \
-               session ended, or it did not poll for max.poll.interval.ms. It joins again when it \
-               polls";
+    let reason = "the group removed this member and reassigned its partitions: its session expired, or \
+         it did not poll for max.poll.interval.ms. It rejoins at the next poll";
     Error::new(Code::UNKNOWN_MEMBER_ID, reason)
 }
 
-/// When `timeout` is over; the clock cannot tell of a time too far off.
+/// Capped at a day, to avoid overflowing `Instant`.
 fn deadline_after(timeout: Duration) -> tokio::time::Instant {
     tokio::time::Instant::now() + timeout.min(Duration::from_secs(86_400))
 }
 
-/// The error of a whole commit: its own, or that of the first partition that failed.
+/// The event's error is that of the request, or else of the first failed partition.
 fn committed_event(
     outcome: Result<Vec<TopicPartitionOffset>>,
     asked: Vec<TopicPartitionOffset>,

@@ -1,8 +1,7 @@
-//! Fetched messages of before Kafka 0.11 as records: what `records` does for the batches of today.
+//! Decodes the legacy message formats (magic 0 and 1, before Kafka 0.11).
 //!
-//! Invariants: all that one message of the log opens to, through however many wrappers, is bounded
-//! as one batch is; a wrapper within a wrapper, as the oldest brokers took them, is opened, but not
-//! without end.
+//! A top-level message has the same decompression limits as a batch. Nested wrappers, which the
+//! oldest brokers accepted, are decoded to a bounded depth.
 
 use super::records::{Decoder, HeaderSpan, Rows, Span, convert_timestamp_type};
 use crate::types::TimestampType;
@@ -10,10 +9,10 @@ use bytes::Bytes;
 use wellhead_base::limits::{DECOMPRESSED_BATCH_BYTES_MAX, RECORDS_PER_BATCH_MAX};
 use wellhead_record::{BatchError, Codec, LegacyMessage};
 
-/// Wrappers within each other.
+/// The maximum nesting depth.
 const WRAPPERS_MAX: usize = 4;
 
-/// What one message of the log has opened to so far.
+/// Running totals for one top-level message.
 #[derive(Default)]
 struct DecompressedTotals {
     bytes: usize,
@@ -45,7 +44,7 @@ impl Decoder<'_> {
         opened: &mut DecompressedTotals,
     ) -> Result<(), BatchError> {
         if opened.wrappers == WRAPPERS_MAX {
-            return Err(BatchError::BadRecord("it is compressed again and again"));
+            return Err(BatchError::BadRecord("compressed messages are nested too deeply"));
         }
         opened.wrappers += 1;
         let mut plain = Vec::new();
@@ -72,7 +71,7 @@ impl Decoder<'_> {
             opened.records += 1;
             if opened.records > RECORDS_PER_BATCH_MAX {
                 return Err(BatchError::BadHeader(
-                    "it has more records than a client takes in one batch",
+                    "the batch exceeds the client's record count limit",
                 ));
             }
             add(&m, &plain, &mut rows);

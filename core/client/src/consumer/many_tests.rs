@@ -1,5 +1,4 @@
-//! A consumer of very many partitions. Each call here once looked through all of them for each one,
-//! which at this size is minutes of work: then these tests do not come to their end.
+//! Tests with very many partitions. A call with quadratic cost would take minutes here.
 
 use super::tests::{LONG, coordinates};
 use super::*;

@@ -1,13 +1,12 @@
-//! What an answer of the group coordinator means for a member. Pure: codes in, the next step out.
+//! Maps group coordinator responses to a member's next action.
 //!
-//! Legal order: join, sync, then heartbeats until something sends the member back to join. A member
-//! id lives until the coordinator does not know it any more; a generation lives until the next
-//! join.
+//! A member joins, syncs, and sends heartbeats until it must rejoin. Its member id lasts until the
+//! coordinator rejects it, and a generation lasts until the next join.
 
 use wellhead_base::{Code, Error};
 use wellhead_wire::messages::JoinGroupResponse;
 
-/// Who this consumer is in its group.
+/// The consumer's identity in its group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Membership {
     pub member_id: String,
@@ -22,20 +21,20 @@ impl Default for Membership {
     }
 }
 
-/// What to do after an answer.
+/// The next step after a coordinator response.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum GroupAction {
-    /// It was granted.
+    /// The request succeeded.
     Proceed,
     /// Join at once.
     Join,
-    /// The coordinator is elsewhere or not ready: find it and try again after a pause.
+    /// Look up the coordinator again, and retry after a backoff.
     FindCoordinator,
-    /// This member is not in the group any more: what it had is lost; join as a new one.
+    /// The member was removed and has lost its partitions. Join as a new member.
     Lost,
-    /// Tell the application and try again after a pause.
+    /// Report the error, and retry after a backoff.
     Report(Error),
-    /// This consumer cannot go on.
+    /// The consumer must be closed.
     Fatal(Error),
 }
 
@@ -56,7 +55,7 @@ fn common(code: Code, doing: &str) -> GroupAction {
 }
 
 impl Membership {
-    /// Takes a JoinGroup answer; after `Proceed` this is the new generation.
+    /// Applies a JoinGroup response. `Proceed` starts a new generation.
     pub fn joined(&mut self, r: &JoinGroupResponse) -> GroupAction {
         let next = match Code(r.error_code) {
             Code::MEMBER_ID_REQUIRED => {
@@ -89,8 +88,7 @@ impl Membership {
         }
         next
     }
-    /// Whether a commit that failed so should be tried again in the next generation, or by another
-    /// route.
+    /// Whether the consumer is not in any generation of the group.
     pub fn outside_generation(&self) -> bool {
         self.generation < 0
     }

@@ -1,15 +1,13 @@
-//! What a consumer waits for that is not there, and what it is told of that. Pure: the driver shows
-//! it each answer about topics.
+//! Reports subscribed topics and assigned partitions that do not exist.
 //!
-//! Invariant: each thing that is missing is told once, until it was there again. A partition that
-//! the application assigned is told when a second answer lacks it: a topic that is just being made
-//! is there by then.
+//! Each is reported once until it reappears. An assigned partition must be missing from two
+//! responses, because its topic may just be being created.
 
 use crate::types::{OFFSET_INVALID, PARTITION_ANY, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::{Code, Error};
 
-/// What an answer says of a topic.
+/// A topic's status in a Metadata response.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct TopicStatus {
     pub code: Code,
@@ -19,15 +17,14 @@ pub(super) struct TopicStatus {
 #[derive(Debug, Default)]
 pub(super) struct MissingTopics {
     topics: BTreeSet<String>,
-    /// With how many answers have lacked it.
+    /// The number of responses that lacked each partition.
     partitions: BTreeMap<TopicPartition, u32>,
 }
 
-/// Answers that must lack an assigned partition before it is told.
 const MISSES_BEFORE_ERROR: u32 = 2;
 
 impl MissingTopics {
-    /// Takes an answer in; what the application is to be told.
+    /// Applies a response and returns the errors to report.
     pub fn update(
         &mut self,
         subscribed: &[String],
@@ -54,7 +51,7 @@ impl MissingTopics {
                 self.topics.remove(topic);
             }
         }
-        // A group gives partitions of topics that were subscribed, which are told above.
+        // Partitions assigned by the group are covered by their topics above.
         let alone = |tp: &&TopicPartition| {
             subscribed.is_empty()
                 && status(&tp.topic).is_none_or(|s| tp.partition as usize >= s.partitions)
@@ -70,7 +67,8 @@ impl MissingTopics {
                 let e = Error::new(
                     code,
                     format!(
-                        "Assigned partition not available: {tp}: {}; it is read once it is there",
+                        "Assigned partition not available: {tp}: {}; consuming starts when it \
+                         exists",
                         code.description()
                     ),
                 );

@@ -1,5 +1,4 @@
-//! Questions and statements about offsets: committing, storing, positions, where partitions begin
-//! and end. Each call that asks the cluster waits at most as long as it is told.
+//! The consumer's offset API: commit, store, positions and watermarks.
 
 use super::inner::{expelled, lock};
 use super::{Consumer, Event, background};
@@ -11,8 +10,8 @@ use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
 
 impl Consumer {
-    /// Commits `offsets` (None: the stored ones) and waits. `NO_OFFSET` when there is nothing to
-    /// commit. Each partition's outcome is in its `error`.
+    /// Commits `offsets`, or the stored offsets with None, and waits. Check each partition's
+    /// `error`. Fails with `NO_OFFSET` if there is nothing to commit.
     pub fn commit(
         &self,
         offsets: Option<&[TopicPartitionOffset]>,
@@ -22,7 +21,7 @@ impl Consumer {
         let inner = self.inner().clone();
         self.inner().cluster.block_on(timeout, async move { inner.commit(offsets, timeout).await })
     }
-    /// As `commit`, and fails when any partition's commit does: then nobody has to look.
+    /// Like [`Self::commit`], but fails if any partition fails.
     pub fn commit_all(
         &self,
         offsets: Option<&[TopicPartitionOffset]>,
@@ -34,15 +33,15 @@ impl Consumer {
             None => Ok(rows),
         }
     }
-    /// As `commit`; the outcome comes as `Event::Committed`. `close` and whatever takes partitions
-    /// away wait for it.
+    /// Commits without blocking. The result arrives as `Event::Committed`. `close` and revocations
+    /// wait for it.
     pub fn commit_async(&self, offsets: Option<&[TopicPartitionOffset]>) -> Result<()> {
         let offsets = self.to_commit(offsets)?;
         self.inner().begin_commit(offsets);
         Ok(())
     }
-    /// As `commit_async`, for programs that wait for one outcome of each call: that there was
-    /// nothing to commit is an outcome, too (`NO_OFFSET`), and that the group has given it up.
+    /// Like [`Self::commit_async`], but also reports `NO_OFFSET` and `UNKNOWN_MEMBER_ID` as events,
+    /// for applications that expect one event per call.
     pub fn commit_async_told(&self, offsets: Option<&[TopicPartitionOffset]>) -> Result<()> {
         match self.commit_async(offsets) {
             Err(e) if e.code == Code::NO_OFFSET || e.code == Code::UNKNOWN_MEMBER_ID => {
@@ -64,10 +63,10 @@ impl Consumer {
         let offsets: Vec<_> = match offsets {
             Some(given) => given.iter().filter(|o| o.offset >= 0).cloned().collect(),
             None => {
-                // Who commits by hand says that it is done.
+                // A manual commit implies that processing has finished.
                 s.mark_processed();
                 match s.uncommitted() {
-                    // Nothing is left of what it had read, and none of that is committed.
+                    // The partitions were lost with their offsets uncommitted.
                     none if none.is_empty() && s.is_expelled() => return Err(expelled()),
                     offsets => offsets,
                 }
@@ -75,17 +74,16 @@ impl Consumer {
         };
         if offsets.is_empty() { Err(Error::code(Code::NO_OFFSET)) } else { Ok(offsets) }
     }
-    /// Sets what the next commit without offsets commits: `offset` is that of the next record to
-    /// read. An offset below zero is no position: nothing is stored for it. The partitions must be
-    /// assigned: those that are not are left out, and the call fails when that is all of them.
+    /// Stores offsets for the next commit. Each is the offset of the next record to read; negative
+    /// ones are ignored. Unassigned partitions are skipped, and the call fails if all are
+    /// unassigned.
     pub fn store_offsets(&self, offsets: &[TopicPartitionOffset]) -> Result<()> {
         let mut s = self.lock_open()?;
         let known = |o: &TopicPartitionOffset| {
             self.inner().cluster.with_cache(|c| c.leader(&o.topic, o.partition)).is_some()
         };
         let mut stored = |o: &TopicPartitionOffset| match s.store(o) {
-            // librdkafka's distinction: one that was never heard of, and one that is (or was)
-            // somebody else's.
+            // Like librdkafka, distinguish an unknown partition from an unassigned one.
             Err(e) if e.code == Code::STATE && !known(o) => {
                 Err(Error::new(Code::UNKNOWN_PARTITION, e.message()))
             }
@@ -100,7 +98,7 @@ impl Consumer {
         }
         if some { Ok(()) } else { last }
     }
-    /// What the group committed; OFFSET_INVALID where nothing.
+    /// Fetches the group's committed offsets. A partition without one has `OFFSET_INVALID`.
     pub fn committed(
         &self,
         partitions: &[TopicPartition],
@@ -139,7 +137,7 @@ impl Consumer {
         let mut s = lock(self.inner());
         partitions.iter().map(|tp| tp.at(s.position(tp))).collect()
     }
-    /// The offsets of timestamps, asked until they are all known or the time is over.
+    /// Sends ListOffsets, with retries until `timeout`.
     fn list(
         &self,
         requested: Vec<(TopicPartition, i64)>,
@@ -169,7 +167,7 @@ impl Consumer {
             .map_err(|e| cluster.without_bootstrap(e, Code::ALL_BROKERS_DOWN))
         })
     }
-    /// (first offset, next offset) as the broker says now.
+    /// Fetches the low and high watermark from the leader.
     pub fn query_watermarks(
         &self,
         partition: &TopicPartition,
@@ -189,16 +187,16 @@ impl Consumer {
         }
         Ok((ends[0], ends[1]))
     }
-    /// As the last fetch said; OFFSET_INVALID where not known.
+    /// The low and high watermark from the last fetch; `OFFSET_INVALID` if unknown.
     pub fn cached_watermarks(&self, partition: &TopicPartition) -> (i64, i64) {
         lock(self.inner())
             .cursors
             .get(partition)
             .map_or((OFFSET_INVALID, OFFSET_INVALID), |c| (c.low, c.high))
     }
-    /// For each partition the first offset whose timestamp is at or after the given `offset`
-    /// (milliseconds); OFFSET_END when there is none. UNKNOWN_PARTITION when none of them is there;
-    /// else each one's error is in its row.
+    /// Finds each partition's first offset at or after a timestamp, which is passed in `offset` as
+    /// milliseconds. The result is `OFFSET_END` if there is none. Check each partition's `error`;
+    /// the call fails with `UNKNOWN_PARTITION` if no partition exists.
     pub fn offsets_for_times(
         &self,
         times: &[TopicPartitionOffset],
@@ -230,7 +228,7 @@ impl Consumer {
         };
         Ok(times.iter().map(response).collect())
     }
-    /// Asks the cluster: one topic, or all of them. Blocks up to `timeout`.
+    /// Fetches metadata for one topic or all. Blocks up to `timeout`.
     pub fn metadata(&self, topic: Option<&str>, timeout: Duration) -> Result<Metadata> {
         drop(self.lock_open()?);
         let (cluster, topic, create) =
@@ -246,7 +244,7 @@ impl Consumer {
     }
 }
 
-/// librdkafka's code for a partition that is not there, whether its topic is or not.
+/// librdkafka uses one code for a missing partition and a missing topic.
 fn unknown(e: Error) -> Error {
     if e.code == Code::UNKNOWN_TOPIC_OR_PART {
         Error::new(Code::UNKNOWN_PARTITION, e.message())

@@ -1,5 +1,5 @@
-//! Reading: waiting for what the state has to give, and taking it. Everything is taken at once and
-//! without a wait, so that nobody holds records while a partition is revoked, sought or paused.
+//! The consumer's polling API. No call waits while it holds records, so it cannot return records of
+//! a partition that was revoked, repositioned or paused during the wait.
 
 use super::inner::{Inner, lock};
 use super::queue::{CompletedFetch, QueueItem};
@@ -10,7 +10,7 @@ use wellhead_base::Result;
 use wellhead_base::limits::FETCH_DECOMPRESSED_BYTES;
 use wellhead_base::lock::MutexGuard;
 
-/// Finds a load's next records. That may decompress megabytes: not under the lock.
+/// Decoding may decompress megabytes, so it runs without the lock.
 fn decode_unlocked(s: &mut MutexGuard<'_, ConsumerState>, fetch: &mut CompletedFetch) {
     if fetch.needs_decoding() {
         MutexGuard::unlocked(s, || fetch.read());
@@ -18,8 +18,8 @@ fn decode_unlocked(s: &mut MutexGuard<'_, ConsumerState>, fetch: &mut CompletedF
 }
 
 impl Consumer {
-    /// Waits up to `timeout` for events; returns as soon as there are some. At most `max_records`
-    /// records in all.
+    /// Waits up to `timeout` for events, and returns as soon as there are any, with at most
+    /// `max_records` records in total.
     pub fn poll(&self, max_records: usize, timeout: Duration) -> Result<Vec<Event>> {
         let max = max_records.max(1);
         let found = self.wait_for(timeout, |s| {
@@ -30,8 +30,8 @@ impl Consumer {
         Ok(found?.unwrap_or_default())
     }
 
-    /// As `poll`, for who reads record by record: records are lent, many at a time, and each taken
-    /// without asking the consumer. One event, or else a loan. The next call ends it.
+    /// Like [`Self::poll`], for reading one record at a time without locking. Returns either one
+    /// event or a borrowed batch, whose lease ends at the next call.
     pub fn poll_loan(&self, timeout: Duration) -> Result<(Vec<Event>, Option<Loan>)> {
         let inner = self.inner();
         let found = self.wait_for(timeout, |s| {
@@ -63,12 +63,12 @@ impl Consumer {
         Ok(found?.unwrap_or_default())
     }
 
-    /// As `poll_loan`, for who awaits it, for as long as it takes. It may be dropped at any time.
+    /// The async form of `poll_borrowed`, without a timeout. Cancel-safe.
     pub(crate) async fn next_borrowed(&self) -> Result<(Vec<Event>, Option<Loan>)> {
         let inner = self.inner();
         loop {
             let mut arrived = std::pin::pin!(inner.arrived_async.notified());
-            // From here on nothing is missed.
+            // Register before polling, so that no notification is lost.
             arrived.as_mut().enable();
             let (events, batch) = self.poll_loan(Duration::ZERO)?;
             if !events.is_empty() || batch.is_some() {
@@ -79,9 +79,9 @@ impl Consumer {
         }
     }
 
-    /// Waits up to `timeout` until `records` are there (an end of a partition counts as one), or as
-    /// many as memory takes, or an event wants the program. Takes nothing. `No` makes the event
-    /// descriptor unreadable until something more arrives.
+    /// Waits up to `timeout` until `records` records are available (an EOF counts as one), the
+    /// buffer is full, or an event is pending. Consumes nothing. `Ready::No` clears
+    /// [`Self::event_fd`] until more data arrives.
     pub fn ready(&self, records: usize, timeout: Duration) -> Result<Ready> {
         let inner = self.inner();
         let found = self.wait_for(timeout, |s| {
@@ -102,22 +102,20 @@ impl Consumer {
         Ok(found?.unwrap_or(Ready::No))
     }
 
-    /// The next event that is no record. One at a time, so that what a callback does about one is
-    /// known before the next. Rebalances and outcomes of commits come before all records, an error
-    /// or the end of a partition behind the records before it. Does not block.
+    /// Returns the next non-record event without blocking. Events come one at a time, so that a
+    /// callback takes effect before the next. Rebalances and commit results precede all records;
+    /// partition errors and EOFs follow their preceding records.
     pub fn next_event(&self) -> Result<Option<Event>> {
         self.wait_for(Duration::ZERO, |s| s.next_event())
     }
 
-    /// The next event of those that come before all records. What is lent stays lent. Does not
-    /// block.
+    /// Returns the next rebalance, commit result or connection error. Does not block or end leases.
     pub fn next_urgent(&self) -> Result<Option<Event>> {
         self.wait_for(Duration::ZERO, |s| s.next_priority_event())
     }
 
-    /// What is there: at most `max` records and ends of partitions, in order, and no other event.
-    /// Does not block. `done` says when the records count as done, so that they may be committed
-    /// (enable.auto.offset.store).
+    /// Returns up to `max` available records and EOFs, and no other events. Does not block. `done`
+    /// selects when their offsets are stored (with `enable.auto.offset.store`).
     pub fn take(&self, max: usize, done: Done) -> Result<Vec<Event>> {
         let found = self.wait_for(Duration::ZERO, |s| {
             let mut out = Vec::new();
@@ -127,8 +125,9 @@ impl Consumer {
         Ok(found?.unwrap_or_default())
     }
 
-    /// At most `max` records as loans, to be taken in this order; none while an event comes first.
-    /// Does not block. The next call ends them, and what was not taken comes again.
+    /// Borrows up to `max` records, in batches that must be consumed in order. Returns none while
+    /// an event is pending. Does not block. The next call ends the leases and redelivers untaken
+    /// records.
     pub fn lend(&self, max: usize) -> Result<Vec<Loan>> {
         let inner = self.inner();
         let found = self.wait_for(Duration::ZERO, |s| {
@@ -143,7 +142,7 @@ impl Consumer {
                 decompressed += fetch.decompressed_bytes;
                 if fetch.sets.is_empty() {
                     if !batches.is_empty() {
-                        // What it ends with must not overtake what is lent.
+                        // Its error or end offset must not overtake the borrowed records.
                         s.put_in(0, fetch);
                         break;
                     }
@@ -166,26 +165,26 @@ impl Consumer {
         Ok(found?.unwrap_or_default())
     }
 
-    /// The records that `take` gave so far are done with.
+    /// Marks all records returned by [`Self::take`] as processed.
     pub fn done(&self) -> Result<()> {
         self.lock_open()?.mark_processed();
         Ok(())
     }
 
-    /// The events that come before all records: rebalances, outcomes of commits, news of the
-    /// cluster. Counts as a poll; does not block.
+    /// Returns all pending rebalances, commit results and connection errors. Counts as a poll; does
+    /// not block.
     pub fn poll_events(&self) -> Result<Vec<Event>> {
         let found = self.wait_for(Duration::ZERO, |s| Some(s.take_events()));
         Ok(found?.unwrap_or_default())
     }
 
-    /// What a consumer that is closed has still to tell: outcomes of its last commits, errors.
+    /// Returns the events that remain after `close`: commit results and errors.
     pub fn last_events(&self) -> Vec<Event> {
         lock(self.inner()).take_events()
     }
 
-    /// Takes records until there are `max`, or their batches have opened to what one call may hold.
-    /// `errors`: those at a place, too.
+    /// Collects up to `max` records, within the decompression limit of one call. `errors` includes
+    /// partition errors.
     fn gather(
         &self,
         s: &mut MutexGuard<'_, ConsumerState>,
@@ -222,8 +221,8 @@ impl Consumer {
         }
     }
 
-    /// Tries until something is found, the time is over or the consumer closes. Whoever asks for
-    /// more is done with what it held.
+    /// Repeats `attempt` until it succeeds, the timeout passes or the consumer closes. Any poll
+    /// marks earlier records as processed.
     fn wait_for<T>(
         &self,
         timeout: Duration,
@@ -234,9 +233,9 @@ impl Consumer {
         s.mark_processed();
         s.polling += 1;
         if std::mem::take(&mut s.poll_timed_out) {
-            inner.notify_tasks(); // The group is joined again.
+            inner.notify_tasks(); // rejoin the group
         }
-        // Asked for only where something has to be waited for.
+        // Read the clock only if a wait is needed.
         let (mut deadline, mut over) = (None, timeout.is_zero());
         let found = loop {
             let found = attempt(&mut s);
@@ -246,7 +245,7 @@ impl Consumer {
             if std::mem::take(&mut s.capacity_freed) {
                 inner.notify_tasks();
             }
-            // A time too far off for the clock is for ever.
+            // An overflowing timeout means no timeout.
             match *deadline.get_or_insert_with(|| Instant::now().checked_add(timeout)) {
                 Some(at) => over = inner.arrived.wait_until(&mut s, at).timed_out(),
                 None => inner.arrived.wait(&mut s),
@@ -257,7 +256,7 @@ impl Consumer {
         if s.idle() {
             inner.fd.clear();
         }
-        // Waking the tasks costs more than giving out a hundred records.
+        // Waking the tasks costs more than delivering a hundred records.
         let notify = std::mem::take(&mut s.capacity_freed);
         drop(s);
         if notify {
@@ -267,7 +266,7 @@ impl Consumer {
     }
 }
 
-/// Somebody waits without a thread, which is polling as well.
+/// Counts an async wait as polling, for `max.poll.interval.ms`.
 struct PollGuard<'a>(&'a Inner);
 
 impl<'a> PollGuard<'a> {

@@ -1,7 +1,7 @@
-//! What waits for the application: events, and what was fetched and not given out yet. Pure.
+//! Prefetched records and pending events (Kafka's `FetchBuffer`).
 //!
-//! Order: rebalances, outcomes of commits and news of the cluster come before all records. What
-//! belongs to a place (records, the partition's end, an error) keeps its order.
+//! Rebalances, commit results and connection errors precede all records. Records, EOF events and
+//! partition errors keep their relative order.
 
 use super::records::{BatchExtent, Corruption, DecodedRecords, FetchedBatches, RecordSet};
 use super::{Event, borrowed_batch::TakenCounter};
@@ -10,23 +10,23 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use wellhead_base::Error;
 
-/// What a load takes beside its records. A topic that is written record by record is mostly this.
+/// The memory overhead per fetch, which dominates for single-record fetches.
 const STRUCTURE_BYTES: usize = 512;
 
-/// Fetched and not given out yet; read when its turn comes.
+/// One partition's undelivered data from a fetch, decoded lazily.
 #[derive(Debug)]
 pub(crate) struct CompletedFetch {
     pub tp: TopicPartition,
     pub version: u64,
     pub extent: BatchExtent,
-    /// What was not read into `sets` yet.
+    /// The batches not yet decoded into `sets`.
     pub fetched: Option<FetchedBatches>,
     pub sets: VecDeque<RecordSet>,
-    /// What comes after `sets`, when it cannot be read.
+    /// Corrupt data that follows `sets`.
     pub corruption: Option<Corruption>,
     /// Bytes that were decompressed for `sets`.
     pub decompressed_bytes: usize,
-    /// As the batches' headers say, or as many as there are once all of it is read.
+    /// An estimate from the batch headers, and exact once everything is decoded.
     pub records: usize,
     pub bytes: usize,
 }
@@ -64,11 +64,10 @@ impl CompletedFetch {
     pub fn is_exhausted(&self) -> bool {
         self.sets.is_empty() && self.fetched.is_none()
     }
-    /// Whether its next records are still to be found.
     pub fn needs_decoding(&self) -> bool {
         self.sets.is_empty() && self.corruption.is_none() && self.fetched.is_some()
     }
-    /// Reads on when everything that was read is given. May decompress megabytes.
+    /// Decodes more records once `sets` is empty. May decompress megabytes.
     pub fn read(&mut self) {
         if self.needs_decoding()
             && let Some(fetched) = self.fetched.take()
@@ -82,7 +81,6 @@ impl CompletedFetch {
             }
         }
     }
-    /// Records that were found and not given yet.
     pub fn decoded_records(&self) -> usize {
         self.sets.iter().map(RecordSet::len).sum()
     }
@@ -96,22 +94,20 @@ pub(crate) enum QueueItem {
         version: u64,
         offset: i64,
     },
-    /// Of a place: it comes behind the records before it.
+    /// A partition error, delivered after the preceding records.
     Error(Error),
 }
 
-/// Loads of which somebody reads sets without the lock. To everybody else their records are queued:
-/// whatever looks at a position or changes one ends the loan first, and what was not taken goes
-/// back to where it was.
+/// A fetch whose record sets are borrowed. Any access to a position first ends the lease, which
+/// requeues the untaken records.
 #[derive(Debug)]
 pub(crate) struct LeasedFetch {
     pub fetch: CompletedFetch,
-    /// Of the load's first set.
+    /// The counter of the first set.
     pub first: Arc<TakenCounter>,
-    /// Of those behind it.
+    /// The counters of the following sets.
     pub more: Vec<Arc<TakenCounter>>,
-    /// How many were taken when somebody last looked. The first is the lending poll's own: it says
-    /// nothing of what the application did since.
+    /// The count at the last check. It starts at 1, because the poll itself takes the first record.
     pub seen: usize,
     pub auto_store: bool,
 }
@@ -121,7 +117,7 @@ impl LeasedFetch {
     pub fn count(&self) -> usize {
         self.first.count() + self.more.iter().map(|t| t.count()).sum::<usize>()
     }
-    /// Nothing more is taken of it.
+    /// Ends the lease.
     pub fn end(&self) {
         for counter in std::iter::once(&self.first).chain(&self.more) {
             counter.end();
@@ -129,7 +125,7 @@ impl LeasedFetch {
     }
 }
 
-/// The first items, as far as it is known what is in them.
+/// Totals of the leading items that are already decoded.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct DecodedPrefix {
     pub items: usize,
@@ -142,12 +138,12 @@ pub(crate) struct DecodedPrefix {
 pub(crate) struct FetchBuffer {
     pub events: VecDeque<Event>,
     pub items: VecDeque<QueueItem>,
-    /// Records and ends of partitions in `items`.
+    /// Records and EOF events in `items`.
     pub records: usize,
     pub bytes: usize,
     /// Errors in `items`.
     pub errors: usize,
-    /// Kept, so that who waits for many records does not look through all of them for each load.
+    /// Cached, so that waiting for many records does not rescan the queue after each fetch.
     pub decoded: DecodedPrefix,
 }
 
@@ -184,13 +180,13 @@ impl FetchBuffer {
         self.count(&item);
         self.items.push_back(item);
     }
-    /// Puts an item before what is at `at`, or behind all.
+    /// Inserts an item at index `at`, or at the end.
     pub fn put(&mut self, at: usize, item: QueueItem) {
         self.changes(at);
         self.count(&item);
         self.items.insert(at.min(self.items.len()), item);
     }
-    /// Takes out what is at `at`.
+    /// Removes the item at index `at`.
     pub fn take(&mut self, at: usize) -> Option<QueueItem> {
         self.changes(at);
         let item = self.items.remove(at)?;

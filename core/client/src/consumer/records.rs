@@ -1,8 +1,5 @@
-//! Fetched records: what a partition's share of a fetch response becomes for the application.
-//!
-//! Owns: finding records in batches, lazily, when the application polls. Records are never copied:
-//! a set of records shares the fetched buffer, or the buffer that one compressed batch was
-//! decompressed into. Does not own: positions and queues.
+//! Decodes fetched batches into record sets, lazily, when the application polls. Records are not
+//! copied: a set shares the fetch buffer, or the buffer of a decompressed batch.
 
 use crate::types::TimestampType;
 use bytes::Bytes;
@@ -31,7 +28,7 @@ pub(super) struct HeaderSpan {
     count: u32,
 }
 
-/// What was found in batches, a column each: whoever makes columns of them copies these whole.
+/// Decoded record fields in columns, which columnar readers can copy in bulk.
 #[derive(Debug, Default)]
 pub(super) struct Rows {
     offsets: Vec<i64>,
@@ -56,7 +53,7 @@ impl Rows {
         self.timestamps.push(timestamp);
         self.spans.push(span);
     }
-    /// What they take in memory.
+    /// The memory used.
     pub fn bytes(&self) -> usize {
         size_of_val(&self.offsets[..])
             + size_of_val(&self.timestamps[..])
@@ -108,9 +105,8 @@ impl<'a> RecordRef<'a> {
 }
 
 impl RecordSet {
-    /// The records of whole batches (or of messages of before Kafka 0.11) as they lie in a log, for
-    /// who has them from elsewhere than a fetch: a file, a test. Marks of transactions are passed
-    /// over, and a last batch that is cut off. BAD_MSG where one is damaged.
+    /// Decodes batches in the log format, including legacy messages, from a source such as a file.
+    /// Skips transaction markers and a truncated last batch. Fails with `BAD_MSG` on corrupt data.
     pub fn from_batches(
         topic: impl Into<Arc<str>>,
         partition: i32,
@@ -222,18 +218,18 @@ impl RecordSet {
     }
 }
 
-/// One partition's share of a fetch response, not read yet.
+/// One partition's undecoded batches from a fetch response.
 #[derive(Debug)]
 pub(crate) struct FetchedBatches {
     pub topic: Arc<str>,
     pub partition: i32,
-    /// Records before it are not wanted: they only share a batch with the first that is.
+    /// The fetch offset. Earlier records of the first batch are skipped.
     pub offset: i64,
     pub records: Bytes,
     /// Empty unless the consumer reads committed records only.
     pub aborted: AbortedTransactions,
     pub check_crcs: bool,
-    /// Of the part that was read already.
+    /// The state after the batches already decoded.
     pub transactions: TransactionState,
 }
 
@@ -250,35 +246,35 @@ impl AbortedTransactions {
     }
 }
 
-/// Transactions at some point of a share.
+/// Tracks aborted transactions while batches are decoded.
 #[derive(Debug, Default)]
 pub(crate) struct TransactionState {
     /// Producers whose open transaction was aborted.
     aborted: HashSet<i64>,
-    /// How many of the share's aborted transactions have begun.
+    /// How many of the listed aborted transactions have started.
     begun: usize,
 }
 
-/// Some of a share's records.
+/// The result of one decoding step.
 #[derive(Debug)]
 pub(crate) struct DecodedRecords {
     pub sets: Vec<RecordSet>,
-    /// Why nothing behind them is given.
+    /// The corruption that stopped decoding.
     pub corruption: Option<Corruption>,
-    /// What was not read yet.
+    /// The batches not yet decoded.
     pub rest: Option<FetchedBatches>,
-    /// Bytes that were decompressed, with the entries of their records.
+    /// Includes the per-record index entries.
     pub decompressed_bytes: usize,
 }
 
-/// Records that can never be read.
+/// A range of corrupt records.
 #[derive(Clone, Debug)]
 pub(crate) struct Corruption {
-    /// The first offset that is lost with them.
+    /// The first unreadable offset.
     pub at: i64,
-    /// Who goes on here has left them out; None where only the broker can tell.
+    /// The first offset after the corrupt batch, if known.
     pub resume_offset: Option<i64>,
-    /// Names the partition, the offsets and the way past them.
+    /// Names the partition, the offsets and how to skip them.
     pub error: Error,
 }
 
@@ -292,47 +288,47 @@ impl Corruption {
     ) -> Corruption {
         let place = match resume_offset {
             Some(next) if next > at + 1 => {
-                format!("the records at the offsets {at} to {} of {topic} [{partition}]", next - 1)
+                format!("the records at offsets {at} to {} of {topic} [{partition}]", next - 1)
             }
             _ => format!("the record at offset {at} of {topic} [{partition}]"),
         };
         let past = resume_offset
-            .map_or_else(|| "an offset behind it".to_owned(), |next| format!("offset {next}"));
+            .map_or_else(|| "a later offset".to_owned(), |next| format!("offset {next}"));
         let message = format!(
-            "{place} cannot be read: {reason}; a seek to {past}, or a reset of the group to it, goes \
-             past it, and `wellhead doctor` looks at the broker's data directory"
+            "{place} cannot be read: {reason}; to skip the corrupt data, seek to {past} or \
+             reset the group to it. `wellhead doctor` checks the broker's data directory"
         );
         Corruption { at, resume_offset, error: Error::new(Code::BAD_MSG, message) }
     }
 }
 
-/// What is known of a share from its batches' headers.
+/// A summary of fetched batches, from their headers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct BatchExtent {
-    /// Where the next fetch goes on.
+    /// The next fetch offset.
     pub offset_next: i64,
     pub records: usize,
-    /// Of the last batch, and where the batches of this epoch begin.
+    /// The last batch's leader epoch, and the first fetched offset of that epoch.
     pub leader_epoch: i32,
     pub epoch_from: i64,
 }
 
 impl FetchedBatches {
-    /// Walks the batches' headers, up to one that cannot be read unless it is the first. None when
-    /// not even one whole batch is there.
+    /// Scans the batch headers up to the first invalid one, which is an error only if it comes
+    /// first. None if there is no complete batch.
     pub fn extent(&self) -> Result<Option<BatchExtent>, Corruption> {
         let mut out: Option<BatchExtent> = None;
         for batch in StoredBatches::new(&self.records) {
             let b = match batch {
                 Ok(b) => b,
-                Err(_) if out.is_some() => break, // `decode` comes to it behind the others.
+                Err(_) if out.is_some() => break, // `decode` reports it after the valid batches
                 Err(e) => return Err(self.corruption(self.offset, None, e)),
             };
             if out.is_some_and(|o| b.base_offset() < o.offset_next) {
                 return Err(self.corruption(
                     self.offset,
                     None,
-                    BatchError::BadHeader("its offsets go back"),
+                    BatchError::BadHeader("its offsets decrease"),
                 ));
             }
             let records = out.map_or(0, |o| o.records) + b.record_count().max(0) as usize;
@@ -353,9 +349,8 @@ impl FetchedBatches {
         Corruption::new(&self.topic, self.partition, at.max(self.offset), resume_offset, reason)
     }
 
-    /// Finds the records of as many batches as decompress to `FETCH_DECOMPRESSED_BYTES`, one at
-    /// least: a share of a megabyte may hold batches of many gigabytes. What stands before a
-    /// damaged batch is given.
+    /// Decodes at least one batch, and up to about `FETCH_DECOMPRESSED_BYTES`: a megabyte may
+    /// decompress to gigabytes. Records before a corrupt batch are returned.
     pub fn decode(mut self) -> DecodedRecords {
         let mut transactions = std::mem::take(&mut self.transactions);
         let mut out = Decoder {
@@ -368,7 +363,7 @@ impl FetchedBatches {
         };
         let (mut broken, mut read) = (None, None);
         let mut batches = StoredBatches::new(&self.records);
-        // Where the next batch begins, by the one before.
+        // The expected base offset of the next batch.
         let mut next = self.offset;
         while let Some(batch) = batches.next() {
             let (at, resume_offset) = batch
@@ -390,7 +385,7 @@ impl FetchedBatches {
         }
         out.end_run();
         let (sets, decompressed_bytes) = (out.sets, out.decompressed);
-        // Of a batch that is not compressed the records before the broken one are given.
+        // In an uncompressed batch, the records before the corrupt one are delivered.
         let given = sets.last().map_or(0, |s| s.last_offset() + 1);
         let corruption =
             broken.map(|(at, resume_offset, e)| self.corruption(at.max(given), resume_offset, e));
@@ -473,7 +468,7 @@ impl Decoder<'_> {
         }
     }
 
-    /// Where uncompressed records go that share these two.
+    /// The rows of the current run, or of a new run if the timestamp type or epoch differs.
     pub fn rows(&mut self, timestamp_type: TimestampType, leader_epoch: i32) -> &mut Rows {
         if self
             .run
@@ -517,7 +512,7 @@ impl Decoder<'_> {
     }
 }
 
-/// Whose clock made the timestamps; the oldest format has none.
+/// Magic 0 has no timestamps.
 pub(super) fn convert_timestamp_type(t: Option<wellhead_record::TimestampType>) -> TimestampType {
     match t {
         None => TimestampType::NotAvailable,
@@ -541,7 +536,7 @@ fn collect(
     // The count was checked against the bytes of the batch.
     let records = wellhead_record::Records::new(&b.meta(), body)?;
     if b.record_count() > RECORDS_PER_BATCH_MAX {
-        return Err(BatchError::BadHeader("it has more records than a client takes in one batch"));
+        return Err(BatchError::BadHeader("the batch exceeds the client's record count limit"));
     }
     rows.reserve(b.record_count().max(0) as usize);
     for r in records {

@@ -1,8 +1,7 @@
-//! A fetch session with one broker (KIP-227): after a first full request only what changed is sent.
-//! Pure.
+//! An incremental fetch session with one broker (KIP-227, Kafka's `FetchSessionHandler`).
 //!
-//! Invariant: what the broker remembers is `sent` as long as `epoch` is above 0; any doubt starts a
-//! new session.
+//! While `epoch` is above 0, `sent` mirrors the broker's session. Any uncertainty starts a new
+//! session.
 
 use crate::types::TopicPartition;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,7 +10,7 @@ use wellhead_base::{Code, TopicId};
 use wellhead_wire::messages::FetchRequest;
 use wellhead_wire::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic};
 
-/// What is asked of one partition.
+/// The fetch parameters of one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FetchTarget {
     pub topic_id: TopicId,
@@ -25,14 +24,13 @@ pub(crate) struct FetchSession {
     id: i32,
     epoch: i32,
     sent: BTreeMap<TopicPartition, FetchTarget>,
-    /// What the broker last told of each partition; it says nothing of one in which nothing
-    /// changed.
+    /// The last reported watermarks. Responses omit unchanged partitions.
     watermarks: BTreeMap<TopicPartition, Watermarks>,
-    /// Where the next request begins when the last one could not name all that there was to say.
+    /// Where the next request resumes, if the last one reached the partition limit.
     from: Option<TopicPartition>,
 }
 
-/// Where a partition begins and ends.
+/// A partition's high watermark, last stable offset and log start offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Watermarks {
     pub high: i64,
@@ -41,16 +39,14 @@ pub(crate) struct Watermarks {
 }
 
 impl FetchSession {
-    /// Fills in session and partitions of the next request, which asks for exactly `wants`; or for
-    /// as many of them as a broker takes in one request. Then the broker waits for records for a
-    /// part of the time, and the next request has the others.
+    /// Fills in the session and partitions of the next request. If the targets exceed the request
+    /// limit, the wait is shortened and the next request has the rest.
     pub fn next(
         &mut self,
         targets: &BTreeMap<TopicPartition, FetchTarget>,
         request: &mut FetchRequest,
     ) {
-        // A topic made anew under its name has another id: the session holds the old one, which
-        // must go first.
+        // A recreated topic has a new id, so the session with the old id must end.
         let renamed = targets
             .iter()
             .any(|(tp, w)| self.sent.get(tp).is_some_and(|s| s.topic_id != w.topic_id));
@@ -110,8 +106,7 @@ impl FetchSession {
         }
     }
 
-    /// Takes the response's session. False when the session is over and the request is to be sent
-    /// again, full.
+    /// Advances the session. Returns false if it has ended and a full request is needed.
     pub fn on_response(&mut self, error: Code, session_id: i32) -> bool {
         match error {
             Code::FETCH_SESSION_ID_NOT_FOUND | Code::INVALID_FETCH_SESSION_EPOCH | Code(106) => {
@@ -119,7 +114,7 @@ impl FetchSession {
                 false
             }
             _ if session_id == 0 => {
-                // The broker keeps none (its cache is full, or it is old).
+                // The broker created no session: its cache is full, or it is too old.
                 self.reset();
                 true
             }
@@ -131,12 +126,11 @@ impl FetchSession {
         }
     }
 
-    /// The ends of a partition that an answer named.
+    /// Records a partition's watermarks from a response.
     pub fn watermarks(&mut self, tp: &TopicPartition, watermarks: Watermarks) {
         self.watermarks.insert(tp.clone(), watermarks);
     }
-    /// Partitions that were asked for and that an answer left out because nothing changed since the
-    /// broker told these ends.
+    /// The session's partitions that a response omitted, with their last watermarks.
     pub fn unchanged<'a>(
         &'a self,
         named: &'a BTreeSet<TopicPartition>,
@@ -145,7 +139,7 @@ impl FetchSession {
         left_out.filter_map(|(tp, w)| self.watermarks.get(tp).map(|e| (tp, w.offset, *e)))
     }
 
-    /// After a lost connection or response nobody knows what the broker remembers.
+    /// Starts a new session, as is needed after a lost connection or response.
     pub fn reset(&mut self) {
         *self = Self { from: self.from.take(), ..Self::default() };
     }

@@ -1,24 +1,21 @@
-//! Where the consumer stands: the one machine that knows its partitions, what waits for the
-//! application, what may be committed, and how far a rebalance is. Pure: the driver brings time and
-//! answers in, and the bindings ask it and keep nothing.
+//! The consumer's state machine (Kafka's `SubscriptionState`), without I/O. The tasks pass in time
+//! and responses; the language bindings keep no state of their own.
 //!
-//! This file has the assignment and places. `leaders` knows whom to ask, `fetched` takes answers
-//! in, `give` hands records out, `commits` knows what is done, `leave` takes partitions away in
-//! order.
+//! This file has the assignment and positions. `leaders` selects brokers, `fetched` applies
+//! responses, `delivery` returns records, `commits` tracks offsets, and `rebalance` assigns and
+//! revokes.
 //!
 //! Invariants:
-//! - What is queued of a partition begins at its cursor's `next` and has no gap of ours; a cursor's
-//!   `version` changes whenever that would break (seek, pause, another assignment), and what was
-//!   fetched for an older version is dropped.
-//! - The stored offset follows what the application got, never what is merely queued. What it works
-//!   on as a whole is stored when it comes back (`Done`), so that a failure in the middle loses
-//!   nothing.
-//! - With automatic commits what is stored is committed, whichever way the partition goes: `left`
-//!   has it until then.
-//! - A pause belongs to the partition and not to its assignment.
-//! - A position belongs to a topic's id. Under another id its partition is read from the beginning.
-//! - Queued bytes are bounded by `queued.max.messages.kbytes` (plus what one fetch brings); a full
-//!   queue stops the fetching, so the broker is slowed by the application and memory is not.
+//! - A partition's queued records start at its cursor's `next`, without gaps. A seek, pause or new
+//!   assignment changes the cursor's `version`, which discards older data.
+//! - The stored offset follows delivered records, never queued ones. `Done` can defer it until a
+//!   batch is processed, so that a failure loses nothing.
+//! - With auto-commit, a stored offset is committed however the partition is released; `unassigned`
+//!   keeps it until then.
+//! - A pause outlasts the assignment.
+//! - A position is tied to a topic id. A new id restarts the partition from the beginning.
+//! - The queue holds at most `queued.max.messages.kbytes` plus one fetch. A full queue stops
+//!   fetching (backpressure).
 
 mod commits;
 mod delivery;
@@ -56,49 +53,48 @@ pub(crate) struct ConsumerState {
     pub cursors: BTreeMap<TopicPartition, Cursor>,
     pub queue: FetchBuffer,
     leases: Vec<LeasedFetch>,
-    /// Partitions of which the application wants nothing, assigned or not.
+    /// Includes unassigned partitions.
     paused: BTreeSet<TopicPartition>,
-    /// There is a group to commit for.
+    /// `group.id` is set.
     pub grouped: bool,
     /// enable.auto.commit, in a group.
     pub auto_commit: bool,
-    /// The group takes everything before it shares anew.
+    /// Rebalances revoke all partitions.
     eager: bool,
-    /// Handed out and not done yet.
+    /// Offsets of records that are delivered but not yet processed.
     processing: BTreeMap<TopicPartition, commits::ProcessingOffset>,
-    /// Stored of partitions that the application gave back, and not committed yet.
+    /// Uncommitted offsets of partitions that the application has unassigned.
     unassigned: BTreeMap<TopicPartition, commits::UnassignedOffset>,
-    /// Commits that were begun, and those that have their outcome. They have it in the order in
-    /// which they were begun.
+    /// Commits complete in the order in which they began.
     commits_begun: u64,
     commits_ended: u64,
     /// How often an assignment was lost.
     losses: u64,
-    /// As a cursor's, in bytes of all partitions.
+    /// Like `Cursor::resumes_below`, in bytes over all partitions.
     resumes_below: usize,
-    /// There is room again for what was held back: the sources are to be woken.
+    /// Backpressure has ended, and the fetchers must be woken.
     pub capacity_freed: bool,
-    /// Records given out since the consumer was made, and bytes that were fetched.
+    /// Total records delivered and bytes fetched.
     pub delivered: u64,
     pub received: u64,
     versions: u64,
     pub subscription: Subscription,
     revocation: Option<rebalance::Revocation>,
-    /// What the application was given and did not answer yet.
+    /// The partitions of an `Assign` event that the application has not applied yet.
     offered: BTreeSet<TopicPartition>,
-    /// What it was told of and did not answer in time: others have it. Its answer, if it still
-    /// comes before the next rebalance is told, means nothing.
+    /// Offered partitions that were reassigned before the application applied them. A late `assign`
+    /// ignores them until the next rebalance event.
     withdrawn: BTreeSet<TopicPartition>,
-    /// The same of partitions that the group took.
+    /// Partitions that were revoked before the application acknowledged it.
     revoked: BTreeSet<TopicPartition>,
-    /// The group gave partitions, or takes them, and the application must answer before it goes on.
+    /// A rebalance waits for the application to assign or unassign.
     pub rebalance_pending: bool,
     pub rebalance_events: bool,
     pub assignment_lost: bool,
-    /// The group goes on without this member, which has not got partitions again since.
+    /// The member was removed from the group, and has had no assignment since.
     pub expelled: bool,
     pub last_poll_ms: i64,
-    /// The group was told that the application does not poll any more; the next poll ends that.
+    /// `max.poll.interval.ms` was exceeded. The next poll clears it.
     pub poll_timed_out: bool,
     /// Threads inside `poll`.
     pub polling: usize,
@@ -126,14 +122,12 @@ impl ConsumerState {
         self.versions
     }
 
-    /// Replaces the assignment. A partition without an offset begins where the group is to go on:
-    /// at what is stored and about to be committed, else at what is committed. Without a group one
-    /// that stays keeps its place.
+    /// Replaces the assignment. A partition without an offset starts at its pending or committed
+    /// group offset. Without a group, a retained partition keeps its position.
     pub fn assign(&mut self, partitions: &[TopicPartitionOffset]) {
         self.end_leases();
         let mut old = std::mem::take(&mut self.cursors);
-        // The group is taking these, whatever the application says of them meanwhile; but who has
-        // unsubscribed assigns by itself.
+        // A revocation continues regardless of this call, unless the application has unsubscribed.
         let grouped = !self.subscription.topics.is_empty();
         let leaving: BTreeSet<TopicPartition> =
             old.iter().filter(|(_, c)| c.revoking && grouped).map(|(tp, _)| tp.clone()).collect();
@@ -153,7 +147,7 @@ impl ConsumerState {
                 continue;
             }
             let mut cursor = kept.unwrap_or_else(|| self.new_cursor(p));
-            // Who assigns it again hears again why it does not go on.
+            // Assigning a halted partition again reports its error again.
             cursor.halt = None;
             cursor.revoking = leaving.contains(&p.tp());
             self.cursors.insert(p.tp(), cursor);
@@ -171,8 +165,7 @@ impl ConsumerState {
         }
         Ok(())
     }
-    /// Refuses to give back what is not assigned, unless the group took it while the application
-    /// was thinking about it.
+    /// Rejects unassigned partitions, unless they were revoked before the application could react.
     pub fn check_assigned(&self, partitions: &[TopicPartition]) -> Result<()> {
         match partitions.iter().find(|p| !self.cursors.contains_key(p) && !self.revoked.contains(p))
         {
@@ -180,8 +173,7 @@ impl ConsumerState {
             None => Ok(()),
         }
     }
-    /// The application gives these back. Those that the group is taking go when what is stored of
-    /// them is committed.
+    /// Unassigns partitions. Those being revoked stay until their offsets are committed.
     pub fn unassign(&mut self, partitions: &[TopicPartition]) {
         self.end_leases();
         for p in partitions {
@@ -200,7 +192,7 @@ impl ConsumerState {
         cursor.assigned_offset = p.offset;
         cursor.epochs = EpochHistory::from_position(p.offset, p.leader_epoch);
         cursor.paused = self.paused.contains(&tp) && !self.has(Fault::PauseForgotten);
-        // An answer to the group that comes behind a new subscription.
+        // The subscription may have changed since the group offered the partition.
         cursor.unsubscribed = self.offered.contains(&tp) && !self.subscription.matches(&tp.topic);
         if cursor.fetch_position == FetchPosition::Lookup(OffsetLookup::Committed)
             && let Some(commits::UnassignedOffset { stored, .. }) = self.unassigned.remove(&tp)
@@ -212,13 +204,11 @@ impl ConsumerState {
         cursor
     }
 
-    /// The application reads other topics from now on: what was fetched of the former ones is void,
-    /// and of all under the eager protocol. The group takes these in its turn, also when they are
-    /// wanted again before it does: whoever subscribes anew goes on where the group is to go on,
-    /// and not behind what was read and never committed.
+    /// Replaces the subscription. Prefetched records of removed topics are discarded, or of all
+    /// topics under the eager protocol. Those partitions are revoked even if they are subscribed
+    /// again first, so consuming resumes at the group's offsets.
     pub fn subscribe(&mut self, topics: &[&str]) -> Result<()> {
-        // What a program assigned by itself, without a subscription, stays its own until the group
-        // gives it others.
+        // A manual assignment stays until the group assigns partitions.
         let grouped =
             !self.subscription.topics.is_empty() || self.cursors.values().any(|c| c.unsubscribed);
         self.subscription.set(topics)?;
@@ -230,8 +220,7 @@ impl ConsumerState {
             self.update_fetchable(&all, |tp, c| {
                 c.unsubscribed |= eager || !subscribed.contains(&tp.topic)
             });
-            // What the group gave for the former subscription and the application has not heard of
-            // yet.
+            // Remove unsubscribed topics from undelivered `Assign` events.
             for e in &mut self.queue.events {
                 if let Event::Assign(offers) = e {
                     offers.retain(|o| self.subscription.matches(&o.topic));
@@ -241,12 +230,12 @@ impl ConsumerState {
         Ok(())
     }
 
-    /// What the group is to take before it shares anew, whatever it gives then.
+    /// The partitions to revoke before the next join.
     pub fn unsubscribed(&self) -> Vec<TopicPartition> {
         self.cursors.iter().filter(|(_, c)| c.unsubscribed).map(|(tp, _)| tp.clone()).collect()
     }
 
-    /// Which of their topics the subscription means.
+    /// The topics of `partitions` that match the subscription.
     fn subscribed_among<'a>(
         &self,
         partitions: impl Iterator<Item = &'a TopicPartition>,
@@ -255,8 +244,7 @@ impl ConsumerState {
         topics.into_iter().filter(|t| self.subscription.matches(t)).cloned().collect()
     }
 
-    /// Changes what holds partitions back. Those that stop have nothing waiting any more, and go on
-    /// behind what the application got.
+    /// Applies `change` to each cursor, and rewinds those that stop being fetchable.
     fn update_fetchable(
         &mut self,
         partitions: &[TopicPartition],
@@ -277,7 +265,8 @@ impl ConsumerState {
                         c.next
                     };
                 }
-                // Who stops thousands one by one does not look through all of them for each.
+                // Skip the queue scan when possible, so that pausing thousands one by one is not
+                // quadratic.
                 waited |= c.queued_bytes > 0 || c.eof_at != c.eof_delivered;
                 c.rewind(self.versions);
             }
@@ -287,7 +276,7 @@ impl ConsumerState {
         }
     }
 
-    /// Drops what is queued of partitions or versions that are not current any more.
+    /// Drops queued items of unassigned partitions and outdated cursor versions.
     fn purge_orphans(&mut self) {
         let cursors = &self.cursors;
         self.queue.retain(|item| match item {
@@ -335,7 +324,7 @@ impl ConsumerState {
         c.position = c.next;
         (c.eof_at, c.eof_delivered, c.halt) = (-1, -1, None);
         let waits = c.queued_bytes > 0;
-        // Who goes elsewhere has not finished what it held.
+        // A seek abandons the records being processed.
         self.processing.remove(tp);
         if waits
             || self.queue.items.iter().any(|i| matches!(i, QueueItem::Eof { tp: t, .. } if t == tp))
@@ -345,8 +334,7 @@ impl ConsumerState {
         Ok(())
     }
 
-    /// Nothing of these partitions is given out until `resume`, whoever has them meanwhile. What is
-    /// queued of them is fetched again.
+    /// Stops delivery until `resume`, across assignments. Queued records are fetched again later.
     pub fn pause(&mut self, partitions: &[TopicPartition]) {
         self.paused.extend(partitions.iter().cloned());
         self.update_fetchable(partitions, |_, c| c.paused = true);
@@ -362,7 +350,7 @@ impl ConsumerState {
         self.cursors.iter().filter(|(_, c)| c.paused).map(|(tp, _)| tp.clone()).collect()
     }
 
-    /// Partitions whose place must be found, and are due.
+    /// The offset lookups that are due.
     pub fn lookups(&self, now_ms: i64) -> Vec<(TopicPartition, u64, OffsetLookup)> {
         let due = self.cursors.iter().filter(|(_, c)| c.retry_at_ms <= now_ms && !c.revoking);
         due.filter_map(|(tp, c)| {
@@ -374,8 +362,8 @@ impl ConsumerState {
         })
         .collect()
     }
-    /// The answer to a lookup: a place, another lookup (no commit: the reset policy), or nowhere.
-    /// `committed`: with the leader epoch of the record before it.
+    /// Applies a lookup's result, which may be another lookup. `committed` is the committed offset
+    /// with its leader epoch.
     pub fn lookup_succeeded(
         &mut self,
         tp: &TopicPartition,
@@ -391,8 +379,7 @@ impl ConsumerState {
             }
         }
     }
-    /// A lookup failed and is tried again, ever more seldom. What waiting does not cure is told
-    /// once.
+    /// Schedules a retry. A permanent error is queued once; returns whether it was.
     pub fn lookup_failed(
         &mut self,
         tp: &TopicPartition,
@@ -415,14 +402,14 @@ impl ConsumerState {
         is_new
     }
 
-    /// Whether a partition waits because the cache has a topic that was deleted in its place.
+    /// Whether a partition is waiting because the cache has its deleted predecessor.
     pub fn has_stale_topic_id(&self, cache: &MetadataCache) -> bool {
         self.cursors
             .iter()
             .any(|(tp, c)| cache.topics.get(&tp.topic).is_some_and(|t| c.is_former_topic_id(t.id)))
     }
 
-    /// What to ask of `node`, by the leaders that the cache knows.
+    /// The partitions to fetch from `node`.
     pub fn fetch_targets(
         &mut self,
         node: i32,
@@ -445,7 +432,7 @@ impl ConsumerState {
                 if c.topic_id.is_zero() {
                     c.topic_id = topic.id;
                 } else {
-                    tracing::warn!("{tp} was deleted and made anew: it is read from its beginning");
+                    tracing::warn!("{tp} was deleted and recreated: consuming from the beginning");
                     self.versions += 1;
                     c.reset_for_new_topic(self.versions, topic.id);
                     self.processing.remove(tp);
@@ -479,14 +466,13 @@ impl ConsumerState {
             );
         }
         if renewed {
-            // What is queued of the old ones belongs to no position any more.
+            // Drop the queued records of the deleted topics.
             self.purge_orphans();
         }
         out
     }
 
-    /// Partitions that do not go on: the offset behind what cannot be read; OFFSET_INVALID where it
-    /// is not known, and where there is no offset to go on from.
+    /// The halted partitions, each with the offset to resume at, or `OFFSET_INVALID`.
     pub fn halted(&self) -> Vec<TopicPartitionOffset> {
         let behind = |c: &Cursor| match c.halt {
             Some(h) => Some(h.resume_offset.unwrap_or(OFFSET_INVALID)),
@@ -495,14 +481,14 @@ impl ConsumerState {
         self.cursors.iter().filter_map(|(tp, c)| behind(c).map(|offset| tp.at(offset))).collect()
     }
 
-    /// The soonest time at which something that waits after an error is due, or its leader is asked
-    /// again for a nearer replica.
+    /// The earliest expiry of a backoff or a preferred replica.
     pub fn next_retry(&self, now_ms: i64) -> Option<i64> {
         let near = |c: &Cursor| c.preferred_replica.map_or(0, |n| n.until_ms);
         self.cursors.values().flat_map(|c| [c.retry_at_ms, near(c)]).filter(|&t| t > now_ms).min()
     }
 
-    /// Whether the application has not polled for `max_ms`. Taking records of a loan is polling.
+    /// Whether the application has not polled for `max_ms`. Taking borrowed records counts as
+    /// polling.
     pub fn overdue(&mut self, now_ms: i64, max_ms: i64) -> bool {
         if self.leases_advanced() {
             self.last_poll_ms = now_ms;
@@ -511,13 +497,13 @@ impl ConsumerState {
         self.poll_timed_out
     }
 
-    /// How long it cannot be overdue yet.
+    /// The minimum time until `overdue` can be true.
     pub fn until_overdue(&self, now_ms: i64, max_ms: i64) -> Duration {
         let left = if self.polling > 0 { max_ms } else { self.last_poll_ms + max_ms - now_ms };
         Duration::from_millis(left.max(0) as u64 + 1)
     }
 
-    /// Where the assigned partitions stand; leaders are left to who knows them.
+    /// Statistics of the assigned partitions. The caller fills in the leaders.
     pub fn stats(&mut self) -> Vec<PartitionStats> {
         self.end_leases();
         let row = |(tp, c): (&TopicPartition, &Cursor)| PartitionStats {
@@ -548,8 +534,8 @@ impl ConsumerState {
         self.cursors.iter().map(row).collect()
     }
 
-    /// One past the last record given out; OFFSET_INVALID before the first, and where it is not
-    /// assigned.
+    /// One past the last delivered record; `OFFSET_INVALID` if there is none or the partition is
+    /// unassigned.
     pub fn position(&mut self, tp: &TopicPartition) -> i64 {
         self.end_leases();
         self.cursors.get(tp).map_or(OFFSET_INVALID, |c| c.position)
@@ -557,7 +543,7 @@ impl ConsumerState {
     pub fn assignment(&self) -> Vec<TopicPartition> {
         self.cursors.keys().cloned().collect()
     }
-    /// The assignment as it was given, with the offsets to begin at.
+    /// The assignment with its original start offsets.
     pub fn assigned(&self) -> Vec<TopicPartitionOffset> {
         self.cursors.iter().map(|(tp, c)| tp.at(c.assigned_offset)).collect()
     }

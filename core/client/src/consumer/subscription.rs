@@ -1,5 +1,4 @@
-//! Which topics a group's member reads: names, patterns, and what `topic.blacklist` takes out of
-//! both. Pure.
+//! A subscription: topic names and patterns, minus `topic.blacklist`.
 
 use regex_lite::Regex;
 use wellhead_base::{Error, Result};
@@ -18,17 +17,20 @@ impl Subscription {
     pub fn new(excluded: Vec<Regex>) -> Self {
         Self { excluded, ..Self::default() }
     }
-    /// Replaces the topics, or says which of them means nothing.
+    /// Replaces the topics. Fails on an invalid name or pattern.
     pub fn set(&mut self, topics: &[&str]) -> Result<()> {
         let mut patterns = Vec::new();
         for t in topics {
             if t.starts_with('^') {
-                patterns.push(Regex::new(t).map_err(|e| {
-                    Error::invalid_arg(format!("the topic pattern {t} cannot be read: {e}"))
-                })?);
+                patterns.push(
+                    Regex::new(t).map_err(|e| {
+                        Error::invalid_arg(format!("invalid topic pattern {t}: {e}"))
+                    })?,
+                );
             } else if !wellhead_base::ids::topic_name_valid(t) {
                 return Err(Error::invalid_arg(format!(
-                    "\"{t}\" is not a topic name: 1 to 249 of a-z, A-Z, 0-9, '.', '_' and '-'"
+                    "\"{t}\" is not a valid topic name: use 1 to 249 characters from a-z, \
+                     A-Z, 0-9, '.', '_' and '-'"
                 )));
             } else if self.excludes(t) {
                 tracing::warn!("the subscribed topic {t} is not read: topic.blacklist matches it");
@@ -56,12 +58,11 @@ impl Subscription {
         out.dedup();
         out
     }
-    /// Whether records of this topic are wanted.
     pub fn matches(&self, topic: &str) -> bool {
         (self.topics.iter().any(|t| t == topic) || self.patterns.iter().any(|p| p.is_match(topic)))
             && !self.excludes(topic)
     }
-    /// The topics that are meant, of those that are there.
+    /// The named topics, plus the existing topics that match a pattern.
     pub fn resolve<'t>(&self, existing: impl Iterator<Item = &'t str>) -> Vec<String> {
         let mut out = self.named();
         out.extend(

@@ -1,4 +1,4 @@
-//! An application that unsubscribes while the group's driver waits for an answer.
+//! Tests unsubscribing while a group request is in flight.
 
 use super::tests::{LONG, coordinates};
 use super::*;

@@ -1,5 +1,5 @@
-//! The accumulator: batches of one partition from the first record to the sink. `send` encodes a
-//! record straight into the open batch; nothing is kept per record but its token and timestamp.
+//! Per-partition batching (Kafka's `RecordAccumulator`). `send` encodes a record directly into the
+//! open batch, and keeps only its token and timestamp separately.
 
 use super::{Persisted, ProducerRecord};
 use bytes::Bytes;
@@ -12,7 +12,7 @@ use wellhead_record::{
     BatchBuilder, BatchError, BatchRef, BuilderOptions, Codec, patch, record_size_max,
 };
 
-/// What bounds a batch.
+/// The size limits and codec of batches.
 #[derive(Clone, Debug)]
 pub(crate) struct BatchLimits {
     pub bytes: usize,
@@ -22,7 +22,7 @@ pub(crate) struct BatchLimits {
     pub level: i32,
 }
 
-/// A batch's place in the order of its producer id.
+/// A batch's producer id, epoch and base sequence number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Sequence {
     pub producer_id: i64,
@@ -30,7 +30,7 @@ pub(crate) struct Sequence {
     pub base: i32,
 }
 impl Sequence {
-    /// The place behind so many records. Numbers begin again at 0 behind the largest.
+    /// Advances by `records`. Sequence numbers wrap to 0 after `i32::MAX`.
     pub fn after(self, records: usize) -> Sequence {
         Sequence {
             base: ((i64::from(self.base) + records as i64) & i64::from(i32::MAX)) as i32,
@@ -58,14 +58,13 @@ pub(crate) struct ProducerBatch {
     pub position: u64,
     pub attempts: u32,
     pub renewals: u32,
-    /// An attempt ended without an answer: the batch may be in the log.
+    /// An attempt had no definite result, so the batch may be in the log.
     pub ambiguous: bool,
-    /// It is a part of a batch that may be in the log, whole: the broker would not know it for a
-    /// duplicate.
+    /// Split from an ambiguous batch. The broker would not recognize this part as a duplicate.
     pub part_of_ambiguous: bool,
 }
 
-/// What a small record takes beside its key, value and headers, about.
+/// The approximate framing bytes of a small record.
 const RECORD_OVERHEAD: usize = 10;
 
 impl ProducerBatch {
@@ -95,7 +94,7 @@ impl ProducerBatch {
             part_of_ambiguous: false,
         }
     }
-    /// Whether its records may be in the log although it fails, by what its attempts left open.
+    /// Whether a failed batch may nevertheless be in the log.
     pub fn persisted(&self) -> Persisted {
         if self.ambiguous || self.part_of_ambiguous { Persisted::Possibly } else { Persisted::No }
     }
@@ -109,8 +108,8 @@ impl ProducerBatch {
             Content::Encoded(b) => b.len(),
         }
     }
-    /// The bytes to send under its sequence; compressed and summed the first time. The bytes given
-    /// out before are not changed: a new sequence goes into a copy unless nobody else holds them.
+    /// Encodes the batch; it is compressed only once. A new sequence is patched into a copy if the
+    /// earlier bytes are still shared.
     pub fn encode(&mut self, sequence: Option<Sequence>) -> Result<Bytes> {
         let s = sequence.unwrap_or(Sequence { producer_id: -1, producer_epoch: -1, base: -1 });
         let failed = |e: BatchError| {
@@ -135,9 +134,9 @@ impl ProducerBatch {
         Ok(bytes)
     }
 
-    /// Cuts a batch that was sent and refused into smaller ones, which take its place in the order:
-    /// none has more than `bytes_max` before compression, nor more than half of what the batch has,
-    /// unless it is a single record. Also gives the bound that was used.
+    /// Splits a rejected batch (KIP-126), preserving order and sequence numbers. Except for single
+    /// records, each part has at most `bytes_max` and half the original uncompressed size. Also
+    /// returns that limit.
     pub fn split(
         &self,
         codec: Codec,
@@ -147,7 +146,7 @@ impl ProducerBatch {
         let Content::Encoded(encoded) = &self.content else { return Err(BatchError::Empty) };
         let whole = BatchRef::parse(encoded)?;
         let mut scratch = Vec::new();
-        // It was made here, where no batch becomes larger.
+        // This producer built the batch, so its size is already bounded.
         let body = whole.plain_body(&mut scratch, i32::MAX as usize)?;
         let bytes_max = bytes_max.min(body.len() / 2).max(1);
         let limits = BatchLimits {
@@ -166,7 +165,7 @@ impl ProducerBatch {
                 + value.map_or(0, <[u8]>::len)
                 + headers.as_bytes().len()
                 + RECORD_OVERHEAD;
-            // Whatever the sizes add up to, there are two parts at least.
+            // Always produce at least two parts.
             if parts.is_empty()
                 || filled + bytes > bytes_max
                 || (parts.len() == 1 && i == self.records().div_ceil(2))
@@ -190,7 +189,7 @@ impl ProducerBatch {
             tokens.push(self.tokens[i]);
             timestamps.push(self.timestamps[i]);
         }
-        // What was counted against the queue's bound is given back with the parts, in shares.
+        // Divide the queue accounting among the parts.
         let (mut bytes_left, mut records_left) = (self.queued_bytes, self.records());
         for part in &mut parts {
             part.queued_bytes = bytes_left * part.records() / records_left.max(1);
@@ -217,10 +216,9 @@ pub(crate) struct BatchQueue {
     sealed: VecDeque<ProducerBatch>,
     last_bytes: usize,
     last_records: usize,
-    /// The broker refused a batch above this as too large: no further one becomes so large.
+    /// A lowered size limit, after the broker rejected a batch as too large.
     bytes_max: Option<usize>,
-    /// What the sender has of the partition: records sent or to be sent again, and the number that
-    /// the next one gets. For the figures.
+    /// Records in flight or awaiting a retry, and the next sequence number. For statistics.
     pub sender_progress: SenderProgress,
 }
 #[derive(Clone, Copy, Debug, Default)]
@@ -229,7 +227,7 @@ pub(crate) struct SenderProgress {
     pub next_sequence: i32,
 }
 
-/// A record's measure, taken before anything is changed.
+/// An upper bound of a record's encoded size.
 pub(crate) fn record_bytes(r: &ProducerRecord<'_>) -> usize {
     let headers: usize = r.headers.iter().map(|(k, v)| k.len() + v.map_or(0, <[u8]>::len)).sum();
     record_size_max(
@@ -241,8 +239,8 @@ pub(crate) fn record_bytes(r: &ProducerRecord<'_>) -> usize {
 }
 
 impl BatchQueue {
-    /// Adds a record of `size` bytes. Gives whether the driver must look: the first record of a
-    /// batch, which begins its linger. `now_us` is asked only then.
+    /// Appends a record. Returns true if it starts a batch, so that the driver must schedule its
+    /// linger. Only then is `now_us` called.
     pub fn append(
         &mut self,
         limits: &BatchLimits,
@@ -292,11 +290,11 @@ impl BatchQueue {
         }
     }
 
-    /// What a batch may have from now on, after a larger one was refused.
+    /// Lowers the batch size limit after a rejection.
     pub fn bound(&mut self, bytes_max: usize) {
         self.bytes_max = Some(bytes_max);
     }
-    /// The bound that refusals have led to.
+    /// The limit set by `bound`.
     pub fn bytes_max(&self) -> usize {
         self.bytes_max.unwrap_or(usize::MAX)
     }
@@ -343,7 +341,7 @@ impl BatchQueue {
 pub(crate) struct Accumulator {
     pub topic: Arc<str>,
     pub partition: i32,
-    /// Its place in the driver's list.
+    /// The index in the sender's partition list.
     pub index: usize,
     pub queue: Mutex<BatchQueue>,
     /// Records without a key prefer partitions that have a leader.

@@ -1,6 +1,5 @@
-//! The producer's driver: one task that feeds the sender with what happened and does what it says.
-//! Owns the connections of the sinks, the topics' metadata and the deadlines of records that wait
-//! for it (`topics`), and the form of requests (`produce`). Decides nothing about batches.
+//! The producer's I/O task. It passes events to the `Sender` state machine and executes its
+//! effects. `topics` tracks metadata, and `produce` encodes requests.
 
 mod produce;
 mod topics;
@@ -21,15 +20,14 @@ use wellhead_base::{Code, Error, Result};
 use wellhead_wire::messages::describe_configs_request::DescribeConfigsResource;
 use wellhead_wire::messages::{DescribeConfigsRequest, InitProducerIdRequest};
 
-/// The broker's own limit of a request, among its properties.
+/// The broker property that limits request size.
 const REQUEST_MAX: &str = "socket.request.max.bytes";
-/// What DescribeConfigs calls a broker.
+/// The config resource type of a broker.
 const BROKER_RESOURCE: i8 = 4;
-/// How often a driver that ends looks, a millisecond apart, for records whose sender it met in the
-/// middle.
+/// How many 1 ms polls a stopping driver waits for concurrent `send` calls.
 const LATE_RECORD_POLLS: usize = 1000;
 
-/// Something that was waited for.
+/// The result of a spawned task.
 enum Completion {
     Connected(i32, Result<Arc<BrokerConnection>>),
     ReauthDue(i32),
@@ -46,14 +44,13 @@ pub(crate) struct Driver {
     sender: Sender,
     tasks: JoinSet<Completion>,
     connections: HashMap<i32, Arc<BrokerConnection>>,
-    /// Per node its requests in the order in which they went out, with the outcomes that came
-    /// before an older one's: tasks end in any order, and reports must come in the order of the
-    /// records.
+    /// Each node's requests in send order, with early results. Tasks finish in any order, but
+    /// reports must be ordered.
     in_flight: HashMap<i32, InFlightRequests>,
     topics: HashMap<Arc<str>, TrackedTopic>,
-    /// Topics without partitions: their records wait.
+    /// Topics whose records wait for metadata.
     unknown: BTreeSet<Arc<str>>,
-    /// Topics to ask about.
+    /// Topics that need a metadata refresh.
     stale: BTreeSet<Arc<str>>,
     metadata_in_flight: bool,
     metadata_not_before_us: i64,
@@ -99,11 +96,11 @@ impl Driver {
             let acted = self.perform(now, effects);
             self.publish_reports();
             if flushing {
-                // What is sent from `now` on may not be seen yet; what was sent before is.
+                // Records sent at or after `now` may not be visible yet.
                 self.core.reports.settled_before(self.oldest_us().unwrap_or(now).min(now));
             }
             if acted {
-                continue; // What was done at once (acks=0) may have made room.
+                continue; // an immediate completion (acks=0) may allow more sends
             }
             next = match (next, due) {
                 (Some(a), Some(b)) => Some(a.min(b)),
@@ -124,8 +121,8 @@ impl Driver {
                 () = tokio::time::sleep(pause) => {}
             }
         }
-        // What is queued fails now. A thread that was admitted just before may still be writing its
-        // record, which is waited for: a record that `send` took always gets its report.
+        // Fail all queued records. Wait for threads that are still appending, because every
+        // accepted record must get a report.
         let gone = |code| Error::new(code, "the producer was closed");
         self.core.reports.close();
         for _ in 0..LATE_RECORD_POLLS {
@@ -196,7 +193,7 @@ impl Driver {
 
     // --- effects ---
 
-    /// Gives whether something happened at once that the sender should hear of before it sleeps.
+    /// Executes effects. Returns whether the sender must be polled again before sleeping.
     fn perform(&mut self, now: i64, effects: Vec<Effect>) -> bool {
         let mut acted = false;
         for e in effects {
@@ -218,7 +215,7 @@ impl Driver {
                 Effect::Refresh(topic) => drop(self.stale.insert(topic)),
                 Effect::Unresponsive(node) => {
                     self.core.cluster.mark_unresponsive(node);
-                    acted = true; // There are topics to ask about.
+                    acted = true; // topics need a refresh
                 }
                 Effect::Send { node, request, batches } => {
                     acted |= self.send(now, node, request, batches);
@@ -335,8 +332,7 @@ impl Driver {
             self.perform(now, effects);
             return true;
         }
-        // The call is queued here and now, so that requests go out in the order of the sender's
-        // effects.
+        // Queue synchronously, so that requests keep the order of the effects.
         let response = connection.call(parts);
         self.in_flight.entry(node).or_default().push_back((request, None));
         let wait = Duration::from_millis(timeout_ms as u64 + 500);
@@ -350,7 +346,7 @@ impl Driver {
         false
     }
 
-    // --- what came ---
+    // --- completions ---
 
     fn sink_down(&mut self, now: i64, node: i32, failed_to_connect: bool) {
         self.connections.remove(&node);
@@ -371,7 +367,7 @@ impl Driver {
                 self.connections.insert(node, connection);
                 self.sender.on_up(node);
             }
-            // It is asked for again when there is something to send, and has logged in then.
+            // The next send gets the connection from the pool again, which re-authenticates it.
             Completion::ReauthDue(node) => {
                 if self
                     .connections
@@ -400,19 +396,21 @@ impl Driver {
                 self.sender.on_producer_id(id, epoch);
             }
             Completion::ProducerId(Err(e)) if e.code == Code::UNSUPPORTED_FEATURE => {
-                tracing::warn!("the broker has no producer ids: going on without idempotence");
+                tracing::warn!(
+                    "the broker does not support producer ids: continuing without idempotence"
+                );
                 self.sender.disable_idempotence();
             }
             Completion::ProducerId(Err(e)) if e.retriable() || e.code == Code::RESOLVE => {
-                tracing::debug!(error = %e, "no producer id");
+                tracing::debug!(error = %e, "cannot get a producer id; retrying");
                 let pause = self.core.cluster.retry_backoff().first_ms;
                 self.init_producer_id(pause);
             }
-            // A producer without an address takes records as others do whose brokers are away: they
-            // wait, and end with their time.
+            // Without bootstrap.servers, records wait and time out, as during an outage.
             Completion::ProducerId(Err(_)) if self.core.cluster.cfg.bootstrap.is_empty() => {}
             Completion::ProducerId(Err(e)) => {
-                let fatal = Error::fatal(e.code, format!("no producer id: {}", e.message()));
+                let fatal =
+                    Error::fatal(e.code, format!("cannot get a producer id: {}", e.message()));
                 self.sender.fatal.get_or_insert(fatal);
             }
             Completion::RequestMax(node, max) => self.sender.on_request_max(node, max),
@@ -435,8 +433,7 @@ impl Driver {
                     self.sender.on_muted(node, now + muted.as_micros() as i64);
                 }
                 let effects = self.sender.on_responses(now, node, request, o.responses);
-                // Behind the answers: what is to be sent again need not pause when it is known
-                // where to.
+                // Apply leader hints after the responses, so that they cancel the retry backoff.
                 for (i, leader, epoch) in o.leaders {
                     let acc = self.sender.accumulator(i).clone();
                     if self.core.cluster.update_leader(&acc.topic, acc.partition, leader, epoch) {
@@ -446,7 +443,7 @@ impl Driver {
                 effects
             }
             Err(e) => {
-                tracing::debug!(node, error = %e, "a produce request was not answered");
+                tracing::debug!(node, error = %e, "a produce request failed");
                 if self.connections.get(&node).is_some_and(|l| l.conn.is_closed()) {
                     self.sink_down(now, node, false);
                 }

@@ -1,4 +1,4 @@
-//! The figures that only the driver sees go by: batches that were sent, and the producer id.
+//! Statistics recorded by the driver: batch sizes and the producer id.
 
 use crate::stats::{ProducerIdStats, Window};
 use parking_lot::Mutex;
@@ -11,7 +11,7 @@ pub(crate) struct ProducerMetrics {
     batches: Mutex<HashMap<Arc<str>, BatchWindows>>,
     id: Mutex<Option<AssignedProducerId>>,
 }
-/// A topic's batches since the last look.
+/// A topic's batch sizes since the last snapshot.
 #[derive(Default)]
 pub(super) struct BatchWindows {
     pub bytes: Window,
@@ -26,7 +26,7 @@ struct AssignedProducerId {
 }
 
 impl ProducerMetrics {
-    /// A batch goes out.
+    /// Records a sent batch.
     pub fn sent(&self, topic: &Arc<str>, bytes: usize, records: usize) {
         let mut all = self.batches.lock();
         if !all.contains_key(topic) {
@@ -37,14 +37,13 @@ impl ProducerMetrics {
             b.records.add(records as u64);
         }
     }
-    /// The cluster gave a producer id.
     pub fn set_producer_id(&self, id: i64, epoch: i16, now_us: i64) {
         let mut named = self.id.lock();
         let count = named.map_or(0, |n| n.count) + 1;
         *named = Some(AssignedProducerId { id, epoch, since_us: now_us, count });
     }
 
-    /// By topic; begins new windows.
+    /// Returns and resets the windows of all topics.
     pub(super) fn take_batches(&self) -> HashMap<Arc<str>, BatchWindows> {
         std::mem::take(&mut *self.batches.lock())
     }

@@ -1,4 +1,4 @@
-//! Delivery reports on their way to the application, and what is counted until they are there.
+//! The delivery report queue, and accounting for the producer's queue limits.
 
 use super::DeliveryReport;
 use std::collections::{BTreeMap, VecDeque};
@@ -14,16 +14,16 @@ use wellhead_net::WakeFd;
 /// Records and bytes by topic and partition.
 type Sums = BTreeMap<(Arc<str>, i32), (u64, u64)>;
 
-/// The queue of reports, and the bounds of what may wait. The queue itself is bounded by them: a
-/// record counts until its report was polled.
+/// Pending delivery reports. The queue is bounded, because a record counts against the limit until
+/// its report is polled.
 pub(crate) struct ReportQueue {
     queue: Mutex<VecDeque<DeliveryReport>>,
     arrived: Condvar,
     wake: WakeFd,
     wanted: AtomicBool,
-    /// The application has asked for reports, or for what comes with them: none is dropped.
+    /// The application uses reports, so none may be discarded.
     polled: AtomicBool,
-    /// A record was refused; and the application has flushed since.
+    /// A send failed with `QUEUE_FULL`. `flushed` is set by a flush after that.
     refused: AtomicBool,
     flushed: AtomicBool,
     only_errors: bool,
@@ -35,22 +35,20 @@ pub(crate) struct ReportQueue {
     /// that no record is missed.
     waiting: AtomicUsize,
     bytes: AtomicUsize,
-    /// Every record that was sent before this time (monotonic microseconds) has its report. Kept
-    /// while somebody waits for it.
+    /// All records sent before this monotonic time have a report. Updated only during a flush.
     settled_us: AtomicI64,
-    /// For those who wait for `outstanding` to be 0, or for `settled_us`.
+    /// For waiting on `outstanding` or `settled_us`.
     idle_lock: Mutex<()>,
     idle: Condvar,
-    /// The driver is ending: nothing is admitted.
+    /// The driver is stopping, so sends are rejected.
     closed: AtomicBool,
-    /// It has ended: nobody waits for what cannot come any more.
+    /// The driver has stopped, so waits return at once.
     ended: AtomicBool,
-    /// Troubles that belong to no record, for who asked for them; the oldest go when nobody takes
-    /// them.
+    /// When full, the oldest are dropped.
     connection_errors: Mutex<VecDeque<Error>>,
-    /// Who is told of each report as it comes; then none of them is queued.
+    /// If set, receives the reports instead of the queue.
     listener: OnceLock<Listener>,
-    /// Told whenever records have left `outstanding`.
+    /// Notified when `outstanding` decreases.
     capacity_freed: Notify,
     /// Records and bytes that were acknowledged, by partition. One entry for each that was ever
     /// written to.
@@ -59,7 +57,6 @@ pub(crate) struct ReportQueue {
 
 type Listener = Box<dyn Fn(&DeliveryReport) + Send + Sync>;
 
-/// Troubles that wait at most.
 const CONNECTION_ERRORS_MAX: usize = 32;
 
 impl ReportQueue {
@@ -92,12 +89,10 @@ impl ReportQueue {
         })
     }
 
-    /// Counts a record in, if there is room. A record larger than all the room still fits into an
-    /// empty queue.
+    /// Reserves queue space for a record. An empty queue accepts a record of any size.
     pub fn admit(&self, bytes: usize) -> Result<()> {
-        // Counted before it is looked whether the driver ends, and the driver, once it has said so,
-        // fails what is counted (`Driver::run`): so a record that a closing producer took is
-        // reported, or refused here, and never forgotten.
+        // Count first, then check `closed`. The driver sets `closed` first, then fails all counted
+        // records (`Driver::run`). So a concurrent record is either rejected here or reported.
         let records =
             self.outstanding.fetch_add(1, Ordering::SeqCst) + self.waiting.load(Ordering::Relaxed);
         let before = self.bytes.fetch_add(bytes, Ordering::Relaxed);
@@ -111,12 +106,11 @@ impl ReportQueue {
         }
         Ok(())
     }
-    /// Takes back an `admit`.
     pub fn undo_admit(&self, bytes: usize) {
         self.bytes.fetch_sub(bytes, Ordering::Relaxed);
         self.release(1);
     }
-    /// Why a record is refused. Whoever polls reports knows what makes room.
+    /// The `QUEUE_FULL` error, with a hint for applications that never poll reports.
     #[cold]
     fn full(&self) -> Error {
         let waiting = self.waiting();
@@ -129,8 +123,8 @@ impl ReportQueue {
         );
         Error::new(Code::QUEUE_FULL, text)
     }
-    /// A program that never polls reports would stay at a full queue for ever. When it answers a
-    /// refusal by a flush, they make room; failures among them go to the log.
+    /// An application that never polls reports would keep a full queue forever. If it flushes after
+    /// `QUEUE_FULL`, discard the reports and log their failures.
     #[cold]
     fn discard_unpolled(&self) -> bool {
         if self.polled.load(Ordering::SeqCst) || !self.flushed.swap(false, Ordering::SeqCst) {
@@ -141,16 +135,16 @@ impl ReportQueue {
         let failed: usize = gone.iter().filter(|r| r.error.is_some()).map(|r| r.tokens.len()).sum();
         if let Some(e) = gone.iter().find_map(|r| r.error.as_ref()) {
             tracing::warn!(
-                "{failed} records were not delivered, and nobody asked for their reports: {e}"
+                "{failed} records were not delivered, and their delivery reports were never \
+                 polled: {e}"
             );
         }
         !gone.is_empty()
     }
-    /// Nothing that was sent before is under way any more, and the application knows.
+    /// Called after a complete flush.
     pub fn flushed(&self) {
         self.flushed.store(self.refused.load(Ordering::SeqCst), Ordering::SeqCst);
     }
-    /// The application asks for reports, now or later.
     pub fn mark_polled(&self) {
         self.polled.store(true, Ordering::SeqCst);
     }
@@ -161,7 +155,7 @@ impl ReportQueue {
         }
     }
 
-    /// Reports and the queued bytes that end with them.
+    /// Publishes reports, each with the queue bytes that it releases.
     pub fn push(&self, reports: Vec<(DeliveryReport, usize)>) {
         if reports.is_empty() {
             return;
@@ -193,8 +187,8 @@ impl ReportQueue {
                     queue.push_back(r);
                 }
             }
-            // Under the lock: whoever takes these reports finds the room that they make. Nothing
-            // would wake it again.
+            // Release space under the lock: a thread that polls these reports must see it, because
+            // no further wakeup follows.
             self.settle(ended, bytes);
             if was_empty && !queue.is_empty() {
                 self.wake.raise();
@@ -203,26 +197,26 @@ impl ReportQueue {
         self.arrived.notify_all();
         self.capacity_freed.notify_waiters();
     }
-    /// These have their reports.
+    /// Releases the queue space of reported records.
     fn settle(&self, records: usize, bytes: usize) {
         self.bytes.fetch_sub(bytes, Ordering::Relaxed);
         self.release(records);
     }
-    /// From now on `listener` has the reports, one for each batch, from a task of the runtime. It
-    /// must not block. The first one stays.
+    /// Sends all future reports to `listener`. It runs on the runtime and must not block. Only the
+    /// first listener is kept.
     pub fn on_reports(&self, listener: impl Fn(&DeliveryReport) + Send + Sync + 'static) {
         let _ = self.listener.set(Box::new(listener));
     }
-    /// Told whenever records have left the queue.
+    /// Notified when queue space is released.
     pub fn capacity_freed(&self) -> &Notify {
         &self.capacity_freed
     }
 
-    /// The bounds of what may wait, in records and bytes.
+    /// The queue limits in records and bytes.
     pub fn bounds(&self) -> (usize, usize) {
         (self.records_max, self.bytes_max)
     }
-    /// Records and bytes under way, and those acknowledged by partition.
+    /// Outstanding records and bytes, and acknowledged totals by partition.
     pub fn stats(&self) -> (usize, usize, Sums) {
         (self.outstanding(), self.bytes.load(Ordering::Relaxed), self.acknowledged.lock().clone())
     }
@@ -268,9 +262,8 @@ impl ReportQueue {
         self.mark_polled();
         self.wake.raw()
     }
-    /// Blocks until nothing is outstanding that was sent up to `sent_us`, or the time is over.
-    /// Gives what is outstanding then; what others have sent since is not waited for and does not
-    /// count.
+    /// Blocks until all records sent up to `sent_us` have a report, and returns 0. After a timeout,
+    /// returns the outstanding count.
     pub fn wait_settled(&self, sent_us: i64, timeout: Duration) -> usize {
         let until = Instant::now() + timeout.min(Duration::from_secs(86_400));
         let settled = || self.settled_us.load(Ordering::SeqCst) > sent_us;
@@ -294,17 +287,16 @@ impl ReportQueue {
     pub fn close(&self) {
         self.closed.store(true, Ordering::SeqCst);
     }
-    /// The driver has ended: whoever waits here returns.
+    /// Wakes all waiters after the driver has stopped.
     pub fn end(&self) {
         self.ended.store(true, Ordering::SeqCst);
-        // Each lock is passed once, so that none is between its look at `ended` and its wait.
+        // Take each lock once, so that no waiter is between checking `ended` and sleeping.
         drop(self.queue.lock());
         self.arrived.notify_all();
         drop(self.idle_lock.lock());
         self.idle.notify_all();
         self.wake.raise();
     }
-    /// Something went wrong that belongs to no record.
     pub fn push_connection_error(&self, e: Error) {
         // Under the queue's lock, as `poll` decides under it whether the descriptor stays readable.
         let queue = self.queue.lock();

@@ -1,37 +1,26 @@
-//! The producer's decisions: what goes to which broker when, what an answer means, what is sent
-//! again. A plain machine: events and the time in, effects out; no clock, no sockets.
+//! The producer's state machine (Kafka's `Sender`): scheduling, retries and idempotence. It takes
+//! events and the time, and returns effects. A sink is the state of one broker connection.
 //!
-//! Owns: per partition the batches that were sent or are to be sent again, their sequence numbers,
-//! the producer id; per broker (the sink) the requests under way. Does not own: the records of
-//! batches never sent (`accumulator`), connections (`driver`).
+//! `responses` handles results, `failover` unresponsive leaders, and `fail` expiry and purges.
 //!
 //! Invariants:
-//! - A partition's batches are sent in order. After one failed in a way that allows a retry nothing
-//!   newer of the partition goes out until the answers to all its batches under way are in; then it
-//!   is sent again from the failed one on, in the old order.
-//! - With idempotence what is sent again goes one batch at a time: a broker remembers the last five
-//!   batches of a producer, so that a batch whose answer was lost may have at most four younger
-//!   ones behind it, or its duplicate would not be recognised.
-//! - The first batch under a producer id goes to a partition alone. A broker that does not know the
-//!   producer takes whatever sequence it sees first (since KIP-360), so a second batch would be
-//!   taken in front of a first one that is refused and sent again: on a topic that was just made,
-//!   the broker learns that it leads a partition while the batches come in.
-//! - A batch keeps its sequence number through its retries. Only OUT_OF_ORDER_SEQUENCE_NUMBER at
-//!   the head of the partition (the broker then has neither it nor anything after it) or
-//!   UNKNOWN_PRODUCER_ID for a batch that no earlier attempt may have written lead to a new
-//!   producer id and new numbers, beginning with 0, for this partition alone.
-//! - A batch that is refused as too large is cut into smaller ones, which take its place and its
-//!   sequence numbers (KIP-126); a record that is too large alone fails alone. A request that
-//!   breaks its connection may have been larger than the broker reads: that limit is asked for, and
-//!   then judged by here.
-//! - A batch is reported exactly once. While it is in flight it is not expired: its outcome is
-//!   open.
-//! - Outcomes that a broker decided are reported in the partition's send order. A batch that
-//!   expires or is purged in the queue is reported at once, as by librdkafka.
-//! - One request holds at most one batch of a partition.
-//!
-//! Here is what goes out when; `answers` has what an answer means, `silence` what its absence does,
-//! and `fail` the batches that end without one.
+//! - A partition's batches are sent in order. After a retriable failure, nothing newer is sent
+//!   until all its in-flight batches complete. Sending then resumes at the failed batch.
+//! - Idempotent retries go one batch at a time. A broker remembers five batches per producer, so it
+//!   detects a duplicate only if at most four newer batches follow.
+//! - The first batch of a producer id goes to a partition alone. A broker accepts any sequence from
+//!   an unknown producer (KIP-360), so a second batch could overtake a rejected first one. That
+//!   happens on a new topic, when the broker becomes leader between the two.
+//! - A batch keeps its sequence across retries. A partition gets a new producer id and restarts at
+//!   0 only if the batch cannot be in the log: after OUT_OF_ORDER_SEQUENCE_NUMBER for its oldest
+//!   batch, or UNKNOWN_PRODUCER_ID without an earlier ambiguous attempt.
+//! - A batch rejected as too large is split, keeping its sequence numbers (KIP-126). An oversize
+//!   record fails alone. If a large request breaks the connection, the broker's request size limit
+//!   is fetched and then enforced here.
+//! - Each batch is reported exactly once, and never expires while in flight.
+//! - Broker results are reported in each partition's send order. Expired and purged batches are
+//!   reported at once, as in librdkafka.
+//! - A request has at most one batch per partition.
 
 mod fail;
 mod failover;
@@ -48,13 +37,12 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use wellhead_base::{Code, Error};
 
-/// One produce request takes about as much; a single larger batch goes alone.
+/// The target request size. A larger batch is sent alone.
 const REQUEST_BYTES: usize = 8 * 1024 * 1024;
-/// What a produce request has beside its batches, at most: names of topics, numbers, the client's
-/// name.
+/// The allowance for a request's header, topic names and other fields.
 const REQUEST_OVERHEAD: usize = 4 * 1024;
 
-/// A producer id from the cluster. `generation` counts them, so that a partition knows a newer one.
+/// A producer id and epoch. `generation` increases with each new id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ProducerIdentity {
     pub producer_id: i64,
@@ -62,7 +50,7 @@ pub(crate) struct ProducerIdentity {
     pub generation: u32,
 }
 
-/// What a broker answered for one partition.
+/// One partition of a Produce response.
 #[derive(Clone, Debug)]
 pub(crate) struct PartitionResponse {
     pub code: Code,
@@ -73,20 +61,20 @@ pub(crate) struct PartitionResponse {
 
 #[derive(Debug)]
 pub(crate) enum Effect {
-    /// Send these batches in one request; the outcome comes to `on_answers` or `on_broken`.
+    /// Send one request, then call `on_responses` or `on_request_failed`.
     Send {
         node: i32,
         request: u64,
         batches: Vec<(usize, Bytes)>,
     },
     Connect(i32),
-    /// Ask this broker how large a request may be; the answer comes to `on_request_max`.
+    /// Fetch the broker's request size limit, then call `on_request_max`.
     DescribeRequestMax(i32),
-    /// Ask for a producer id; the answer comes to `on_ids`.
+    /// Fetch a producer id, then call `on_producer_id`.
     InitProducerId,
-    /// The leader of this topic's partitions is in doubt.
+    /// Refresh this topic's metadata.
     Refresh(Arc<str>),
-    /// This broker leaves requests without an answer: others are to be asked first.
+    /// Prefer other brokers for metadata requests.
     Unresponsive(i32),
     Report {
         report: DeliveryReport,
@@ -96,12 +84,12 @@ pub(crate) enum Effect {
 
 struct InFlight {
     request: u64,
-    /// None once it was reported although unanswered (purged).
+    /// None after a purge has reported it.
     batch: Option<ProducerBatch>,
-    /// The answer came and asks for a retry.
+    /// The response was a retriable error.
     retry: bool,
     sent_us: i64,
-    /// The leader's, when it was sent.
+    /// The leader epoch at send time.
     leader_epoch: i32,
 }
 
@@ -109,14 +97,14 @@ struct Partition {
     acc: Arc<Accumulator>,
     leader: i32,
     leader_epoch: i32,
-    /// To be sent again, in order, before anything of the accumulator.
+    /// Batches to retry, in order, before any new batch.
     retry: VecDeque<ProducerBatch>,
     in_flight: VecDeque<InFlight>,
     /// Where the batches in flight went.
     in_flight_node: i32,
     ids: Option<ProducerIdentity>,
     next_sequence: i32,
-    /// The partition has a batch of `ids`, so that its broker refuses one that is not the next.
+    /// The broker has accepted a batch of `ids`, so it now enforces the sequence.
     known: bool,
     /// Wants a producer id newer than `ids`.
     renew: bool,
@@ -158,12 +146,12 @@ impl Partition {
     fn stalled(&self) -> bool {
         self.in_flight.iter().any(|f| f.retry)
     }
-    /// Something that was sent before is in flight again, or is to be.
+    /// Whether a retry is queued or in flight.
     fn is_retrying(&self) -> bool {
         !self.retry.is_empty()
             || self.in_flight.iter().any(|f| f.batch.as_ref().is_some_and(|b| b.attempts > 1))
     }
-    /// Tells the accumulator what of its records is here.
+    /// Updates the accumulator's statistics.
     fn publish_progress(&self) {
         let here = self.in_flight.iter().filter_map(|f| f.batch.as_ref()).chain(&self.retry);
         let progress = SenderProgress {
@@ -182,11 +170,11 @@ struct Sink {
     up: bool,
     connecting: bool,
     connecting_since_us: i64,
-    /// It is not connected to before.
+    /// The end of the reconnect backoff.
     not_before_us: i64,
-    /// It reads no request before: a quota was exceeded.
+    /// The end of quota throttling.
     muted_until_us: i64,
-    /// When its silence was last minded.
+    /// The time of the last failover check.
     checked_us: i64,
     requests: HashMap<u64, Request>,
     request_max: RequestMax,
@@ -201,7 +189,7 @@ impl Sink {
     }
 }
 
-/// One that is under way: the partitions in it, and the bytes of their batches.
+/// An in-flight request.
 #[derive(Default)]
 struct Request {
     partitions: Vec<usize>,
@@ -209,8 +197,8 @@ struct Request {
     sent_us: i64,
 }
 
-/// The largest request that a broker reads (socket.request.max.bytes). It closes the connection
-/// that brings a larger one, without a word.
+/// A broker's `socket.request.max.bytes`. Kafka closes the connection on a larger request, without
+/// an error.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 enum RequestMax {
     #[default]
@@ -224,7 +212,7 @@ pub(crate) struct Sender {
     backoff: Backoff,
     pub idempotent: bool,
     partitions: Vec<Partition>,
-    /// Those with anything queued or under way.
+    /// Partitions with queued or in-flight batches.
     active: BTreeSet<usize>,
     sinks: BTreeMap<i32, Sink>,
     ids: Option<ProducerIdentity>,
@@ -232,9 +220,8 @@ pub(crate) struct Sender {
     next_request: u64,
     /// Where the last round ended, so that no partition is always last.
     cursor: usize,
-    /// The last `poll` found nothing more to do: whether nothing lingered then, and when there is
-    /// something by the clock alone. What may change that clears it, so that a record to a
-    /// partition among thousands does not look at all of them.
+    /// Caches an idle `poll`: its `flushing` argument and next deadline. Relevant events clear it.
+    /// This avoids scanning thousands of partitions per record.
     quiet: Option<(bool, Option<i64>)>,
     pub fatal: Option<Error>,
 }
@@ -257,7 +244,7 @@ impl Sender {
         }
     }
 
-    /// Takes in a partition; its accumulator's `index` must be the number of those before it.
+    /// Adds a partition. Its accumulator's `index` must be the next free one.
     pub fn add(&mut self, acc: Arc<Accumulator>) {
         assert_eq!(acc.index, self.partitions.len(), "accumulators are numbered as they are added");
         self.partitions.push(Partition {
@@ -283,7 +270,7 @@ impl Sender {
     pub fn accumulator(&self, index: usize) -> &Arc<Accumulator> {
         &self.partitions[index].acc
     }
-    /// Whether a producer id will be needed and was not asked for; then it counts as asked for.
+    /// Whether to request a producer id now. Returns true only once per request.
     pub fn needs_producer_id(&mut self) -> bool {
         let wants = self.idempotent && self.ids.is_none() && !self.ids_wanted;
         self.ids_wanted |= wants;
@@ -298,7 +285,7 @@ impl Sender {
         let ready = self.partitions[index].acc.queue.lock().ready(now_us, linger);
         match ready {
             BatchReadiness::Empty => {}
-            // It may linger for longer than it may live; `poll` knows which comes first.
+            // If the linger exceeds the delivery timeout, `poll` must compute the deadline.
             BatchReadiness::At(at)
                 if self.cfg.message_timeout_ms == 0
                     || linger < self.cfg.message_timeout_ms * 1000 =>
@@ -308,7 +295,7 @@ impl Sender {
             BatchReadiness::At(_) | BatchReadiness::Now => self.quiet = None,
         }
     }
-    /// The cluster has no producer ids: goes on without idempotence.
+    /// For brokers without InitProducerId.
     pub fn disable_idempotence(&mut self) {
         (self.idempotent, self.quiet) = (false, None);
     }
@@ -316,7 +303,7 @@ impl Sender {
         self.quiet = None;
         let p = &mut self.partitions[index];
         if leader >= 0 && (leader != p.leader || epoch > p.leader_epoch) {
-            // News about the leader ends the pause that its absence caused.
+            // A new leader ends the backoff.
             (p.not_before_us, p.failures) = (0, 0);
         }
         (p.leader, p.leader_epoch) = (leader, epoch);
@@ -327,7 +314,7 @@ impl Sender {
         let s = self.sinks.entry(node).or_default();
         (s.up, s.connecting) = (true, false);
     }
-    /// The connection could not be made, or broke (its requests end with `on_broken` each).
+    /// The connection failed. Each of its requests gets its own `on_request_failed`.
     pub fn on_down(&mut self, now_us: i64, node: i32, failed_to_connect: bool) -> Vec<Effect> {
         self.quiet = None;
         let s = self.sinks.entry(node).or_default();
@@ -352,7 +339,7 @@ impl Sender {
         self.ids_wanted = false;
     }
 
-    /// When the first record was sent of those that are queued or under way.
+    /// The creation time of the oldest queued or in-flight batch.
     pub fn oldest_us(&self) -> Option<i64> {
         let oldest = |p: &Partition| {
             let sent = p
@@ -368,8 +355,8 @@ impl Sender {
         self.active.iter().filter_map(|&i| oldest(&self.partitions[i])).min()
     }
 
-    /// Everything that is due. Also gives when to come again at the latest, in microseconds.
-    /// `flushing`: nothing lingers.
+    /// Returns the due effects and the next deadline in microseconds. `flushing` ignores the
+    /// linger.
     pub fn poll(&mut self, now_us: i64, flushing: bool) -> (Vec<Effect>, Option<i64>) {
         let mut out = Vec::new();
         let mut next: Option<i64> = None;
@@ -386,7 +373,7 @@ impl Sender {
         self.check_failover(now_us, &mut out);
         self.expire(now_us, &mut out, &mut next);
         let linger = if flushing { 0 } else { self.cfg.linger_us };
-        // Rounds: each gives every sink with room one request, until nothing is ready.
+        // Each round sends one request to every sink with capacity, until nothing is ready.
         loop {
             let mut picked: BTreeMap<i32, (Vec<usize>, usize)> = BTreeMap::new();
             let order: Vec<usize> = self
@@ -517,8 +504,7 @@ impl Sender {
             };
             let sequence = if self.idempotent {
                 if p.renew || p.ids.is_none() {
-                    // Nothing of the partition is in flight, so that its order begins anew with
-                    // this batch.
+                    // Nothing is in flight, so the sequence can restart with this batch.
                     p.ids = self.ids;
                     (p.renew, p.known, p.next_sequence) = (false, false, 0);
                     batch.sequence = None;
@@ -577,13 +563,12 @@ impl Sender {
         out.push(Effect::Send { node, request, batches });
     }
 
-    /// The broker wants to be left alone until then.
+    /// The broker throttles this client until `until_us`.
     pub fn on_muted(&mut self, node: i32, until_us: i64) {
         self.quiet = None;
         self.sinks.entry(node).or_default().muted_until_us = until_us;
     }
-    /// Since when the newest batch of the partition that is under way existed, whether it was sent
-    /// before, and how many records it has.
+    /// The newest in-flight batch's creation time, whether it is a retry, and its record count.
     pub fn newest(&self, index: usize) -> Option<(i64, bool, usize)> {
         self.partitions[index]
             .in_flight
@@ -591,14 +576,14 @@ impl Sender {
             .and_then(|f| f.batch.as_ref())
             .map(|b| (b.created_us, b.attempts > 1, b.records()))
     }
-    /// How large a request this broker reads; None: it did not say.
+    /// Sets a broker's request size limit, or None if it is unavailable.
     pub fn on_request_max(&mut self, node: i32, max: Option<usize>) {
         self.quiet = None;
         self.sinks.entry(node).or_default().request_max =
             max.map_or(RequestMax::Unknown, RequestMax::Known);
     }
 
-    /// The partition's log was made anew: whatever sequence it sees first, it takes.
+    /// The topic was recreated, so the broker accepts any first sequence.
     pub fn on_new_log(&mut self, index: usize) {
         self.quiet = None;
         self.partitions[index].known = false;

@@ -1,5 +1,4 @@
-//! What the sending threads and the driver share, and what a producer can tell about itself from
-//! it.
+//! The state shared by sending threads and the driver, and the producer's statistics.
 
 use super::accumulator::{Accumulator, BatchLimits};
 use super::metrics::ProducerMetrics;
@@ -23,14 +22,14 @@ pub(crate) struct ProducerCore {
     pub notify: Notify,
     pub reports: ReportQueue,
     pub metrics: ProducerMetrics,
-    /// Threads in flush: nothing lingers.
+    /// The number of active flushes. While nonzero, the linger is ignored.
     pub flushing: AtomicUsize,
     pub closing: AtomicBool,
     pub fatal: Mutex<Option<Error>>,
 }
 
 impl ProducerCore {
-    /// Ends the driver: what is queued fails.
+    /// Stops the driver and fails all queued records.
     pub fn stop(&self) {
         self.closing.store(true, Ordering::Release);
         self.notify.notify_one();
@@ -66,7 +65,7 @@ impl ProducerCore {
                 (p.records, p.record_bytes) = sum;
             }
         }
-        // Of topics that have fewer partitions than before.
+        // Partitions that no longer exist.
         for ((topic, partition), (n, bytes)) in acknowledged {
             partitions.push(PartitionStats {
                 records: n,

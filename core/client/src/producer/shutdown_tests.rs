@@ -1,4 +1,4 @@
-//! Flushes beside others that go on sending, and producers that nobody closes.
+//! Tests flushes during concurrent sends, and producers dropped without `close`.
 
 use super::tests::{LONG, broker, producer};
 use super::*;

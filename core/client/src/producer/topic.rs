@@ -1,5 +1,4 @@
-//! One topic of a producer: its accumulators once the metadata is there, and until then the records
-//! that wait for it.
+//! A producer's per-topic state: partitioning, and buffering of records until metadata arrives.
 
 use super::ProducerRecord;
 use super::accumulator::{Accumulator, BatchLimits};
@@ -56,10 +55,10 @@ impl PendingRecord {
     }
 }
 
-/// What of a topic's metadata is there.
+/// Whether a topic's partitions are known.
 pub(crate) enum TopicState {
-    /// Records wait; `since_us` is when the cluster first said that it does not know the topic.
-    /// Dormant: the driver is not asking, and is to be told of the next record.
+    /// Records wait for metadata. `since_us` is when the topic was first reported missing. If
+    /// `dormant`, the next record must wake the driver.
     Unknown {
         waiting: Vec<PendingRecord>,
         since_us: Option<i64>,
@@ -71,13 +70,13 @@ pub(crate) enum TopicState {
 pub(crate) struct Topic {
     pub name: Arc<str>,
     pub state: RwLock<TopicState>,
-    /// The partitions as they were first known, for as long as they are so: a send that finds them
-    /// takes no lock of the topic. It is two atomic steps of the eight that a record had.
+    /// The initial partitions, valid until `changed`. This lock-free path saves two of eight atomic
+    /// operations per record.
     first: OnceLock<Vec<Arc<Accumulator>>>,
     changed: AtomicBool,
     sticky: AtomicI32,
     sticky_until_ms: AtomicI64,
-    /// Held while the choice moves on.
+    /// Held while the sticky partition changes.
     choosing: Mutex<()>,
 }
 
@@ -91,19 +90,19 @@ thread_local! {
     }));
 }
 
-/// What `send` did.
+/// The result of `Topic::send`.
 pub(crate) enum AppendOutcome {
-    /// Appended; the driver need not know.
+    /// Appended to an open batch.
     Appended,
     /// The first record of a batch of this accumulator.
     NewBatch(usize),
-    /// Waits for metadata, which the driver asks for.
+    /// Buffered; the driver is already fetching metadata.
     AwaitingMetadata,
-    /// Waits for metadata, and the driver must be told.
+    /// Buffered; the driver must be woken to fetch metadata.
     NeedsMetadata,
 }
 
-/// How a topic places records.
+/// The settings for partitioning and batching.
 pub(crate) struct Partitioning<'a> {
     pub partitioner: Partitioner,
     pub sticky_ms: i64,
@@ -175,7 +174,7 @@ impl Topic {
         now_us: impl FnOnce() -> i64,
     ) -> Result<AppendOutcome> {
         let n = parts.len();
-        // Other numbers below zero name no partition: they are looked for, and not found.
+        // Other negative partitions fail the lookup below.
         let partition = if r.partition == PARTITION_ANY {
             let chosen = RNG.with_borrow_mut(|rng| {
                 let keyless =
@@ -200,12 +199,12 @@ impl Topic {
         Ok(if begun { AppendOutcome::NewBatch(acc.index) } else { AppendOutcome::Appended })
     }
 
-    /// The partition that records without a key stick to for now; the next in turn with a leader,
-    /// when its time is over.
+    /// The sticky partition for records without a key (KIP-480). On expiry it moves to the next
+    /// partition with a leader.
     fn sticky(&self, parts: &[Arc<Accumulator>], wall_ms: i64, sticky_ms: i64) -> i32 {
         let n = parts.len() as i32;
-        // A wall clock set back must not hold the choice for much longer than its time; another
-        // thread's may be a little ahead.
+        // Expire the choice if the wall clock jumped back, but tolerate another thread's slightly
+        // later reading.
         let holds = |now: i32, until: i64| {
             (0..n).contains(&now) && wall_ms < until && until - wall_ms <= 2 * sticky_ms
         };
@@ -213,7 +212,7 @@ impl Topic {
         if holds(now, self.sticky_until_ms.load(Ordering::Relaxed)) {
             return now;
         }
-        // One thread moves on; the others take what it chose.
+        // One thread chooses, and the others use its choice.
         let _one = self.choosing.lock();
         let now = self.sticky.load(Ordering::Acquire);
         if holds(now, self.sticky_until_ms.load(Ordering::Relaxed)) {
@@ -233,15 +232,15 @@ impl Topic {
         next
     }
 
-    /// The topic is not there any more: the next record asks for it as the first one did.
+    /// Resets a deleted topic, so that the next record fetches metadata again.
     pub fn forget(&self) {
         let mut state = self.state.write();
         self.changed.store(true, Ordering::Release);
         *state = TopicState::Unknown { waiting: Vec::new(), since_us: None, dormant: true };
     }
 
-    /// Takes in the accumulators (all of them, in order) and appends what waited. Gives the indexes
-    /// that began a batch, and the records that cannot be placed.
+    /// Sets all accumulators, in partition order, and appends the buffered records. Returns the
+    /// indexes with a new batch, and the records that failed.
     pub fn set_partitions(
         &self,
         parts: Vec<Arc<Accumulator>>,
@@ -271,7 +270,7 @@ impl Topic {
                 Err(e) => lost.push((w, e)),
             }
         }
-        // What waited is in its batches: from here on records may pass by the lock.
+        // Enable the lock-free path only now, so that new records cannot overtake buffered ones.
         if self.first.get_or_init(|| parts.clone()).len() != parts.len() {
             self.changed.store(true, Ordering::Release);
         }
@@ -285,13 +284,12 @@ impl Topic {
 #[derive(Default)]
 pub(crate) struct Topics {
     few: [OnceLock<Arc<Topic>>; 4],
-    /// All of them; the names are the program's own.
+    /// All topics. The names are trusted, so a fast hash is safe.
     all: RwLock<HashMap<Arc<str>, Arc<Topic>, foldhash::fast::RandomState>>,
 }
 
 impl Topics {
-    /// What `with` makes of the topic, if it is there. It is lent and not cloned: a clone would be
-    /// two atomic steps on one line for all threads.
+    /// Calls `with` on the topic, if it exists. Borrowing avoids two contended atomic operations.
     pub fn with<T>(&self, name: &str, with: impl FnOnce(&Arc<Topic>) -> T) -> Option<T> {
         if let Some(topic) = self.few.iter().map_while(OnceLock::get).find(|t| *t.name == *name) {
             return Some(with(topic));
@@ -301,7 +299,6 @@ impl Topics {
     pub fn all(&self) -> Vec<Arc<Topic>> {
         self.all.read().values().cloned().collect()
     }
-    /// The topic, made now if it is new.
     pub fn get_or_add(&self, name: &str) -> Arc<Topic> {
         let mut all = self.all.write();
         if let Some(t) = all.get(name) {
@@ -316,7 +313,7 @@ impl Topics {
     }
 }
 
-/// What the sending threads tell the driver.
+/// Messages from sending threads to the driver.
 #[derive(Default)]
 pub(crate) struct Mailbox {
     pub woken: Vec<usize>,

@@ -1,6 +1,5 @@
-//! Tokens that an identity provider gives a program by its own name and secret (OAuth 2.0, client
-//! credentials), or for a statement that somebody else has signed: librdkafka's
-//! `sasl.oauthbearer.method=oidc`, and Java's `OAuthBearerLoginCallbackHandler`.
+//! Fetches OAuth 2.0 tokens with the client credentials or JWT bearer grant (KIP-768): librdkafka's
+//! `sasl.oauthbearer.method=oidc` and Java's `OAuthBearerLoginCallbackHandler`.
 
 use super::property_source::PropertySource;
 use super::tls_config::read_trusted;
@@ -14,14 +13,14 @@ use wellhead_net::http::{self, HttpEndpoint, HttpRequest, encoded};
 use wellhead_net::tls::{self, ClientSettings};
 
 const URL: &str = "sasl.oauthbearer.token.endpoint.url";
-/// How long a token counts that does not say it.
+/// Used if neither the response nor the token has an expiry.
 const DEFAULT_LIFETIME_MS: i64 = 300_000;
 
-/// Where the tokens of one client come from.
+/// Fetches and caches a client's tokens.
 #[derive(Debug)]
 pub(super) struct Source {
     request: Arc<TokenRequest>,
-    /// The last one, and when it is time for another.
+    /// The current token and its refresh time.
     cached: Mutex<Option<(Token, i64)>>,
 }
 
@@ -31,7 +30,7 @@ struct TokenRequest {
     redacted_url: String,
     authorization: Option<Secret>,
     scope: String,
-    /// The file of a signed statement, which is read each time.
+    /// The file with the signed assertion, read for each request.
     assertion: Option<PathBuf>,
     extensions: Vec<(String, String)>,
     trusted: Option<tls::Client>,
@@ -45,7 +44,7 @@ enum Endpoint {
 }
 
 impl Source {
-    /// None: the program sets its tokens itself.
+    /// None if the application supplies tokens itself.
     pub fn read(
         props: &impl PropertySource,
         line: Option<&jaas::LoginModule>,
@@ -80,8 +79,8 @@ impl Source {
             let file = props.non_empty("sasl.oauthbearer.assertion.file").map(PathBuf::from);
             Some(file.ok_or_else(|| {
                 unsupported(
-                    "signing a statement".into(),
-                    "sign it elsewhere, and name it with sasl.oauthbearer.assertion.file",
+                    "signing an assertion".into(),
+                    "sign it elsewhere, and set sasl.oauthbearer.assertion.file",
                 )
             })?)
         };
@@ -100,7 +99,7 @@ impl Source {
         for one in given.split(',').filter(|p| !p.trim().is_empty()) {
             extensions.push(pair(one).ok_or_else(|| {
                 Error::invalid_arg(
-                    "sasl.oauthbearer.extensions are NAME=VALUE, with commas between them",
+                    "sasl.oauthbearer.extensions must be comma-separated NAME=VALUE pairs",
                 )
             })?);
         }
@@ -119,9 +118,9 @@ impl Source {
         Ok(Some(Source { request: Arc::new(request), cached: Mutex::new(None) }))
     }
 
-    /// One that is still good for a while: the last one, or a new one.
+    /// Returns the cached token, or fetches one if a refresh is due.
     pub async fn token(&self) -> std::result::Result<Token, String> {
-        // Connections that are made at once share one question.
+        // Concurrent connections share one request.
         let mut cached = self.cached.lock().await;
         let now_ms = now_ms();
         if let Some((token, _)) = cached.as_ref().filter(|(_, renew_ms)| now_ms < *renew_ms) {
@@ -133,17 +132,17 @@ impl Source {
         })
         .await;
         let token = result.map_err(|e| e.to_string())??;
-        // As librdkafka does: a fifth of its life is left for the next one to come.
+        // Like librdkafka, refresh after 80% of the lifetime.
         *cached = Some((token.clone(), now_ms + (token.expires_ms - now_ms) / 5 * 4));
         Ok(token)
     }
 }
 
 fn unsupported(what: String, instead: &str) -> Error {
-    Error::new(Code::UNSUPPORTED_FEATURE, format!("{what} is not done here: {instead}"))
+    Error::new(Code::UNSUPPORTED_FEATURE, format!("{what} is not supported: {instead}"))
 }
 
-/// Whose certificates are believed there, when it is not whom this machine trusts.
+/// The TLS configuration for the provider, or None for the system trust store.
 fn trusted(
     props: &impl PropertySource,
     line: Option<&jaas::LoginModule>,
@@ -200,7 +199,7 @@ impl TokenRequest {
     }
 }
 
-/// The token in an answer. The error has the provider's words, and no token.
+/// Parses a token response. Errors quote the provider's message but never a token.
 fn read(
     response: &http::HttpResponse,
     now_ms: i64,
@@ -220,7 +219,7 @@ fn read(
     let value = text("access_token")
         .or_else(|| text("id_token"))
         .filter(|t| !t.is_empty())
-        .ok_or("its answer has no access_token")?;
+        .ok_or("the response has no access_token")?;
     let claims: serde_json::Value =
         bearer::claims(value).and_then(|c| serde_json::from_slice(&c).ok()).unwrap_or_default();
     let ms = |v: Option<&serde_json::Value>| {
@@ -230,7 +229,7 @@ fn read(
         .or_else(|| ms(claims.get("exp")).map(|at| at - now_ms))
         .unwrap_or(DEFAULT_LIFETIME_MS);
     if life_ms <= 0 {
-        return Err("the token that it gave has expired: compare the clocks".into());
+        return Err("the returned token has expired: compare the clocks".into());
     }
     Ok(Token {
         value: value.to_owned(),

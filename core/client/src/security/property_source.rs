@@ -1,6 +1,6 @@
-//! How the ways of logging in read their properties, without knowing `config`, which asks them.
+//! Lets the security modules read properties without depending on `config`, which uses them.
 
-/// The properties as `config` has them.
+/// Read access to validated properties.
 pub(crate) trait PropertySource {
     /// The value, or the default.
     fn text(&self, name: &str) -> String;

@@ -1,4 +1,4 @@
-//! The properties of TLS, with the files that they name.
+//! Builds a client's TLS configuration from its `ssl.*` properties.
 
 use super::property_source::PropertySource;
 use std::path::{Path, PathBuf};
@@ -11,7 +11,7 @@ fn file(name: &str, path: &str) -> Result<Vec<u8>> {
     std::fs::read(path).map_err(|e| Error::new(Code::INVALID_ARG, format!("{name}={path}: {e}")))
 }
 
-/// TLS, where security.protocol asks for it. Reads files.
+/// None unless `security.protocol` uses TLS. Reads the configured files.
 pub(crate) fn tls_client(props: &impl PropertySource) -> Result<Option<tls::Client>> {
     if !props.text("security.protocol").ends_with("ssl") {
         return Ok(None);
@@ -20,7 +20,7 @@ pub(crate) fn tls_client(props: &impl PropertySource) -> Result<Option<tls::Clie
         if props.non_empty(name).is_some() {
             return Err(Error::new(
                 Code::UNSUPPORTED_FEATURE,
-                format!("{name} is OpenSSL's, and TLS is not OpenSSL's here: leave it out"),
+                format!("{name} is specific to OpenSSL, which this client does not use: remove it"),
             ));
         }
     }
@@ -48,7 +48,7 @@ pub(crate) fn tls_client(props: &impl PropertySource) -> Result<Option<tls::Clie
         },
         ..ClientSettings::default()
     };
-    // "probe" is librdkafka's word for whom the machine trusts.
+    // In librdkafka, "probe" selects the system trust store.
     let location = props.non_empty("ssl.ca.location").filter(|l| l != "probe");
     settings.ca_certificates = if let Some(pem) = props.non_empty("ssl.ca.pem") {
         Some(tls::read_ca_certificates(pem.as_bytes(), None).map_err(|e| bad("ssl.ca.pem", e))?)
@@ -88,9 +88,7 @@ pub(crate) fn tls_client(props: &impl PropertySource) -> Result<Option<tls::Clie
                 .map_err(|e| bad(name, e))?,
         );
     } else if key.is_some() {
-        return Err(Error::invalid_arg(
-            "ssl.key.location needs the certificate that goes with it: ssl.certificate.location",
-        ));
+        return Err(Error::invalid_arg("ssl.key.location also needs ssl.certificate.location"));
     } else if let Some(path) = props.non_empty("ssl.keystore.location") {
         let name = "ssl.keystore.location";
         let password = props.non_empty("ssl.keystore.password").or(key_password);
@@ -112,7 +110,7 @@ pub(super) fn read_trusted(path: &str) -> std::result::Result<Vec<tls::Certifica
         .filter_map(|f| Some(f.ok()?.path()))
         .collect();
     files.sort();
-    // Other files may lie there, too.
+    // Skip files that are not certificates.
     let all: Vec<_> = files
         .iter()
         .filter(|f| f.is_file())

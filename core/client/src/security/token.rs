@@ -1,10 +1,10 @@
-//! A token to log in with, and the clock that its end is told by.
+//! OAuth bearer tokens.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 use wellhead_auth::bearer;
 use wellhead_base::{Error, Result};
 
-/// A token of an identity provider.
+/// An OAuth token for SASL OAUTHBEARER. `expires_ms` is in milliseconds since the Unix epoch.
 #[derive(Debug, Clone)]
 pub struct Token {
     pub value: String,

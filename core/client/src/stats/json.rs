@@ -1,6 +1,5 @@
-//! The figures as librdkafka's JSON (its STATISTICS.md names the keys), which exporters and
-//! dashboards read. Owns names and units; what is true is `stats`' business. A key that has no
-//! meaning here is there with the value of a client in which it never happens.
+//! Formats statistics as librdkafka's JSON (its STATISTICS.md), for exporters and dashboards. Keys
+//! that do not apply here have neutral values.
 
 use super::{BrokerStats, GroupStats, PartitionStats, ProducerIdStats, Stats, TopicStats};
 use std::collections::{BTreeMap, HashMap};
@@ -8,7 +7,7 @@ use std::fmt::Write as _;
 use std::time::Duration;
 use wellhead_wire::ApiKey;
 
-/// Quoted, with what JSON wants escaped.
+/// A quoted and escaped JSON string.
 struct Text<'a>(&'a str);
 impl std::fmt::Display for Text<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -25,7 +24,7 @@ impl std::fmt::Display for Text<'_> {
     }
 }
 
-/// What lies between an offset and the end; -1 where one of them is not known.
+/// The consumer lag; -1 if either offset is unknown.
 fn lag(end: i64, offset: i64) -> i64 {
     if end < 0 || offset < 0 { -1 } else { (end - offset).max(0) }
 }
@@ -34,7 +33,8 @@ fn us(d: Option<Duration>) -> i64 {
 }
 
 impl Stats {
-    /// `kind` is "producer" or "consumer". `wall_ms`: the time now.
+    /// Formats the statistics as librdkafka's JSON. `kind` is "producer" or "consumer", and
+    /// `wall_ms` is the current time.
     pub fn json(&self, kind: &str, wall_ms: i64) -> String {
         let producer = kind == "producer";
         let mut out = String::with_capacity(4096 + 700 * self.partitions.len());
@@ -211,7 +211,7 @@ impl Stats {
     }
 }
 
-/// What clients ask their brokers: counted from 0 on, as programs look for these by name.
+/// API keys that are listed even with a count of 0, because applications look them up by name.
 const OF_PRODUCERS: &[i16] = &[0, 2, 3, 10, 18, 22];
 const OF_CONSUMERS: &[i16] = &[1, 2, 3, 8, 9, 10, 11, 12, 13, 14, 18];
 

@@ -1,14 +1,13 @@
-//! How values were distributed between two looks: sums, and quantiles that are off by a thirtieth
-//! at most.
+//! A log-linear histogram, with a quantile error of at most about 3%.
 
 use std::fmt::Write as _;
 
-/// Values up to this have a bucket of their own, and each doubling above has as many.
+/// Smaller values have one bucket each. Each power of two above has this many buckets.
 const STEPS: u64 = 32;
 const STEPS_BITS: u32 = STEPS.trailing_zeros();
 
-/// Takes no memory before the first value, and what the largest value needs afterwards: some
-/// kilobytes for microseconds.
+/// The distribution of a value since the previous snapshot. Its memory grows with the largest
+/// value, typically to a few kilobytes.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Window {
     pub count: u64,
@@ -50,7 +49,7 @@ impl Window {
     pub fn mean(&self) -> u64 {
         self.sum.checked_div(self.count).unwrap_or(0)
     }
-    /// The value that `share` of all (from 0 to 1) do not exceed; 0 without any.
+    /// The quantile for `share`, from 0 to 1. Returns 0 if the window is empty.
     pub fn quantile(&self, share: f64) -> u64 {
         let rank = (share * self.count as f64).ceil().max(1.0) as u64;
         let mut seen = 0;

@@ -1,4 +1,4 @@
-//! A connection against servers that the tests play themselves.
+//! Tests of the client connection against scripted servers.
 
 use super::*;
 use tokio::net::TcpListener;

@@ -1,6 +1,5 @@
-//! Who may connect. Owns: the counts of connections over all and by address, and the rate at which
-//! they are accepted. Does not own: the bounds, which the service may change at any time
-//! (`Admission`).
+//! Limits on connection counts and the accept rate (Kafka's `ConnectionQuotas`). The service may
+//! change them at any time.
 
 use super::Shared;
 use std::net::{IpAddr, Ipv6Addr};
@@ -9,17 +8,16 @@ use std::time::Duration;
 use tokio::time::Instant;
 use wellhead_base::limits::{CONNECTIONS_MAX, CONNECTIONS_PER_IP_MAX};
 
-/// The bounds of connections.
+/// Connection limits.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConnectionQuotas {
     /// Over all listeners (`max.connections`).
     pub connections_max: usize,
-    /// From one IPv4 address or one IPv6 network of 64 bits (`max.connections.per.ip`).
+    /// Per IPv4 address or IPv6 /64 network (`max.connections.per.ip`).
     pub per_ip_max: usize,
-    /// Other bounds for some of them (`max.connections.per.ip.overrides`); of an IPv6 address, for
-    /// its network.
+    /// `max.connections.per.ip.overrides`. An IPv6 address stands for its /64 network.
     pub per_ip_overrides: Vec<(IpAddr, usize)>,
-    /// Accepted in a second, over all listeners (`max.connection.creation.rate`); those above it
+    /// The accept rate over all listeners (`max.connection.creation.rate`). Excess connections
     /// wait.
     pub per_second: u32,
 }
@@ -35,15 +33,15 @@ impl Default for ConnectionQuotas {
     }
 }
 
-/// Holds a connection's place in the counts.
+/// Counts a connection against the limits until it is dropped.
 pub(super) struct ConnectionPermit {
     shared: Arc<Shared>,
-    /// As `network` gives it.
+    /// The result of `network`.
     ip: Option<IpAddr>,
 }
 
-/// What one peer is counted by: an IPv4 address, or the first 64 bits of an IPv6 one, since whoever
-/// has one of those has them all.
+/// The key for per-IP limits: an IPv4 address, or an IPv6 /64 prefix, which one host usually
+/// controls entirely.
 fn network(ip: IpAddr) -> IpAddr {
     match ip {
         IpAddr::V6(v6) => IpAddr::V6(Ipv6Addr::from_bits(v6.to_bits() & !u128::from(u64::MAX))),
@@ -52,7 +50,7 @@ fn network(ip: IpAddr) -> IpAddr {
 }
 
 impl ConnectionPermit {
-    /// An error, which says the reason, when a limit is reached.
+    /// Fails with the name of the exceeded limit.
     pub(super) fn acquire(
         shared: &Arc<Shared>,
         ip: Option<IpAddr>,
@@ -91,12 +89,11 @@ impl Drop for ConnectionPermit {
     }
 }
 
-/// When connections came. A second's worth may come at once.
+/// Limits the accept rate, with a burst of one second (generic cell rate algorithm).
 #[derive(Default)]
 pub(super) struct AcceptRateLimiter {
-    /// When the next one would come if all came evenly.
+    /// The theoretical arrival time of the next connection.
     next: Option<Instant>,
-    /// When it was last said that connections wait.
     warned_at: Option<Instant>,
 }
 
@@ -104,7 +101,7 @@ const BURST: Duration = Duration::from_secs(1);
 const WARN_INTERVAL: Duration = Duration::from_secs(60);
 
 impl AcceptRateLimiter {
-    /// Takes a place in time, or says how long until there is one.
+    /// Admits a connection, or returns how long to wait.
     fn take(&mut self, now: Instant, per_second: u32) -> Result<(), Duration> {
         let next = self.next.map_or(now, |n| n.max(now));
         let wait = next.saturating_duration_since(now + BURST);
@@ -127,14 +124,14 @@ impl AcceptRateLimiter {
 pub(super) async fn wait_to_accept(shared: &Shared) {
     loop {
         let per_second = shared.admission().per_second;
-        // Nothing comes at such a rate.
+        // Effectively unlimited.
         if per_second >= 1_000_000 {
             return;
         }
         let taken = shared.accept_rate.lock().take(Instant::now(), per_second);
         match taken {
             Ok(()) => return,
-            // A new rate holds soon.
+            // Sleep at most a second, so that a changed rate applies soon.
             Err(wait) => {
                 tokio::time::sleep(wait.clamp(Duration::from_millis(1), Duration::from_secs(1)))
                     .await;

@@ -1,5 +1,5 @@
-//! Peers that mean no good, over real sockets and on a clock that only moves when everybody waits:
-//! slow ones, greedy ones, many of one address. What each test holds is that the others are served.
+//! Tests that slow, greedy or numerous peers cannot starve other clients. They use real sockets and
+//! a paused clock.
 
 use super::connection_quotas::ConnectionPermit;
 use super::tests::{Echo, framed, receive, start};

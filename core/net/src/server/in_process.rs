@@ -1,4 +1,4 @@
-//! Connections within the process: accepting them, and the order of answers.
+//! Accepts and serves in-process connections.
 
 use super::connection_quotas::ConnectionPermit;
 use super::{
@@ -94,7 +94,7 @@ async fn process_requests(
             request = end.requests.recv(), if room => {
                 let Some(request) = request else { return CloseReason::Normal };
                 if request.len() < 8 {
-                    return CloseReason::Error(format!("a request of {} bytes", request.len()).into());
+                    return CloseReason::Error(format!("invalid request size of {} bytes", request.len()).into());
                 }
                 let (bytes, max) = (request.len(), shared.options.request_bytes_max);
                 if bytes > max {

@@ -1,14 +1,13 @@
-//! What a connection has sent and is not a whole frame yet: its buffer, its share of the memory for
-//! such halves, and the time that it still has.
+//! A connection's receive buffer, with the memory budget and timeout for partial requests.
 //!
 //! Invariants:
-//! - The buffer grows with the data received, never with a declared size, and all of them together
-//!   stay below `buffered_bytes_max`, plus one request of the largest size: when the budget is
-//!   spent, one connection at a time may go on without it (the lane), so that half requests that
-//!   wait for each other are completed one by one.
-//! - The clock of a half-sent frame runs only while the peer is who is waited for. It is a bucket
-//!   of `half_frame` that drains with time and is filled by bytes; while somebody waits for budget,
-//!   bytes do not fill it.
+//! - A buffer grows with received data, never with a declared size.
+//! - All buffers together stay below `buffered_bytes_max` plus one maximum request. When the budget
+//!   is exhausted, one connection at a time may exceed it (the overdraft), which prevents deadlock
+//!   between partial requests.
+//! - The timeout runs only while the server waits for the peer. It is a token bucket of
+//!   `partial_request_timeout` that received bytes refill, except while another connection waits
+//!   for memory.
 
 use super::service::too_large;
 use super::transport::Transport;
@@ -25,7 +24,7 @@ use wellhead_base::limits::{FRAME_BYTES_PER_SECOND_MIN, READ_AHEAD_BYTES};
 /// The first two bytes of a TLS handshake, read as those of a length: 350 MB.
 const TLS_HELLO: usize = 0x1603;
 
-/// What was read and is not a whole frame yet.
+/// Received bytes that do not form a complete frame yet.
 pub(super) struct ReceiveBuffer {
     pub(super) buf: BytesMut,
     /// The clock of the frame in `buf`; None when there is none.
@@ -33,24 +32,23 @@ pub(super) struct ReceiveBuffer {
     /// Budget held for it.
     pub(super) held: Option<OwnedSemaphorePermit>,
     pub(super) overdraft: Option<OwnedSemaphorePermit>,
-    /// A request that is thrown away as it comes.
+    /// An oversize request that is being discarded.
     oversize: Option<Oversize>,
 }
 
-/// What came of a request.
+/// A fully received request.
 pub(super) enum ReceivedFrame {
     Whole(BytesMut),
-    /// Its beginning, and how long it was.
+    /// The start and the size of a discarded request.
     TooLarge(BytesMut, usize),
 }
 
-/// How long a half-sent frame may still take. Stands while we are not reading.
+/// The deadlines of a partial frame. Paused while the server is not reading.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct FrameClock {
-    /// When the frame must be complete, as long as somebody else waits for the memory that it
-    /// holds.
+    /// The deadline for the whole frame, which applies while other connections wait for memory.
     whole_by: Instant,
-    /// When it must be complete or have come on.
+    /// The deadline for further progress.
     next_by: Instant,
     paused_since: Option<Instant>,
 }
@@ -74,7 +72,7 @@ impl FrameClock {
         );
         self.next_by = (self.next_by + earned).min(now + timeout);
     }
-    /// The instant at which the connection is closed; None while the clock stands.
+    /// When to close the connection. None while paused.
     pub(super) fn limit(&self, starving: bool) -> Option<Instant> {
         if self.paused_since.is_some() {
             return None;
@@ -133,7 +131,7 @@ impl ReceiveBuffer {
             Ok(n) if (8..=request_bytes_max).contains(&n) => n,
             Ok(n) if n >> 16 == TLS_HELLO => {
                 return Err(CloseReason::Error(
-                    "it speaks TLS, and this listener plain text: the client needs \
+                    "the client uses TLS on a plaintext listener: it needs \
                      security.protocol=PLAINTEXT or another port"
                         .into(),
                 ));
@@ -146,7 +144,11 @@ impl ReceiveBuffer {
                 }
                 Err(()) => return Err(CloseReason::Error(too_large(n, request_bytes_max))),
             },
-            _ => return Err(CloseReason::Error(format!("a request of {declared} bytes").into())),
+            _ => {
+                return Err(CloseReason::Error(
+                    format!("invalid request size of {declared} bytes").into(),
+                ));
+            }
         };
         if self.buf.len() < 4 + len {
             return Ok(None);
@@ -175,7 +177,7 @@ impl ReceiveBuffer {
         self.buf.first_chunk::<4>().map(|b| i32::from_be_bytes(*b))
     }
 
-    /// Reads once what has come; bytes read, 0 at the end. Cancelling it loses nothing.
+    /// Reads once. Returns the byte count, or 0 at EOF. Cancel-safe.
     pub(super) async fn read(
         &mut self,
         shared: &Shared,
@@ -183,8 +185,8 @@ impl ReceiveBuffer {
     ) -> io::Result<usize> {
         loop {
             transport.readable().await?;
-            // The declared length was checked by take_frame. Grow by what has come already, so that
-            // a large frame needs few steps and a large claim costs nothing.
+            // `take_frame` has checked the declared length. Doubling needs few steps for a large
+            // frame, and allocates nothing for a false length.
             let missing = self
                 .declared()
                 .map_or(4096, |n| (4 + n.max(0) as usize).saturating_sub(self.buf.len()));
@@ -211,8 +213,7 @@ impl ReceiveBuffer {
         }
     }
 
-    /// Waits for `kib` more of the budget, or for the lane when there is none. Cancelling it loses
-    /// nothing.
+    /// Waits for `kib` more of the budget, or for the overdraft. Cancel-safe.
     async fn take_budget(&mut self, shared: &Shared, kib: u32) -> io::Result<()> {
         let more = match shared.budget.clone().try_acquire_many_owned(kib) {
             Ok(more) => more,

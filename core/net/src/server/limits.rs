@@ -1,4 +1,4 @@
-//! The bounds of a server, under the names of their properties.
+//! Server limits and the properties that set them.
 
 use super::ConnectionQuotas;
 use std::sync::Arc;
@@ -8,25 +8,25 @@ use wellhead_base::limits::{
     QUEUED_REQUEST_BYTES_MAX, REQUEST_BYTES_MAX,
 };
 
-/// The bounds of a server.
+/// The limits and socket options of a server.
 #[derive(Debug, Clone)]
 pub struct ServerOptions {
     /// The largest request frame, in bytes (`socket.request.max.bytes`).
     pub request_bytes_max: usize,
-    /// Requests of one connection under way at once.
+    /// In-flight requests per connection.
     pub in_flight_max: usize,
-    /// Bytes of half-received requests, over all connections (`queued.max.request.bytes`).
+    /// Bytes of partial requests over all connections (`queued.max.request.bytes`).
     pub buffered_bytes_max: usize,
     /// A connection without a request is closed after this long (`connections.max.idle.ms`); None
     /// keeps it.
     pub idle: Option<Duration>,
-    /// A half-sent frame may rest this long, and longer than this it must come at
-    /// `FRAME_BYTES_PER_SECOND_MIN` at least. While other connections wait for `buffered_bytes_max`
-    /// the whole frame must come within it (`wellhead.partial.request.ms`).
+    /// How long a partial request may stall (`wellhead.partial.request.ms`). After that it must
+    /// arrive at `FRAME_BYTES_PER_SECOND_MIN`. While other connections wait for memory, the whole
+    /// request must arrive within this time.
     pub partial_request_timeout: Duration,
-    /// Connections over all listeners, whatever the admission says.
+    /// A hard limit on connections over all listeners, regardless of quotas.
     pub connections_max: usize,
-    /// Who may connect, unless the service says otherwise.
+    /// The connection quotas, unless the service overrides them.
     pub admission: Arc<ConnectionQuotas>,
     /// Connections that wait to be accepted (`socket.listen.backlog.size`).
     pub backlog: u32,

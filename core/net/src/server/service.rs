@@ -1,5 +1,5 @@
-//! What a server's frames are for: who reads and answers them (`Service`), how (`Answer`), and who
-//! asks (`Peer`).
+//! The interface between the server and its request handler: [`Service`], [`ServiceReply`] and
+//! [`Peer`].
 
 use crate::{Frame, connection, tls};
 use bytes::BytesMut;
@@ -15,11 +15,11 @@ use wellhead_auth::{Principal, host};
 use wellhead_base::TopicId;
 use wellhead_base::limits::UNAUTHENTICATED_REQUEST_BYTES_MAX;
 
-/// What reads and answers the frames.
+/// Handles the requests of a server.
 pub trait Service: Send + Sync + 'static {
     /// One request without its length field. Must not block: it runs on a worker of the runtime.
     fn call(&self, peer: &Arc<Peer>, request: BytesMut) -> ServiceReply;
-    /// The beginning of a produce request of so many bytes, more than the `max` that are read.
+    /// Rejects a Produce request of `bytes` that exceeds `max`. Only its start is available.
     fn reject_oversize(
         &self,
         _peer: &Arc<Peer>,
@@ -29,44 +29,43 @@ pub trait Service: Send + Sync + 'static {
     ) -> ServiceReply {
         ServiceReply::Close(too_large(bytes, max))
     }
-    /// How this listener is encrypted, if it is; asked for each connection.
+    /// The listener's TLS configuration, if any. Called for each connection.
     fn tls(&self, _listener: usize) -> Option<tls::Server> {
         None
     }
-    /// The same for nodes of the cluster, on any listener that is encrypted.
+    /// The TLS configuration for other nodes of the cluster, on any TLS listener.
     fn inter_node_tls(&self) -> Pin<Box<dyn Future<Output = Option<tls::Server>> + Send>> {
         Box::pin(std::future::ready(None))
     }
-    /// Somebody has connected, and nothing of his was read yet.
+    /// Called before the first request of a connection is read.
     fn connected(&self, _peer: &Peer) {}
-    /// The connection ended; what was remembered for `peer.id` may go.
+    /// Called when a connection has closed, to release the state for `peer.id`.
     fn disconnected(&self, _peer: &Peer) {}
-    /// Who may connect now, asked for each connection; None: as the options say.
+    /// The current connection quotas, read for each connection. None uses the server's options.
     fn admission(&self) -> Option<Arc<super::ConnectionQuotas>> {
         None
     }
 }
 
-/// Why a connection with such a request is closed.
+/// The reason for closing a connection with an oversize request.
 pub(super) fn too_large(bytes: usize, max: usize) -> Cow<'static, str> {
     format!("a request of {bytes} bytes (from 8 to {max} are accepted: socket.request.max.bytes)")
         .into()
 }
 
-/// How a request is answered.
+/// The result of handling a request.
 pub enum ServiceReply {
     Now(Frame),
-    /// Polled once the answers before it are there. What must happen at once belongs before the
-    /// future is returned.
+    /// Polled only after all earlier replies are ready. Do urgent work before returning the future.
     Later(Pin<Box<dyn Future<Output = ServiceReply> + Send>>),
-    /// As `Later`, and no request behind it on the connection is begun before it is answered: it
-    /// changes what they may ask for.
+    /// Like `Later`, but later requests of the connection wait for it, because it changes what they
+    /// may do.
     Exclusive(Pin<Box<dyn Future<Output = ServiceReply> + Send>>),
-    /// No answer is sent (a produce request with acks=0).
+    /// For a Produce request with acks=0.
     NoResponse,
-    /// Answered, and then the connection is closed; the log line says why.
+    /// Sends the response, then closes the connection and logs the reason.
     Last(Frame, Cow<'static, str>),
-    /// The connection is closed after the answers before it; the log line says why.
+    /// Closes the connection after the earlier responses, and logs the reason.
     Close(Cow<'static, str>),
 }
 
@@ -87,42 +86,42 @@ pub struct Peer {
     pub remote: Endpoint,
     /// The side that the client connected to.
     pub local: Endpoint,
-    /// The number of the listener, as `listen_tcp_as` was told.
+    /// The listener index passed to `listen_tcp_as`.
     pub listener: usize,
     /// When the connection was accepted, before any TLS handshake.
     pub accepted: std::time::Instant,
-    /// The subject of the certificate that the client has shown.
+    /// The subject of the client certificate.
     pub subject: Option<String>,
     /// When that certificate expires, in seconds since the epoch.
     pub certificate_expires_s: Option<i64>,
-    /// It has shown the key that follows from the cluster's secret (`tls::Nodes`).
+    /// The peer presented the TLS key derived from the cluster secret (`tls::InterNodeTls`).
     pub has_cluster_key: bool,
-    /// Who it is, as far as that is known.
+    /// Anonymous until the client authenticates.
     principal: RwLock<Principal>,
-    /// It has yet to say who it is.
+    /// The listener requires authentication, and the client has not completed it.
     unauthenticated: AtomicBool,
-    /// Until when it is known, by the clock of who said so.
+    /// On the service's monotonic clock.
     session_expires_ms: AtomicI64,
-    /// It took too much: no request is begun before.
+    /// No request starts before this time, because a quota was exceeded.
     throttled_until_ms: AtomicI64,
     /// Why the service has closed the connection.
     close_reason: OnceLock<String>,
     closing: Notify,
-    /// What the client says that it is, if that is one of these.
+    /// The client library from ApiVersions, if it is a recognized one.
     pub software: OnceLock<ClientSoftware>,
-    /// The node of the same cluster at the other side, once it has proven to be one.
+    /// The peer's node id, once it has authenticated as a cluster member.
     pub node: OnceLock<i32>,
-    /// The directory of somebody who has proven to know the cluster's secret and is no node yet.
+    /// The directory id of a peer that has proved the cluster secret but is not a member yet.
     pub joining_directory: OnceLock<TopicId>,
-    /// What this connection was given to prove anything with.
+    /// The challenge sent on this connection for inter-node authentication.
     pub nonce: OnceLock<[u8; 32]>,
 }
 
-/// Clients that are answered in a way of their own.
+/// Client libraries that get special handling.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClientSoftware {
     Wellhead,
-    /// Or something over it.
+    /// Includes its language bindings.
     Librdkafka,
 }
 
@@ -154,16 +153,15 @@ impl Peer {
     pub fn principal(&self) -> Principal {
         self.principal.read().clone()
     }
-    /// It is this one from now on.
+    /// Marks the connection as authenticated.
     pub fn set_principal(&self, principal: Principal) {
         *self.principal.write() = principal;
         self.unauthenticated.store(false, Ordering::Release);
     }
-    /// It has to say who it is before it may ask for anything.
     pub fn require_authentication(&self) {
         self.unauthenticated.store(true, Ordering::Release);
     }
-    /// What is known of it counts until then, in monotonic milliseconds.
+    /// `ms` is on the monotonic clock.
     pub fn set_session_expiry(&self, ms: i64) {
         self.session_expires_ms.store(ms, Ordering::Release);
     }
@@ -171,11 +169,10 @@ impl Peer {
         let until = self.session_expires_ms.load(Ordering::Acquire);
         until == i64::MAX || now_ms() < until
     }
-    /// Holds back its next requests, in monotonic milliseconds.
+    /// Delays further requests until `ms` on the monotonic clock.
     pub fn throttle_until(&self, ms: i64) {
         self.throttled_until_ms.fetch_max(ms, Ordering::AcqRel);
     }
-    /// For how long it is held back.
     pub fn remaining_throttle(&self, now_ms: impl FnOnce() -> i64) -> Option<std::time::Duration> {
         let until = self.throttled_until_ms.load(Ordering::Acquire);
         let left = if until > 0 { until - now_ms() } else { 0 };
@@ -198,7 +195,7 @@ impl Peer {
     pub fn is_unauthenticated(&self) -> bool {
         self.unauthenticated.load(Ordering::Acquire)
     }
-    /// Bytes of its next request, where others may have so many.
+    /// The size limit of the next request. `others` is the limit for authenticated clients.
     pub(crate) fn bytes_max(&self, others: usize) -> usize {
         if self.is_unauthenticated() {
             others.min(UNAUTHENTICATED_REQUEST_BYTES_MAX)
@@ -206,7 +203,7 @@ impl Peer {
             others
         }
     }
-    /// Whether the client is in this process, also where it came by TCP.
+    /// Whether the client is in this process, even if it connected over TCP.
     pub fn in_this_process(&self) -> bool {
         match &self.remote {
             Endpoint::Tcp(a) => connection::is_local_client(a),

@@ -1,5 +1,4 @@
-//! Connections by TCP: accepting them, and for each the reading of frames, the order of answers and
-//! the deadlines.
+//! Accepts and serves TCP connections: framing, response order and timeouts.
 
 use super::connection_quotas::{self, ConnectionPermit};
 use super::input::{ReceiveBuffer, ReceivedFrame};
@@ -49,8 +48,7 @@ pub(super) async fn accept_tcp(
                 }
             }
             Err(e) => {
-                // Out of descriptors or memory: connections that end give some back, so wait
-                // instead of spinning.
+                // Out of descriptors or memory. Wait for connections to close instead of spinning.
                 if !matches!(
                     e.kind(),
                     io::ErrorKind::ConnectionAborted
@@ -93,7 +91,7 @@ async fn serve_tcp(
     peer.certificate_expires_s = transport.certificate_expires_s();
     let peer = Arc::new(peer);
     shared.service.connected(&peer);
-    // The socket closes when what there is to say of it has been said.
+    // The socket stays open until the reason is logged.
     let reason = tokio::select! {
         biased;
         why = peer.closed() => CloseReason::Error(why.into()),
@@ -185,7 +183,7 @@ impl<'a> TcpConnection<'a> {
                     if self.input.buf.is_empty() {
                         return Ok(CloseReason::Normal);
                     }
-                    return Err(CloseReason::Error("the peer left in the middle of a request".into()));
+                    return Err(CloseReason::Error("the peer disconnected in the middle of a request".into()));
                 },
                 () = &mut draining, if !stopping => stopping = true,
                 () = &mut ended => return Ok(CloseReason::Normal),
@@ -197,7 +195,7 @@ impl<'a> TcpConnection<'a> {
         }
     }
 
-    /// Hands whole frames to the service while there is room for their answers.
+    /// Passes complete frames to the service, up to the in-flight limit.
     fn call_whole_frames(&mut self) -> Result<(), CloseReason> {
         while has_capacity(&self.queue, &self.shared.options) {
             let Some(frame) = self.input.take_frame(
@@ -227,9 +225,8 @@ impl<'a> TcpConnection<'a> {
         Ok(())
     }
 
-    /// Moves the answers that are ready, in order, to what is written next. When there is one,
-    /// those behind it that were not ready before are asked again: what a group commit made durable
-    /// together is written with one call.
+    /// Moves ready replies to the output, in order. Once one is ready, the following futures are
+    /// polled too, so that the responses of a group commit share one write.
     async fn gather_replies(&mut self) -> Result<(), CloseReason> {
         while let Some(front) = self.queue.pop_front() {
             match front {
@@ -258,11 +255,12 @@ impl<'a> TcpConnection<'a> {
         Ok(())
     }
 
-    /// The alarm rang: when it must ring next, or why the connection ends.
+    /// Returns the time of the next check, or the reason to close the connection.
     fn check_deadlines(&mut self, waiting: bool) -> Result<Instant, CloseReason> {
         let options = &self.shared.options;
         if self.input.buf.is_empty() && self.input.buf.capacity() > READ_AHEAD_BYTES {
-            // What large requests left behind; while they come the buffer is used again.
+            // Free the buffer of large requests only here, so that it is reused while they keep
+            // arriving.
             self.input.buf = BytesMut::new();
         }
         let now = Instant::now();
@@ -272,11 +270,10 @@ impl<'a> TcpConnection<'a> {
                 let (have, want) =
                     (self.input.buf.len(), self.input.declared().map_or(4, |n| 4 + i64::from(n)));
                 return Err(CloseReason::Error(
-                    format!("a request was begun and not completed, {have} of {want} bytes came")
-                        .into(),
+                    format!("a request timed out after {have} of {want} bytes").into(),
                 ));
             }
-            // Whether somebody starves may change at any time.
+            // Another connection may start waiting for memory at any time.
             let soon = now + Duration::from_secs(1);
             return Ok(limit.map_or(soon, |t| t.clamp(now + Duration::from_millis(100), soon)));
         }

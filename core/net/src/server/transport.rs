@@ -1,5 +1,4 @@
-//! A connection's bytes, as they are or encrypted: what `input` reads from and `tcp` writes to.
-//! Owns: the TLS handshake, and how long a peer may take for it.
+//! The plaintext or TLS transport of a server connection, including the handshake.
 
 use super::Shared;
 use crate::guarded::Guarded;
@@ -22,10 +21,9 @@ use {
 };
 
 #[cfg(feature = "tls")]
-/// A handshake that is not over by then never will be.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// So long the rest of a peer's words is waited for that were no TLS.
+/// How long input is drained after a failed handshake.
 #[cfg(feature = "tls")]
 const LINGER_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -36,23 +34,22 @@ pub(super) enum Transport {
     #[cfg(feature = "tls")]
     Tls {
         stream: Box<TlsStream<Socket>>,
-        /// The peer has said all it had to say.
+        /// The peer has closed its side.
         ended: bool,
     },
 }
 
-/// What was learned about a peer by the handshake.
+/// The peer's identity from the TLS handshake.
 #[derive(Debug, Default)]
 pub(super) struct PeerIdentity {
     /// The subject of its certificate.
     pub subject: Option<String>,
-    /// It has the key of the nodes.
+    /// It presented the inter-node key.
     pub has_cluster_key: bool,
 }
 
 impl Transport {
-    /// Encrypted, where the listener says so. The error is for the log, where there is something to
-    /// say.
+    /// Performs the TLS handshake if the listener uses TLS. The error is a reason to log, if any.
     #[cfg_attr(not(feature = "tls"), allow(clippy::unused_async))]
     pub async fn open(
         shared: &Shared,
@@ -107,7 +104,7 @@ impl Transport {
         }
     }
 
-    /// Reads what is there into the room that `buf` has; WouldBlock where there is nothing.
+    /// Reads available data into the spare capacity of `buf`, or returns `WouldBlock`.
     pub fn try_read_buf(&mut self, buf: &mut BytesMut) -> io::Result<usize> {
         match self {
             Transport::Plain(socket) => socket.io().try_read_buf(buf),
@@ -147,7 +144,7 @@ async fn close_lingering(mut socket: Socket) {
 }
 
 #[cfg(feature = "tls")]
-/// The client says first whom it wants to reach: nodes of the cluster ask for a name of their own.
+/// Selects the configuration by SNI: cluster nodes request a reserved server name.
 async fn handshake(
     service: &dyn Service,
     tls: tls::Server,

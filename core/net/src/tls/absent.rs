@@ -1,11 +1,10 @@
-//! What a program has that was compiled without the feature `tls`: no key can be read, so that
-//! there is no side of a connection, and whoever asks for one is told.
+//! The TLS API of builds without the feature `tls`. Every constructor returns an error.
 
 use super::{ClientSettings, ServerSettings};
 use std::convert::Infallible;
 
 const WHY: &str =
-    "this program was compiled without TLS: the feature `tls` of the crate wellhead has it";
+    "this program was compiled without TLS: enable the feature `tls` of the crate wellhead";
 
 pub type Certificate = Infallible;
 pub type Revocations = Infallible;

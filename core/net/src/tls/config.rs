@@ -1,4 +1,4 @@
-//! Both sides of a connection, as rustls wants them set up.
+//! Builds the rustls server and client configurations.
 
 use super::legacy::Role;
 use super::unsupported::{self, KEY_TYPES};
@@ -17,17 +17,17 @@ use tokio_rustls::rustls::{
 };
 
 pub type Certificate = CertificateDer<'static>;
-/// What authorities have taken back.
+/// A certificate revocation list (CRL).
 pub type Revocations = CertificateRevocationListDer<'static>;
 
-/// The server's side of TLS, ready for connections.
+/// A server's TLS configuration.
 #[derive(Clone)]
 pub struct Server(pub(crate) Arc<ServerConfig>);
-/// The client's side.
+/// A client's TLS configuration.
 #[derive(Clone)]
 pub struct Client {
     pub(crate) config: Arc<ClientConfig>,
-    /// The name to ask for instead of the address's.
+    /// Overrides the host name for SNI.
     pub(crate) name: Option<&'static str>,
 }
 impl fmt::Debug for Server {
@@ -56,43 +56,44 @@ impl ProtocolOptions {
             match v.to_ascii_uppercase().as_str() {
                 "TLSV1.3" => all.push(&version::TLS13),
                 "TLSV1.2" => all.push(&version::TLS12),
-                // Files of Kafka's still name them beside the others.
+                // Kafka configurations often still list these.
                 "TLSV1.1" | "TLSV1" | "SSLV3" | "SSL" => {}
                 _ => {
-                    return Err(format!("{v} is no version of TLS: there are TLSv1.3 and TLSv1.2"));
+                    return Err(format!("unknown TLS version {v}: use TLSv1.3 or TLSv1.2"));
                 }
             }
         }
         match (all.is_empty(), self.versions.is_empty()) {
-            (true, false) => Err(format!(
-                "{} is not safe any more: there are TLSv1.3 and TLSv1.2",
-                self.versions.join(", ")
-            )),
+            (true, false) => {
+                Err(format!("{} is insecure: use TLSv1.3 or TLSv1.2", self.versions.join(", ")))
+            }
             (true, true) => Ok(vec![&version::TLS13, &version::TLS12]),
             _ => Ok(all),
         }
     }
 }
 
-/// Whom this machine trusts. Read once: it takes milliseconds.
+/// The system trust store. Cached, because loading takes milliseconds.
 fn system_roots() -> Result<Vec<CertificateDer<'static>>, String> {
     static FOUND: OnceLock<Vec<CertificateDer<'static>>> = OnceLock::new();
     let found = FOUND.get_or_init(|| {
         let found = rustls_native_certs::load_native_certs();
         for e in &found.errors {
-            tracing::debug!("certificates of this machine: {e}");
+            tracing::debug!("cannot load a system certificate: {e}");
         }
         found.certs.into_iter().filter(|c| x509::parse(c).is_some()).collect()
     });
     if found.is_empty() {
-        return Err("this machine has no certificates of authorities (package ca-certificates): \
-                    name the broker's with ssl.ca.location"
-            .into());
+        return Err(
+            "the system has no CA certificates: install the package ca-certificates, or set \
+             ssl.ca.location"
+                .into(),
+        );
     }
     Ok(found.clone())
 }
 
-/// A certificate with the key that it is for.
+/// Checks that the key matches the leaf certificate, and pairs them.
 fn certified_key(Identity { chain, key }: &Identity) -> Result<Arc<SingleCertAndKey>, String> {
     let leaf =
         chain.first().and_then(|c| x509::parse(c)).ok_or("the certificate is not valid X.509")?;
@@ -107,11 +108,7 @@ fn certified_key(Identity { chain, key }: &Identity) -> Result<Arc<SingleCertAnd
         }
     })?;
     if key.public_key().is_some_and(|public| public.as_ref() != leaf.public_key().raw) {
-        return Err(
-            "this key and this certificate do not go together: none of the certificates is \
-                    for the key"
-                .into(),
-        );
+        return Err("the private key does not match any of the certificates".into());
     }
     Ok(Arc::new(CertifiedKey::new(chain.clone(), key).into()))
 }
@@ -121,7 +118,9 @@ impl Server {
         let provider = settings.protocols.provider(Role::Server)?;
         let builder = ServerConfig::builder_with_provider(provider)
             .with_protocol_versions(&settings.protocols.versions()?)
-            .map_err(|e| format!("these ciphers and versions of TLS do not go together: {e}"))?;
+            .map_err(|e| {
+                format!("the cipher suites are incompatible with the TLS versions: {e}")
+            })?;
         let builder = match settings.client_auth {
             ClientAuth::None => builder.with_no_client_auth(),
             mode => builder.with_client_cert_verifier(Arc::new(ClientVerifier {
@@ -138,7 +137,9 @@ impl Client {
         let provider = settings.protocols.provider(Role::Client)?;
         let builder = ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(&settings.protocols.versions()?)
-            .map_err(|e| format!("these ciphers and versions of TLS do not go together: {e}"))?;
+            .map_err(|e| {
+                format!("the cipher suites are incompatible with the TLS versions: {e}")
+            })?;
         let builder: ConfigBuilder<ClientConfig, WantsClientCert> = if settings.skip_verification {
             builder.dangerous().with_custom_certificate_verifier(Arc::new(NoVerification))
         } else {

@@ -1,9 +1,9 @@
-//! The algorithms that everything here computes with.
+//! The rustls cryptography provider.
 
 use std::sync::{Arc, OnceLock};
 use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
 
-/// ring has no post-quantum algorithms, for which rustls warns; what has them needs cmake and
+/// rustls warns that ring lacks post-quantum algorithms. The alternative needs cmake and takes
 /// minutes to compile.
 #[allow(deprecated)]
 pub(crate) fn provider() -> Arc<CryptoProvider> {

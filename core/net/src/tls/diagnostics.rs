@@ -1,4 +1,4 @@
-//! Why a handshake failed, for people: one sentence on each side that names the cause.
+//! Error messages for failed TLS handshakes, with the cause and a remedy.
 
 use super::unsupported::{PIN, Rejection};
 use std::io;
@@ -8,7 +8,7 @@ fn inner(e: &io::Error) -> Option<&Error> {
     e.get_ref().and_then(|e| e.downcast_ref::<Error>())
 }
 
-/// What is wrong with the certificate of whoever was asked.
+/// Describes what is wrong with the peer's certificate.
 fn certificate(bad: &Bad) -> String {
     match bad {
         Bad::Expired | Bad::ExpiredContext { .. } => {
@@ -42,50 +42,51 @@ fn violation(error: &str) -> String {
     format!("is rejected:{words}. Inspect its chain with openssl x509 -text, and have it reissued")
 }
 
-/// At whoever asks something by https.
+/// The message for an HTTPS client.
 pub(super) fn https_error(e: &io::Error) -> String {
     match inner(e) {
         Some(Error::InvalidCertificate(Bad::UnknownIssuer | Bad::BadSignature)) => {
-            "its certificate is signed by nobody who is trusted here: SSL_CERT_FILE names the file \
-             of a CA, as do https.ca.location for tokens and schema.registry.ssl.ca.location for a \
-             schema registry"
+            "its certificate is not signed by a trusted CA: set SSL_CERT_FILE, or \
+             https.ca.location for tokens, or schema.registry.ssl.ca.location for a schema \
+             registry"
                 .into()
         }
         Some(Error::InvalidCertificate(
             Bad::NotValidForName | Bad::NotValidForNameContext { .. },
-        )) => "its certificate is for another name".into(),
+        )) => "its certificate does not match the host name".into(),
         Some(Error::InvalidCertificate(bad)) => format!("its certificate {}", certificate(bad)),
-        Some(Error::InvalidMessage(_)) => {
-            "what answers there does not speak TLS: write http://".into()
-        }
+        Some(Error::InvalidMessage(_)) => "the server does not use TLS: write http://".into(),
         Some(e) => format!("TLS: {e}"),
         None => e.to_string(),
     }
 }
 
-/// At the client, of the broker.
+/// The message for a Kafka client.
 pub(crate) fn client_handshake_error(e: &io::Error) -> String {
     let broker = |what: &str| format!("TLS: the broker's certificate {what}");
     match inner(e) {
         Some(Error::InvalidCertificate(bad)) => match bad {
-            // An authority of the same name has another key.
-            Bad::UnknownIssuer | Bad::BadSignature => broker(
-                "is signed by nobody whom this client trusts: name the authority with \
-                 ssl.ca.location",
-            ),
+            // `BadSignature`: a trusted CA has the same subject but another key.
+            Bad::UnknownIssuer | Bad::BadSignature => {
+                broker("is not signed by a trusted CA: set ssl.ca.location to the CA certificate")
+            }
             Bad::NotValidForName | Bad::NotValidForNameContext { .. } => broker(
-                "is for other names than the one in bootstrap.servers or advertised.listeners \
-                 (ssl.endpoint.identification.algorithm=none allows that)",
+                "does not match the host name in bootstrap.servers or advertised.listeners \
+                 (ssl.endpoint.identification.algorithm=none skips this check)",
             ),
-            Bad::ApplicationVerificationFailure => "TLS: it has another cluster secret. After a \
-                                                    rotation, use the new token (docs/guides/tls.md)"
-                .into(),
+            Bad::ApplicationVerificationFailure => {
+                "TLS: the node has another cluster secret. After a rotation, use the new \
+                 token (docs/guides/tls.md)"
+                    .into()
+            }
             bad => broker(&certificate(bad)),
         },
         Some(Error::AlertReceived(alert)) => match alert {
-            Alert::CertificateRequired => "TLS: the broker wants a certificate of this client \
-                                           (ssl.certificate.location and ssl.key.location)"
-                .into(),
+            Alert::CertificateRequired => {
+                "TLS: the broker requires a client certificate (ssl.certificate.location and \
+                 ssl.key.location)"
+                    .into()
+            }
             Alert::CertificateExpired => "TLS: the broker refuses this client's certificate: it \
                                           has expired"
                 .into(),
@@ -106,9 +107,11 @@ pub(crate) fn client_handshake_error(e: &io::Error) -> String {
             }
             alert => format!("TLS: the broker refuses the handshake ({alert:?})"),
         },
-        Some(Error::InvalidMessage(_)) => "TLS: what answers there speaks plain text: set \
-                                           security.protocol=plaintext, or use the TLS listener"
-            .into(),
+        Some(Error::InvalidMessage(_)) => {
+            "TLS: the listener is plaintext: set security.protocol=plaintext, or use the TLS \
+             listener"
+                .into()
+        }
         Some(e) => format!("TLS: {e}"),
         None if matches!(
             e.kind(),
@@ -117,7 +120,7 @@ pub(crate) fn client_handshake_error(e: &io::Error) -> String {
                 | io::ErrorKind::BrokenPipe
         ) =>
         {
-            "TLS: the connection ended in the handshake: that listener may speak plain text \
+            "TLS: the connection closed during the handshake: the listener may be plaintext \
              (security.protocol=plaintext)"
                 .into()
         }
@@ -125,7 +128,7 @@ pub(crate) fn client_handshake_error(e: &io::Error) -> String {
     }
 }
 
-/// At the server, of a client. None: it has only looked whether somebody listens.
+/// The message for the server's log. None if the client only probed the port.
 pub(crate) fn server_handshake_error(e: &io::Error) -> Option<String> {
     let gone = inner(e).is_none()
         && matches!(e.kind(), io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset);
@@ -133,26 +136,33 @@ pub(crate) fn server_handshake_error(e: &io::Error) -> Option<String> {
 }
 fn refused(e: &io::Error) -> String {
     match inner(e) {
-        Some(Error::InvalidMessage(_)) => "it does not speak TLS, and this listener does: the \
-                                           client needs security.protocol=SSL or SASL_SSL"
-            .into(),
-        Some(Error::NoCertificatesPresented) => "it shows no certificate, and \
-                                                 ssl.client.auth=required (a client withholds one \
-                                                 with an untrusted CA or an unsupported key type)"
-            .into(),
+        Some(Error::InvalidMessage(_)) => {
+            "the client uses plaintext on a TLS listener: it needs security.protocol=SSL or \
+             SASL_SSL"
+                .into()
+        }
+        Some(Error::NoCertificatesPresented) => {
+            "the client presented no certificate, but ssl.client.auth=required (a client \
+             withholds one with an untrusted CA or an unsupported key type)"
+                .into()
+        }
         Some(Error::InvalidCertificate(bad)) => match bad {
-            Bad::Expired | Bad::ExpiredContext { .. } => "its certificate has expired".into(),
-            Bad::UnknownIssuer | Bad::BadSignature => "its certificate is signed by nobody whom \
-                                                       ssl.truststore.location names"
-                .into(),
-            bad => format!("its certificate {}", certificate(bad)),
+            Bad::Expired | Bad::ExpiredContext { .. } => {
+                "the client certificate has expired".into()
+            }
+            Bad::UnknownIssuer | Bad::BadSignature => {
+                "the client certificate is not signed by a CA in ssl.truststore.location".into()
+            }
+            bad => format!("the client certificate {}", certificate(bad)),
         },
         Some(Error::AlertReceived(
             Alert::UnknownCA | Alert::BadCertificate | Alert::CertificateUnknown,
-        )) => "it does not trust this broker's certificate: it needs the authority's \
-               (ssl.ca.location, or a truststore)"
+        )) => "the client does not trust this broker's certificate: it needs the CA certificate \
+             (ssl.ca.location, or a truststore)"
             .into(),
-        Some(Error::AlertReceived(alert)) => format!("it refuses the TLS handshake ({alert:?})"),
+        Some(Error::AlertReceived(alert)) => {
+            format!("the client aborted the TLS handshake ({alert:?})")
+        }
         Some(e) => format!("the TLS handshake failed: {e}"),
         None => format!("the TLS handshake was not completed: {e}"),
     }

@@ -1,5 +1,4 @@
-//! Certificates for those who have none: an authority of the broker's own, which clients are told
-//! to trust, and one that it has signed.
+//! Generates a private certificate authority (CA) and broker certificates signed by it.
 
 use super::{verify, x509};
 use rcgen::{
@@ -11,10 +10,10 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer, ServerName};
 use x509_parser::extensions::GeneralName;
 
-/// For so many years they are good.
+/// The validity period.
 const YEARS: i32 = 10;
 
-/// Texts in PEM.
+/// A generated certificate and its CA, in PEM.
 pub struct GeneratedCertificate {
     /// For clients (`ssl.ca.location`).
     pub ca_certificate: String,
@@ -22,7 +21,7 @@ pub struct GeneratedCertificate {
     pub identity: String,
 }
 
-/// Makes a certificate for these names and addresses.
+/// Generates a new CA and a certificate for these names and addresses.
 pub fn generate_certificate(names: &[String]) -> Result<GeneratedCertificate, String> {
     issue(names, &generate_ca_key()?)
 }
@@ -73,7 +72,7 @@ pub fn issued_by(certificate: &str, bundle: &str) -> bool {
 /// Issues a certificate for these names and addresses. The authority's subject follows from its
 /// key, so clients that trust an earlier certificate of that authority accept this one.
 pub fn issue(names: &[String], authority_key: &str) -> Result<GeneratedCertificate, String> {
-    let to_error = |e: rcgen::Error| format!("a certificate cannot be made: {e}");
+    let to_error = |e: rcgen::Error| format!("cannot generate a certificate: {e}");
     let now_s = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |d| d.as_secs());
     let year = 1970 + (now_s / 31_556_952) as i32;
     let params = |names: Vec<String>, called: &str| {
@@ -85,7 +84,7 @@ pub fn issue(names: &[String], authority_key: &str) -> Result<GeneratedCertifica
         Ok::<_, String>(p)
     };
     let ca_key = KeyPair::from_pem(authority_key).map_err(to_error)?;
-    // Two of one name would be taken for each other, and then refused.
+    // Clients confuse CAs that share a subject, and then reject their certificates.
     let mark = data_encoding::HEXLOWER.encode(&ca_key.der_bytes()[ca_key.der_bytes().len() - 4..]);
     let mut authority = params(Vec::new(), &format!("Wellhead's own authority {mark}"))?;
     authority.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
@@ -105,12 +104,12 @@ pub fn issue(names: &[String], authority_key: &str) -> Result<GeneratedCertifica
     })
 }
 
-/// The certificate that somebody with this key gives himself, and the public key in it.
+/// Returns a self-signed certificate for `key`, and its public key.
 pub(super) fn self_signed(
     key: &PrivatePkcs8KeyDer<'_>,
     name: &str,
 ) -> Result<(CertificateDer<'static>, Vec<u8>), String> {
-    let to_error = |e: rcgen::Error| format!("a certificate cannot be made: {e}");
+    let to_error = |e: rcgen::Error| format!("cannot generate a certificate: {e}");
     let key = KeyPair::try_from(key).map_err(to_error)?;
     let certificate = CertificateParams::new(vec![name.to_owned()])
         .and_then(|p| p.self_signed(&key))

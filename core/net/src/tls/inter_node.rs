@@ -1,9 +1,8 @@
-//! TLS between the nodes of one cluster. Their key follows from the cluster's secret, so that each
-//! has it and nobody hands certificates round: who can use it knows the secret. The listener is the
-//! one that clients use, and the name that is asked for tells nodes from them.
+//! Mutual TLS between cluster nodes. The key is derived from the cluster secret, so no certificates
+//! need distributing. Nodes use the client listeners, and identify themselves by SNI.
 //!
-//! Invariant: both sides show the key. Anybody can ask for that name, and the listener's own demand
-//! of a client's certificate does not hold for it.
+//! Both sides must present the key: any client can request that server name, and the listener's
+//! `ssl.client.auth` does not apply to it.
 
 use super::generate::self_signed;
 use super::verify::handshake_signatures;
@@ -21,14 +20,14 @@ use tokio_rustls::rustls::{
     SignatureScheme, version,
 };
 
-/// The name that nodes ask for. Nobody owns names below `internal`.
+/// The SNI name of inter-node connections. The domain `internal` is reserved for private use.
 pub const INTER_NODE_SERVER_NAME: &str = "nodes.wellhead.internal";
 /// PKCS#8 of an Ed25519 key, up to its 32 bytes.
 const ED25519: [u8; 16] = [
     0x30, 0x2e, 0x02, 0x01, 0x00, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x04, 0x22, 0x04, 0x20,
 ];
 
-/// Both sides of a node.
+/// A node's server and client configuration for inter-node TLS.
 #[derive(Debug, Clone)]
 pub struct InterNodeTls {
     pub server: Server,
@@ -73,7 +72,7 @@ impl InterNodeTls {
 }
 
 fn derive_key(secret: &[u8]) -> PrivatePkcs8KeyDer<'static> {
-    let mac = Hmac::<Sha256>::new_from_slice(secret).expect("a key of any length will do");
+    let mac = Hmac::<Sha256>::new_from_slice(secret).expect("HMAC accepts keys of any length");
     let seed = mac.chain_update(b"wellhead tls 1").finalize().into_bytes();
     [&ED25519[..], &seed].concat().into()
 }

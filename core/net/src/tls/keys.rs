@@ -1,5 +1,5 @@
-//! Keys and certificates as people have them: PEM in one file or several, with or without a
-//! password, and PKCS#12. A keystore of Java's own kind (JKS) is recognized and not read.
+//! Reads keys and certificates from PEM and PKCS#12, with or without a password. JKS is detected
+//! and rejected.
 
 use super::{encrypted_key, provider};
 use p12_keystore::Pkcs12Archive;
@@ -11,7 +11,7 @@ use tokio_rustls::rustls::pki_types::{
 };
 use x509_parser::asn1_rs::{Any, FromDer, Oid};
 
-/// A private key with the certificates that go with it, its own first.
+/// A private key and its certificate chain, leaf first.
 pub struct Identity {
     pub chain: Vec<CertificateDer<'static>>,
     pub key: PrivateKeyDer<'static>,
@@ -29,7 +29,7 @@ impl fmt::Debug for Identity {
 
 const ENCRYPTED: &str = "ENCRYPTED PRIVATE KEY";
 
-/// What a text or a file of any kind has in it.
+/// The contents of a key or certificate file.
 #[derive(Default)]
 struct KeyMaterial {
     certificates: Vec<CertificateDer<'static>>,
@@ -51,16 +51,15 @@ fn read(bytes: &[u8], password: Option<&str>) -> Result<KeyMaterial, String> {
     if is_pem(bytes) { pem(bytes, password) } else { binary(bytes, password) }
 }
 
-/// The sections of a text that came by way of an editor, a variable of the environment or a file of
-/// properties: a mark may stand before the first one, and line ends may be written as `\n` or be
-/// spaces. Each section gets its lines back.
+/// Normalizes PEM from editors, environment variables and property files: it may have a byte order
+/// mark, and newlines may be `\n` escapes or spaces.
 fn sections(bytes: &[u8]) -> Result<String, String> {
     let text = String::from_utf8_lossy(bytes).replace("\\r", "").replace("\\n", "\n");
     let (mut out, mut rest) = (String::new(), &text[..]);
     while let Some((_, from)) = rest.split_once("-----BEGIN ") {
         let (label, from) =
-            from.split_once("-----").ok_or("it is no whole PEM: it ends in its first line")?;
-        let cut_off = || format!("it is no whole PEM: its {} has no end", label.to_lowercase());
+            from.split_once("-----").ok_or("invalid PEM: the BEGIN line is truncated")?;
+        let cut_off = || format!("invalid PEM: its {} has no END line", label.to_lowercase());
         let (body, behind) =
             from.split_once(&format!("-----END {label}-----")).ok_or_else(cut_off)?;
         let body = if body.contains(':') {
@@ -74,8 +73,8 @@ fn sections(bytes: &[u8]) -> Result<String, String> {
     Ok(out)
 }
 
-/// What a parser says of it may have parts of a key.
-const NO_BASE64: &str = "it is no whole PEM: a section of it is no base64";
+/// Replaces the parser's message, which may quote key material.
+const NO_BASE64: &str = "invalid PEM: a section is not valid base64";
 
 fn pem(bytes: &[u8], password: Option<&str>) -> Result<KeyMaterial, String> {
     let mut found = KeyMaterial::default();
@@ -86,9 +85,9 @@ fn pem(bytes: &[u8], password: Option<&str>) -> Result<KeyMaterial, String> {
         );
     }
     if text.contains("Proc-Type: 4,ENCRYPTED") {
-        return Err("its key is encrypted as OpenSSL did it long ago. Convert it, and put the \
-                    certificates of the old file behind it: openssl pkcs8 -topk8 -in OLD.pem -out \
-                    NEW.pem; sed -n '/BEGIN CERT/,/END CERT/p' OLD.pem >> NEW.pem"
+        return Err("its key uses OpenSSL's legacy encryption. Convert it and append the \
+             certificates: openssl pkcs8 -topk8 -in OLD.pem -out NEW.pem; sed -n '/BEGIN \
+             CERT/,/END CERT/p' OLD.pem >> NEW.pem"
             .into());
     }
     if let Some(begin) = text.find(&format!("-----BEGIN {ENCRYPTED}-----")) {
@@ -98,8 +97,9 @@ fn pem(bytes: &[u8], password: Option<&str>) -> Result<KeyMaterial, String> {
             .take_while(|l| !l.starts_with("-----"))
             .flat_map(|l| l.trim().bytes())
             .collect::<Vec<_>>();
-        let der =
-            data_encoding::BASE64.decode(&body).map_err(|_| "its encrypted key is no base64")?;
+        let der = data_encoding::BASE64
+            .decode(&body)
+            .map_err(|_| "its encrypted key is not valid base64")?;
         let password = password
             .filter(|p| !p.is_empty())
             .ok_or("its key is encrypted, and no password was given (ssl.key.password)")?;
@@ -165,7 +165,7 @@ format!("it is neither PEM nor a PKCS#12 keystore that can be opened ({requested
     let key = archive.keys.first();
     let own = key.and_then(|k| k.local_key_id.as_ref()).map(|id| id.0.clone());
     let mut certificates = archive.certs;
-    // The key's own goes first; then whoever signed the one before.
+    // Put the key's certificate first.
     certificates.sort_by_key(|c| own.is_none() || c.local_key_id != own);
     Ok(KeyMaterial {
         certificates: certificates.iter().map(|c| c.cert.as_der().to_vec().into()).collect(),
@@ -173,7 +173,7 @@ format!("it is neither PEM nor a PKCS#12 keystore that can be opened ({requested
     })
 }
 
-/// Who somebody is, from a file that has key and certificates, or from a second one with the key.
+/// Reads a certificate chain and its private key, from one file or two.
 pub fn identity(
     certificates: &[u8],
     key: Option<&[u8]>,
@@ -190,7 +190,8 @@ pub fn identity(
     Ok(Identity { chain: order_chain(found.certificates, &key), key })
 }
 
-/// The key's own certificate first, then whoever has signed the one before; the rest as it came.
+/// Orders certificates from the leaf through its issuers. Unrelated ones follow in their original
+/// order.
 fn order_chain(
     mut left: Vec<CertificateDer<'static>>,
     key: &PrivateKeyDer<'static>,
@@ -220,12 +221,12 @@ fn order_chain(
     chain
 }
 
-/// The certificate that others are shown first.
+/// The leaf certificate in DER.
 pub fn leaf_certificate(identity: &Identity) -> Vec<u8> {
     identity.chain.first().map_or_else(Vec::new, |c| c.to_vec())
 }
 
-/// What is wrong with its time, if nobody will accept it now.
+/// A warning if the certificate has expired or is not valid yet.
 pub fn validity_problem(identity: &Identity) -> Option<String> {
     let own = identity.chain.first()?;
     let (_, own) = x509_parser::parse_x509_certificate(own).ok()?;
@@ -233,16 +234,16 @@ pub fn validity_problem(identity: &Identity) -> Option<String> {
     let valid = own.validity();
     if now > valid.not_after.timestamp() {
         return Some(format!(
-            "its certificate has expired on {}, and clients refuse it",
+            "its certificate expired on {}, so clients reject it",
             valid.not_after
         ));
     }
     (now < valid.not_before.timestamp()).then(|| {
-        format!("its certificate is not valid before {}, and clients refuse it", valid.not_before)
+        format!("its certificate is not valid before {}, so clients reject it", valid.not_before)
     })
 }
 
-/// Whom to trust: every certificate in the file.
+/// Reads every certificate in the file as a trust anchor.
 pub fn read_ca_certificates(
     bytes: &[u8],
     password: Option<&str>,

@@ -1,10 +1,9 @@
-//! TLS by rustls: what a listener shows and whom it believes, what a client believes and shows.
+//! TLS and mutual TLS with rustls.
 //!
-//! Owns: reading keys and certificates as people have them (`keys`), the checks of a certificate
-//! (`verify`), the connections between nodes, who need none of their own (`nodes`), certificates
-//! for those who have none yet (`made`), and the sentence for whoever fails (`words`). A program
-//! that is compiled without the feature `tls` has `absent` in the place of them all. Does not own:
-//! the properties that say where keys are, when they are read again (`broker`, `client`).
+//! `keys` reads key files, `config` builds rustls configurations, `verify` checks certificates,
+//! `inter_node` secures connections between nodes, `generate` creates certificates, and
+//! `diagnostics` explains failures. Without the feature `tls`, `absent` replaces them all. The
+//! broker and the client read the properties and reload the files.
 
 #[cfg(not(feature = "tls"))]
 mod absent;
@@ -66,7 +65,7 @@ pub(crate) use {
     https::{client_stream, describe_https_error},
 };
 
-/// Whether the client of a listener shows a certificate (`ssl.client.auth`).
+/// Whether a listener asks for client certificates (`ssl.client.auth`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum ClientAuth {
     #[default]
@@ -75,35 +74,34 @@ pub enum ClientAuth {
     Required,
 }
 
-/// Versions and ciphers; empty means all that are safe.
+/// The enabled TLS versions and cipher suites. An empty list enables all supported ones.
 #[derive(Debug, Clone, Default)]
 pub struct ProtocolOptions {
     /// As in `ssl.enabled.protocols`.
     pub versions: Vec<String>,
-    /// Names of Java's or OpenSSL's.
+    /// Java's or OpenSSL's names.
     pub ciphers: Vec<String>,
 }
 
-/// What a listener shows, and whom it believes.
+/// The TLS settings of a listener.
 #[derive(Debug, Clone)]
 pub struct ServerSettings {
     pub identity: Identity,
     pub client_auth: ClientAuth,
-    /// Who signs the certificates of clients.
+    /// The CAs that verify client certificates.
     pub ca_certificates: Vec<Certificate>,
     pub protocols: ProtocolOptions,
 }
 
-/// How a client finds out that it is the broker who answers.
+/// The TLS settings of a client.
 #[derive(Debug, Clone, Default)]
 pub struct ClientSettings {
-    /// Who signs the certificates of brokers; None: whom this machine trusts.
+    /// The CAs that verify brokers. None uses the system trust store.
     pub ca_certificates: Option<Vec<Certificate>>,
     pub crls: Vec<Revocations>,
     pub identity: Option<Identity>,
-    /// Whoever answers is believed: good for nothing but trying things out.
+    /// Accepts any certificate. For development only.
     pub skip_verification: bool,
-    /// The certificate may be for another name.
     pub skip_hostname_check: bool,
     pub protocols: ProtocolOptions,
 }

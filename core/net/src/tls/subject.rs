@@ -5,7 +5,7 @@ use super::x509::der;
 use x509_parser::asn1_rs::{Any, Tag};
 use x509_parser::x509::AttributeTypeAndValue;
 
-/// Java's names of attributes; others are told by their number.
+/// Java's attribute keywords. Other attributes are written as OIDs.
 const NAMES: [(&str, &str); 9] = [
     ("2.5.4.3", "CN"),
     ("2.5.4.6", "C"),
@@ -18,7 +18,7 @@ const NAMES: [(&str, &str); 9] = [
     ("0.9.2342.19200300.100.1.1", "UID"),
 ];
 
-/// None: the bytes are no certificate.
+/// None if the bytes are not a certificate.
 pub fn subject(certificate: &[u8]) -> Option<String> {
     let (_, certificate) = x509_parser::parse_x509_certificate(certificate).ok()?;
     let relative: Vec<_> = certificate.subject().iter_rdn().collect();

@@ -1,4 +1,4 @@
-//! Both sides against each other over real sockets: who is let in, and what the others are told.
+//! TLS handshakes over real sockets: accepted peers, and the errors for rejected ones.
 
 use super::*;
 use crate::{

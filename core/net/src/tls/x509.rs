@@ -1,4 +1,4 @@
-//! Questions about one certificate, shared by the verifiers.
+//! X.509 helpers shared by the verifiers.
 
 use tokio_rustls::rustls::pki_types::ServerName;
 use x509_parser::certificate::X509Certificate;

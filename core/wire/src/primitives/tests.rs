@@ -1,4 +1,4 @@
-//! Primitives: what is written reads back, and what lies is refused within its bounds.
+//! Round trips of the primitives, and rejection of malformed input within the memory limits.
 
 use super::*;
 use proptest::prelude::*;
@@ -64,7 +64,8 @@ fn overlong_varints_are_refused() {
     for b in [&[0xff; 11][..], &[0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x02]] {
         assert_eq!(read(b, |r| r.varlong()), Err(DecodeError::Varint), "{b:x?}");
     }
-    // Padding within five bytes is read, as Kafka does: some writers reserve room for a length before they know it.
+    // Padding within five bytes is read, as Kafka does: some writers reserve room for a length
+    // before they know it.
     assert_eq!(read(&[0x85, 0x80, 0x00], |r| r.uvarint()), Ok(5));
     assert_eq!(read(&[0x80], |r| r.uvarint()), Err(DecodeError::Truncated { need: 1, have: 0 }));
 }

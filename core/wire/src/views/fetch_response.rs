@@ -1,4 +1,5 @@
-//! Fetch: the response as the consumer reads it, and as the broker writes it around records that stay in their files.
+//! Fetch: the response as the consumer reads it, and as the broker writes it around records that
+//! stay in their files.
 
 use super::fetch_request::{FLEXIBLE, TOPIC_ID, topic_key};
 use super::{Items, range_of, version_in};
@@ -32,7 +33,7 @@ pub struct FetchResponseTopicView<'a> {
     partitions: Items<'a, FetchedPartitionView<'a>>,
 }
 
-/// What came of one partition.
+/// One partition of the response.
 #[derive(Debug, Clone)]
 pub struct FetchedPartitionView<'a> {
     pub partition: i32,
@@ -40,9 +41,9 @@ pub struct FetchedPartitionView<'a> {
     pub high_watermark: i64,
     pub last_stable_offset: i64,
     pub log_start_offset: i64,
-    /// Epoch and end offset where the logs part.
+    /// The epoch and end offset at which the logs diverge.
     pub diverging_epoch: Option<(i32, i64)>,
-    /// Leader id and leader epoch, when the broker knows better.
+    /// The current leader's id and epoch, if the request's were stale (KIP-951).
     pub current_leader: Option<(i32, i32)>,
     pub preferred_read_replica: i32,
     /// Batches, one after the other; the last may be cut off.
@@ -53,7 +54,8 @@ pub struct FetchedPartitionView<'a> {
 }
 
 impl<'a> FetchResponseView<'a> {
-    /// Reads the body and checks its structure, not the records. Allocates for node endpoints alone.
+    /// Reads the body and checks its structure, not the records. Allocates for node endpoints
+    /// alone.
     pub fn parse(r: &mut Reader<'a>, version: i16) -> Result<Self, DecodeError> {
         version_in(
             "FetchResponse",
@@ -156,7 +158,7 @@ fn partition<'a>(r: &mut Reader<'a>, v: i16) -> Result<FetchedPartitionView<'a>,
     Ok(p)
 }
 
-/// What the broker says of one partition besides the records. What a version lacks is left out.
+/// A partition's response fields other than the records. Fields that the version lacks are omitted.
 #[derive(Debug, Clone, Copy)]
 pub struct FetchPartitionHeader<'a> {
     pub partition: i32,
@@ -187,8 +189,9 @@ impl Default for FetchPartitionHeader<'_> {
     }
 }
 
-/// Writes a fetch response, header and body, as parts `P`: what this writer makes is `P::from(Bytes)`, and records are parts that the
-/// caller gives (ranges of files, say), with their length.
+/// Writes a fetch response, header and body, as parts `P`: what this writer makes is
+/// `P::from(Bytes)`, and records are parts that the caller gives (ranges of files, say), with their
+/// length.
 #[derive(Debug)]
 pub struct FetchResponseWriter<P> {
     w: Writer,
@@ -223,7 +226,8 @@ impl<P: From<Bytes>> FetchResponseWriter<P> {
         w.length(topics, version >= FLEXIBLE)?;
         Ok(Self { w, parts: Vec::new(), version, topics_left: topics, partitions_left: 0 })
     }
-    /// Begins a topic; `partitions`: how many calls of `partition` follow. The version decides whether `name` or `id` is written.
+    /// Begins a topic; `partitions`: how many calls of `partition` follow. The version decides
+    /// whether `name` or `id` is written.
     pub fn topic(&mut self, name: &str, id: TopicId, partitions: usize) -> Result<(), EncodeError> {
         assert!(
             self.topics_left > 0 && self.partitions_left == 0,
@@ -303,7 +307,8 @@ impl<P: From<Bytes>> FetchResponseWriter<P> {
         }
         Ok(())
     }
-    /// The parts of the frame, in order, without the frame's length. `node_endpoints` are written from version 16 on.
+    /// The parts of the frame, in order, without the frame's length. `node_endpoints` are written
+    /// from version 16 on.
     pub fn finish(mut self, node_endpoints: &[NodeEndpoint]) -> Result<Vec<P>, EncodeError> {
         assert!(
             self.topics_left == 0 && self.partitions_left == 0,

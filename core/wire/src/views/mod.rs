@@ -1,11 +1,14 @@
-//! Produce and Fetch without copies: the requests and the fetch response as borrowed views, and writers whose output is a list of parts
-//! so that records stay where they are (a file, a batch) and only what lies between them is written.
+//! Produce and Fetch without copies: the requests and the fetch response as borrowed views, and
+//! writers whose output is a list of parts so that records stay where they are (a file, a batch)
+//! and only what lies between them is written.
 //!
-//! A view's `parse` walks the whole message once and checks every length, count and string; what it hands out afterwards cannot fail
-//! and allocates nothing. Records come with their range in the reader's buffer: when the reader was made of a whole frame, that is where
-//! a broker patches base offsets in place (`frame[range]`) and where a client slices (`frame.slice(range)`).
+//! A view's `parse` walks the whole message once and checks every length, count and string; what it
+//! hands out afterwards cannot fail and allocates nothing. Records come with their range in the
+//! reader's buffer: when the reader was made of a whole frame, that is where a broker patches base
+//! offsets in place (`frame[range]`) and where a client slices (`frame.slice(range)`).
 //!
-//! Both sides of each message also exist as plain structs in `messages`; the tests hold the two against each other.
+//! Both sides of each message also exist as plain structs in `messages`; the tests hold the two
+//! against each other.
 
 mod fetch_request;
 mod fetch_response;
@@ -23,7 +26,8 @@ pub use produce::{
 
 use crate::primitives::{DecodeError, Reader};
 
-/// Iterates `left` items that `parse` has already walked over: an error is impossible, and would end the iteration.
+/// Iterates `left` items that `parse` has already walked over: an error is impossible, and would
+/// end the iteration.
 #[derive(Debug, Clone)]
 pub struct Items<'a, T> {
     r: Reader<'a>,
@@ -33,7 +37,8 @@ pub struct Items<'a, T> {
 }
 
 impl<'a, T> Items<'a, T> {
-    /// Walks `r` over an array, checking all of it, and keeps where it began. `min_size`: the least bytes of an item.
+    /// Walks `r` over an array, checking all of it, and keeps where it began. `min_size`: the least
+    /// bytes of an item.
     fn walk(
         r: &mut Reader<'a>,
         version: i16,

@@ -1,4 +1,5 @@
-//! Produce: the request as the broker reads it and as the producer writes it, the response as the broker writes it.
+//! Produce: the request as the broker reads it and as the producer writes it, the response as the
+//! broker writes it.
 
 use super::{Items, range_of, version_in};
 use crate::headers::{encode_request_header, encode_response_header};
@@ -12,7 +13,8 @@ const API_KEY: i16 = ProduceRequest::API_KEY;
 const FLEXIBLE: i16 = 9;
 /// From here on topics go by id.
 const TOPIC_ID: i16 = 13;
-/// Records shorter than this are copied between the headers: one more part costs more than the copy.
+/// Records shorter than this are copied between the headers: one more part costs more than the
+/// copy.
 const INLINE_RECORDS_BYTES: usize = 1024;
 
 /// A produce request, borrowed.
@@ -98,7 +100,8 @@ fn partition<'a>(r: &mut Reader<'a>, v: i16) -> Result<ProducePartitionView<'a>,
     Ok(ProducePartitionView { index, records, range })
 }
 
-/// Writes a produce request, header and body, as parts; records of some size are passed on and not copied.
+/// Writes a produce request, header and body, as parts; records of some size are passed on and not
+/// copied.
 #[derive(Debug)]
 pub struct ProduceRequestWriter {
     w: Writer,
@@ -131,7 +134,8 @@ impl ProduceRequestWriter {
         w.length(topics, f)?;
         Ok(Self { w, parts: Vec::new(), version, topics_left: topics, partitions_left: 0 })
     }
-    /// Begins a topic; `partitions`: how many calls of `partition` follow. The version decides whether `name` or `id` is written.
+    /// Begins a topic; `partitions`: how many calls of `partition` follow. The version decides
+    /// whether `name` or `id` is written.
     pub fn topic(&mut self, name: &str, id: TopicId, partitions: usize) -> Result<(), EncodeError> {
         assert!(
             self.topics_left > 0 && self.partitions_left == 0,

@@ -1,4 +1,4 @@
-//! The views and writers against the plain structs: they must say and write the same in every version.
+//! Tests that the views and writers agree with the generated structs in every version.
 
 use super::*;
 use crate::headers::{decode_response_header, encode_request_header, encode_response_header};

@@ -1,4 +1,5 @@
-//! The table of APIs against what a broker of Apache Kafka 4.3.1 answers to ApiVersions, and the versions of headers.
+//! The table of APIs against what a broker of Apache Kafka 4.3.1 answers to ApiVersions, and the
+//! versions of headers.
 
 use wellhead_wire::{APIS, Api, ApiKey, request_header_version, response_header_version};
 

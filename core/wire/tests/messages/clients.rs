@@ -1,6 +1,7 @@
-//! Frames of real clients: confluent-kafka (librdkafka), kafka-python, kcat and franz-go, taken by `tests/interop/capture.py` between
-//! them and a server. What they sent is read to the last byte and written back into the same bytes, header and body; so is what the
-//! server answered, which they understood.
+//! Frames of real clients: confluent-kafka (librdkafka), kafka-python, kcat and franz-go, taken by
+//! `tests/interop/capture.py` between them and a server. What they sent is read to the last byte
+//! and written back into the same bytes, header and body; so is what the server answered, which
+//! they understood.
 
 use crate::convert::{FromJson, Run};
 use crate::json::with_message;

@@ -1,5 +1,5 @@
-//! Kafka's JSON form of a message -> our struct. Strict: a key that no field takes is an error, so that equality with what was decoded
-//! covers the whole document.
+//! Kafka's JSON form of a message -> our struct. Strict: a key that no field takes is an error, so
+//! that equality with what was decoded covers the whole document.
 
 use base64::Engine as _;
 use bytes::Bytes;

@@ -1,5 +1,5 @@
-//! Bytes that are not messages: cut off at every place, with counts and lengths put wrong, with bytes flipped. Whatever comes is an
-//! error or a message that can be written again; never a panic, never memory out of proportion.
+//! Truncated and corrupted messages must decode to an error or a re-encodable message, without a
+//! panic or excessive memory use.
 
 use crate::arbitrary::{below, definitions, message};
 use crate::convert::{FromJson, Run};
@@ -101,7 +101,8 @@ fn hostile_bytes_are_errors_and_take_little_memory() {
     let mut count = 0;
     for m in definitions() {
         for version in m.valid.lo..=m.valid.hi {
-            // The longest of a few that is not too long: the attack takes a time that grows with the square of the length.
+            // The longest of a few that is not too long: the attack takes a time that grows with
+            // the square of the length.
             let bytes = (0..12)
                 .map(|_| {
                     let json = message(&mut rng, &m, version);
@@ -117,7 +118,8 @@ fn hostile_bytes_are_errors_and_take_little_memory() {
     }
     println!("{count} broken messages");
     if let (Some(before), Some(after)) = (before, peak_kib()) {
-        // Other tests of this process run beside this one; a frame that was believed would ask for gigabytes.
+        // Other tests of this process run beside this one; a frame that was believed would ask for
+        // gigabytes.
         assert!(after < before + 1024 * 1024, "address space grew from {before} to {after} KiB");
     }
 }
@@ -139,7 +141,8 @@ fn the_five_bytes_that_killed_another_decoder() {
 
 #[test]
 fn small_elements_cannot_multiply_a_frame() {
-    // Empty topics of three bytes each, 64 in memory: within the allowance for a small frame, beyond it for a large one.
+    // Empty topics of three bytes each, 64 in memory: within the allowance for a small frame,
+    // beyond it for a large one.
     let frame = |topics: u32| {
         let mut w = Writer::new();
         w.uvarint(0);

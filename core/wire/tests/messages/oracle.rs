@@ -1,5 +1,6 @@
-//! Random messages of every version: read back equal, and, where the crate kafka-protocol knows the version, read and written by it into
-//! the same bytes. The seed is printed; `WELLHEAD_SEED` sets it.
+//! Random messages of every version: read back equal, and, where the crate kafka-protocol knows the
+//! version, read and written by it into the same bytes. The seed is printed; `WELLHEAD_SEED` sets
+//! it.
 
 use crate::arbitrary::{definitions, message};
 use crate::convert::{FromJson, Run};

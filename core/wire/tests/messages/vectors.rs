@@ -1,5 +1,6 @@
-//! Every vector both ways: Kafka's bytes are read into what Kafka's JSON says, and written back into the same bytes. `WELLHEAD_VECTORS`
-//! names another folder of the same form; it holds `wire/<folder>/*.jsonl` or the folders themselves.
+//! Every vector both ways: Kafka's bytes are read into what Kafka's JSON says, and written back
+//! into the same bytes. `WELLHEAD_VECTORS` names another folder of the same form; it holds
+//! `wire/<folder>/*.jsonl` or the folders themselves.
 
 use crate::convert::{FromJson, Run};
 use crate::json::{NAMES, with_message};
@@ -13,7 +14,8 @@ use wellhead_wire::{Message, Reader, Writer};
 /// The folder that holds `protocol/` and the record folders.
 pub fn folder() -> PathBuf {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    // A relative folder is meant from where the tests were started, which for cargo is not where a test runs.
+    // A relative folder is meant from where the tests were started, which for cargo is not where a
+    // test runs.
     let dir =
         env::var_os("WELLHEAD_VECTORS").map_or_else(|| root.join("tests/vectors"), PathBuf::from);
     let dir = if dir.is_dir() { dir } else { root.join(dir) };

@@ -1,32 +1,33 @@
-//! Who and where a node is, its connections, and who comes in.
+//! Broker properties for cluster membership, connections and security.
 
 use super::*;
 
 pub const ROWS: &[Property] = &[
-    // Who and where this node is.
+    // Identity, listeners and cluster membership.
     Property {
         aliases: &["broker.id"],
-        ..row("node.id", Kind::Int(0, INT_MAX), "1", "This node's number in the cluster.")
+        ..row("node.id", Kind::Int(0, INT_MAX), "1", "The id of this node in the cluster.")
     },
     row(
         "listeners",
         Kind::List,
         "",
-        "Where to listen: HOST:PORT or NAME://HOST:PORT, comma-separated; none listens in process \
-         only.",
+        "Addresses to listen on: HOST:PORT or NAME://HOST:PORT, comma-separated. If empty, \
+         only in-process clients can connect.",
     ),
     row(
         "advertised.listeners",
         Kind::List,
         "",
-        "What the clients of each listener are told to connect to, NAME://HOST:PORT; by default \
-         the address that they did connect to.",
+        "The address that each listener advertises to clients, as NAME://HOST:PORT. Defaults \
+         to the address that the client connected to.",
     ),
     row(
         "listener.security.protocol.map",
         Kind::List,
         "",
-        "What a listener speaks, NAME:PROTOCOL: PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL.",
+        "The security protocol of each listener, as NAME:PROTOCOL: PLAINTEXT, SSL, \
+         SASL_PLAINTEXT or SASL_SSL.",
     ),
     row(
         "controller.listener.names",
@@ -66,22 +67,23 @@ pub const ROWS: &[Property] = &[
         "wellhead.kafka.nodes",
         Kind::List,
         "",
-        "Apache Kafka's brokers that may take part in this cluster, ID@HOST, comma-separated. \
-         Connections from there are believed without the cluster's token.",
+        "Apache Kafka brokers that may join this cluster, as ID@HOST, comma-separated. \
+         Connections from these hosts are trusted without the cluster token.",
     ),
     row(
         "wellhead.kafka.controllers",
         Kind::List,
         "",
-        "HOST:PORT of Apache Kafka's controllers, comma-separated: this node is a broker of their \
-         cluster.",
+        "HOST:PORT of Apache Kafka controllers, comma-separated. This node joins their \
+         cluster as a broker.",
     ),
     row(
         "wellhead.kafka.takeover",
         Kind::OneOf(&["no", "yes", "unchecked"]),
         "no",
-        "Where those controllers have been stopped for good: this node goes on with the cluster's \
-         metadata, and the others join it. With `unchecked` whoever is silent is taken for gone.",
+        "Take over the cluster's metadata after Apache Kafka's controllers were stopped \
+         permanently; the other nodes then join this one. With `unchecked`, unresponsive \
+         nodes are assumed to be gone.",
     ),
     row(
         "wellhead.cluster.token",
@@ -99,83 +101,85 @@ pub const ROWS: &[Property] = &[
         "replica.fetch.wait.max.ms",
         Kind::Int(INT_MIN, INT_MAX),
         "500",
-        "A replica's request for more waits so long at its leader, in milliseconds.",
+        "The longest time that a follower's fetch waits for data at the leader, in milliseconds.",
     ),
     row(
         "replica.fetch.min.bytes",
         Kind::Int(INT_MIN, INT_MAX),
         "1",
-        "Bytes that end the wait of a replica's request.",
+        "The amount of data that a follower's fetch waits for, in bytes.",
     ),
     row(
         "replica.fetch.max.bytes",
         Kind::Int(0, INT_MAX),
         "1048576",
-        "Bytes of one partition in an answer to a replica.",
+        "The maximum bytes per partition in a follower's fetch.",
     ),
     row(
         "replica.fetch.response.max.bytes",
         Kind::Int(0, INT_MAX),
         "10485760",
-        "Bytes of a whole answer to a replica.",
+        "The maximum size of a fetch response to a follower, in bytes.",
     ),
     row(
         "replica.socket.timeout.ms",
         Kind::Int(1, INT_MAX),
         "30000",
-        "A leader that does not answer a replica for so long is tried anew, in milliseconds.",
+        "The timeout of a follower's requests to the leader, in milliseconds.",
     ),
     row(
         "replica.lag.time.max.ms",
         Kind::Int(1, MAX),
         "30000",
-        "A replica that has not caught up for so long is out of sync, in milliseconds.",
+        "A follower that has not caught up for this long is removed from the ISR, in milliseconds.",
     ),
     row(
         "broker.heartbeat.interval.ms",
         Kind::Int(INT_MIN, INT_MAX),
         "500",
-        "Between a node's signs of life in a cluster, in milliseconds (Kafka: 2000).",
+        "The interval between a node's heartbeats to the controller, in milliseconds (Kafka: \
+         2000).",
     ),
     row(
         "broker.session.timeout.ms",
         Kind::Int(INT_MIN, INT_MAX),
         "3000",
-        "A node of a cluster that is silent for so long is taken for dead, in milliseconds (Kafka: \
-         9000).",
+        "The controller fences a node after this long without a heartbeat, in milliseconds \
+         (Kafka: 9000).",
     ),
     row(
         "wellhead.voters",
         Kind::Int(1, 9),
         "3",
-        "How many nodes of a cluster vote on its metadata, if there are as many; the same on all \
-         nodes. Of three any one may die, of five any two.",
+        "The number of voters in the metadata quorum, if there are enough nodes. Set the same \
+         value on all nodes. Three voters tolerate one failure, and five tolerate two.",
     ),
     row(
         "wellhead.voter.absence.max.ms",
         Kind::Int(0, MAX),
         "600000",
-        "Where a cluster has a node to spare, it votes on the metadata in place of one that is \
-         away for longer, in milliseconds. Restarts of a machine take less.",
+        "A voter that is down for this long is replaced by a spare node, in milliseconds. It \
+         should exceed the time of a reboot.",
     ),
     row(
         "config.providers",
         Kind::List,
         "",
-        "In a file of --config: where values like ${env:HOME} stand; there are providers for the \
-         environment, files and directories.",
+        "Providers that resolve placeholders such as ${env:HOME} in a --config file. The \
+         environment, file and directory providers are supported.",
     ),
     row(
         "process.roles",
         Kind::ListOf(&["broker", "controller"]),
         "",
-        "Kafka's roles. Every node is both broker and controller, whatever this says.",
+        "Kafka's process roles. Every node is both broker and controller, regardless of this \
+         value.",
     ),
     row(
         "broker.rack",
         Kind::Str,
         "",
-        "The rack that clients are told, and that replicas are spread over.",
+        "The rack of this node, for replica placement and rack-aware clients.",
     ),
     row(
         "replica.selector.class",
@@ -184,15 +188,16 @@ pub const ROWS: &[Property] = &[
             "org.apache.kafka.common.replica.RackAwareReplicaSelector",
         ]),
         "",
-        "Where consumers read: from the leader, or with RackAwareReplicaSelector from a replica in \
-         sync whose broker.rack is their client.rack.",
+        "Selects the replica that consumers fetch from: the leader or, with \
+         RackAwareReplicaSelector, an in-sync replica whose broker.rack equals their \
+         client.rack.",
     ),
-    row("log.dir", Kind::List, "", "As log.dirs, which goes before it."),
+    row("log.dir", Kind::List, "", "The data directory, if log.dirs is not set."),
     row(
         "log.dirs",
         Kind::List,
         "",
-        "The data directories; one that is given when the broker is opened goes before them.",
+        "The data directories. A directory passed when the broker is opened takes precedence.",
     ),
     row(
         "metadata.log.dir",
@@ -211,50 +216,50 @@ pub const ROWS: &[Property] = &[
         "max.connection.creation.rate",
         Kind::Int(1, INT_MAX),
         "2147483647",
-        "Connections accepted in a second; those above it wait.",
+        "The maximum number of connections accepted per second. Further connections wait.",
     )
     .dynamic(),
     row(
         "max.connections",
         Kind::Int(0, INT_MAX),
         "10000",
-        "Connections at a time. Kafka's default has no bound; this one has.",
+        "The maximum number of open connections (Kafka: unlimited).",
     )
     .dynamic(),
     row(
         "max.connections.per.ip",
         Kind::Int(0, INT_MAX),
         "4000",
-        "Connections at a time from one IPv4 address or one IPv6 network of 64 bits. Kafka's \
-         default has no bound; this one has.",
+        "The maximum number of open connections per IPv4 address or IPv6 /64 network (Kafka: \
+         unlimited).",
     )
     .dynamic(),
     row(
         "max.connections.per.ip.overrides",
         Kind::List,
         "",
-        "Addresses (or host names) with a bound of their own in the place of \
-         max.connections.per.ip: ADDRESS:NUMBER, comma-separated.",
+        "Overrides of max.connections.per.ip for addresses or host names, as ADDRESS:NUMBER, \
+         comma-separated.",
     )
     .dynamic(),
     row(
         "queued.max.request.bytes",
         Kind::Int(-1, MAX),
         "268435456",
-        "Bytes of half-received requests over all connections. Kafka's default has no bound (-1); \
-         this one has.",
+        "The maximum bytes of partially received requests over all connections (Kafka: -1, \
+         unlimited).",
     ),
     row(
         "socket.listen.backlog.size",
         Kind::Int(1, INT_MAX),
         "1024",
-        "Connections that wait to be accepted.",
+        "The maximum number of connections waiting to be accepted.",
     ),
     row(
         "socket.receive.buffer.bytes",
         Kind::Int(-1, INT_MAX),
         "-1",
-        "SO_RCVBUF of connections in bytes; -1 leaves it to the kernel, which grows it.",
+        "The socket receive buffer (SO_RCVBUF) in bytes; -1 lets the kernel tune it.",
     ),
     row(
         "socket.request.max.bytes",
@@ -266,178 +271,185 @@ pub const ROWS: &[Property] = &[
         "socket.send.buffer.bytes",
         Kind::Int(-1, INT_MAX),
         "-1",
-        "SO_SNDBUF of connections in bytes; -1 leaves it to the kernel, which grows it.",
+        "The socket send buffer (SO_SNDBUF) in bytes; -1 lets the kernel tune it.",
     ),
     row(
         "registry.listeners",
         Kind::List,
         "",
-        "HOST:PORT where the schema registry answers over HTTP, several with commas; by default \
-         nowhere. It has TLS and a login where a listener has them; http:// before it says without \
-         TLS.",
+        "HTTP addresses of the schema registry, as HOST:PORT, comma-separated; disabled by \
+         default. It uses TLS and authentication if a Kafka listener does. The prefix http:// \
+         disables TLS.",
     ),
     row(
         "wellhead.admin.listener",
         Kind::List,
         "",
-        "HOST:PORT where /metrics (Prometheus), /healthz and /readyz are answered over HTTP; by \
-         default nowhere. https:// before it encrypts.",
+        "The HTTP address for /metrics (Prometheus), /healthz and /readyz, as HOST:PORT; \
+         disabled by default. The prefix https:// enables TLS.",
     ),
     row(
         "wellhead.partial.request.ms",
         Kind::Int(100, MAX),
         "30000",
-        "A request once begun may rest this long, and must come at 16 KiB a second from then on, \
-         in milliseconds.",
+        "How long a partially received request may stall, in milliseconds. After that it must \
+         arrive at 16 KiB per second or more.",
     ),
-    // Who comes in. Each may stand for one listener alone: listener.name.NAME.PROPERTY.
+    // Security. Per-listener overrides have the form listener.name.NAME.PROPERTY.
     row(
         "ssl.keystore.location",
         Kind::Str,
         "",
-        "The file with this broker's private key and certificates: PEM or PKCS#12. Read again when \
-         it changes.",
+        "A PEM or PKCS#12 file with this broker's private key and certificate chain. It is \
+         reloaded when it changes.",
     ),
     row("ssl.keystore.password", Kind::Secret, "", "The keystore's password."),
     row(
         "ssl.keystore.key",
         Kind::Secret,
         "",
-        "The private key itself, as PEM, in the place of a file.",
+        "The private key as PEM text, instead of a keystore file.",
     ),
     row(
         "ssl.keystore.certificate.chain",
         Kind::Secret,
         "",
-        "The certificates that go with ssl.keystore.key, as PEM.",
+        "The certificate chain for ssl.keystore.key, as PEM text.",
     ),
     row(
         "ssl.keystore.type",
         Kind::Str,
         "JKS",
-        "What kind of file it is; the file itself tells it. JKS is told how to convert it.",
+        "Ignored: the format is detected from the file. A JKS file is rejected with \
+         conversion instructions.",
     ),
     row("ssl.key.password", Kind::Secret, "", "The private key's password."),
     row(
         "ssl.truststore.location",
         Kind::Str,
         "",
-        "The file with the certificates of those who sign clients' certificates: PEM or PKCS#12. \
-         Read again when it changes.",
+        "A PEM or PKCS#12 file with the CA certificates for client authentication. It is \
+         reloaded when it changes.",
     ),
     row("ssl.truststore.password", Kind::Secret, "", "The truststore's password."),
     row(
         "ssl.truststore.certificates",
         Kind::Secret,
         "",
-        "Those certificates themselves, as PEM, in the place of a file.",
+        "The CA certificates as PEM text, instead of a truststore file.",
     ),
-    row("ssl.truststore.type", Kind::Str, "JKS", "As ssl.keystore.type."),
+    row("ssl.truststore.type", Kind::Str, "JKS", "Ignored: the format is detected from the file."),
     row(
         "ssl.client.auth",
         Kind::OneOf(&["required", "requested", "none"]),
         "none",
-        "Whether clients have to show a certificate.",
+        "Whether clients must present a certificate (mutual TLS).",
     ),
     row(
         "ssl.enabled.protocols",
         Kind::List,
         "TLSv1.2,TLSv1.3",
-        "Versions of TLS; older ones are left out.",
+        "The enabled TLS versions. Versions before 1.2 are ignored.",
     ),
     row(
         "ssl.cipher.suites",
         Kind::List,
         "",
-        "Ciphers, under Java's or OpenSSL's names; by default all that are safe.",
+        "The enabled cipher suites, by Java's or OpenSSL's names. Defaults to all supported \
+         suites.",
     ),
     row(
         "ssl.principal.mapping.rules",
         Kind::Str,
         "DEFAULT",
-        "How the subject of a client's certificate becomes the name of a user: \
+        "Rules that map a client certificate's subject to a user name: \
          RULE:PATTERN/REPLACEMENT/[LU], comma-separated.",
     ),
     row(
         "sasl.enabled.mechanisms",
         Kind::List,
         "SCRAM-SHA-512,SCRAM-SHA-256,PLAIN",
-        "How users log in: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER, which also needs \
-         sasl.oauthbearer.jwks.endpoint.url.",
+        "The enabled SASL mechanisms: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER, \
+         which also needs sasl.oauthbearer.jwks.endpoint.url.",
     ),
     row(
         "sasl.jaas.config",
         Kind::Secret,
         "",
-        "With a mechanism's name before it (listener.name.NAME.plain.sasl.jaas.config): users of \
-         PLAIN as Kafka names them, user_NAME=\"PASSWORD\".",
+        "The JAAS entry of a mechanism. listener.name.NAME.plain.sasl.jaas.config defines \
+         PLAIN users as user_NAME=\"PASSWORD\".",
     ),
     row(
         "sasl.oauthbearer.jwks.endpoint.url",
         Kind::Str,
         "",
-        "The identity provider's keys (JWKS): their address, or file:///PATH with what it answers. \
-         Read again when the file changes, or a token names a key that is new.",
+        "The URL of the identity provider's signing keys (JWKS), or file:///PATH. They are \
+         reloaded when the file changes or a token uses an unknown key.",
     ),
     row(
         "sasl.oauthbearer.jwks.endpoint.refresh.ms",
         Kind::Int(i64::MIN, MAX),
         "3600000",
-        "How often that address is asked again, in milliseconds.",
+        "The interval between reloads of the JWKS, in milliseconds.",
     ),
     row(
         "sasl.oauthbearer.expected.audience",
         Kind::List,
         "",
-        "Tokens must be for one of these. If unset, a token with an audience is rejected; `*` \
+        "The accepted token audiences. If unset, a token with an audience is rejected; `*` \
          accepts any.",
     ),
-    row("sasl.oauthbearer.expected.issuer", Kind::Str, "", "Tokens must be of this issuer."),
+    row("sasl.oauthbearer.expected.issuer", Kind::Str, "", "The required token issuer."),
     row(
         "sasl.oauthbearer.clock.skew.seconds",
         Kind::Int(INT_MIN, INT_MAX),
         "30",
-        "How far the identity provider's clock may be off, in seconds.",
+        "The allowed clock difference to the identity provider, in seconds.",
     ),
     row(
         "sasl.oauthbearer.scope.claim.name",
         Kind::Str,
         "scope",
-        "Where a token says what it is good for.",
+        "The name of the claim that holds a token's scope.",
     ),
-    row("sasl.oauthbearer.sub.claim.name", Kind::Str, "sub", "Where a token says whose it is."),
+    row(
+        "sasl.oauthbearer.sub.claim.name",
+        Kind::Str,
+        "sub",
+        "The name of the claim that holds the user name.",
+    ),
     row(
         "connections.max.reauth.ms",
         Kind::Int(i64::MIN, MAX),
         "0",
-        "A login is good for so long, in milliseconds, and is then renewed on the same connection; \
-         0: until its token expires.",
+        "The SASL session lifetime, within which a client must re-authenticate, in \
+         milliseconds; 0: until its token expires.",
     ),
     row(
         "connection.failed.authentication.delay.ms",
         Kind::Int(0, INT_MAX),
         "100",
-        "A failed login is answered so late, in milliseconds; twice as late each time that the \
-         same address fails again, up to eight times.",
+        "The delay of the response to a failed authentication, in milliseconds. It doubles \
+         with each failure from the same address, up to eight times this value.",
     ),
     row(
         "delegation.token.secret.key",
         Kind::Secret,
         "",
-        "What delegation tokens are made with, the same on all nodes. Without it they are made \
-         with the cluster's secret.",
+        "The key that signs delegation tokens. Set the same value on all nodes. Defaults to \
+         the cluster secret.",
     ),
     row(
         "delegation.token.max.lifetime.ms",
         Kind::Int(1, MAX),
         "604800000",
-        "The longest life of a delegation token, in milliseconds.",
+        "The maximum lifetime of a delegation token, in milliseconds.",
     ),
     row(
         "delegation.token.expiry.time.ms",
         Kind::Int(1, MAX),
         "86400000",
-        "So long it is good until it is renewed, in milliseconds.",
+        "How long a delegation token is valid without renewal, in milliseconds.",
     ),
     row(
         "authorizer.class.name",
@@ -446,20 +458,20 @@ pub const ROWS: &[Property] = &[
             "kafka.security.authorizer.AclAuthorizer",
         ]),
         "",
-        "With it nobody may do anything unless an access control entry or super.users allows it. \
-         So it is from the first entry on, too.",
+        "Enforces ACLs even while none exist: access then needs an ACL or super.users. If \
+         unset, enforcement starts with the first ACL.",
     ),
     row(
         "super.users",
         Kind::Str,
         "",
-        "Who may do everything: User:NAME, with semicolons between them.",
+        "Principals that are exempt from ACLs, as User:NAME, separated by semicolons.",
     ),
     row(
         "allow.everyone.if.no.acl.found",
         Kind::Bool,
         "false",
-        "Whether what no access control entry speaks of is open to everybody.",
+        "Whether all users can access a resource that has no ACL.",
     ),
     row(
         "wellhead.audit.log.file",

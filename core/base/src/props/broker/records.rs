@@ -1,4 +1,4 @@
-//! What a node keeps: topics, their logs, groups and metadata.
+//! Broker properties for topics, logs, groups and metadata.
 
 use super::*;
 
@@ -8,21 +8,16 @@ pub const ROWS: &[Property] = &[
         "auto.create.topics.enable",
         Kind::Bool,
         "true",
-        "Whether a topic that a client asks for is made when it does not exist.",
+        "Whether a missing topic is created when a client requests it.",
     ),
     row(
         "default.replication.factor",
         Kind::Int(1, 32_767),
         "1",
-        "Replicas of a topic that does not say how many.",
+        "The default replication factor of new topics.",
     ),
     row("delete.topic.enable", Kind::Bool, "true", "Whether topics may be deleted."),
-    row(
-        "num.partitions",
-        Kind::Int(1, INT_MAX),
-        "1",
-        "Partitions of a topic that does not say how many.",
-    ),
+    row("num.partitions", Kind::Int(1, INT_MAX), "1", "The default partition count of new topics."),
     row(
         "wellhead.durability",
         Kind::OneOf(&["fsync", "page-cache"]),
@@ -34,8 +29,8 @@ pub const ROWS: &[Property] = &[
         "wellhead.journal.bytes",
         Kind::Int(0, 1 << 40),
         "67108864",
-        "Bytes of the commit journal's two files together, once they were filled; 0: no journal, \
-         each partition's files are synced by every group commit.",
+        "The combined size of the commit journal's two files when full, in bytes. 0 disables \
+         the journal, so that each group commit syncs the partitions' own files.",
     ),
     // The log: defaults of topics.
     row(
@@ -77,7 +72,7 @@ pub const ROWS: &[Property] = &[
         "log.cleaner.dedupe.buffer.size",
         Kind::Int(1024, MAX),
         "134217728",
-        "Memory of one compaction's map of keys, in bytes.",
+        "Memory for the key map of one compaction, in bytes.",
     ),
     row(
         "log.cleaner.delete.retention.ms",
@@ -98,7 +93,7 @@ pub const ROWS: &[Property] = &[
         "log.cleaner.io.max.bytes.per.second",
         Kind::Float(1.0, f64::MAX),
         "1.7976931348623157E308",
-        "Compaction reads and writes at most so many bytes a second, over all logs.",
+        "The I/O limit of compaction over all logs, in bytes per second.",
     )
     .dynamic(),
     row(
@@ -224,13 +219,13 @@ pub const ROWS: &[Property] = &[
         "log.retention.minutes",
         Kind::IntOr(-1, 1, INT_MAX),
         "",
-        "As log.retention.hours in minutes; goes before it.",
+        "Like log.retention.hours, in minutes; takes precedence over it.",
     ),
     row(
         "log.retention.ms",
         Kind::IntOr(-1, 1, MAX),
         "",
-        "As log.retention.minutes in milliseconds; goes before it.",
+        "Like log.retention.minutes, in milliseconds; takes precedence over it.",
     )
     .dynamic(),
     row(
@@ -249,11 +244,16 @@ pub const ROWS: &[Property] = &[
         "log.roll.jitter.ms",
         Kind::Int(0, MAX),
         "",
-        "As log.roll.jitter.hours in milliseconds; goes before it.",
+        "Like log.roll.jitter.hours, in milliseconds; takes precedence over it.",
     )
     .dynamic(),
-    row("log.roll.ms", Kind::Int(1, MAX), "", "As log.roll.hours in milliseconds; goes before it.")
-        .dynamic(),
+    row(
+        "log.roll.ms",
+        Kind::Int(1, MAX),
+        "",
+        "Like log.roll.hours, in milliseconds; takes precedence over it.",
+    )
+    .dynamic(),
     row(
         "log.segment.bytes",
         Kind::Int(crate::limits::SEGMENT_BYTES_MIN, INT_MAX),
@@ -287,7 +287,7 @@ pub const ROWS: &[Property] = &[
         "num.recovery.threads.per.data.dir",
         Kind::Int(1, 1024),
         "2",
-        "Threads that recover partitions after an unclean stop.",
+        "The number of threads that recover partitions after an unclean shutdown.",
     )
     .dynamic(),
     row(
@@ -301,7 +301,7 @@ pub const ROWS: &[Property] = &[
         "auto.leader.rebalance.enable",
         Kind::Bool,
         "true",
-        "Whether leadership returns to a partition's first replica once that is in sync.",
+        "Whether leadership returns to the preferred replica once it is in the ISR.",
     ),
     row(
         "wellhead.scrub.bytes.per.second",
@@ -318,28 +318,28 @@ pub const ROWS: &[Property] = &[
         "The pause between two passes of the scrub, in milliseconds.",
     )
     .dynamic(),
-    // Kafka's tool that moves partitions sets and removes these.
+    // kafka-reassign-partitions.sh sets and removes these.
     row(
         "follower.replication.throttled.rate",
         Kind::Int(0, MAX),
         "9223372036854775807",
-        "Bytes a second that this node takes for its replicas in \
-         follower.replication.throttled.replicas which are not in sync.",
+        "The inbound replication limit for out-of-sync replicas in \
+         follower.replication.throttled.replicas, in bytes per second.",
     )
     .dynamic(),
     row(
         "leader.replication.throttled.rate",
         Kind::Int(0, MAX),
         "9223372036854775807",
-        "Bytes a second that this node gives to replicas not in sync, for its partitions in \
-         leader.replication.throttled.replicas.",
+        "The outbound replication limit to out-of-sync followers of partitions in \
+         leader.replication.throttled.replicas, in bytes per second.",
     )
     .dynamic(),
     row(
         "replica.alter.log.dirs.io.max.bytes.per.second",
         Kind::Int(0, MAX),
         "9223372036854775807",
-        "Without effect with one directory.",
+        "Has no effect: replicas are not moved between directories.",
     )
     .dynamic()
     .without_effect(),
@@ -348,13 +348,13 @@ pub const ROWS: &[Property] = &[
         "fetch.max.bytes",
         Kind::Int(1024, INT_MAX),
         "57671680",
-        "The most bytes that one fetch is answered with, apart from its first batch.",
+        "The maximum size of a fetch response, in bytes. Its first batch may exceed this.",
     ),
     row(
         "max.incremental.fetch.session.cache.slots",
         Kind::Int(0, INT_MAX),
         "1000",
-        "Fetch sessions kept.",
+        "The maximum number of cached fetch sessions.",
     ),
     row(
         "producer.id.expiration.check.interval.ms",
@@ -366,7 +366,8 @@ pub const ROWS: &[Property] = &[
         "producer.id.expiration.ms",
         Kind::Int(1, INT_MAX),
         "86400000",
-        "An idempotent producer is forgotten after this long without an append, in milliseconds.",
+        "The state of an idempotent producer expires after this long without an append, in \
+         milliseconds.",
     )
     .dynamic(),
     // Groups.
@@ -374,23 +375,23 @@ pub const ROWS: &[Property] = &[
         "group.coordinator.rebalance.protocols",
         Kind::ListOf(&["classic", "consumer", "share", "streams"]),
         "classic",
-        "The group protocols that are served; classic is the one there is so far.",
+        "The enabled group protocols. Only classic is supported.",
     )
     .without_effect(),
     row(
         "group.initial.rebalance.delay.ms",
         Kind::Int(0, INT_MAX),
         "0",
-        "How long a new group waits for more members, in milliseconds. Kafka's default is 3000; \
-         here a first record does not wait.",
+        "How long a new group waits for more members before its first rebalance, in \
+         milliseconds (Kafka: 3000).",
     ),
     row(
         "wellhead.group.gather.ms",
         Kind::Int(0, 10_000),
         "75",
-        "When several clients connect at the same time, a new group waits this long after each \
-         member that came, and at most four times as long, in milliseconds. A client on its own \
-         never waits.",
+        "When several clients connect at once, a new group delays its first rebalance by this \
+         long after each join, and at most four times as long in total, in milliseconds. A \
+         single client never waits.",
     ),
     row(
         "group.max.session.timeout.ms",
@@ -398,7 +399,12 @@ pub const ROWS: &[Property] = &[
         "1800000",
         "The longest session timeout that a member may ask for, in milliseconds.",
     ),
-    row("group.max.size", Kind::Int(1, INT_MAX), "2147483647", "Members of one group."),
+    row(
+        "group.max.size",
+        Kind::Int(1, INT_MAX),
+        "2147483647",
+        "The maximum number of members in a group.",
+    ),
     row(
         "group.min.session.timeout.ms",
         Kind::Int(1, INT_MAX),
@@ -445,13 +451,13 @@ pub const ROWS: &[Property] = &[
         "offsets.topic.num.partitions",
         Kind::Int(1, INT_MAX),
         "50",
-        "Partitions of the offsets topic.",
+        "The partition count of the offsets topic.",
     ),
     row(
         "offsets.topic.replication.factor",
         Kind::Int(1, 32_767),
         "1",
-        "Replicas of the offsets topic. Kafka's default is 3.",
+        "The replication factor of the offsets topic (Kafka: 3).",
     ),
     row(
         "offsets.topic.segment.bytes",
@@ -464,7 +470,7 @@ pub const ROWS: &[Property] = &[
         "metadata.log.max.record.bytes.between.snapshots",
         Kind::Int(1, MAX),
         "20971520",
-        "The metadata log is snapshotted after so many bytes.",
+        "The bytes of metadata log between two snapshots.",
     ),
     row(
         "metadata.log.segment.bytes",

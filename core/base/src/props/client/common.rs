@@ -1,4 +1,4 @@
-//! The properties of every kind of client.
+//! Properties of producers, consumers and admin clients.
 
 use super::*;
 
@@ -9,7 +9,7 @@ pub const ROWS: &[Property] = &[
         &["metadata.broker.list"],
         Str,
         "",
-        "Comma-separated host:port or embedded:NAME of brokers to begin with.",
+        "The brokers for the first connection: HOST:PORT or embedded:NAME, comma-separated.",
     ),
     row(
         Client,
@@ -17,7 +17,7 @@ pub const ROWS: &[Property] = &[
         &[],
         Str,
         "rdkafka",
-        "Names this client in the broker's logs and quotas.",
+        "Identifies this client in broker logs and quotas.",
     ),
     row(
         Client,
@@ -25,8 +25,8 @@ pub const ROWS: &[Property] = &[
         &[],
         Str,
         "",
-        "Where this client runs: with replica.selector.class of the brokers it reads from a \
-         replica whose broker.rack is the same.",
+        "The rack of this client. If the brokers set replica.selector.class, a consumer \
+         fetches from a replica with the same broker.rack.",
     ),
     row(
         Client,
@@ -34,7 +34,7 @@ pub const ROWS: &[Property] = &[
         &[],
         OneOf(&["plaintext", "ssl", "sasl_plaintext", "sasl_ssl"]),
         "plaintext",
-        "How brokers are spoken to: ssl encrypts, sasl logs in.",
+        "The protocol for broker connections: ssl encrypts with TLS, and sasl authenticates.",
     ),
     row(
         Client,
@@ -42,10 +42,11 @@ pub const ROWS: &[Property] = &[
         &["sasl.mechanism"],
         Str,
         "GSSAPI",
-        "How this client logs in: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER.",
+        "The SASL mechanism: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER. It must be \
+         set, because GSSAPI (Kerberos) is not supported.",
     ),
-    row(Client, "sasl.username", &[], Str, "", "Who it is, for PLAIN and SCRAM."),
-    row(Client, "sasl.password", &[], Secret, "", "His password."),
+    row(Client, "sasl.username", &[], Str, "", "The user name for PLAIN and SCRAM."),
+    row(Client, "sasl.password", &[], Secret, "", "The password for PLAIN and SCRAM."),
     row(
         Client,
         "sasl.jaas.config",
@@ -72,7 +73,8 @@ pub const ROWS: &[Property] = &[
         &[],
         Secret,
         "",
-        "With enable.sasl.oauthbearer.unsecure.jwt: principal=NAME scope=SCOPE lifeSeconds=N.",
+        "The claims for enable.sasl.oauthbearer.unsecure.jwt: principal=NAME scope=SCOPE \
+         lifeSeconds=N.",
     ),
     row(
         Client,
@@ -80,8 +82,8 @@ pub const ROWS: &[Property] = &[
         &[],
         OneOf(&["default", "oidc"]),
         "default",
-        "oidc: tokens come from sasl.oauthbearer.token.endpoint.url. default: the program sets \
-         them.",
+        "oidc fetches tokens from sasl.oauthbearer.token.endpoint.url. With default and no \
+         endpoint, the application supplies them.",
     ),
     row(
         Client,
@@ -89,7 +91,7 @@ pub const ROWS: &[Property] = &[
         &["sasl.oauthbearer.client.credentials.client.id"],
         Str,
         "",
-        "Who this program is to the identity provider.",
+        "The OAuth client id.",
     ),
     row(
         Client,
@@ -97,7 +99,7 @@ pub const ROWS: &[Property] = &[
         &["sasl.oauthbearer.client.credentials.client.secret"],
         Secret,
         "",
-        "Its password there.",
+        "The OAuth client secret.",
     ),
     row(
         Client,
@@ -105,7 +107,7 @@ pub const ROWS: &[Property] = &[
         &[],
         Str,
         "",
-        "What tokens are asked for, with blanks between.",
+        "The OAuth scopes to request, separated by spaces.",
     ),
     row(
         Client,
@@ -113,7 +115,7 @@ pub const ROWS: &[Property] = &[
         &[],
         Str,
         "",
-        "What is told to the broker with a token: NAME=VALUE, with commas between.",
+        "SASL extensions to send with the token: NAME=VALUE, comma-separated.",
     ),
     row(
         Client,
@@ -121,7 +123,8 @@ pub const ROWS: &[Property] = &[
         &[],
         Str,
         "",
-        "Where the identity provider gives tokens. With it they are fetched and renewed.",
+        "The identity provider's token endpoint. If set, the client fetches and renews tokens \
+         itself.",
     ),
     row(Client, "sasl.oauthbearer.sub.claim.name", &[], Str, "sub", "Not used with plaintext."),
     row(
@@ -130,7 +133,7 @@ pub const ROWS: &[Property] = &[
         &[],
         OneOf(&["client_credentials", "urn:ietf:params:oauth:grant-type:jwt-bearer"]),
         "client_credentials",
-        "How tokens are asked for: by the program's name and secret, or with a signed statement.",
+        "The OAuth grant type: client credentials, or a signed JWT assertion.",
     ),
     row(
         Client,
@@ -170,8 +173,8 @@ pub const ROWS: &[Property] = &[
         &[],
         Str,
         "",
-        "The file with a signed statement (JWT), for the grant type jwt-bearer. Read for each \
-         token.",
+        "A file with the signed assertion for the jwt-bearer grant. It is read for each token \
+         request.",
     ),
     row(Client, "sasl.oauthbearer.assertion.claim.aud", &[], Str, "", "Not used with plaintext."),
     row(
@@ -214,7 +217,7 @@ pub const ROWS: &[Property] = &[
         &[],
         OneOf(&["none", "azure_imds", "aws_iam"]),
         "none",
-        "Not used with plaintext.",
+        "Cloud instance credentials are not supported. Supply such tokens from the application.",
     ),
     row(
         Client,
@@ -222,16 +225,16 @@ pub const ROWS: &[Property] = &[
         &[],
         Str,
         "",
-        "As ssl.ca.location, for the identity provider.",
+        "Like ssl.ca.location, for the identity provider.",
     ),
-    row(Client, "https.ca.pem", &[], Str, "", "As ssl.ca.pem, for the identity provider."),
+    row(Client, "https.ca.pem", &[], Str, "", "Like ssl.ca.pem, for the identity provider."),
     row(
         Client,
         "enable.sasl.oauthbearer.unsecure.jwt",
         &[],
         Bool,
         "false",
-        "Make tokens without a signature, for trying things out.",
+        "Generate unsigned tokens. For development only.",
     ),
     row(
         Client,
@@ -239,24 +242,31 @@ pub const ROWS: &[Property] = &[
         &[],
         Str,
         "",
-        "File or directory with the certificates of those who sign brokers' certificates; by \
-         default whom this machine trusts.",
+        "A file or directory with the CA certificates that verify brokers. Defaults to the \
+         system trust store.",
     ),
-    row(Client, "ssl.ca.pem", &[], Str, "", "Those certificates themselves, as PEM."),
+    row(Client, "ssl.ca.pem", &[], Str, "", "The CA certificates as PEM text."),
     row(
         Client,
         "wellhead.ssl.cluster.key",
         &[],
         Secret,
         "",
-        "For the owner of a node's directory: the key by which the nodes of its cluster know each \
-         other, in hexadecimal. It stands in the place of every other property of TLS.",
+        "The cluster's inter-node TLS key in hexadecimal, for the owner of a data directory. \
+         It overrides all other TLS properties.",
     ),
     row(Client, "ssl.ca.certificate.stores", &[], Str, "Root", "Not used with plaintext."),
-    row(Client, "ssl.certificate.location", &[], Str, "", "File with this client's certificate."),
-    row(Client, "ssl.certificate.pem", &[], Str, "", "This client's certificate itself, as PEM."),
-    row(Client, "ssl.key.location", &[], Str, "", "File with its private key."),
-    row(Client, "ssl.key.pem", &[], Secret, "", "Its private key itself, as PEM."),
+    row(
+        Client,
+        "ssl.certificate.location",
+        &[],
+        Str,
+        "",
+        "A file with the client certificate, for mutual TLS.",
+    ),
+    row(Client, "ssl.certificate.pem", &[], Str, "", "The client certificate as PEM text."),
+    row(Client, "ssl.key.location", &[], Str, "", "A file with the client's private key."),
+    row(Client, "ssl.key.pem", &[], Secret, "", "The client's private key as PEM text."),
     row(Client, "ssl.key.password", &[], Secret, "", "The private key's password."),
     row(
         Client,
@@ -264,7 +274,7 @@ pub const ROWS: &[Property] = &[
         &[],
         Str,
         "",
-        "File with certificate and private key together: PKCS#12 or PEM.",
+        "A PKCS#12 or PEM file with the client certificate and its private key.",
     ),
     row(Client, "ssl.keystore.password", &[], Secret, "", "The keystore's password."),
     row(
@@ -273,17 +283,24 @@ pub const ROWS: &[Property] = &[
         &[],
         Str,
         "",
-        "Java's name of ssl.ca.location: PKCS#12 or PEM.",
+        "Java's equivalent of ssl.ca.location: a PKCS#12 or PEM file.",
     ),
     row(Client, "ssl.truststore.password", &[], Secret, "", "The truststore's password."),
-    row(Client, "ssl.truststore.type", &[], Str, "", "The file itself tells it."),
+    row(
+        Client,
+        "ssl.truststore.type",
+        &[],
+        Str,
+        "",
+        "Ignored: the format is detected from the file.",
+    ),
     row(
         Client,
         "ssl.crl.location",
         &[],
         Str,
         "",
-        "File with certificates that their authorities have taken back.",
+        "A file with certificate revocation lists (CRLs).",
     ),
     row(
         Client,
@@ -291,20 +308,21 @@ pub const ROWS: &[Property] = &[
         &[],
         Str,
         "",
-        "Ciphers, under OpenSSL's or Java's names; by default all that are safe.",
+        "The enabled cipher suites, by OpenSSL's or Java's names. Defaults to all supported \
+         suites.",
     ),
-    row(Client, "ssl.curves.list", &[], Str, "", "Not used with plaintext."),
-    row(Client, "ssl.sigalgs.list", &[], Str, "", "Not used with plaintext."),
-    row(Client, "ssl.engine.location", &[], Str, "", "Not used with plaintext."),
+    row(Client, "ssl.curves.list", &[], Str, "", "Not supported; must be empty with TLS."),
+    row(Client, "ssl.sigalgs.list", &[], Str, "", "Not supported; must be empty with TLS."),
+    row(Client, "ssl.engine.location", &[], Str, "", "Not supported; must be empty with TLS."),
     row(Client, "ssl.engine.id", &[], Str, "dynamic", "Not used with plaintext."),
-    row(Client, "ssl.providers", &[], Str, "", "Not used with plaintext."),
+    row(Client, "ssl.providers", &[], Str, "", "Not supported; must be empty with TLS."),
     row(
         Client,
         "enable.ssl.certificate.verification",
         &[],
         Bool,
         "true",
-        "Whether it matters who answers; false is for trying things out.",
+        "Whether to verify the broker's certificate. Disable it only for development.",
     ),
     row(
         Client,
@@ -312,7 +330,7 @@ pub const ROWS: &[Property] = &[
         &[],
         OneOf(&["https", "none"]),
         "https",
-        "none: the broker's certificate may be for another name.",
+        "https verifies the host name in the broker's certificate; none skips that check.",
     ),
     row(
         Client,
@@ -320,7 +338,7 @@ pub const ROWS: &[Property] = &[
         &["max.request.size"],
         Int(1000, 1_000_000_000),
         "1000000",
-        "The largest record and the largest uncompressed batch a producer makes, in bytes.",
+        "The maximum size of a produced record and of an uncompressed batch, in bytes.",
     ),
     row(
         Client,
@@ -328,7 +346,7 @@ pub const ROWS: &[Property] = &[
         &[],
         Int(1000, I32_MAX),
         "100000000",
-        "The largest response read, in bytes; raised to fetch.max.bytes + 512 when that is larger.",
+        "The maximum response size, in bytes. It is raised to at least fetch.max.bytes + 512.",
     ),
     row(
         Client,
@@ -336,7 +354,8 @@ pub const ROWS: &[Property] = &[
         &["max.in.flight"],
         Int(1, 1_000_000),
         "1000000",
-        "Requests under way on one connection; an idempotent producer keeps at most 5.",
+        "The maximum number of in-flight produce requests per connection. It is capped at 64, \
+         and at 5 with idempotence.",
     ),
     row(
         Client,
@@ -344,9 +363,9 @@ pub const ROWS: &[Property] = &[
         &[],
         Int(10, 300_000),
         "60000",
-        "Until a request without a timeout of its own is given up, in milliseconds.",
+        "The default request timeout, in milliseconds.",
     ),
-    row(Client, "socket.keepalive.enable", &[], Bool, "false", "TCP keep-alive."),
+    row(Client, "socket.keepalive.enable", &[], Bool, "false", "Enable TCP keep-alive."),
     row(Client, "socket.nagle.disable", &[], Bool, "true", "TCP_NODELAY."),
     row(
         Client,
@@ -370,7 +389,7 @@ pub const ROWS: &[Property] = &[
         &[],
         Int(1000, I32_MAX),
         "30000",
-        "Until a connection stands, name resolution included, in milliseconds.",
+        "The connection timeout, including name resolution, in milliseconds.",
     ),
     row(
         Client,
@@ -386,7 +405,7 @@ pub const ROWS: &[Property] = &[
         &[],
         Int(0, 3_600_000),
         "100",
-        "The pause before a broken connection is tried again, in milliseconds; doubles up to \
+        "The initial delay before reconnecting, in milliseconds. It doubles up to \
          reconnect.backoff.max.ms.",
     ),
     row(
@@ -395,7 +414,7 @@ pub const ROWS: &[Property] = &[
         &[],
         Int(0, 3_600_000),
         "10000",
-        "The longest pause between attempts to connect, in milliseconds.",
+        "The maximum delay before reconnecting, in milliseconds.",
     ),
     row(
         Client,
@@ -403,7 +422,8 @@ pub const ROWS: &[Property] = &[
         &[],
         Int(1, 300_000),
         "100",
-        "The pause before a failed request is sent again, in milliseconds; doubles.",
+        "The initial delay before retrying a request, in milliseconds. It doubles up to \
+         retry.backoff.max.ms.",
     ),
     row(
         Client,
@@ -411,7 +431,7 @@ pub const ROWS: &[Property] = &[
         &[],
         Int(1, 300_000),
         "1000",
-        "The longest pause before a request is sent again, in milliseconds.",
+        "The maximum delay before retrying a request, in milliseconds.",
     ),
     row(
         Client,
@@ -419,7 +439,7 @@ pub const ROWS: &[Property] = &[
         &[],
         Int(1, MS_MAX),
         "900000",
-        "Topic metadata older than this is asked for again, in milliseconds.",
+        "The maximum age of cached topic metadata, in milliseconds.",
     ),
     row(
         Client,
@@ -427,8 +447,7 @@ pub const ROWS: &[Property] = &[
         &[],
         Int(-1, 3_600_000),
         "300000",
-        "How often the metadata of topics in use is asked for, in milliseconds; -1: only when \
-         needed.",
+        "The interval between metadata refreshes, in milliseconds; -1: only when needed.",
     ),
     row(
         Client,
@@ -436,7 +455,7 @@ pub const ROWS: &[Property] = &[
         &[],
         Int(1, 60_000),
         "100",
-        "How soon metadata is asked for again while a topic has no leader, in milliseconds.",
+        "The interval between metadata refreshes while a partition has no leader, in milliseconds.",
     ),
     row(
         Client,
@@ -452,8 +471,7 @@ pub const ROWS: &[Property] = &[
         &[],
         Int(0, 3_600_000),
         "30000",
-        "How long a producer takes an unknown topic to be one that is being created, in \
-         milliseconds.",
+        "How long a producer waits for an unknown topic to appear, in milliseconds.",
     ),
     row(
         Client,
@@ -461,7 +479,7 @@ pub const ROWS: &[Property] = &[
         &[],
         List,
         "",
-        "Comma-separated regular expressions of topics that a subscription leaves out.",
+        "Regular expressions for topics to exclude from subscriptions, comma-separated.",
     ),
     row(
         Client,
@@ -469,7 +487,7 @@ pub const ROWS: &[Property] = &[
         &[],
         OneOf(&["none", "rebootstrap"]),
         "rebootstrap",
-        "When no known broker answers, begin again with bootstrap.servers.",
+        "Accepted for compatibility; the client always falls back to bootstrap.servers.",
     ),
     row(
         Client,
@@ -493,7 +511,7 @@ pub const ROWS: &[Property] = &[
         &[],
         OneOf(&["any", "v4", "v6"]),
         "any",
-        "Which addresses of a name are used.",
+        "The IP version for broker connections.",
     ),
     row(
         Client,
@@ -509,8 +527,8 @@ pub const ROWS: &[Property] = &[
         &[],
         Int(0, MS_MAX),
         "0",
-        "How often stats_cb is called (Python) or a Stats event made (Go), in milliseconds; 0: \
-         never.",
+        "The interval between calls of stats_cb (Python) or Stats events (Go), in \
+         milliseconds; 0 disables them.",
     ),
     row(
         Client,
@@ -543,7 +561,7 @@ pub const ROWS: &[Property] = &[
         &["message.send.max.retries"],
         Int(0, I32_MAX),
         "2147483647",
-        "How often a batch is sent again; message.timeout.ms ends it before.",
+        "The maximum number of retries of a batch. message.timeout.ms also limits them.",
     ),
     row(
         Client,
@@ -551,7 +569,7 @@ pub const ROWS: &[Property] = &[
         &[],
         Int(0, 10_000),
         "0",
-        "A front end opens an embedded broker instead of connecting.",
+        "If above 0, the language binding starts an embedded broker instead of connecting.",
     ),
     row(
         Client,
@@ -577,7 +595,8 @@ pub const ROWS: &[Property] = &[
         &[],
         Bool,
         "false",
-        "Whether a consumer's questions about a topic may create it.",
+        "Whether metadata requests may create a missing topic. If unset, those of producers \
+         and admin clients may, and those of consumers may not.",
     ),
     ignored(Client, "reconnect.backoff.jitter.ms", Int(0, 3_600_000), "0"),
     ignored(Client, "enabled_events", Int(0, I32_MAX), "0"),

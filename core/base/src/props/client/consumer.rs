@@ -1,4 +1,4 @@
-//! A consumer's own properties.
+//! Consumer properties.
 
 use super::*;
 
@@ -17,7 +17,7 @@ pub const ROWS: &[Property] = &[
         &[],
         Str,
         "",
-        "Makes this a static member: its assignment waits for it through a restart.",
+        "Enables static membership: the member keeps its assignment across a restart.",
     ),
     row(
         Consumer,
@@ -34,7 +34,7 @@ pub const ROWS: &[Property] = &[
         &[],
         Int(1, 3_600_000),
         "45000",
-        "Without a heartbeat for so long the group goes on without this member, in milliseconds.",
+        "The group removes a member after this long without a heartbeat, in milliseconds.",
     ),
     row(
         Consumer,
@@ -42,25 +42,39 @@ pub const ROWS: &[Property] = &[
         &[],
         Int(1, 3_600_000),
         "3000",
-        "Between heartbeats, in milliseconds.",
+        "The interval between heartbeats, in milliseconds.",
     ),
-    row(Consumer, "group.protocol.type", &[], Str, "consumer", "The group's protocol type."),
+    row(
+        Consumer,
+        "group.protocol.type",
+        &[],
+        Str,
+        "consumer",
+        "Accepted for compatibility; the protocol type is always consumer.",
+    ),
     row(
         Consumer,
         "group.protocol",
         &[],
         OneOf(&["classic", "consumer"]),
         "classic",
-        "Only classic is built so far.",
+        "The group protocol. Only classic is supported.",
     ),
-    row(Consumer, "group.remote.assignor", &[], Str, "", "Of group.protocol=consumer; not used."),
+    row(
+        Consumer,
+        "group.remote.assignor",
+        &[],
+        Str,
+        "",
+        "Accepted for compatibility; changes nothing.",
+    ),
     row(
         Consumer,
         "coordinator.query.interval.ms",
         &[],
         Int(1, 3_600_000),
         "600000",
-        "Accepted for compatibility; the coordinator is asked for when it is not known.",
+        "Accepted for compatibility; the coordinator is looked up when needed.",
     ),
     row(
         Consumer,
@@ -68,7 +82,7 @@ pub const ROWS: &[Property] = &[
         &[],
         Int(1, MS_MAX),
         "300000",
-        "An application that does not poll for so long leaves the group, in milliseconds.",
+        "The consumer leaves its group after this long without a poll, in milliseconds.",
     ),
     row(
         Consumer,
@@ -84,7 +98,7 @@ pub const ROWS: &[Property] = &[
         &[],
         Int(0, MS_MAX),
         "5000",
-        "Between automatic commits, in milliseconds.",
+        "The interval between automatic commits, in milliseconds.",
     ),
     row(
         Consumer,
@@ -92,7 +106,7 @@ pub const ROWS: &[Property] = &[
         &[],
         Bool,
         "true",
-        "Store the offset of what poll returns, for the next commit.",
+        "Store the offsets of polled records for the next commit.",
     ),
     row(
         Consumer,
@@ -109,7 +123,7 @@ pub const ROWS: &[Property] = &[
             "none=error",
         ]),
         "latest",
-        "Where to begin without a committed offset, or when it is out of range.",
+        "Where to start if there is no committed offset, or it is out of range.",
     ),
     row(
         Consumer,
@@ -117,7 +131,7 @@ pub const ROWS: &[Property] = &[
         &[],
         Int(1, 10_000_000),
         "100000",
-        "Fetching goes on while fewer records than this wait to be polled.",
+        "The number of records to prefetch per partition.",
     ),
     row(
         Consumer,
@@ -125,7 +139,7 @@ pub const ROWS: &[Property] = &[
         &[],
         Int(1, 2_097_151),
         "65536",
-        "Fetching pauses while more than this waits to be polled, in kibibytes.",
+        "The size limit of all prefetched records, in kibibytes.",
     ),
     row(
         Consumer,
@@ -141,7 +155,7 @@ pub const ROWS: &[Property] = &[
         &[],
         Int(0, 300_000),
         "1000",
-        "Accepted for compatibility; fetching goes on as soon as there is room.",
+        "Accepted for compatibility; fetching resumes as soon as the queue has space.",
     ),
     row(
         Consumer,
@@ -149,7 +163,7 @@ pub const ROWS: &[Property] = &[
         &["max.partition.fetch.bytes"],
         Int(1, 1_000_000_000),
         "1048576",
-        "Bytes asked for per partition and fetch; a larger batch still comes whole.",
+        "The maximum bytes per partition in a fetch. A larger batch is still returned whole.",
     ),
     row(
         Consumer,
@@ -157,7 +171,7 @@ pub const ROWS: &[Property] = &[
         &[],
         Int(0, 2_147_483_135),
         "52428800",
-        "Bytes asked for per fetch.",
+        "The maximum size of a fetch response, in bytes.",
     ),
     row(
         Consumer,
@@ -165,7 +179,7 @@ pub const ROWS: &[Property] = &[
         &[],
         Int(1, 100_000_000),
         "1",
-        "A broker answers a fetch when it has so many bytes.",
+        "The amount of data that a fetch waits for, in bytes.",
     ),
     row(
         Consumer,
@@ -173,7 +187,7 @@ pub const ROWS: &[Property] = &[
         &[],
         Int(0, 300_000),
         "500",
-        "The pause before a partition is fetched again after an error, in milliseconds.",
+        "The delay before fetching a partition again after an error, in milliseconds.",
     ),
     row(
         Consumer,
@@ -181,7 +195,7 @@ pub const ROWS: &[Property] = &[
         &[],
         OneOf(&["read_uncommitted", "read_committed"]),
         "read_committed",
-        "Whether records of unfinished and aborted transactions are returned.",
+        "read_committed hides the records of open and aborted transactions.",
     ),
     row(
         Consumer,
@@ -189,7 +203,7 @@ pub const ROWS: &[Property] = &[
         &[],
         Bool,
         "false",
-        "Tell when the end of a partition is reached.",
+        "Emit an event when the consumer reaches the end of a partition.",
     ),
     row(
         Consumer,
@@ -197,7 +211,7 @@ pub const ROWS: &[Property] = &[
         &[],
         Bool,
         "true",
-        "Verify each batch's CRC-32C; on here, off in librdkafka: it costs next to nothing.",
+        "Verify the CRC-32C of each batch, at negligible cost (librdkafka: false).",
     ),
     row(
         Consumer,
@@ -205,7 +219,7 @@ pub const ROWS: &[Property] = &[
         &[],
         Int(1, I32_MAX),
         "500",
-        "Of share consumers; poll has its own bound.",
+        "Accepted for compatibility; each poll call has its own limit.",
     ),
     row(
         Consumer,
@@ -213,7 +227,7 @@ pub const ROWS: &[Property] = &[
         &[],
         OneOf(&["implicit", "explicit"]),
         "implicit",
-        "Of share consumers; not used.",
+        "Accepted for compatibility; changes nothing.",
     ),
     ignored(Consumer, "offset.store.method", OneOf(&["none", "file", "broker"]), "broker"),
     ignored(Consumer, "offset.store.path", Str, "."),

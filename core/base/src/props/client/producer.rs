@@ -1,4 +1,4 @@
-//! A producer's own properties.
+//! Producer properties.
 
 use super::*;
 
@@ -9,8 +9,8 @@ pub const ROWS: &[Property] = &[
         &["request.required.acks"],
         OneOf(&["all=-1", "-1", "0", "1"]),
         "-1",
-        "Who must have a batch before it is acknowledged: -1 (all) every in-sync replica, 1 the \
-         leader, 0 nobody; more than 1 means all.",
+        "The required acknowledgements: -1 or all for the whole ISR, 1 for the leader, 0 for \
+         none. Values above 1 mean all.",
     ),
     row(
         Producer,
@@ -26,7 +26,8 @@ pub const ROWS: &[Property] = &[
         &["delivery.timeout.ms"],
         Int(0, I32_MAX),
         "300000",
-        "A record not delivered by then fails with MSG_TIMED_OUT, in milliseconds; 0: never.",
+        "The delivery timeout, after which a record fails with MSG_TIMED_OUT, in \
+         milliseconds; 0: no limit.",
     ),
     row(
         Producer,
@@ -58,7 +59,7 @@ pub const ROWS: &[Property] = &[
         &["compression.codec"],
         OneOf(&["none", "gzip", "snappy", "lz4", "zstd", "inherit=none"]),
         "none",
-        "How batches are compressed.",
+        "The compression codec.",
     ),
     row(
         Producer,
@@ -66,7 +67,7 @@ pub const ROWS: &[Property] = &[
         &[],
         Int(-1, 22),
         "-1",
-        "The codec's level; -1: its default.",
+        "The compression level; -1 selects the codec's default.",
     ),
     row(
         Producer,
@@ -74,7 +75,8 @@ pub const ROWS: &[Property] = &[
         &[],
         Bool,
         "true",
-        "Each record once and in order, whatever is retried. On here, off in librdkafka.",
+        "Write each record once and in order despite retries (librdkafka: false). If unset, \
+         it is disabled by acks other than all, retries=0 or max.in.flight above 5.",
     ),
     row(
         Producer,
@@ -82,7 +84,7 @@ pub const ROWS: &[Property] = &[
         &[],
         Bool,
         "false",
-        "A record that fails while its successors may be delivered stops the producer.",
+        "Raise a fatal error if a failed record could leave a gap before later records.",
     ),
     row(
         Producer,
@@ -90,7 +92,7 @@ pub const ROWS: &[Property] = &[
         &[],
         Str,
         "",
-        "Transactions are not built yet; must be empty.",
+        "Transactions are not supported; must be empty.",
     ),
     row(
         Producer,
@@ -98,7 +100,7 @@ pub const ROWS: &[Property] = &[
         &[],
         Int(1000, I32_MAX),
         "60000",
-        "Of transactions; not used.",
+        "Accepted for compatibility; changes nothing.",
     ),
     row(
         Producer,
@@ -106,8 +108,8 @@ pub const ROWS: &[Property] = &[
         &[],
         Int(0, I32_MAX),
         "100000",
-        "Records that may wait (reports not polled included) before send says QUEUE_FULL; 0: no \
-         bound.",
+        "The maximum number of queued records, including unpolled delivery reports. Beyond \
+         it, sending fails with QUEUE_FULL; 0: no limit.",
     ),
     row(
         Producer,
@@ -115,7 +117,7 @@ pub const ROWS: &[Property] = &[
         &[],
         Int(1, I32_MAX),
         "1048576",
-        "As queue.buffering.max.messages, in kibibytes.",
+        "The maximum size of queued records, in kibibytes.",
     ),
     row(
         Producer,
@@ -123,7 +125,7 @@ pub const ROWS: &[Property] = &[
         &[],
         Int(1024, i64::MAX),
         "",
-        "Java's queue.buffering.max.kbytes, in bytes.",
+        "Java's equivalent of queue.buffering.max.kbytes, in bytes.",
     ),
     row(
         Producer,
@@ -147,7 +149,7 @@ pub const ROWS: &[Property] = &[
             "fnv1a_random",
         ]),
         "consistent_random",
-        "How a key chooses the partition; murmur2_random is Java's.",
+        "Maps keys to partitions. murmur2_random matches the Java client.",
     ),
     row(
         Producer,
@@ -155,10 +157,17 @@ pub const ROWS: &[Property] = &[
         &[],
         Int(0, 900_000),
         "10",
-        "How long records without a key stay with one partition, in milliseconds; 0: each goes \
-         elsewhere.",
+        "How long records without a key go to the same partition, in milliseconds; 0 disables \
+         sticky partitioning.",
     ),
-    row(Producer, "delivery.report.only.error", &[], Bool, "false", "Report failures only."),
+    row(
+        Producer,
+        "delivery.report.only.error",
+        &[],
+        Bool,
+        "false",
+        "Emit delivery reports only for failures.",
+    ),
     row(
         Producer,
         "queuing.strategy",

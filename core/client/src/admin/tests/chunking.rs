@@ -1,4 +1,4 @@
-//! Whatever is asked for at once goes in requests that a broker takes.
+//! Tests that large calls are split into requests within the broker's limits.
 
 use super::*;
 use wellhead_base::limits::{

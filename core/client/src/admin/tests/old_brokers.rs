@@ -1,4 +1,4 @@
-//! Brokers down to Kafka 0.11: what they serve is spoken.
+//! Tests version fallbacks down to Kafka 0.11.
 
 use super::*;
 use crate::cluster::BrokerApiVersions;

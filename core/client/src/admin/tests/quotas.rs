@@ -1,5 +1,4 @@
-//! A broker that says how long a quota makes the client wait is left alone for so long, and the
-//! program can hear of it.
+//! Tests that the client honours and reports throttle times.
 
 use super::*;
 use crate::stats::Throttled;

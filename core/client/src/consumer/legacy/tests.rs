@@ -1,5 +1,5 @@
-//! Old messages that Kafka's own classes wrote (tests/interop/java/src/OldMessages.java), and what
-//! is wrong with others.
+//! Tests legacy messages written by Kafka (tests/interop/java/src/OldMessages.java), and malformed
+//! ones.
 
 use crate::consumer::RecordSet;
 use crate::consumer::records::AbortedTransactions;

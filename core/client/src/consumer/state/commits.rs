@@ -1,7 +1,5 @@
-//! What is done and may be committed. Pure.
-//!
-//! A record is handed out, then done (`Done` says when), then stored, and a commit takes what is
-//! stored.
+//! Offset tracking. A record is delivered, then processed (see `Done`); its offset is then stored,
+//! and finally committed.
 
 use super::ConsumerState;
 use super::faults::Fault;
@@ -10,20 +8,21 @@ use crate::types::{TopicPartition, TopicPartitionOffset};
 use std::collections::BTreeSet;
 use wellhead_base::Result;
 
-/// When records that were handed out count as done, so that they may be committed (with
-/// enable.auto.offset.store).
+/// When delivered records count as processed, so that `enable.auto.offset.store` stores their
+/// offsets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Done {
-    /// At once, as with `poll`.
+    /// On delivery, as with `poll`.
     Given,
-    /// When the application comes back: it asks for more, commits, gives the partitions back,
-    /// closes. A kill in between leaves them to be read again.
+    /// At the next poll, commit, unassign or close. After a crash before that, they are consumed
+    /// again.
     Back,
-    /// When it asks for more or commits. An end does not count: an exception may have led there.
+    /// At the next poll or commit only. Closing does not count, because an exception may have
+    /// caused it.
     Asked,
 }
 
-/// Behind what the application works on.
+/// The offset to store once the application has processed its current records.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ProcessingOffset {
     offset: i64,
@@ -31,16 +30,15 @@ pub(super) struct ProcessingOffset {
     done: Done,
 }
 
-/// What is to be committed of a partition that went.
+/// The uncommitted offset of an unassigned partition.
 #[derive(Clone, Debug)]
 pub(super) struct UnassignedOffset {
     pub stored: StoredOffset,
-    /// A commit of it was begun and has no outcome yet.
     pub commit_in_flight: bool,
 }
 
 impl ConsumerState {
-    /// Notes that the position of `tp` is done with, or will be.
+    /// Stores the position of `tp`, now or when `done` is reached.
     pub(super) fn store_position(&mut self, tp: &TopicPartition, done: Done) {
         let held_is_done = self.has(Fault::HeldIsDone);
         let Some(c) = self.cursors.get_mut(tp) else { return };
@@ -55,21 +53,21 @@ impl ConsumerState {
         }
     }
 
-    /// The application has come back: what it held is done.
+    /// Stores the offsets of all delivered records.
     pub fn mark_processed(&mut self) {
         if !self.processing.is_empty() {
             self.store_processed(|_, _| true);
         }
     }
-    /// It gives up what it reads, in order.
+    /// Stores `Done::Back` offsets on a close or subscription change.
     pub fn on_graceful_end(&mut self) {
         self.store_processed(|_, h| h.done == Done::Back);
     }
-    /// An error ended its work in the middle: what it held is read again.
+    /// Discards the pending offsets, so that their records are consumed again.
     pub fn processing_failed(&mut self) {
         self.processing.clear();
     }
-    /// These go without its being asked.
+    /// Stores `Done::Back` offsets of partitions that are revoked without an event.
     pub(super) fn on_revoked(&mut self, partitions: &[TopicPartition]) {
         let all: BTreeSet<&TopicPartition> = partitions.iter().collect();
         self.store_processed(|tp, h| h.done == Done::Back && all.contains(tp));
@@ -85,7 +83,7 @@ impl ConsumerState {
         });
     }
 
-    /// The application gave this partition back, or reads it anew.
+    /// Keeps the uncommitted offset of a partition that was unassigned or assigned again.
     pub(super) fn retire_cursor(&mut self, tp: TopicPartition, cursor: Cursor) {
         let held = self
             .processing
@@ -96,13 +94,13 @@ impl ConsumerState {
             && !self.has(Fault::UnassignForgets)
             && (held.is_some() || cursor.needs_commit());
         if let Some(stored) = held.or(cursor.stored).filter(|_| owes) {
-            // A second commit of the same could reach the group when the partition is another's.
+            // A duplicate commit could arrive after another member owns the partition.
             let in_flight = cursor.commits_in_flight > 0 && cursor.last_commit_offset == stored.0;
             self.unassigned.insert(tp, UnassignedOffset { stored, commit_in_flight: in_flight });
         }
     }
 
-    /// A commit is begun. The ticket says which assignment it is of.
+    /// Registers a commit. The returned ticket identifies the current assignment.
     pub fn commit_begins(&mut self, offsets: &[TopicPartitionOffset]) -> u64 {
         self.commits_begun += 1;
         for o in offsets {
@@ -115,14 +113,13 @@ impl ConsumerState {
         }
         self.losses
     }
-    /// Whether it may still go out. What it is of may have been lost and given to others, while
-    /// this member joined again, or before it does: a group whose members have all left takes
-    /// commits of anybody, and this one could set it back.
+    /// Whether the commit's assignment was not lost. A late commit could otherwise rewind the
+    /// group: after a rejoin, or because an empty group accepts commits from any client.
     pub fn may_commit(&self, ticket: u64) -> bool {
         ticket == self.losses && !self.is_expelled()
     }
-    /// Whether it is no member of the group that it wants to be in. Who has unsubscribed commits as
-    /// anybody may.
+    /// Whether a subscribed consumer was removed from its group. An unsubscribed one commits as a
+    /// non-member.
     pub fn is_expelled(&self) -> bool {
         self.expelled && !self.subscription.topics.is_empty()
     }
@@ -134,12 +131,12 @@ impl ConsumerState {
             }
         }
     }
-    /// How many commits were begun so far, for `awaits`.
+    /// The number of commits started, for `has_pending_commits`.
     pub fn begun(&self) -> u64 {
         self.commits_begun
     }
-    /// Whether one of the first `begun` commits has no outcome yet. One that came later would set
-    /// back what the next owner commits.
+    /// Whether any of the first `begun` commits is pending. It could overwrite the next owner's
+    /// offset.
     pub fn has_pending_commits(&self, begun: u64) -> bool {
         self.commits_ended < begun && !self.has(Fault::CommitsNotAwaited)
     }
@@ -163,20 +160,20 @@ impl ConsumerState {
             .map(|(tp, stored)| offset_of(tp, stored))
             .collect()
     }
-    /// A commit has its outcome.
+    /// Applies a commit's per-partition results.
     pub fn committed(&mut self, offsets: &[TopicPartitionOffset]) {
         for o in offsets {
             let tp = o.tp();
             if let Some(c) = self.cursors.get_mut(&tp).filter(|_| o.error.is_none()) {
                 c.committed = o.offset;
             }
-            // Who gave it back cannot do more about a commit that was refused.
+            // A rejected commit of an unassigned partition is not retried.
             if self.unassigned.get(&tp).is_some_and(|l| l.stored.0 == o.offset) {
                 self.unassigned.remove(&tp);
             }
         }
     }
-    /// A commit came to nothing as a whole; the next takes these again.
+    /// The whole request failed, so the next commit includes these offsets again.
     pub fn not_committed(&mut self, offsets: &[TopicPartitionOffset]) {
         for o in offsets {
             if let Some(l) = self.unassigned.get_mut(&o.tp()) {
@@ -185,9 +182,9 @@ impl ConsumerState {
         }
     }
 
-    /// The application says itself what is done.
+    /// Stores an explicit offset.
     pub fn store(&mut self, o: &TopicPartitionOffset) -> Result<()> {
-        // What was taken is stored by itself, and must not be stored later over what is stored now.
+        // End the leases first, so that their automatic offsets do not overwrite this one.
         if self.leases.iter().any(|l| l.auto_store) {
             self.end_leases();
         }
@@ -201,7 +198,7 @@ impl ConsumerState {
     }
 }
 
-/// What a commit says of a partition.
+/// Converts a stored offset to a commit entry.
 pub(super) fn offset_of(
     tp: &TopicPartition,
     (offset, epoch, metadata): &StoredOffset,

@@ -1,8 +1,7 @@
-//! Handing records out: whole, or as loans that are taken record by record. Pure but for the
-//! opening of batches, which the driver does without the lock.
+//! Delivers records to the application, as record sets or borrowed batches.
 //!
-//! Invariant: what is taken out to be opened is put back, or given, only as long as its partition's
-//! version stands.
+//! The caller decodes a fetch without the lock. It is requeued or delivered only if its cursor's
+//! version has not changed meanwhile.
 
 use super::{ConsumerState, Done};
 use crate::config::ConsumerConfig;
@@ -14,27 +13,27 @@ use crate::types::TopicPartition;
 use std::sync::Arc;
 use wellhead_base::limits::FETCH_DECOMPRESSED_BYTES;
 
-/// What waits for the application.
+/// The result of `Consumer::ready`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ready {
-    /// Fewer records than were asked for, and nothing else.
+    /// Fewer records than requested are available, and no event.
     No,
-    /// `next_event` has something.
+    /// `next_event` will return an event.
     Event,
-    /// As many records as were asked for, or as many as come before something else: memory is full,
-    /// or an event is behind them.
+    /// The requested records are available, or no more can follow yet: the buffer is full, or an
+    /// event is next.
     Records,
 }
 
-/// As `Ready`, or what must be looked into before.
+/// A `Ready` value, or a fetch to decode first.
 pub(crate) enum Readiness {
     Known(Ready),
-    /// The load at this place of the queue.
+    /// The fetch and its queue index.
     NeedsDecoding(usize, CompletedFetch),
 }
 
 impl ConsumerState {
-    /// Whether `records` are there, or something wants the application before.
+    /// Checks whether `records` records or an event are available.
     pub fn readiness(&mut self, records: usize, cfg: &ConsumerConfig) -> Readiness {
         self.end_leases();
         if !self.queue.events.is_empty()
@@ -46,8 +45,8 @@ impl ConsumerState {
         if self.queue.items.is_empty() || self.queue.records < records && !backpressure {
             return Readiness::Known(Ready::No);
         }
-        // Enough by what the batches say of themselves. Some of it may be aborted, or before what
-        // was asked for.
+        // The header counts suffice, but they include aborted records and those before the fetch
+        // offset.
         let mut seen = self.queue.decoded;
         while seen.records < records && seen.decompressed_bytes < FETCH_DECOMPRESSED_BYTES {
             match self.queue.items.get(seen.items) {
@@ -65,7 +64,7 @@ impl ConsumerState {
                         _ => break,
                     }
                 }
-                // The rest of it comes behind what is open.
+                // Its decoded part must be consumed first.
                 Some(QueueItem::CompletedFetch(l))
                     if l.fetched.is_some() || l.corruption.is_some() =>
                 {
@@ -81,7 +80,7 @@ impl ConsumerState {
         Readiness::Known(Ready::Records)
     }
 
-    /// Whether nothing more is fetched of some partition before records are taken.
+    /// Whether a full buffer has stopped fetching for any partition.
     fn has_backpressure(&self, cfg: &ConsumerConfig) -> bool {
         let full = self.resumes_below > 0 || self.queue.bytes >= cfg.queued_bytes_max;
         full || self.queue.records >= cfg.queued_records_min / 2
@@ -91,7 +90,7 @@ impl ConsumerState {
                 .any(|c| c.resumes_below > 0 || c.queued_records >= cfg.queued_records_min)
     }
 
-    /// Puts a load back that was opened.
+    /// Requeues a decoded fetch.
     pub fn put_in(&mut self, at: usize, fetch: CompletedFetch) {
         let Some(c) = self.cursors.get_mut(&fetch.tp).filter(|c| c.version == fetch.version) else {
             return;
@@ -112,7 +111,7 @@ impl ConsumerState {
         Some(item)
     }
 
-    /// The next thing that is no event, taken off the queue.
+    /// Ends the leases and dequeues the next item.
     pub fn pop(&mut self) -> Option<QueueItem> {
         self.end_leases();
         let item = self.take_out(0)?;
@@ -124,7 +123,7 @@ impl ConsumerState {
         Some(item)
     }
 
-    /// What is first, taken off, where that is records. Loans go on.
+    /// Dequeues the first item if it has records. Does not end leases.
     pub fn pop_fetch(&mut self) -> Option<CompletedFetch> {
         match self.queue.items.front()? {
             QueueItem::CompletedFetch(_) => self
@@ -134,19 +133,19 @@ impl ConsumerState {
         }
     }
 
-    /// All events that come before records, taken off.
+    /// Dequeues all priority events.
     pub fn take_events(&mut self) -> Vec<Event> {
         let events = std::mem::take(&mut self.queue.events);
         events.into_iter().map(|e| self.on_event_delivered(e)).collect()
     }
 
-    /// The next of the events that come before all records, taken off. Loans go on.
+    /// Dequeues one priority event. Does not end leases.
     pub fn next_priority_event(&mut self) -> Option<Event> {
         let event = self.queue.events.pop_front()?;
         Some(self.on_event_delivered(event))
     }
 
-    /// The next event, taken off; the end of a partition is one when no record is before it.
+    /// Dequeues the next event, including an EOF or error with no records before it.
     pub fn next_event(&mut self) -> Option<Event> {
         if let Some(e) = self.next_priority_event() {
             return Some(e);
@@ -158,7 +157,7 @@ impl ConsumerState {
         }
     }
 
-    /// Gives up to `max` records of a load that was read, and puts the rest back.
+    /// Delivers up to `max` decoded records, and requeues the rest.
     pub fn deliver(
         &mut self,
         mut fetch: CompletedFetch,
@@ -183,8 +182,7 @@ impl ConsumerState {
         delivered
     }
 
-    /// Lends the first set of a load that was read, whole. None where there is none, or nothing of
-    /// this partition is given out any more.
+    /// Leases the first decoded set. None if there is none or the fetch is outdated.
     pub fn lease(&mut self, fetch: CompletedFetch, cfg: &ConsumerConfig) -> Option<Loan> {
         self.end_leases();
         if !self.is_deliverable(&fetch) {
@@ -201,7 +199,7 @@ impl ConsumerState {
         });
         Some(Loan::new(set, first))
     }
-    /// Lends sets of a load that was read beside what is lent already: at most `max` records.
+    /// Leases up to `max` decoded records, in addition to the current leases.
     pub fn lease_more(
         &mut self,
         mut fetch: CompletedFetch,
@@ -240,10 +238,10 @@ impl ConsumerState {
         batches
     }
 
-    /// Ends the loans: what was taken of them is given, the rest is queued.
+    /// Ends all leases. Taken records count as delivered, and the rest is requeued.
     pub fn end_leases(&mut self) {
         if self.leases.len() < 2 {
-            // Who reads record by record has one at a time.
+            // The fast path for record-by-record readers.
             if let Some(leased) = self.leases.pop() {
                 leased.end();
                 let (fetch, store) = self.settle_lease(leased);
@@ -252,18 +250,18 @@ impl ConsumerState {
             return;
         }
         let leased = std::mem::take(&mut self.leases);
-        // All are ended first, that none goes on behind a gap.
+        // End all leases first, so that a later one cannot advance past a gap.
         for l in &leased {
             l.end();
         }
         let left: Vec<_> = leased.into_iter().map(|l| self.settle_lease(l)).collect();
-        // Each is put before the others, so the last one first.
+        // In reverse, because each goes to the front.
         for (fetch, store) in left.into_iter().rev() {
             self.put_back(fetch, store, None::<(fn() -> i64, i64)>);
         }
     }
-    /// Notes what was taken of a loan that has ended. Gives what is left, and whether it counts as
-    /// done.
+    /// Accounts for the records taken from an ended lease. Returns the rest, and whether to store
+    /// the offset.
     fn settle_lease(&mut self, leased: LeasedFetch) -> (CompletedFetch, Option<Done>) {
         let LeasedFetch { mut fetch, first, more, auto_store, .. } = leased;
         let mut delivered = 0;
@@ -284,7 +282,7 @@ impl ConsumerState {
         (fetch, (auto_store && delivered > 0).then_some(Done::Given))
     }
 
-    /// Whether records of a loan were taken since this was asked last.
+    /// Whether borrowed records were taken since the last call.
     pub(super) fn leases_advanced(&mut self) -> bool {
         let mut moved = false;
         for l in &mut self.leases {
@@ -295,17 +293,16 @@ impl ConsumerState {
         moved
     }
 
-    /// Whether nothing waits for the application.
+    /// Whether no records or events are pending.
     pub fn idle(&self) -> bool {
         self.queue.is_empty() && self.leases.is_empty()
     }
 
-    /// Whether records of this load may be given out.
     fn is_deliverable(&self, fetch: &CompletedFetch) -> bool {
         self.cursors.get(&fetch.tp).is_some_and(|c| c.version == fetch.version && c.is_fetchable())
     }
 
-    /// Notes that the application has these records.
+    /// Advances the position past `records`.
     fn record_delivered(&mut self, tp: &TopicPartition, records: &RecordSet, done: Option<Done>) {
         self.delivered += records.len() as u64;
         let Some(c) = self.cursors.get_mut(tp) else { return };
@@ -319,8 +316,7 @@ impl ConsumerState {
         }
     }
 
-    /// Notes whether what was held back may go on, after something of this partition left the
-    /// queue.
+    /// Resumes fetching if the queue has drained enough.
     fn release_backpressure(&mut self, tp: &TopicPartition) {
         if self.queue.bytes < self.resumes_below {
             (self.resumes_below, self.capacity_freed) = (0, true);
@@ -330,8 +326,8 @@ impl ConsumerState {
         }
     }
 
-    /// Queues what is left of a load, before all others. `store`: the offset behind the last record
-    /// that was given of it is done with.
+    /// Requeues the rest of a fetch at the front. If it is exhausted, `store` applies to its end
+    /// offset.
     fn put_back(
         &mut self,
         mut fetch: CompletedFetch,
@@ -349,8 +345,7 @@ impl ConsumerState {
             }
             if fetch.corruption.is_none() {
                 let Some(c) = self.cursors.get_mut(&fetch.tp) else { return };
-                // Offsets without a record for the application (compacted, markers of transactions)
-                // are behind it, too.
+                // Also skip offsets without records: compacted ones and transaction markers.
                 if fetch.extent.offset_next >= c.position {
                     (c.position, c.leader_epoch) =
                         (fetch.extent.offset_next, fetch.extent.leader_epoch);
@@ -367,8 +362,8 @@ impl ConsumerState {
         self.release_backpressure(&tp);
     }
 
-    /// What follows this load's records is damaged: nothing of it is given, it is told once, and
-    /// asked for again after a pause.
+    /// Discards the partition's later data, reports the corruption once, and refetches after a
+    /// backoff.
     fn halt_on_corruption(
         &mut self,
         fetch: &CompletedFetch,
@@ -381,7 +376,7 @@ impl ConsumerState {
             c.rewind(version);
             debug_assert!(
                 matches!(c.fetch_position, FetchPosition::At(_)),
-                "it gave records of a place"
+                "a fetched partition has a position"
             );
             c.record_halt(
                 corruption.at,
@@ -405,7 +400,7 @@ impl ConsumerState {
     }
 }
 
-/// What the application gets of a thing that is no record.
+/// Converts an EOF or an error to an event.
 pub(crate) fn event_of(item: QueueItem) -> Option<Event> {
     match item {
         QueueItem::CompletedFetch(_) => None,

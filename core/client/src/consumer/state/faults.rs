@@ -1,28 +1,27 @@
-//! Faults that this machine, or what stood in its place, had once. They are planted again for the
-//! simulation, which must find each of them; in every build but that of the tests `has` is false
-//! and the code behind it goes.
+//! Deliberate bugs that the consumer simulation must detect. Outside tests, `has` is the constant
+//! false.
 
 use super::ConsumerState;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fault {
-    /// `unassign` drops what is stored.
+    /// `unassign` drops the stored offset.
     UnassignForgets,
-    /// Nobody waits for commits that were begun.
+    /// Pending commits are not awaited.
     CommitsNotAwaited,
-    /// What the application works on counts as done.
+    /// Offsets are stored before their records are processed.
     HeldIsDone,
-    /// A batch that was gathered is given out though its partition went.
+    /// Records are delivered after their partition is revoked.
     GivesWhatWent,
     /// A pause ends with the assignment.
     PauseForgotten,
-    /// Records of a former subscription still come.
+    /// Records of unsubscribed topics are delivered.
     FormerTopics,
-    /// An assignment of what is assigned goes on where it was.
+    /// Assigning a partition again keeps its position.
     AssignmentKeepsPlace,
-    /// A pause goes on behind what was fetched, not behind what was given.
+    /// `resume` continues after the fetched records instead of the delivered ones.
     PauseSkips,
-    /// What is queued counts as read.
+    /// Offsets are stored when records are queued.
     StoresWhatIsQueued,
 }
 

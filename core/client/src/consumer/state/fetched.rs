@@ -1,8 +1,7 @@
-//! What a fetch brought of one partition becomes something that waits for the application, or a
-//! reason to wait. Pure.
+//! Applies one partition's fetch response.
 //!
-//! What waiting does not cure (damaged records, a refusal) is told once for its place. It is asked
-//! for again all the same, ever more seldom: a repaired disk or another leader has it whole.
+//! A persistent error, such as corruption, is reported once per offset. The fetch is still retried
+//! with backoff, because a repair or a new leader may fix it.
 
 use super::ConsumerState;
 use super::faults::Fault;
@@ -13,43 +12,42 @@ use crate::consumer::records::{BatchExtent, Corruption, FetchedBatches};
 use crate::types::TopicPartition;
 use wellhead_base::{Code, Error};
 
-/// What a fetch brought of one partition.
+/// One partition of a fetch response.
 #[derive(Debug)]
 pub(crate) struct PartitionResponse {
     pub code: Code,
     pub high: i64,
     pub last_stable: i64,
     pub low: i64,
-    /// Who answered, and the leader epoch that it was asked with.
+    /// The responding broker, and the leader epoch of the request.
     pub node: i32,
     pub leader_epoch: i32,
-    /// A replica that is nearer to this reader; -1: none.
+    /// -1 if there is none.
     pub preferred_read_replica: i32,
     pub fetched: FetchedBatches,
 }
 
-/// What the driver is to do about an answer.
+/// The actions that a response requires of the fetcher.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct FetchActions {
     pub wake: bool,
     pub refresh_metadata: bool,
-    /// Another broker is to be asked.
+    /// The partition must be fetched from another broker.
     pub moved: bool,
 }
 
-/// An error of a place, which comes behind the records before it: its offset, and where to go on
-/// behind it.
+/// The failing offset, the offset to resume at, and the error.
 type PartitionError = (i64, Option<i64>, Error);
 
 impl ConsumerState {
-    /// The one that was asked has named another leader: that one is asked without a pause.
+    /// The response named a new leader, so retry without backoff.
     pub fn on_leader_hint(&mut self, tp: &TopicPartition) {
         if let Some(c) = self.cursors.get_mut(tp).filter(|c| c.halt.is_none()) {
             c.retry_at_ms = 0;
         }
     }
 
-    /// Takes one partition's share of a fetch that asked for `asked`.
+    /// Applies the response to a fetch at `fetch_offset`.
     pub fn fetched(
         &mut self,
         tp: &TopicPartition,
@@ -68,7 +66,7 @@ impl ConsumerState {
             return actions;
         };
         if answer.leader_epoch < c.validated_epoch {
-            // Of a leader that another one has followed, whose log may have other records there.
+            // From a deposed leader, whose log may have diverged.
             return actions;
         }
         if !answer.code.is_ok() && Self::fall_back_to_leader(c, answer.node, cfg, now_ms) {
@@ -90,7 +88,7 @@ impl ConsumerState {
             Code::NO_ERROR => {
                 (c.high, c.low, c.last_stable) = (answer.high, answer.low, answer.last_stable);
                 c.rejected_epoch = None;
-                // Whether damaged records are whole again shows when they are read.
+                // Only decoding shows whether corrupt records were repaired.
                 c.halt = c.halt.filter(|h| h.code == Code::BAD_MSG);
                 let fetched = answer.fetched;
                 match fetched.extent() {
@@ -144,7 +142,7 @@ impl ConsumerState {
     }
 }
 
-/// What is wrong with an answer that has nothing from `asked` on, unless it is simply empty.
+/// The error for a non-empty response without records at or after `fetch_offset`.
 fn no_progress_error(
     tp: &TopicPartition,
     fetch_offset: i64,
@@ -152,10 +150,10 @@ fn no_progress_error(
     fetched: &FetchedBatches,
 ) -> Option<PartitionError> {
     let error = match extent {
-        // Asking again at once would get the same answer.
+        // An immediate retry would get the same response.
         Some(extent) => {
             let reason = format!(
-                "{tp}: the broker gave records up to offset {} where {fetch_offset} was asked for",
+                "{tp}: the broker returned records up to offset {} for a fetch at {fetch_offset}",
                 extent.offset_next
             );
             Error::new(Code::BAD_MSG, reason)
@@ -163,7 +161,8 @@ fn no_progress_error(
         None if fetched.records.is_empty() => return None,
         None => {
             let reason = format!(
-                "{tp}: the batch at offset {fetch_offset} came cut off; raise fetch.message.max.bytes"
+                "{tp}: the batch at offset {fetch_offset} was truncated; raise \
+                 fetch.message.max.bytes"
             );
             Error::new(Code::MSG_SIZE_TOO_LARGE, reason)
         }
@@ -171,9 +170,8 @@ fn no_progress_error(
     Some((fetch_offset, None, error))
 }
 
-/// The partition's end, once for each time that it is reached. It is told with the last records: a
-/// fetch session leaves a partition out in which nothing changed, so the next answer may never
-/// mention it.
+/// The EOF offset, once each time it is reached. It is reported with the last records, because
+/// later incremental responses may omit the partition.
 fn newly_at_end(c: &mut Cursor, read_committed: bool) -> Option<i64> {
     let end = if read_committed && c.last_stable >= 0 { c.last_stable } else { c.high };
     match c.fetch_position {
@@ -185,7 +183,7 @@ fn newly_at_end(c: &mut Cursor, read_committed: bool) -> Option<i64> {
     }
 }
 
-/// Where a partition goes on whose log does not have `asked`.
+/// Applies `auto.offset.reset`.
 fn out_of_range(
     tp: &TopicPartition,
     fetch_offset: i64,
@@ -206,7 +204,7 @@ fn out_of_range(
     }
 }
 
-/// What the application hears of a broker's error. `passing`: new metadata may cure it.
+/// The error to report, unless it is transient.
 fn broker_error(
     tp: &TopicPartition,
     code: Code,
@@ -214,13 +212,13 @@ fn broker_error(
     transient: bool,
 ) -> Option<PartitionError> {
     if code == Code::INVALID_MSG {
-        // The broker found the damage itself.
+        // The broker detected the corruption.
         let d = Corruption::new(
             &tp.topic,
             tp.partition,
             fetch_offset,
             None,
-            "it is damaged on the broker",
+            "it is corrupt on the broker",
         );
         return Some((fetch_offset, None, d.error));
     }

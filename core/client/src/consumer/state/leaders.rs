@@ -1,10 +1,8 @@
-//! Which broker is asked for a partition: its leader, or a nearer replica that the leader named
-//! (KIP-392). And whether a new leader's log still has what was read of the one before (KIP-320).
-//! Pure.
+//! Fetching from followers (KIP-392) and log truncation detection (KIP-320).
 //!
-//! A position is proven once for each leader epoch, before anything is fetched from it. Where the
-//! log was cut below it, reading goes on at the first offset that is another record than was read,
-//! or as `auto.offset.reset` says where that is not to be decided without the program.
+//! A position is validated once per leader epoch, before fetching. If the log was truncated below
+//! it, consuming resumes at the divergence point. `auto.offset.reset` applies if that point is
+//! unknown or the policy is `error`.
 
 use super::ConsumerState;
 use crate::cluster::{MetadataCache, PartitionInfo};
@@ -15,26 +13,26 @@ use crate::types::{OFFSET_INVALID, TopicPartition};
 use std::collections::BTreeSet;
 use wellhead_base::{Code, Error};
 
-/// A nearer replica that could not serve is left alone for so many pauses after an error.
+/// A failed preferred replica is avoided for this many `fetch.error.backoff.ms` periods.
 const HIDE_RACK_BACKOFFS: i64 = 10;
 
-/// A position whose records a new leader may not have.
+/// A position to validate with a new leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PositionValidation {
     pub offset: i64,
-    /// Of the record before it.
+    /// The epoch of the record before `offset`.
     pub epoch: i32,
-    /// Of the leader that is to be asked.
+    /// The current leader's epoch.
     pub leader_epoch: i32,
 }
 
 impl Cursor {
-    /// Whether an error holds it back. A leader that is news since then is asked at once.
+    /// A newer leader epoch ends the backoff.
     pub(super) fn is_backing_off(&self, leader: PartitionInfo, now_ms: i64) -> bool {
         self.retry_at_ms > now_ms
             && self.rejected_epoch.is_none_or(|epoch| leader.leader_epoch <= epoch)
     }
-    /// Who is asked for its records.
+    /// The preferred replica, or else the leader.
     pub(super) fn fetch_node(
         &self,
         leader: PartitionInfo,
@@ -46,7 +44,7 @@ impl Cursor {
         });
         near.map_or(leader.leader, |n| n.node)
     }
-    /// What the leader must prove before it is asked for records from `offset` on.
+    /// The validation required before fetching at `offset`, if any.
     pub(super) fn needed_validation(
         &mut self,
         offset: i64,
@@ -59,7 +57,7 @@ impl Cursor {
         if epoch >= 0 && epoch < leader.leader_epoch {
             return Some(PositionValidation { offset, epoch, leader_epoch: leader.leader_epoch });
         }
-        // Nothing is known of what stands before it, or the leader itself has written that.
+        // The preceding record's epoch is unknown, or is this leader's.
         self.validated_epoch = leader.leader_epoch;
         None
     }
@@ -70,7 +68,7 @@ impl Cursor {
 }
 
 impl ConsumerState {
-    /// The brokers that are asked for something assigned.
+    /// The brokers that assigned partitions are fetched from.
     pub fn fetch_nodes(&self, cache: &MetadataCache, now_ms: i64) -> BTreeSet<i32> {
         let requested = self.cursors.iter().filter_map(|(tp, c)| {
             Some(c.fetch_node(cache.leader(&tp.topic, tp.partition)?, cache, now_ms))
@@ -78,7 +76,7 @@ impl ConsumerState {
         requested.filter(|node| *node >= 0).collect()
     }
 
-    /// What `node` must prove, as the leader that it is now.
+    /// The positions to validate with the leader `node`.
     pub fn pending_validations(
         &mut self,
         node: i32,
@@ -95,7 +93,7 @@ impl ConsumerState {
                 .partitions
                 .get(usize::try_from(tp.partition).ok()?)
                 .filter(|p| p.leader == node)?;
-            // One that was made anew under its name is another log altogether.
+            // A recreated topic has an unrelated log.
             let same = c.topic_id.is_zero() || topic.id.is_zero() || topic.id == c.topic_id;
             if !same || c.is_backing_off(*leader, now_ms) {
                 return None;
@@ -105,7 +103,6 @@ impl ConsumerState {
         self.cursors.iter_mut().filter_map(validation).collect()
     }
 
-    /// The leader could not be asked, or did not say.
     pub fn retry_validation(
         &mut self,
         tp: &TopicPartition,
@@ -120,7 +117,7 @@ impl ConsumerState {
             (c.retry_at_ms, c.rejected_epoch) = (retry_at_ms, Some(validation.leader_epoch));
         }
     }
-    /// The broker is too old to prove anything.
+    /// For brokers too old to validate positions.
     pub fn skip_validation(&mut self, tp: &TopicPartition, validation: PositionValidation) {
         if let Some(c) = self
             .cursors
@@ -131,8 +128,8 @@ impl ConsumerState {
         }
     }
 
-    /// The leader's word: the last epoch of its log up to the one of the doubt, and where that
-    /// ends; -1 where it knows none. Gives whether the application is to be woken.
+    /// Applies an OffsetForLeaderEpoch result: the leader's latest epoch up to the requested one
+    /// and its end offset, or -1. Returns whether to wake the application.
     pub fn complete_validation(
         &mut self,
         tp: &TopicPartition,
@@ -155,7 +152,7 @@ impl ConsumerState {
         }
         let divergence = known.then(|| c.epochs.divergence_offset(epoch, end));
         if divergence.is_some_and(|at| at >= c.next) {
-            // Of what is gone the application has nothing: the leader has other records there.
+            // Only undelivered records were truncated, so refetch silently.
             c.rewind(version);
             c.validated_epoch = validation.leader_epoch;
             self.purge_orphans();
@@ -165,12 +162,16 @@ impl ConsumerState {
         c.version = version;
         (c.eof_at, c.eof_delivered, c.halt) = (-1, -1, None);
         let gone = divergence.map_or_else(
-            || format!("{tp}: the leader's log has nothing of what was read before offset {read}"),
+            || {
+                format!(
+                    "{tp}: the leader's log has none of the records consumed before offset {read}"
+                )
+            },
             |at| {
                 let (last, count) = (read - 1, read - at);
                 format!(
-                    "{tp}: the log was cut when its leader changed: of what was read, up to \
-                     {count} records are gone, at the offsets {at} to {last}"
+                    "{tp}: the log was truncated by a leader change: up to {count} consumed \
+                     records were lost, at offsets {at} to {last}"
                 )
             },
         );
@@ -180,7 +181,7 @@ impl ConsumerState {
                 c.reset_to(FetchPosition::Unset);
                 c.record_halt(read, divergence, Code::LOG_TRUNCATION, 0, 0);
                 let past = divergence.map_or_else(String::new, |at| {
-                    format!("; a seek to {at} goes on where the logs part")
+                    format!("; seek to {at} to resume where the logs diverge")
                 });
                 let e = Error::new(
                     Code::LOG_TRUNCATION,
@@ -193,18 +194,18 @@ impl ConsumerState {
                 ));
             }
             (Some(at), _) => {
-                tracing::warn!("{gone}; reading goes on at {at}");
+                tracing::warn!("{gone}; resuming at {at}");
                 epochs.truncate(at);
                 c.reset_to(FetchPosition::At(at));
                 (c.epochs, c.validated_epoch) = (epochs, validation.leader_epoch);
                 c.position = c.position.min(at);
-                // Whoever takes over must not begin behind what is there.
+                // The next owner must not start past the divergence point.
                 if let Some(stored) = c.stored.as_mut().filter(|s| s.0 > at) {
                     (stored.0, stored.1) = (at, c.epochs.epoch_before(at));
                 }
             }
             (None, reset) => {
-                tracing::warn!("{gone}; reading goes on as auto.offset.reset says");
+                tracing::warn!("{gone}; applying auto.offset.reset");
                 c.reset_to(FetchPosition::Lookup(if reset == OffsetReset::Earliest {
                     OffsetLookup::Earliest
                 } else {
@@ -222,7 +223,6 @@ impl ConsumerState {
         wake
     }
 
-    /// The leader named a nearer replica.
     pub(super) fn use_preferred_replica(
         c: &mut Cursor,
         node: i32,
@@ -234,8 +234,7 @@ impl ConsumerState {
             until_ms: now_ms.saturating_add(cfg.preferred_replica_ttl_ms),
         });
     }
-    /// What a nearer replica cannot serve is asked of the leader, who names none for a while. False
-    /// when it was the leader that was asked.
+    /// Stops using `node` as the preferred replica for a while. Returns false if it was not that.
     pub(super) fn fall_back_to_leader(
         c: &mut Cursor,
         node: i32,
@@ -248,8 +247,8 @@ impl ConsumerState {
         }
         was_near
     }
-    /// This broker does not answer: what is read from it as the nearer one is asked of the leaders.
-    /// Gives whether there was any.
+    /// Falls back to the leader wherever `node` is the preferred replica. Returns whether any
+    /// partition changed.
     pub fn on_unreachable(&mut self, node: i32, cfg: &ConsumerConfig, now_ms: i64) -> bool {
         let mut any = false;
         for c in self.cursors.values_mut() {
@@ -257,7 +256,7 @@ impl ConsumerState {
         }
         any
     }
-    /// Whether a request for these is to hide where this reader is.
+    /// Whether a fetch for these partitions must omit `client.rack`.
     pub fn hides_rack<'a>(
         &self,
         mut partitions: impl Iterator<Item = &'a TopicPartition>,

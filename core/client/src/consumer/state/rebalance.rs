@@ -1,11 +1,9 @@
-//! How partitions come from the group and go back to it: who is asked, and what is finished first.
-//! Pure: the driver asks for the next step and takes it.
+//! Assignment and revocation during a rebalance.
 //!
-//! Order of a farewell: nothing more is fetched or given out; the application is told and answers;
-//! what is stored is committed; every commit that was begun has its outcome; the partitions are
-//! forgotten. It is gone through before each join, also when the group takes nothing: the
-//! application may have given something back by itself. An assignment that is lost belongs to
-//! others already: nothing is committed of it.
+//! A revocation stops fetching and delivery, waits for the application, waits for pending commits,
+//! commits the stored offsets, and removes the partitions. It runs before every join, even with no
+//! partitions, because the application may have unassigned some. A lost assignment is never
+//! committed.
 
 use super::ConsumerState;
 use super::commits::{UnassignedOffset, offset_of};
@@ -14,14 +12,14 @@ use crate::config::ConsumerConfig;
 use crate::consumer::Event;
 use crate::types::{OFFSET_INVALID, TopicPartition, TopicPartitionOffset};
 
-/// How long commits that were begun, and the last one, may keep partitions from others.
+/// How long pending and final commits may delay a revocation.
 pub(crate) const COMMITS_MS: i64 = 5_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
-    /// The application has been told.
+    /// Waiting for the application to handle the `Revoke` event.
     Notified,
-    /// Waits until so many commits have their outcome.
+    /// Waiting until this many commits have completed.
     Commits(u64),
     Last(u64),
 }
@@ -31,22 +29,22 @@ pub(super) struct Revocation {
     partitions: Vec<TopicPartition>,
     lost: bool,
     stage: Stage,
-    /// When the stage is over whatever happens.
+    /// The deadline of the stage.
     until_ms: i64,
 }
 
-/// What comes next until partitions are gone.
+/// The next step of a revocation.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum RevocationStep {
-    /// Look again when the state changed, or in a while.
+    /// Check again after a state change or a timeout.
     Wait,
-    /// This is committed before anything else.
+    /// Commit these offsets first.
     Commit(Vec<TopicPartitionOffset>),
     Done,
 }
 
 impl ConsumerState {
-    /// The group wants these back, or (`lost`) has given them to others.
+    /// Starts revoking partitions. `lost` means that they are already reassigned.
     pub fn begin_revocation(
         &mut self,
         partitions: Vec<TopicPartition>,
@@ -55,7 +53,7 @@ impl ConsumerState {
         cfg: &ConsumerConfig,
     ) {
         self.withdraw();
-        // What the application did not get yet is the next owner's.
+        // Undelivered records are left to the next owner.
         if !self.has(Fault::GivesWhatWent) {
             self.update_fetchable(&partitions, |_, c| c.revoking = true);
         }
@@ -72,18 +70,18 @@ impl ConsumerState {
         self.revocation = Some(Revocation { partitions, lost, stage: Stage::Notified, until_ms });
     }
 
-    /// What the application was given and has not answered by now is others' from here on.
+    /// Cancels an `Assign` event that the application has not applied.
     fn withdraw(&mut self) {
         let offered = std::mem::take(&mut self.offered);
         let events = self.queue.events.len();
         self.queue.events.retain(|e| !matches!(e, Event::Assign(_)));
         if self.queue.events.len() == events && !offered.is_empty() {
-            // It was told, and may still answer.
+            // The event was delivered, so a late `assign` may follow.
             self.withdrawn = offered;
         }
     }
 
-    /// The session ended before the partitions were given back.
+    /// The session expired during the revocation.
     pub fn lost_meanwhile(&mut self) {
         if let Some(l) = self.revocation.as_mut().filter(|l| !l.lost) {
             l.lost = true;
@@ -91,7 +89,7 @@ impl ConsumerState {
         }
     }
 
-    /// What the driver does next.
+    /// Advances the revocation.
     pub fn next_step(&mut self, now_ms: i64, cfg: &ConsumerConfig) -> RevocationStep {
         let Some(mut l) = self.revocation.take() else { return RevocationStep::Done };
         if l.stage == Stage::Notified {
@@ -131,7 +129,7 @@ impl ConsumerState {
                         c.final_commit_sent = true;
                     }
                 }
-                // With those that the application began meanwhile.
+                // Includes commits that the application started meanwhile.
                 l.stage = Stage::Last(self.begun());
                 self.revocation = Some(l);
                 return RevocationStep::Commit(last);
@@ -141,13 +139,13 @@ impl ConsumerState {
         RevocationStep::Done
     }
 
-    /// The group gives these. Whether the application is asked; else they are assigned.
+    /// Queues an `Assign` event and returns true, or assigns directly if such events are disabled.
     pub fn offer(&mut self, partitions: &[TopicPartition], incremental: bool) -> bool {
         if self.subscription.topics.is_empty() {
-            // What it has assigned by itself since it unsubscribed stays.
+            // Keep a manual assignment made after unsubscribing.
             return false;
         }
-        // The application may have subscribed to others meanwhile; then the group shares anew.
+        // The subscription may have changed; another rebalance then follows.
         let subscribed = self.subscribed_among(partitions.iter());
         let mut offers: Vec<_> = partitions
             .iter()
@@ -160,21 +158,21 @@ impl ConsumerState {
             self.queue.events.push_back(Event::Assign(offers));
             return true;
         }
-        // Nobody was told, so nobody answers late.
+        // Without an event there can be no late `assign`.
         self.withdrawn.clear();
         if incremental {
             offers.retain(|o| !self.cursors.contains_key(&o.tp()));
-            self.add(&offers).expect("those that are there were left out");
+            self.add(&offers).expect("assigned partitions were filtered out");
         } else {
             self.assign(&offers);
         }
         false
     }
 
-    /// The application has changed its assignment, which answers a rebalance. What is to be
-    /// committed of partitions that went.
+    /// Called when the application changes its assignment. Returns the offsets to commit for
+    /// unassigned partitions.
     pub fn acknowledge_rebalance(&mut self) -> Vec<TopicPartitionOffset> {
-        // What it has not heard of yet it cannot have answered: this was about a former one.
+        // If an event is still queued, this call responds to an earlier one.
         if !self.queue.events.iter().any(|e| matches!(e, Event::Assign(_) | Event::Revoke { .. })) {
             self.rebalance_pending = false;
             self.offered.clear();
@@ -185,15 +183,14 @@ impl ConsumerState {
         self.unassigned.iter_mut().filter_map(new).collect()
     }
 
-    /// Whether the application has still to answer a rebalance: at most as long as it may go
-    /// without polling.
+    /// Whether a rebalance still waits for the application, up to `max.poll.interval.ms`.
     pub fn awaits_application(&mut self, until_ms: i64, now_ms: i64, cfg: &ConsumerConfig) -> bool {
         self.rebalance_pending &=
             !self.closed && now_ms < until_ms && !self.overdue(now_ms, cfg.max_poll_interval_ms);
         self.rebalance_pending
     }
 
-    /// Events for the application, which has answered what it was told before.
+    /// A new rebalance event implies that the application has handled the previous one.
     pub fn on_event_delivered(&mut self, event: Event) -> Event {
         if let Event::Assign(offers) = &event {
             for o in offers {
@@ -206,12 +203,12 @@ impl ConsumerState {
         event
     }
 
-    /// A program that has unsubscribed assigned it by itself, while the group was taking it.
+    /// Whether the application unsubscribed and assigned `p` manually during its revocation.
     fn assigned_since(&self, p: &TopicPartition) -> bool {
         self.subscription.topics.is_empty() && self.cursors.get(p).is_some_and(|c| !c.revoking)
     }
 
-    /// These are others' now. `lost`: and nothing is committed any more of what this member had.
+    /// Removes revoked partitions. `lost` also discards all pending offsets.
     fn forget(&mut self, partitions: &[TopicPartition], lost: bool) {
         self.end_leases();
         for p in partitions {

@@ -1,12 +1,10 @@
-//! The seeded simulation of consumers in a group: members that come, go, stall, pause, seek and
-//! commit in every way, end in order or by a kill, and fail between two calls. Each is the real
-//! machine with a small driver (`member`) and a `program` that behaves like people's; the group and
-//! its log are a model (`broker`) that knows what each program has seen.
+//! A seeded simulation of a consumer group, whose members join, leave, stall, pause, seek, commit
+//! and crash. Each runs the real state machine with a small driver (`member`) and an `application`;
+//! `broker` models the group and its log.
 //!
-//! What must hold: nothing is committed that no program has done; nothing done is lost by an
-//! orderly end; a paused partition, a former topic and a partition that went give nothing; records
-//! come in order and without a gap; in the end everything is read. The faults of before are planted
-//! again (`Fault`), and each must be found.
+//! It checks that only processed records are committed; a graceful shutdown loses no progress;
+//! paused, unsubscribed and revoked partitions deliver nothing; records arrive in order without
+//! gaps; and all are eventually consumed. Each injected `Fault` must be detected.
 
 mod application;
 mod broker;

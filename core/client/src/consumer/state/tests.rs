@@ -1,4 +1,4 @@
-//! The consumer's state, driven by hand: what it gives, lends and takes back, and what it stores.
+//! Unit tests of the consumer state machine: delivery, leases and stored offsets.
 
 use super::fetched::FetchActions;
 use super::*;

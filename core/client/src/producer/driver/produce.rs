@@ -1,4 +1,4 @@
-//! Batches as a Produce request in the version that a broker speaks, and its answer by accumulator.
+//! Encodes Produce requests, and maps their responses to accumulators.
 
 use crate::cluster::BrokerConnection;
 use crate::producer::sender::{PartitionResponse, Sender};
@@ -15,14 +15,14 @@ use wellhead_wire::views::ProduceRequestWriter;
 /// The first version of Produce whose brokers know zstd (KIP-110).
 const ZSTD_SINCE: i16 = 7;
 
-/// How an answer names a topic.
+/// How a response identifies a topic.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(super) enum TopicKey {
     Name(Arc<str>),
     Id(TopicId),
 }
 
-/// Which accumulator each partition of a request is.
+/// The accumulator index of each partition in a request.
 type AccumulatorIndexes = HashMap<(TopicKey, i32), usize>;
 /// An accumulator, its partition, and its batch.
 type PartitionBatch = (usize, i32, Bytes);
@@ -30,11 +30,11 @@ type PartitionBatch = (usize, i32, Bytes);
 #[derive(Default)]
 pub(super) struct ProduceOutcome {
     pub responses: HashMap<usize, PartitionResponse>,
-    /// Of accumulators whose leader the broker knows better: leader and epoch.
+    /// Leader hints (KIP-951): accumulator index, leader and epoch.
     pub leaders: Vec<(usize, i32, i32)>,
 }
 
-/// The request's version and frame, and what `decode` needs to read its answer.
+/// Returns the request's version, its frame, and the indexes for `decode`.
 pub(super) fn encode(
     core: &ProducerCore,
     sender: &Sender,
@@ -82,7 +82,7 @@ pub(super) fn encode(
     Ok((version, w.finish(), indexes))
 }
 
-/// Brokers before Kafka 2.1 do not know zstd: what is compressed with it goes to them as lz4.
+/// Recompresses zstd as lz4 for brokers before Kafka 2.1.
 fn without_zstd(bytes: Bytes) -> Result<Bytes> {
     let unreadable = |e: BatchError| {
         Error::new(
@@ -94,7 +94,7 @@ fn without_zstd(bytes: Bytes) -> Result<Bytes> {
     if batch.codec() != Codec::Zstd {
         return Ok(bytes);
     }
-    // It was made here, where no batch becomes larger.
+    // This producer built the batch, so its size is already bounded.
     batch
         .rewritten(Codec::Lz4, wellhead_record::LEVEL_DEFAULT, i32::MAX as usize)
         .map(Bytes::from)

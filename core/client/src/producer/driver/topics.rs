@@ -1,5 +1,5 @@
-//! The driver's care of topics: when their metadata is asked for, what the sender hears of it, and
-//! the records that wait for a topic that is not known.
+//! The producer's topic metadata: refreshes, leader updates, and timeouts of records for unknown
+//! topics.
 
 use super::{Completion, Driver};
 use crate::producer::accumulator::{Accumulator, BatchQueue};
@@ -12,8 +12,7 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result, TopicId};
 
-/// How often a producer that has no address looks for its topics, for whom nothing changes any
-/// more.
+/// The refresh interval without bootstrap.servers, when no refresh can succeed.
 const WITHOUT_ADDRESS_US: i64 = 3_600_000_000;
 /// Topics in one metadata request.
 const METADATA_TOPICS_MAX: usize = 1000;
@@ -23,22 +22,22 @@ pub(super) struct TrackedTopic {
     /// Zero where the broker has none.
     id: TopicId,
     accumulators: Vec<Arc<Accumulator>>,
-    /// How many of them are in use: a topic that was made anew may have fewer partitions.
+    /// The accumulators in use. A recreated topic may have fewer partitions.
     partitions: usize,
-    /// Since when a topic that was known is not there.
+    /// When a previously known topic disappeared.
     gone_since_us: Option<i64>,
-    /// It was given up, and has not been there since.
+    /// The propagation timeout has expired, and the topic has not appeared since.
     known_missing: bool,
 }
 
 impl Driver {
-    /// A record was sent to a topic that nobody asks about.
+    /// Starts fetching metadata for a topic.
     pub(super) fn track(&mut self, topic: Arc<Topic>, now: i64) {
         let name = topic.name.clone();
         self.unknown.insert(name.clone());
         self.stale.insert(name.clone());
         self.metadata_not_before_us = self.metadata_not_before_us.min(now);
-        // One that was deleted keeps its accumulators, which its next records go to.
+        // A deleted topic reuses its accumulators.
         let tracked = || TrackedTopic {
             topic,
             id: TopicId::ZERO,
@@ -50,7 +49,7 @@ impl Driver {
         self.topics.entry(name).or_insert_with(tracked);
     }
 
-    /// When the first record was sent of those without a report.
+    /// The send time of the oldest record without a report.
     pub(super) fn oldest_us(&self) -> Option<i64> {
         let waiting = self.unknown.iter().filter_map(|name| {
             match &*self.topics.get(name)?.topic.state.read() {
@@ -88,7 +87,7 @@ impl Driver {
         }
     }
 
-    /// Asks about topics when it is time; gives when that is next.
+    /// Expires waiting records and starts due refreshes. Returns the next deadline.
     pub(super) fn poll_metadata(&mut self, now: i64) -> Option<i64> {
         let mut next: Option<i64> = None;
         let mut later = |at: i64| next = Some(next.map_or(at, |n| n.min(at)));
@@ -155,7 +154,7 @@ impl Driver {
         if let Err(e) = outcome {
             self.metadata_failures += 1;
             if self.metadata_failures == 1 {
-                tracing::warn!(error = %e, "cannot reach the cluster; trying on");
+                tracing::warn!(error = %e, "cannot reach the cluster; retrying");
             }
             self.stale.extend(requested.iter().cloned());
             return;
@@ -166,7 +165,7 @@ impl Driver {
         }
     }
 
-    /// Takes what the cache knows of a topic into the sender and the topic itself.
+    /// Applies a topic's cached metadata to the sender and the accumulators.
     pub(super) fn apply_metadata(&mut self, name: &Arc<str>, now: i64) {
         let Some(info) = self.core.cluster.topic(name) else { return };
         let Some(tracked) = self.topics.get_mut(name) else { return };
@@ -175,7 +174,7 @@ impl Driver {
             return;
         }
         (tracked.gone_since_us, tracked.known_missing) = (None, false);
-        // Made anew: its partitions know nothing of this producer.
+        // A recreated topic has no state for this producer.
         if !info.id.is_zero() && std::mem::replace(&mut tracked.id, info.id) != info.id {
             tracked.accumulators.iter().for_each(|acc| self.sender.on_new_log(acc.index));
         }
@@ -214,7 +213,7 @@ impl Driver {
         }
     }
 
-    /// A topic that is not there: perhaps it is being made; after a while its records fail.
+    /// Handles a missing topic. Its records fail after the propagation timeout.
     fn without_partitions(&mut self, name: &Arc<str>, code: Code, now: i64) {
         let Some(tracked) = self.topics.get_mut(name) else { return };
         let propagation_us =
@@ -224,7 +223,7 @@ impl Driver {
             if transient && now - since < propagation_us {
                 None
             } else if code == Code::UNKNOWN_TOPIC_OR_PART || transient {
-                // The broker's own word: programs compare with it.
+                // Use the broker's code, which applications check for.
                 Some(Error::new(
                     Code::UNKNOWN_TOPIC_OR_PART,
                     format!("topic \"{name}\" does not exist"),
@@ -257,8 +256,7 @@ impl Driver {
         }
         self.report_failed(name, lost, now);
         if given_up {
-            // The next record for it asks again: under the lock above its sender sees that nobody
-            // does.
+            // The topic was marked dormant under its lock, so the next record restarts tracking.
             self.unknown.remove(name);
         } else {
             self.stale.insert(name.clone());
@@ -266,8 +264,7 @@ impl Driver {
     }
 }
 
-/// How long a topic that is not there is taken for one that is being made. One that was given up
-/// is missing until it shows itself: who goes on sending to it hears that soon, each time.
+/// How long to wait for a missing topic. After the first timeout, later records fail quickly.
 fn propagation_timeout_us(propagation_us: i64, given_up: bool) -> i64 {
     const AGAIN_US: i64 = 1_000_000;
     if given_up { propagation_us.min(AGAIN_US) } else { propagation_us }

@@ -1,11 +1,11 @@
-//! Batches that end without an answer: their time is over, or they are given up. Pure.
+//! Fails batches on a delivery timeout, purge or fatal error.
 
 use super::{Effect, Sender, report};
 use crate::producer::Persisted;
 use wellhead_base::{Code, Error};
 
 impl Sender {
-    /// Fails what waited too long and is not in flight.
+    /// Fails expired batches that are not in flight.
     pub(super) fn expire(&mut self, now_us: i64, out: &mut Vec<Effect>, next: &mut Option<i64>) {
         if self.cfg.message_timeout_ms == 0 {
             return;
@@ -54,7 +54,7 @@ impl Sender {
             self.fail_partition(now_us, index, error, out);
         }
     }
-    /// Fails what is not in flight of one partition.
+    /// Fails one partition's batches that are not in flight.
     pub fn fail_partition(
         &mut self,
         now_us: i64,
@@ -71,13 +71,13 @@ impl Sender {
         }
         p.publish_progress();
     }
-    /// Reports what is in flight as failed; the answers will find nobody.
+    /// Fails in-flight batches. Their responses will be ignored.
     pub fn fail_in_flight(&mut self, now_us: i64, error: &Error, out: &mut Vec<Effect>) {
         self.quiet = None;
         for p in &mut self.partitions {
             for at in 0..p.in_flight.len() {
                 if let Some(batch) = p.in_flight[at].batch.take() {
-                    // Its number may or may not be taken: those after it begin anew.
+                    // Its sequence may or may not be used, so later batches need a new producer id.
                     p.renew |= self.idempotent;
                     out.push(report(
                         &p.acc,
@@ -88,7 +88,7 @@ impl Sender {
                     p.release_reports(out);
                 }
             }
-            // Those whose answer already came will get no other.
+            // Batches marked for retry already have their response.
             p.in_flight.retain(|f| !f.retry);
             p.publish_progress();
         }

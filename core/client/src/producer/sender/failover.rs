@@ -1,10 +1,9 @@
-//! A broker that was stopped, or whose cable is cut, ends no connection and says nothing: what was
-//! sent to it stays open until `request.timeout.ms`, while another broker may lead its partitions
-//! long since. Pure.
+//! Failover from an unresponsive leader.
 //!
-//! After a silence others are asked who leads. Only where they name a newer leader is the old one
-//! not waited for any more; its batches count as those of a lost connection then, and go to the new
-//! one. Who is merely slow keeps its partitions, and is waited for as long as before.
+//! A frozen or partitioned broker keeps its connections open, so requests would wait for
+//! `request.timeout.ms`. The sender instead refreshes metadata from other brokers. Only if they
+//! report a newer leader are the batches retried there, as after a lost connection. A merely slow
+//! leader gets the full timeout.
 
 use super::{Effect, PartitionResponse, Sender, Sink};
 use crate::cluster::UNRESPONSIVE_AFTER;
@@ -14,7 +13,7 @@ use wellhead_base::Code;
 const UNRESPONSIVE_AFTER_US: i64 = UNRESPONSIVE_AFTER.as_micros() as i64;
 
 impl Sink {
-    /// When its silence is due to be minded; None while it owes no answer.
+    /// When the next failover check is due. None if nothing is pending.
     fn unresponsive_at(&self) -> Option<i64> {
         let connecting = self.connecting.then_some(self.connecting_since_us);
         let oldest = self.requests.values().map(|r| r.sent_us).chain(connecting).min()?;
@@ -23,13 +22,12 @@ impl Sink {
 }
 
 impl Sender {
-    /// When to look for silence again: there are requests without an answer, or a connection is
-    /// being made.
+    /// The earliest check over all pending requests and connection attempts.
     pub(super) fn next_failover_check(&self) -> Option<i64> {
         self.sinks.values().filter_map(Sink::unresponsive_at).min()
     }
 
-    /// Asks for news of the leaders that keep silent, and leaves those that others have followed.
+    /// Refreshes metadata for unresponsive leaders, and fails over from those that were replaced.
     pub(super) fn check_failover(&mut self, now_us: i64, out: &mut Vec<Effect>) {
         let late = |sent_us: i64| sent_us + UNRESPONSIVE_AFTER_US <= now_us;
         for (node, sink) in &mut self.sinks {
@@ -63,19 +61,18 @@ impl Sender {
         }
     }
 
-    /// What is under way of this partition has no answer, and is sent to the new leader.
+    /// Retries a partition's in-flight batches on its new leader.
     fn fail_over(&mut self, now_us: i64, i: usize, out: &mut Vec<Effect>) {
         let p = &self.partitions[i];
         tracing::info!(
             topic = %p.acc.topic, partition = p.acc.partition, silent = p.in_flight_node,
             leader = p.leader, batches = p.in_flight.len(),
-            "another broker leads the partition, and the one before does not answer: its batches \
-             are sent again"
+            "the previous leader is unresponsive: retrying its batches on the new leader"
         );
         let open: Vec<u64> = p.in_flight.iter().filter(|f| !f.retry).map(|f| f.request).collect();
         for request in open {
             let message =
-                Some("the broker did not answer, and another one leads the partition".into());
+                Some("the broker did not respond, and the partition has a new leader".into());
             let response = PartitionResponse {
                 code: Code::NETWORK_EXCEPTION,
                 message,
@@ -84,7 +81,7 @@ impl Sender {
             };
             self.on_response(now_us, i, request, response, out);
         }
-        // It is known where to.
+        // The new leader is known, so skip the backoff.
         self.partitions[i].not_before_us = 0;
     }
 }

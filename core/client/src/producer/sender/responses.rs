@@ -1,5 +1,4 @@
-//! What an answer means for a batch: it is written, cut, sent again, numbered anew, or refused.
-//! Pure.
+//! Handles Produce responses: a batch is acknowledged, split, retried, resequenced or failed.
 
 use super::{Effect, InFlight, Partition, PartitionResponse, Request, RequestMax, Sender};
 use crate::producer::Persisted;
@@ -7,13 +6,13 @@ use crate::producer::accumulator::ProducerBatch;
 use std::collections::HashMap;
 use wellhead_base::{Code, Error};
 
-/// A request that has fewer bytes than this and breaks its connection is not suspected of its size.
+/// A smaller request is assumed not to exceed the broker's size limit.
 const SUSPECT_BYTES: usize = 64 * 1024;
-/// New producer ids for one batch before its error is believed.
+/// How many new producer ids a batch may try before it fails.
 const RENEWALS_MAX: u32 = 3;
 
 impl Sender {
-    /// The answers to a request; a partition that is missing is taken for one without an answer.
+    /// Applies a response. A missing partition counts as a network error.
     pub fn on_responses(
         &mut self,
         now_us: i64,
@@ -25,7 +24,7 @@ impl Sender {
         for i in self.end_request(node, request).partitions {
             let response = answers.remove(&i).unwrap_or(PartitionResponse {
                 code: Code::NETWORK_EXCEPTION,
-                message: Some("the answer lacks this partition".into()),
+                message: Some("the partition is missing from the broker's response".into()),
                 base_offset: -1,
                 log_append_time_ms: -1,
             });
@@ -33,7 +32,7 @@ impl Sender {
         }
         out
     }
-    /// The request ended without an answer; whether it was served is not known.
+    /// The request got no response, and may or may not have been processed.
     pub fn on_request_failed(
         &mut self,
         now_us: i64,
@@ -42,7 +41,7 @@ impl Sender {
         error: &Error,
     ) -> Vec<Effect> {
         let mut out = Vec::new();
-        // Only the codes that leave doubt do: whatever ended it, the request was on its way.
+        // The request was sent, so any failure is ambiguous.
         let code = if is_ambiguous(error.code) { error.code } else { Code::TRANSPORT };
         let ended = self.end_request(node, request);
         let request_max = &mut self.sinks.entry(node).or_default().request_max;
@@ -67,11 +66,10 @@ impl Sender {
             let f = self.partitions[i].in_flight.iter_mut().find(|f| f.request == request);
             let response = match (too_large, f.and_then(|f| f.batch.as_mut())) {
                 (Some(max), Some(batch)) if batch.size() > max => {
-                    // The broker has read no attempt of it.
+                    // The broker cannot have read any attempt.
                     batch.ambiguous = false;
-                    let reason = format!(
-                        "the broker reads no request larger than its socket.request.max.bytes={max}"
-                    );
+                    let reason =
+                        format!("the request exceeds the broker's socket.request.max.bytes={max}");
                     response(Code::MSG_SIZE_TOO_LARGE, reason)
                 }
                 _ => response(code, error.message().to_owned()),
@@ -104,7 +102,7 @@ impl Sender {
             return;
         };
         let bytes = batch.size();
-        // What it may be cut into, if it is to be cut.
+        // Split a batch that was rejected as too large.
         let parts = match limit_of_size(code) {
             Some(_) if batch.records() > 1 => {
                 let bytes_max = p.acc.queue.lock().bytes_max();
@@ -128,7 +126,7 @@ impl Sender {
             p.acc.queue.lock().bound(bytes_max);
             p.replace_in_flight(at, parts);
         } else if sequence_lost && earlier_open {
-            // It follows one that has to be sent again.
+            // An earlier batch must be retried first.
             p.in_flight[at].retry = true;
         } else if sequence_lost
             && !batch.part_of_ambiguous
@@ -139,7 +137,7 @@ impl Sender {
                 topic = %p.acc.topic,
                 partition = p.acc.partition,
                 %code,
-                "beginning anew under another producer id"
+                "restarting the sequence with a new producer id"
             );
             batch.renewals += 1;
             batch.ambiguous = false;
@@ -150,8 +148,8 @@ impl Sender {
             && batch.attempts <= self.cfg.retries
         {
             batch.ambiguous |= is_ambiguous(code);
-            // What else was under way fails for the same reason, and who refuses it is perhaps
-            // known to have been replaced.
+            // Back off only once per group of in-flight batches, and not if a newer leader is
+            // known.
             let already_handled = p.in_flight.iter().any(|f| f.retry)
                 || p.in_flight[at].leader_epoch < p.leader_epoch;
             p.in_flight[at].retry = true;
@@ -177,8 +175,8 @@ impl Sender {
         self.settle(i);
     }
 
-    /// Once all answers of a stalled partition are in, what is to be sent again goes to the front,
-    /// in its old order.
+    /// Once all in-flight batches of a stalled partition have completed, requeues the retries in
+    /// order.
     fn settle(&mut self, i: usize) {
         let p = &mut self.partitions[i];
         if p.stalled() && p.in_flight.iter().all(|f| f.retry || f.batch.is_none()) {
@@ -194,9 +192,12 @@ impl Sender {
 
 impl Partition {
     fn take_in_flight(&mut self, at: usize) -> ProducerBatch {
-        self.in_flight.remove(at).and_then(|f| f.batch).expect("it was there a moment ago")
+        self.in_flight
+            .remove(at)
+            .and_then(|f| f.batch)
+            .expect("the caller found this batch in flight")
     }
-    /// The parts of a batch take its place, to be sent again.
+    /// Replaces a split batch with its parts, marked for retry.
     fn replace_in_flight(&mut self, at: usize, parts: Vec<ProducerBatch>) {
         let InFlight { request, sent_us, leader_epoch, .. } = self.in_flight[at];
         self.in_flight.remove(at);
@@ -209,7 +210,7 @@ impl Partition {
     }
 }
 
-/// What the program is told of a batch of so many bytes that was refused for good.
+/// The error for a permanently rejected batch.
 fn delivery_error(response: &PartitionResponse, topic: &str, bytes: usize) -> Error {
     let code = response.code;
     match (limit_of_size(code), response.message.as_deref().filter(|m| !m.is_empty())) {
@@ -226,7 +227,7 @@ fn delivery_error(response: &PartitionResponse, topic: &str, bytes: usize) -> Er
     }
 }
 
-/// The limit of the topic that a batch was refused by as a whole; its records may fit one by one.
+/// The topic property that the batch exceeded. Its records may fit individually.
 fn limit_of_size(code: Code) -> Option<&'static str> {
     match code {
         Code::MSG_SIZE_TOO_LARGE => Some("max.message.bytes"),
@@ -235,7 +236,7 @@ fn limit_of_size(code: Code) -> Option<&'static str> {
     }
 }
 
-/// Nothing certain is known of what such a request did.
+/// Whether the batch may have been written despite this error.
 fn is_ambiguous(code: Code) -> bool {
     matches!(
         code,

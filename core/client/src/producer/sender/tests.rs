@@ -1,5 +1,4 @@
-//! The sender by script: batches in, errors injected, the order and the numbers of what goes out.
-//! No runtime.
+//! Unit tests of the sender's ordering and sequence numbers under injected errors.
 
 use super::*;
 use crate::config::Config;

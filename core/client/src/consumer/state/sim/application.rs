@@ -1,5 +1,4 @@
-//! What people's programs do with a consumer: they read, work, commit in their way, change their
-//! mind, fail and end.
+//! A simulated application that polls, processes, commits, resubscribes, fails and shuts down.
 
 use super::member::{Commits, Member, OnRevoke, Outcome, Reads};
 use super::{Broker, Dice, partitions};

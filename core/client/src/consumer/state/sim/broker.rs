@@ -1,4 +1,4 @@
-//! The model of a group and its log. It knows which records some program is done with.
+//! A model of the group coordinator and the log. It tracks which records were processed.
 
 use super::{Dice, partitions};
 use crate::cluster::{MetadataCache, PartitionInfo, TopicInfo};

@@ -1,5 +1,4 @@
-//! One consumer: the real machine, and a driver that does for it what the tasks do. `program` is
-//! what stands on top.
+//! A simulated consumer: the real state machine, with a driver in place of its tasks.
 
 use super::{Broker, Dice, Fault};
 use crate::config::{Config, ConsumerConfig};

@@ -1,4 +1,4 @@
-//! Whom the consumer asks, and what a new leader must prove first.
+//! Tests of replica selection and position validation.
 
 use super::*;
 use crate::consumer::state::PositionValidation;
