@@ -12,7 +12,7 @@ pub trait Clock: Send + Sync + Debug {
     fn wall_ms(&self) -> i64;
     /// Monotonic milliseconds, for timeouts, deadlines and sessions.
     fn mono_ms(&self) -> i64;
-    /// As `mono_ms`, in microseconds.
+    /// Like `mono_ms`, in microseconds.
     fn mono_us(&self) -> i64 {
         self.mono_ms() * 1000
     }

@@ -13,12 +13,12 @@ pub struct Error {
     message: Option<String>,
     /// The client or broker that reported the error is unusable and must be closed.
     pub fatal: bool,
-    place: Option<Box<ErrorPlace>>,
+    location: Option<Box<ErrorLocation>>,
 }
 
 /// The topic, partition and offset that an error refers to.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ErrorPlace {
+pub struct ErrorLocation {
     pub topic: Arc<str>,
     /// -1 for the whole topic.
     pub partition: i32,
@@ -29,13 +29,13 @@ pub struct ErrorPlace {
 impl Error {
     /// An error with the code's default message.
     pub fn code(code: Code) -> Self {
-        Self { code, message: None, fatal: false, place: None }
+        Self { code, message: None, fatal: false, location: None }
     }
     pub fn new(code: Code, message: impl Into<String>) -> Self {
-        Self { code, message: Some(message.into()), fatal: false, place: None }
+        Self { code, message: Some(message.into()), fatal: false, location: None }
     }
     pub fn fatal(code: Code, message: impl Into<String>) -> Self {
-        Self { code, message: Some(message.into()), fatal: true, place: None }
+        Self { code, message: Some(message.into()), fatal: true, location: None }
     }
     /// An invalid argument or configuration.
     pub fn invalid_arg(message: impl Into<String>) -> Self {
@@ -44,13 +44,17 @@ impl Error {
     /// Attaches a location to the error.
     pub fn at(self, topic: impl Into<Arc<str>>, partition: i32, offset: i64) -> Self {
         Self {
-            place: Some(Box::new(ErrorPlace { topic: topic.into(), partition, offset })),
+            location: Some(Box::new(ErrorLocation { topic: topic.into(), partition, offset })),
             ..self
         }
     }
     /// The topic, partition and offset that the error refers to, if any.
-    pub fn place(&self) -> Option<&ErrorPlace> {
-        self.place.as_deref()
+    pub fn location(&self) -> Option<&ErrorLocation> {
+        self.location.as_deref()
+    }
+    #[deprecated(since = "0.3.0", note = "use `location`")]
+    pub fn place(&self) -> Option<&ErrorLocation> {
+        self.location()
     }
     /// The human-readable message.
     pub fn message(&self) -> &str {

@@ -19,6 +19,6 @@ pub mod properties;
 pub mod props;
 
 pub use codes::Code;
-pub use error::{Error, ErrorPlace, Result};
+pub use error::{Error, ErrorLocation, Result};
 pub use ids::TopicId;
 pub use properties::Properties;

@@ -10,15 +10,18 @@ use std::task::{Context, Poll};
 
 /// Identifies the client that a log line belongs to. `NO_CLIENT` covers the broker and all else.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Speaker(u64);
+pub struct LogContext(u64);
 
-pub const NO_CLIENT: Speaker = Speaker(0);
+#[deprecated(since = "0.3.0", note = "use `LogContext`")]
+pub type Speaker = LogContext;
+
+pub const NO_CLIENT: LogContext = LogContext(0);
 
 thread_local! {
-    static CURRENT: Cell<Speaker> = const { Cell::new(NO_CLIENT) };
+    static CURRENT: Cell<LogContext> = const { Cell::new(NO_CLIENT) };
 }
 
-impl Speaker {
+impl LogContext {
     /// A new, unique context.
     pub fn new() -> Self {
         static NEXT: AtomicU64 = AtomicU64::new(1);
@@ -34,7 +37,7 @@ impl Speaker {
     }
 }
 
-impl Default for Speaker {
+impl Default for LogContext {
     fn default() -> Self {
         Self::new()
     }
@@ -42,12 +45,12 @@ impl Default for Speaker {
 
 /// See [`LogContext::scope`].
 pub struct Scoped<T> {
-    context: Speaker,
+    context: LogContext,
     work: Pin<Box<dyn Future<Output = T> + Send>>,
 }
 
 /// Restores the previous context, also after a panic.
-struct RestoreGuard(Speaker);
+struct RestoreGuard(LogContext);
 impl Drop for RestoreGuard {
     fn drop(&mut self) {
         CURRENT.set(self.0);
@@ -70,12 +73,13 @@ mod tests {
 
     #[test]
     fn a_task_speaks_for_its_client_and_only_in_its_turns() {
-        let (a, b) = (Speaker::new(), Speaker::new());
-        let inner = b.scope(async { Speaker::current() });
-        let outer =
-            pin!(a.scope(async move { (Speaker::current(), inner.await, Speaker::current()) }));
+        let (a, b) = (LogContext::new(), LogContext::new());
+        let inner = b.scope(async { LogContext::current() });
+        let outer = pin!(
+            a.scope(async move { (LogContext::current(), inner.await, LogContext::current()) })
+        );
         let done = outer.poll(&mut Context::from_waker(Waker::noop()));
         assert_eq!(done, Poll::Ready((a, b, a)));
-        assert_eq!(Speaker::current(), NO_CLIENT);
+        assert_eq!(LogContext::current(), NO_CLIENT);
     }
 }

@@ -23,7 +23,7 @@ use crate::stats::{Stats, Throttled};
 use crate::types::{BrokerMetadata, Metadata, TopicMetadata, TopicPartition, TopicPartitionOffset};
 use call::AdminCall;
 pub use quotas::Quota;
-pub use reassignments::Moving;
+pub use reassignments::PartitionReassignment;
 pub use scaling::WantedState;
 pub use security::{Acl, AclFilter, DeletedAcls, ScramChange, ScramCredential};
 use std::collections::HashSet;
@@ -34,6 +34,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use wellhead_base::{Code, Error, Result};
+
+#[deprecated(since = "0.3.0", note = "use `PartitionReassignment`")]
+pub type Moving = PartitionReassignment;
 
 /// A topic to create.
 #[derive(Clone, Debug, Default)]
@@ -209,9 +212,13 @@ impl Admin {
     /// Starts connecting, and calls `listener` when a broker is unreachable (`TRANSPORT`,
     /// `RESOLVE`) or all are (`ALL_BROKERS_DOWN`). The listener runs on the client's runtime and
     /// must not block.
-    pub fn watch_troubles(&self, listener: impl Fn(Error) + Send + Sync + 'static) {
+    pub fn watch_connection_errors(&self, listener: impl Fn(Error) + Send + Sync + 'static) {
         self.inner.cluster.on_connection_error(listener);
         self.inner.cluster.probe();
+    }
+    #[deprecated(since = "0.3.0", note = "use `watch_connection_errors`")]
+    pub fn watch_troubles(&self, listener: impl Fn(Error) + Send + Sync + 'static) {
+        self.watch_connection_errors(listener);
     }
     /// Returns the client's statistics and resets their windows. Does not block.
     pub fn stats(&self) -> Stats {
@@ -222,7 +229,7 @@ impl Admin {
         self.inner.cluster.take_throttled()
     }
     /// Over the connections of another client; closing the one does not close the other.
-    #[allow(dead_code, reason = "so far only tests share a client's connections")]
+    #[cfg(test)]
     pub(crate) fn with_cluster(cluster: Arc<Cluster>, client_id: impl Into<Arc<str>>) -> Admin {
         Self {
             inner: Arc::new(Inner {

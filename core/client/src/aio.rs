@@ -8,7 +8,7 @@ mod admin;
 
 pub use admin::AsyncAdmin;
 
-use crate::consumer::{Consumer, Event, Loan, RecordRef, RecordSet};
+use crate::consumer::{BorrowedBatch, Consumer, Event, RecordRef, RecordSet};
 use crate::producer::{DeliveryReport, Producer, ProducerRecord};
 use crate::types::{Metadata, TopicPartition, TopicPartitionOffset};
 use parking_lot::Mutex;
@@ -81,7 +81,7 @@ pub struct AsyncProducer {
 }
 
 impl AsyncProducer {
-    /// As `Producer::new`. Does not wait for a broker.
+    /// Like `Producer::new`. Does not wait for a broker.
     pub fn new<K: AsRef<str>, V: AsRef<str>>(
         pairs: impl IntoIterator<Item = (K, V)>,
     ) -> Result<Self> {
@@ -119,7 +119,7 @@ impl AsyncProducer {
         let producer = self.producer.clone();
         self.producer.cluster().spawn_blocking(move || producer.flush(timeout)).await
     }
-    /// As [`Producer::metadata`].
+    /// Like [`Producer::metadata`].
     pub async fn metadata(&self, topic: Option<&str>, timeout: Duration) -> Result<Metadata> {
         let (producer, topic) = (self.producer.clone(), topic.map(str::to_owned));
         self.producer
@@ -177,14 +177,14 @@ impl Received {
 #[derive(Clone)]
 pub struct AsyncConsumer {
     consumer: Consumer,
-    batch: Arc<Mutex<Option<Loan>>>,
+    batch: Arc<Mutex<Option<BorrowedBatch>>>,
     rebalance_listener: Arc<OnceLock<RebalanceListener>>,
 }
 
 type RebalanceListener = Box<dyn Fn(&Consumer, &Event) + Send + Sync>;
 
 impl AsyncConsumer {
-    /// As `Consumer::new`. Does not wait for a broker.
+    /// Like `Consumer::new`. Does not wait for a broker.
     pub fn new<K: AsRef<str>, V: AsRef<str>>(
         pairs: impl IntoIterator<Item = (K, V)>,
     ) -> Result<Self> {
@@ -194,7 +194,7 @@ impl AsyncConsumer {
             rebalance_listener: Arc::default(),
         })
     }
-    /// As `Consumer::subscribe`. Does not wait.
+    /// Like `Consumer::subscribe`. Does not wait.
     pub fn subscribe(&self, topics: &[&str]) -> Result<()> {
         self.consumer.subscribe(topics)
     }
@@ -258,7 +258,7 @@ impl AsyncConsumer {
         let offsets = offsets.map(<[_]>::to_vec);
         self.call(move |c| c.commit_all(offsets.as_deref(), timeout).map(drop)).await
     }
-    /// As [`Consumer::committed`].
+    /// Like [`Consumer::committed`].
     pub async fn committed(
         &self,
         partitions: &[TopicPartition],
@@ -267,7 +267,7 @@ impl AsyncConsumer {
         let partitions = partitions.to_vec();
         self.call(move |c| c.committed(&partitions, timeout)).await
     }
-    /// As [`Consumer::query_watermarks`].
+    /// Like [`Consumer::query_watermarks`].
     pub async fn query_watermarks(
         &self,
         partition: &TopicPartition,
@@ -276,7 +276,7 @@ impl AsyncConsumer {
         let partition = partition.clone();
         self.call(move |c| c.query_watermarks(&partition, timeout)).await
     }
-    /// As [`Consumer::offsets_for_times`].
+    /// Like [`Consumer::offsets_for_times`].
     pub async fn offsets_for_times(
         &self,
         times: &[TopicPartitionOffset],
@@ -285,7 +285,7 @@ impl AsyncConsumer {
         let times = times.to_vec();
         self.call(move |c| c.offsets_for_times(&times, timeout)).await
     }
-    /// As [`Consumer::metadata`].
+    /// Like [`Consumer::metadata`].
     pub async fn metadata(&self, topic: Option<&str>, timeout: Duration) -> Result<Metadata> {
         let topic = topic.map(str::to_owned);
         self.call(move |c| c.metadata(topic.as_deref(), timeout)).await

@@ -25,7 +25,7 @@ mod session;
 mod state;
 mod subscription;
 
-pub use borrowed_batch::Loan;
+pub use borrowed_batch::BorrowedBatch;
 pub use records::{RecordRef, RecordSet};
 pub use state::{Done, Ready};
 
@@ -43,7 +43,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use wellhead_base::lock::MutexGuard;
-use wellhead_base::log_context::Speaker;
+use wellhead_base::log_context::LogContext;
 use wellhead_base::{Code, Error, Result};
 use wellhead_net::WakeFd;
 
@@ -393,8 +393,12 @@ impl Consumer {
     }
     /// Like [`Self::close`], without the final commit. Use it after a processing error, so that the
     /// uncommitted records are consumed again.
-    pub fn give_up(&self, timeout: Duration) -> Result<()> {
+    pub fn close_without_commit(&self, timeout: Duration) -> Result<()> {
         self.end(timeout, false)
+    }
+    #[deprecated(since = "0.3.0", note = "use `close_without_commit`")]
+    pub fn give_up(&self, timeout: Duration) -> Result<()> {
+        self.close_without_commit(timeout)
     }
     fn end(&self, timeout: Duration, commits: bool) -> Result<()> {
         self.inner().cluster.check_not_forked()?;
@@ -451,8 +455,12 @@ impl Consumer {
         lock(self.inner()).closed
     }
     /// Identifies this client's log lines.
-    pub fn speaker(&self) -> Speaker {
+    pub fn log_context(&self) -> LogContext {
         self.inner().cluster.log_context
+    }
+    #[deprecated(since = "0.3.0", note = "use `log_context`")]
+    pub fn speaker(&self) -> LogContext {
+        self.log_context()
     }
     pub fn client_id(&self) -> &str {
         &self.inner().cluster.cfg.client_id

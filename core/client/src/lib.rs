@@ -21,7 +21,9 @@ pub mod types;
 
 pub use admin::Admin;
 pub use config::check_properties;
-pub use consumer::{Consumer, Done, Event, GroupMetadata, Loan, Ready, RecordRef, RecordSet};
+pub use consumer::{
+    BorrowedBatch, Consumer, Done, Event, GroupMetadata, Ready, RecordRef, RecordSet,
+};
 pub use offset::Offset;
 pub use producer::{DeliveryReport, Mark, Persisted, Producer, ProducerRecord};
 pub use security::Token;

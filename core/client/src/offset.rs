@@ -63,8 +63,12 @@ impl TopicPartition {
 
 impl TopicPartitionOffset {
     /// The offset as an [`Offset`].
-    pub fn place(&self) -> Offset {
+    pub fn typed_offset(&self) -> Offset {
         self.offset.into()
+    }
+    #[deprecated(since = "0.3.0", note = "use `typed_offset`")]
+    pub fn place(&self) -> Offset {
+        self.typed_offset()
     }
     /// The leader epoch of the record before the offset, where it is known.
     pub fn leader_epoch(&self) -> Option<i32> {
@@ -73,7 +77,7 @@ impl TopicPartitionOffset {
 }
 
 impl Consumer {
-    /// As [`Consumer::seek`]. Does not block.
+    /// Like [`Consumer::seek`]. Does not block.
     pub fn seek_to(&self, partition: &TopicPartition, to: Offset) -> Result<()> {
         self.seek(partition, to.into(), Duration::ZERO)
     }
@@ -92,7 +96,7 @@ impl Metadata {
 }
 
 impl ClusterDescription {
-    /// As [`Metadata::controller`].
+    /// Like [`Metadata::controller`].
     pub fn controller(&self) -> Option<i32> {
         known(self.controller_id)
     }
@@ -167,6 +171,6 @@ mod tests {
             (OFFSET_TAIL_BASE, OFFSET_INVALID)
         );
         assert_eq!((Offset::from(-3), Offset::from(-1999)), (Offset::Invalid, Offset::Invalid));
-        assert_eq!(TopicPartition::new("t", 1).starting(Offset::End).place(), Offset::End);
+        assert_eq!(TopicPartition::new("t", 1).starting(Offset::End).typed_offset(), Offset::End);
     }
 }

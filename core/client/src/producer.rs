@@ -26,7 +26,7 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 use topic::{AppendOutcome, Topic, Topics};
-use wellhead_base::log_context::Speaker;
+use wellhead_base::log_context::LogContext;
 use wellhead_base::process::PerProcess;
 use wellhead_base::{Code, Error, Result};
 
@@ -168,7 +168,7 @@ impl Drop for Handle {
 
 /// Waits up to `timeout` for producers that were dropped without a flush, then stops them. Returns
 /// the number of undelivered records. Call it before the process exits.
-pub fn finish_forgotten(timeout: Duration) -> usize {
+pub fn flush_dropped_producers(timeout: Duration) -> usize {
     let left = DROPPED
         .get_or_init(Mutex::default)
         .lock()
@@ -183,6 +183,11 @@ pub fn finish_forgotten(timeout: Duration) -> usize {
         core.stop();
     }
     lost
+}
+
+#[deprecated(since = "0.3.0", note = "use `flush_dropped_producers`")]
+pub fn finish_forgotten(timeout: Duration) -> usize {
+    flush_dropped_producers(timeout)
 }
 
 impl Producer {
@@ -340,7 +345,7 @@ impl Producer {
     }
     /// Enables [`Self::take_connection_errors`]. With `at_once`, the producer connects before the
     /// first send.
-    pub fn watch_troubles(&self, at_once: bool) {
+    pub fn watch_connection_errors(&self, at_once: bool) {
         let listener = Arc::downgrade(&self.0.core);
         self.0.core.cluster.on_connection_error(move |e| {
             if let Some(core) = listener.upgrade() {
@@ -351,10 +356,18 @@ impl Producer {
             self.0.core.cluster.probe();
         }
     }
+    #[deprecated(since = "0.3.0", note = "use `watch_connection_errors`")]
+    pub fn watch_troubles(&self, at_once: bool) {
+        self.watch_connection_errors(at_once);
+    }
     /// Returns the `TRANSPORT`, `RESOLVE` and `ALL_BROKERS_DOWN` errors since the last call. Like
     /// reports, they wake `poll_reports` and `event_fd`. Does not block.
-    pub fn take_troubles(&self) -> Vec<Error> {
+    pub fn take_connection_errors(&self) -> Vec<Error> {
         self.0.core.reports.take_connection_errors()
+    }
+    #[deprecated(since = "0.3.0", note = "use `take_connection_errors`")]
+    pub fn take_troubles(&self) -> Vec<Error> {
+        self.take_connection_errors()
     }
     /// Enables or disables delivery reports. Without them, only `outstanding` and `flush` show
     /// progress.
@@ -458,13 +471,21 @@ impl Producer {
         self.0.core.cluster.take_throttled()
     }
     /// Permanently ignores `linger.ms`, for use during shutdown.
-    pub fn hurry(&self) {
+    pub fn disable_linger(&self) {
         self.0.core.flushing.fetch_add(1, Ordering::AcqRel);
         self.0.core.notify.notify_one();
     }
+    #[deprecated(since = "0.3.0", note = "use `disable_linger`")]
+    pub fn hurry(&self) {
+        self.disable_linger();
+    }
     /// Identifies this client's log lines.
-    pub fn speaker(&self) -> Speaker {
+    pub fn log_context(&self) -> LogContext {
         self.0.core.cluster.log_context
+    }
+    #[deprecated(since = "0.3.0", note = "use `log_context`")]
+    pub fn speaker(&self) -> LogContext {
+        self.log_context()
     }
     /// client.id, or the default.
     pub fn client_id(&self) -> &str {

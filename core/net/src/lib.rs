@@ -22,7 +22,9 @@ pub use address::Address;
 pub use connection::{ConnectOptions, Connection, Family, Response};
 pub use error::NetError;
 pub use frame::{Frame, Part};
-pub use runtime::{aside, check_not_forked, pid_check, runtime};
+#[allow(deprecated)]
+pub use runtime::aside;
+pub use runtime::{check_not_forked, pid_check, runtime, spawn_blocking};
 pub use server::{
     ClientSoftware, ConnectionQuotas, Endpoint, Peer, Server, ServerOptions, Service, ServiceReply,
 };

@@ -47,10 +47,17 @@ pub fn runtime() -> Result<Handle, NetError> {
 /// Runs a blocking function on a thread pool and awaits its result, from any async runtime.
 ///
 /// Dropping the future does not stop the function. Returns `DESTROY` if it panics.
-pub async fn aside<T: Send + 'static>(
+pub async fn spawn_blocking<T: Send + 'static>(
     call: impl FnOnce() -> T + Send + 'static,
 ) -> wellhead_base::Result<T> {
     spawn_blocking_on(&runtime()?, call).await
+}
+
+#[deprecated(since = "0.3.0", note = "use `spawn_blocking`")]
+pub async fn aside<T: Send + 'static>(
+    call: impl FnOnce() -> T + Send + 'static,
+) -> wellhead_base::Result<T> {
+    spawn_blocking(call).await
 }
 
 /// Like [`spawn_blocking`], on the thread pool of `runtime`.

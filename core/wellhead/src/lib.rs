@@ -18,7 +18,7 @@ pub const COMMIT: &str = env!("WELLHEAD_BUILD_COMMIT");
 pub const VERSION_AND_COMMIT: &str =
     concat!(env!("CARGO_PKG_VERSION"), " (", env!("WELLHEAD_BUILD_COMMIT"), ")");
 
-pub use wellhead_base::{Code, Error, ErrorPlace, Properties, Result, TopicId};
+pub use wellhead_base::{Code, Error, ErrorLocation, Properties, Result, TopicId};
 /// Replica placement, for the command. It is not a stable interface.
 #[cfg(feature = "broker")]
 #[doc(hidden)]
@@ -30,10 +30,10 @@ pub use wellhead_client::Token;
 pub use wellhead_client::aio::{
     AsyncAdmin, AsyncConsumer, AsyncProducer, Delivery, Received, Written,
 };
-pub use wellhead_client::producer::finish_forgotten;
+pub use wellhead_client::producer::flush_dropped_producers;
 pub use wellhead_client::{
-    Admin, BrokerMetadata, Consumer, DeliveryReport, Done, Event, GroupMetadata, Loan, Mark,
-    Metadata, OFFSET_BEGINNING, OFFSET_END, OFFSET_INVALID, OFFSET_STORED, OFFSET_TAIL_BASE,
+    Admin, BorrowedBatch, BrokerMetadata, Consumer, DeliveryReport, Done, Event, GroupMetadata,
+    Mark, Metadata, OFFSET_BEGINNING, OFFSET_END, OFFSET_INVALID, OFFSET_STORED, OFFSET_TAIL_BASE,
     Offset, PARTITION_ANY, PartitionMetadata, Persisted, Producer, ProducerRecord, Ready,
     RecordRef, RecordSet, TimestampType, TopicMetadata, TopicPartition, TopicPartitionOffset,
     offset_tail,
@@ -42,7 +42,7 @@ pub use wellhead_client::{admin, stats};
 /// Reads CSV, JSON, Parquet and other files as columns.
 #[cfg(feature = "files")]
 pub use wellhead_files as files;
-pub use wellhead_net::{aside, pid_check, runtime};
+pub use wellhead_net::{pid_check, runtime, spawn_blocking};
 /// One-off SELECT queries over topics, tables and files.
 #[cfg(feature = "sql")]
 pub mod query {
@@ -51,3 +51,13 @@ pub mod query {
 /// Stream processing, on Wellhead or any Kafka cluster.
 #[cfg(feature = "streams")]
 pub use wellhead_streams as streams;
+
+// Names of earlier releases.
+#[allow(deprecated)]
+pub use wellhead_client::producer::finish_forgotten;
+#[allow(deprecated)]
+pub use wellhead_net::aside;
+#[deprecated(since = "0.3.0", note = "use `ErrorLocation`")]
+pub type ErrorPlace = ErrorLocation;
+#[deprecated(since = "0.3.0", note = "use `BorrowedBatch`")]
+pub type Loan = BorrowedBatch;

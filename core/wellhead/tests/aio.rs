@@ -225,7 +225,8 @@ fn questions_to_the_cluster_are_awaited() {
     let folder = tempfile::tempdir().unwrap();
     run(async {
         let dir = folder.path().to_owned();
-        let broker = wellhead::aside(move || Broker::open(&dir, &[])).await.unwrap().unwrap();
+        let broker =
+            wellhead::spawn_blocking(move || Broker::open(&dir, &[])).await.unwrap().unwrap();
         let at = broker.bootstrap_servers();
         let admin = AsyncAdmin::new([("bootstrap.servers", at.as_str())]).unwrap();
         let topic =
@@ -254,7 +255,10 @@ fn questions_to_the_cluster_are_awaited() {
         assert_eq!(c.metadata(Some("t"), LONG).await.unwrap().topics[0].partitions.len(), 2);
         assert_eq!(c.query_watermarks(&tp, LONG).await.unwrap(), (0, 3));
         for (time, place) in [(times[0], Offset::At(0)), (late, Offset::End)] {
-            assert_eq!(c.offsets_for_times(&[tp.at(time)], LONG).await.unwrap()[0].place(), place);
+            assert_eq!(
+                c.offsets_for_times(&[tp.at(time)], LONG).await.unwrap()[0].typed_offset(),
+                place
+            );
         }
         assert_eq!(c.sync().known_offsets(&tp), None);
         c.sync().assign(&[tp.starting(Offset::At(2))]).unwrap();
@@ -267,7 +271,7 @@ fn questions_to_the_cluster_are_awaited() {
         assert_eq!(committed().await.leader_epoch(), None);
         c.commit(Some(&[first.next()]), LONG).await.unwrap();
         assert_eq!(
-            (committed().await.place(), committed().await.leader_epoch()),
+            (committed().await.typed_offset(), committed().await.leader_epoch()),
             (Offset::At(1), Some(0))
         );
 

@@ -22,7 +22,7 @@ use wellhead_wire::messages::{
 
 /// A reassignment in progress. `replicas` includes both `adding` and `removing`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Moving {
+pub struct PartitionReassignment {
     pub partition: TopicPartition,
     pub replicas: Vec<i32>,
     pub adding: Vec<i32>,
@@ -40,7 +40,7 @@ impl Admin {
         self.start_reassignments(moves, true, timeout)
     }
 
-    /// As [`Self::reassign`], but no partition's replication factor changes (KIP-860). Brokers
+    /// Like [`Self::reassign`], but no partition's replication factor changes (KIP-860). Brokers
     /// before Kafka 4.1 do not check that.
     pub fn reassign_keeping_factor(
         &self,
@@ -63,7 +63,7 @@ impl Admin {
     }
 
     /// Lists the reassignments in progress.
-    pub fn moves(&self, timeout: Duration) -> Result<Vec<Moving>> {
+    pub fn list_reassignments(&self, timeout: Duration) -> Result<Vec<PartitionReassignment>> {
         self.run("listing reassignments", timeout, |mut call| async move {
             call.retry(|call| async move {
                 call.ensure_brokers().await?;
@@ -73,12 +73,13 @@ impl Admin {
                 };
                 let response = call.request(Target::Controller, request).await?;
                 outcome(response.error_code, response.error_message)?;
-                let partition = |topic: &str, p: OngoingPartitionReassignment| Moving {
-                    partition: TopicPartition::new(topic, p.partition_index),
-                    replicas: p.replicas,
-                    adding: p.adding_replicas,
-                    removing: p.removing_replicas,
-                };
+                let partition =
+                    |topic: &str, p: OngoingPartitionReassignment| PartitionReassignment {
+                        partition: TopicPartition::new(topic, p.partition_index),
+                        replicas: p.replicas,
+                        adding: p.adding_replicas,
+                        removing: p.removing_replicas,
+                    };
                 Ok(response
                     .topics
                     .into_iter()
@@ -93,14 +94,18 @@ impl Admin {
             .await
         })
     }
+    #[deprecated(since = "0.3.0", note = "use `list_reassignments`")]
+    pub fn moves(&self, timeout: Duration) -> Result<Vec<PartitionReassignment>> {
+        self.list_reassignments(timeout)
+    }
 
     /// The voters of the metadata quorum, of which a majority must be up. Fails with
     /// `UNSUPPORTED_FEATURE` before Kafka 3.3.
     pub fn voters(&self, timeout: Duration) -> Result<Vec<i32>> {
-        self.keepers(timeout).map(|(voters, _)| voters)
+        self.describe_quorum(timeout).map(|(voters, _)| voters)
     }
     /// The node ids of the metadata quorum's voters and observers.
-    pub fn keepers(&self, timeout: Duration) -> Result<(Vec<i32>, Vec<i32>)> {
+    pub fn describe_quorum(&self, timeout: Duration) -> Result<(Vec<i32>, Vec<i32>)> {
         self.run("describing the quorum", timeout, |mut call| async move {
             call.retry(|call| async move {
                 let partition = describe_quorum(&call).await?;
@@ -109,6 +114,10 @@ impl Admin {
             })
             .await
         })
+    }
+    #[deprecated(since = "0.3.0", note = "use `describe_quorum`")]
+    pub fn keepers(&self, timeout: Duration) -> Result<(Vec<i32>, Vec<i32>)> {
+        self.describe_quorum(timeout)
     }
 
     /// Unregisters a broker that is permanently stopped and has no replicas.

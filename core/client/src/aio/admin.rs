@@ -2,8 +2,8 @@
 
 use crate::admin::{
     Acl, AclFilter, Admin, ClusterDescription, ConfigChange, ConfigEntry, ConfigResource,
-    ConfigValue, DeletedAcls, GroupDescription, GroupListing, ListedOffset, Moving, NewTopic,
-    OffsetSpec, Outcomes, Quota, ScramChange, ScramCredential, WantedState,
+    ConfigValue, DeletedAcls, GroupDescription, GroupListing, ListedOffset, NewTopic, OffsetSpec,
+    Outcomes, PartitionReassignment, Quota, ScramChange, ScramCredential, WantedState,
 };
 use crate::types::{Metadata, TopicMetadata, TopicPartition, TopicPartitionOffset};
 use std::time::Duration;
@@ -21,13 +21,13 @@ impl From<Admin> for AsyncAdmin {
 }
 
 impl AsyncAdmin {
-    /// As [`Admin::new`]. Does not wait for a broker.
+    /// Like [`Admin::new`]. Does not wait for a broker.
     pub fn new<K: AsRef<str>, V: AsRef<str>>(
         pairs: impl IntoIterator<Item = (K, V)>,
     ) -> Result<Self> {
         Admin::new(pairs).map(Self)
     }
-    /// As [`Admin::close`]. Does not wait.
+    /// Like [`Admin::close`]. Does not wait.
     pub fn close(&self) {
         self.0.close();
     }
@@ -36,7 +36,7 @@ impl AsyncAdmin {
         &self.0
     }
 
-    /// As [`Admin::create_topics`].
+    /// Like [`Admin::create_topics`].
     pub async fn create_topics(
         &self,
         topics: &[NewTopic],
@@ -46,12 +46,12 @@ impl AsyncAdmin {
         let topics = topics.to_vec();
         self.call(move |a| a.create_topics(&topics, timeout, validate_only)).await
     }
-    /// As [`Admin::delete_topics`].
+    /// Like [`Admin::delete_topics`].
     pub async fn delete_topics(&self, topics: &[&str], timeout: Duration) -> Result<Outcomes<()>> {
         let topics = owned(topics);
         self.call(move |a| a.delete_topics(&borrowed(&topics), timeout)).await
     }
-    /// As [`Admin::create_partitions`].
+    /// Like [`Admin::create_partitions`].
     pub async fn create_partitions(
         &self,
         topics: &[(&str, i32, Vec<Vec<i32>>)],
@@ -65,7 +65,7 @@ impl AsyncAdmin {
         })
         .await
     }
-    /// As [`Admin::delete_records`].
+    /// Like [`Admin::delete_records`].
     pub async fn delete_records(
         &self,
         before: &[TopicPartitionOffset],
@@ -74,17 +74,17 @@ impl AsyncAdmin {
         let before = before.to_vec();
         self.call(move |a| a.delete_records(&before, timeout)).await
     }
-    /// As [`Admin::metadata`].
+    /// Like [`Admin::metadata`].
     pub async fn metadata(&self, topic: Option<&str>, timeout: Duration) -> Result<Metadata> {
         let topic = topic.map(str::to_owned);
         self.call(move |a| a.metadata(topic.as_deref(), timeout)).await
     }
-    /// As [`Admin::list_topics`].
+    /// Like [`Admin::list_topics`].
     pub async fn list_topics(&self, topic: Option<&str>, timeout: Duration) -> Result<Metadata> {
         let topic = topic.map(str::to_owned);
         self.call(move |a| a.list_topics(topic.as_deref(), timeout)).await
     }
-    /// As [`Admin::describe_topics`].
+    /// Like [`Admin::describe_topics`].
     pub async fn describe_topics(
         &self,
         topics: &[&str],
@@ -93,7 +93,7 @@ impl AsyncAdmin {
         let topics = owned(topics);
         self.call(move |a| a.describe_topics(&borrowed(&topics), timeout)).await
     }
-    /// As [`Admin::topic_operations`].
+    /// Like [`Admin::topic_operations`].
     pub async fn topic_operations(
         &self,
         topics: &[&str],
@@ -102,11 +102,11 @@ impl AsyncAdmin {
         let topics = owned(topics);
         self.call(move |a| a.topic_operations(&borrowed(&topics), timeout)).await
     }
-    /// As [`Admin::describe_cluster`].
+    /// Like [`Admin::describe_cluster`].
     pub async fn describe_cluster(&self, timeout: Duration) -> Result<ClusterDescription> {
         self.call(move |a| a.describe_cluster(timeout)).await
     }
-    /// As [`Admin::describe_configs`].
+    /// Like [`Admin::describe_configs`].
     pub async fn describe_configs(
         &self,
         resources: &[ConfigResource],
@@ -115,7 +115,7 @@ impl AsyncAdmin {
         let resources = resources.to_vec();
         self.call(move |a| a.describe_configs(&resources, timeout)).await
     }
-    /// As [`Admin::alter_configs`].
+    /// Like [`Admin::alter_configs`].
     pub async fn alter_configs(
         &self,
         changes: &[(ConfigResource, Vec<ConfigValue>)],
@@ -125,7 +125,7 @@ impl AsyncAdmin {
         let changes = changes.to_vec();
         self.call(move |a| a.alter_configs(&changes, timeout, validate_only)).await
     }
-    /// As [`Admin::incremental_alter_configs`].
+    /// Like [`Admin::incremental_alter_configs`].
     pub async fn incremental_alter_configs(
         &self,
         changes: &[(ConfigResource, Vec<ConfigChange>)],
@@ -135,7 +135,7 @@ impl AsyncAdmin {
         let changes = changes.to_vec();
         self.call(move |a| a.incremental_alter_configs(&changes, timeout, validate_only)).await
     }
-    /// As [`Admin::list_groups`].
+    /// Like [`Admin::list_groups`].
     pub async fn list_groups(
         &self,
         states: &[&str],
@@ -146,7 +146,7 @@ impl AsyncAdmin {
         let types = owned(types);
         self.call(move |a| a.list_groups(&borrowed(&states), &borrowed(&types), timeout)).await
     }
-    /// As [`Admin::describe_groups`].
+    /// Like [`Admin::describe_groups`].
     pub async fn describe_groups(
         &self,
         groups: &[&str],
@@ -155,12 +155,12 @@ impl AsyncAdmin {
         let groups = owned(groups);
         self.call(move |a| a.describe_groups(&borrowed(&groups), timeout)).await
     }
-    /// As [`Admin::delete_groups`].
+    /// Like [`Admin::delete_groups`].
     pub async fn delete_groups(&self, groups: &[&str], timeout: Duration) -> Result<Outcomes<()>> {
         let groups = owned(groups);
         self.call(move |a| a.delete_groups(&borrowed(&groups), timeout)).await
     }
-    /// As [`Admin::list_group_offsets`].
+    /// Like [`Admin::list_group_offsets`].
     pub async fn list_group_offsets(
         &self,
         group: &str,
@@ -175,7 +175,7 @@ impl AsyncAdmin {
         })
         .await
     }
-    /// As [`Admin::alter_group_offsets`].
+    /// Like [`Admin::alter_group_offsets`].
     pub async fn alter_group_offsets(
         &self,
         group: &str,
@@ -186,7 +186,7 @@ impl AsyncAdmin {
         let offsets = offsets.to_vec();
         self.call(move |a| a.alter_group_offsets(&group, &offsets, timeout)).await
     }
-    /// As [`Admin::delete_group_offsets`].
+    /// Like [`Admin::delete_group_offsets`].
     pub async fn delete_group_offsets(
         &self,
         group: &str,
@@ -197,7 +197,7 @@ impl AsyncAdmin {
         let partitions = partitions.to_vec();
         self.call(move |a| a.delete_group_offsets(&group, &partitions, timeout)).await
     }
-    /// As [`Admin::list_offsets`].
+    /// Like [`Admin::list_offsets`].
     pub async fn list_offsets(
         &self,
         specs: &[(TopicPartition, OffsetSpec)],
@@ -207,7 +207,7 @@ impl AsyncAdmin {
         let specs = specs.to_vec();
         self.call(move |a| a.list_offsets(&specs, read_committed, timeout)).await
     }
-    /// As [`Admin::remove_members`].
+    /// Like [`Admin::remove_members`].
     pub async fn remove_members(
         &self,
         group: &str,
@@ -218,7 +218,7 @@ impl AsyncAdmin {
         let members = owned(members);
         self.call(move |a| a.remove_members(&group, &borrowed(&members), timeout)).await
     }
-    /// As [`Admin::reassign`].
+    /// Like [`Admin::reassign`].
     pub async fn reassign(
         &self,
         moves: &[(TopicPartition, Option<Vec<i32>>)],
@@ -227,7 +227,7 @@ impl AsyncAdmin {
         let moves = moves.to_vec();
         self.call(move |a| a.reassign(&moves, timeout)).await
     }
-    /// As [`Admin::reassign_keeping_factor`].
+    /// Like [`Admin::reassign_keeping_factor`].
     pub async fn reassign_keeping_factor(
         &self,
         moves: &[(TopicPartition, Option<Vec<i32>>)],
@@ -236,35 +236,46 @@ impl AsyncAdmin {
         let moves = moves.to_vec();
         self.call(move |a| a.reassign_keeping_factor(&moves, timeout)).await
     }
-    /// As [`Admin::wanted_state`].
+    /// Like [`Admin::wanted_state`].
     pub async fn wanted_state(&self, timeout: Duration) -> Result<Option<WantedState>> {
         self.call(move |a| a.wanted_state(timeout)).await
     }
-    /// As [`Admin::set_decommissioning`].
+    /// Like [`Admin::set_decommissioning`].
     pub async fn set_decommissioning(&self, node: i32, on: bool, timeout: Duration) -> Result<()> {
         self.call(move |a| a.set_decommissioning(node, on, timeout)).await
     }
-    /// As [`Admin::moves`].
-    pub async fn moves(&self, timeout: Duration) -> Result<Vec<Moving>> {
-        self.call(move |a| a.moves(timeout)).await
+    /// Like [`Admin::list_reassignments`].
+    pub async fn list_reassignments(
+        &self,
+        timeout: Duration,
+    ) -> Result<Vec<PartitionReassignment>> {
+        self.call(move |a| a.list_reassignments(timeout)).await
     }
-    /// As [`Admin::voters`].
+    #[deprecated(since = "0.3.0", note = "use `list_reassignments`")]
+    pub async fn moves(&self, timeout: Duration) -> Result<Vec<PartitionReassignment>> {
+        self.list_reassignments(timeout).await
+    }
+    /// Like [`Admin::voters`].
     pub async fn voters(&self, timeout: Duration) -> Result<Vec<i32>> {
         self.call(move |a| a.voters(timeout)).await
     }
-    /// As [`Admin::keepers`].
-    pub async fn keepers(&self, timeout: Duration) -> Result<(Vec<i32>, Vec<i32>)> {
-        self.call(move |a| a.keepers(timeout)).await
+    /// Like [`Admin::describe_quorum`].
+    pub async fn describe_quorum(&self, timeout: Duration) -> Result<(Vec<i32>, Vec<i32>)> {
+        self.call(move |a| a.describe_quorum(timeout)).await
     }
-    /// As [`Admin::unregister_broker`].
+    #[deprecated(since = "0.3.0", note = "use `describe_quorum`")]
+    pub async fn keepers(&self, timeout: Duration) -> Result<(Vec<i32>, Vec<i32>)> {
+        self.describe_quorum(timeout).await
+    }
+    /// Like [`Admin::unregister_broker`].
     pub async fn unregister_broker(&self, id: i32, timeout: Duration) -> Result<()> {
         self.call(move |a| a.unregister_broker(id, timeout)).await
     }
-    /// As [`Admin::describe_quotas`].
+    /// Like [`Admin::describe_quotas`].
     pub async fn describe_quotas(&self, timeout: Duration) -> Result<Vec<Quota>> {
         self.call(move |a| a.describe_quotas(timeout)).await
     }
-    /// As [`Admin::alter_quotas`].
+    /// Like [`Admin::alter_quotas`].
     pub async fn alter_quotas(
         &self,
         quotas: &[Quota],
@@ -273,17 +284,17 @@ impl AsyncAdmin {
         let quotas = quotas.to_vec();
         self.call(move |a| a.alter_quotas(&quotas, timeout)).await
     }
-    /// As [`Admin::create_acls`].
+    /// Like [`Admin::create_acls`].
     pub async fn create_acls(&self, acls: &[Acl], timeout: Duration) -> Result<Vec<Result<()>>> {
         let acls = acls.to_vec();
         self.call(move |a| a.create_acls(&acls, timeout)).await
     }
-    /// As [`Admin::describe_acls`].
+    /// Like [`Admin::describe_acls`].
     pub async fn describe_acls(&self, filter: &AclFilter, timeout: Duration) -> Result<Vec<Acl>> {
         let filter = filter.clone();
         self.call(move |a| a.describe_acls(&filter, timeout)).await
     }
-    /// As [`Admin::delete_acls`].
+    /// Like [`Admin::delete_acls`].
     pub async fn delete_acls(
         &self,
         filters: &[AclFilter],
@@ -292,7 +303,7 @@ impl AsyncAdmin {
         let filters = filters.to_vec();
         self.call(move |a| a.delete_acls(&filters, timeout)).await
     }
-    /// As [`Admin::describe_scram`].
+    /// Like [`Admin::describe_scram`].
     pub async fn describe_scram(
         &self,
         users: Option<&[&str]>,
@@ -302,7 +313,7 @@ impl AsyncAdmin {
         self.call(move |a| a.describe_scram(users.as_deref().map(borrowed).as_deref(), timeout))
             .await
     }
-    /// As [`Admin::alter_scram`].
+    /// Like [`Admin::alter_scram`].
     pub async fn alter_scram(
         &self,
         changes: &[(String, ScramChange)],
@@ -311,13 +322,13 @@ impl AsyncAdmin {
         let changes = changes.to_vec();
         self.call(move |a| a.alter_scram(&changes, timeout)).await
     }
-    /// As [`Admin::set_password`].
+    /// Like [`Admin::set_password`].
     pub async fn set_password(&self, user: &str, password: &str, timeout: Duration) -> Result<()> {
         let user = user.to_owned();
         let password = password.to_owned();
         self.call(move |a| a.set_password(&user, &password, timeout)).await
     }
-    /// As [`Admin::elect_leaders`].
+    /// Like [`Admin::elect_leaders`].
     pub async fn elect_leaders(
         &self,
         unclean: bool,
@@ -333,7 +344,7 @@ impl AsyncAdmin {
         call: impl FnOnce(&Admin) -> Result<T> + Send + 'static,
     ) -> Result<T> {
         let admin = self.0.clone();
-        wellhead_net::aside(move || call(&admin)).await?
+        wellhead_net::spawn_blocking(move || call(&admin)).await?
     }
 }
 

@@ -37,7 +37,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use wellhead_base::env::{Clock, SystemClock};
 use wellhead_base::limits::{CLIENT_REQUEST_ELEMENTS_MAX, CLUSTER_BROKERS_MAX};
-use wellhead_base::log_context::Speaker;
+use wellhead_base::log_context::LogContext;
 use wellhead_base::process::ForkGeneration;
 use wellhead_base::{Code, Error, Result};
 use wellhead_net::{Address, NetError};
@@ -92,7 +92,7 @@ pub(crate) struct Cluster {
     changed: watch::Sender<u64>,
     closed: watch::Sender<bool>,
     fork_generation: ForkGeneration,
-    pub log_context: Speaker,
+    pub log_context: LogContext,
 }
 
 impl Cluster {
@@ -112,7 +112,7 @@ impl Cluster {
             changed: watch::channel(0).0,
             closed: watch::channel(false).0,
             fork_generation: ForkGeneration::current(),
-            log_context: Speaker::new(),
+            log_context: LogContext::new(),
         }))
     }
 
@@ -210,7 +210,7 @@ impl Cluster {
         self.call_on(&connection, version, timeout, request).await.map(|(_, r)| r)
     }
 
-    /// As `call`, for requests whose fields depend on the version, which is at most `version_max`.
+    /// Like `call`, for requests whose fields depend on the version, which is at most `version_max`.
     /// Also gives the version.
     pub async fn call_with<R: Request>(
         &self,
@@ -264,7 +264,7 @@ impl Cluster {
         }
     }
 
-    /// As `call`, on a connection and in a version already chosen.
+    /// Like `call`, on a connection and in a version already chosen.
     pub async fn call_on<R: Request>(
         &self,
         connection: &BrokerConnection,

@@ -47,7 +47,7 @@ impl FakeBroker {
             }),
         )
     }
-    /// As `start`, and `handler` says who the brokers are, too.
+    /// Like `start`, and `handler` says who the brokers are, too.
     pub fn of_several(what: &str, handler: Handler) -> FakeBroker {
         let name = unique_name(what);
         let mut acceptor = in_process::listen(&name).unwrap();

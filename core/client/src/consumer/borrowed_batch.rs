@@ -31,12 +31,12 @@ impl TakenCounter {
 /// Records of one partition, borrowed from a consumer and taken in order. The lease ends at the
 /// next poll, seek or revocation, and untaken records return to the consumer.
 #[derive(Debug)]
-pub struct Loan {
+pub struct BorrowedBatch {
     records: Arc<RecordSet>,
     taken: Arc<TakenCounter>,
 }
 
-impl Loan {
+impl BorrowedBatch {
     pub(super) fn new(records: RecordSet, taken: Arc<TakenCounter>) -> Self {
         Self { records: Arc::new(records), taken }
     }

@@ -42,7 +42,7 @@ impl Consumer {
     }
     /// Like [`Self::commit_async`], but also reports `NO_OFFSET` and `UNKNOWN_MEMBER_ID` as events,
     /// for applications that expect one event per call.
-    pub fn commit_async_told(&self, offsets: Option<&[TopicPartitionOffset]>) -> Result<()> {
+    pub fn commit_async_with_event(&self, offsets: Option<&[TopicPartitionOffset]>) -> Result<()> {
         match self.commit_async(offsets) {
             Err(e) if e.code == Code::NO_OFFSET || e.code == Code::UNKNOWN_MEMBER_ID => {
                 let assigned =
@@ -53,6 +53,10 @@ impl Consumer {
             }
             outcome => outcome,
         }
+    }
+    #[deprecated(since = "0.3.0", note = "use `commit_async_with_event`")]
+    pub fn commit_async_told(&self, offsets: Option<&[TopicPartitionOffset]>) -> Result<()> {
+        self.commit_async_with_event(offsets)
     }
     fn to_commit(
         &self,

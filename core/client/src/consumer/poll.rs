@@ -4,7 +4,7 @@
 use super::inner::{Inner, lock};
 use super::queue::{CompletedFetch, QueueItem};
 use super::state::{ConsumerState, Done, Readiness, Ready, event_of};
-use super::{Consumer, Event, Loan};
+use super::{BorrowedBatch, Consumer, Event};
 use std::time::{Duration, Instant};
 use wellhead_base::Result;
 use wellhead_base::limits::FETCH_DECOMPRESSED_BYTES;
@@ -32,7 +32,7 @@ impl Consumer {
 
     /// Like [`Self::poll`], for reading one record at a time without locking. Returns either one
     /// event or a borrowed batch, whose lease ends at the next call.
-    pub fn poll_loan(&self, timeout: Duration) -> Result<(Vec<Event>, Option<Loan>)> {
+    pub fn poll_borrowed(&self, timeout: Duration) -> Result<(Vec<Event>, Option<BorrowedBatch>)> {
         let inner = self.inner();
         let found = self.wait_for(timeout, |s| {
             loop {
@@ -62,15 +62,19 @@ impl Consumer {
         });
         Ok(found?.unwrap_or_default())
     }
+    #[deprecated(since = "0.3.0", note = "use `poll_borrowed`")]
+    pub fn poll_loan(&self, timeout: Duration) -> Result<(Vec<Event>, Option<BorrowedBatch>)> {
+        self.poll_borrowed(timeout)
+    }
 
     /// The async form of `poll_borrowed`, without a timeout. Cancel-safe.
-    pub(crate) async fn next_borrowed(&self) -> Result<(Vec<Event>, Option<Loan>)> {
+    pub(crate) async fn next_borrowed(&self) -> Result<(Vec<Event>, Option<BorrowedBatch>)> {
         let inner = self.inner();
         loop {
             let mut arrived = std::pin::pin!(inner.arrived_async.notified());
             // Register before polling, so that no notification is lost.
             arrived.as_mut().enable();
-            let (events, batch) = self.poll_loan(Duration::ZERO)?;
+            let (events, batch) = self.poll_borrowed(Duration::ZERO)?;
             if !events.is_empty() || batch.is_some() {
                 return Ok((events, batch));
             }
@@ -110,8 +114,12 @@ impl Consumer {
     }
 
     /// Returns the next rebalance, commit result or connection error. Does not block or end leases.
-    pub fn next_urgent(&self) -> Result<Option<Event>> {
+    pub fn next_priority_event(&self) -> Result<Option<Event>> {
         self.wait_for(Duration::ZERO, |s| s.next_priority_event())
+    }
+    #[deprecated(since = "0.3.0", note = "use `next_priority_event`")]
+    pub fn next_urgent(&self) -> Result<Option<Event>> {
+        self.next_priority_event()
     }
 
     /// Returns up to `max` available records and EOFs, and no other events. Does not block. `done`
@@ -128,7 +136,7 @@ impl Consumer {
     /// Borrows up to `max` records, in batches that must be consumed in order. Returns none while
     /// an event is pending. Does not block. The next call ends the leases and redelivers untaken
     /// records.
-    pub fn lend(&self, max: usize) -> Result<Vec<Loan>> {
+    pub fn borrow_batches(&self, max: usize) -> Result<Vec<BorrowedBatch>> {
         let inner = self.inner();
         let found = self.wait_for(Duration::ZERO, |s| {
             s.end_leases();
@@ -163,6 +171,10 @@ impl Consumer {
             Some(batches)
         });
         Ok(found?.unwrap_or_default())
+    }
+    #[deprecated(since = "0.3.0", note = "use `borrow_batches`")]
+    pub fn lend(&self, max: usize) -> Result<Vec<BorrowedBatch>> {
+        self.borrow_batches(max)
     }
 
     /// Marks all records returned by [`Self::take`] as processed.

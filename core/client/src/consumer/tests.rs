@@ -205,7 +205,9 @@ fn one_call_opens_no_more_than_it_may() {
             assert_eq!(c.ready(4, Duration::ZERO).unwrap(), Ready::Records);
             records_of(&c.take(1000, Done::Given).unwrap())
         }),
-        ("lend", |c| c.lend(1000).unwrap().iter().map(|l| l.take(9).len()).sum()),
+        ("borrow_batches", |c| {
+            c.borrow_batches(1000).unwrap().iter().map(|l| l.take(9).len()).sum()
+        }),
     ];
     for (what, call) in calls {
         let (_broker, c) = with_large_batches(what, 6);
@@ -469,8 +471,8 @@ fn each_asynchronous_commit_has_an_outcome_and_a_synchronous_one_wakes_nobody() 
     c.commit_all(Some(&[TopicPartitionOffset::new("t", 0, 5)]), LONG).unwrap();
     assert!(!readable());
     assert_eq!(c.commit_async(None).unwrap_err().code, Code::NO_OFFSET);
-    c.commit_async_told(None).unwrap();
-    c.commit_async_told(Some(&[TopicPartitionOffset::new("t", 0, OFFSET_INVALID)])).unwrap();
+    c.commit_async_with_event(None).unwrap();
+    c.commit_async_with_event(Some(&[TopicPartitionOffset::new("t", 0, OFFSET_INVALID)])).unwrap();
     assert!(readable());
     let reported = c.poll_events().unwrap().into_iter().map(|e| match e {
         Event::Committed { error, offsets } => (error.map(|e| e.code), offsets.len()),

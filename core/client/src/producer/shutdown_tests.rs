@@ -3,7 +3,7 @@
 use super::tests::{LONG, broker, producer};
 use super::*;
 
-/// `finish_forgotten` gives up the dropped producers of the whole process.
+/// `flush_dropped_producers` gives up the dropped producers of the whole process.
 static FORGETTING: Mutex<()> = Mutex::new(());
 
 /// A thread that sent and flushed waited for what all others sent meanwhile, under load for ever.
@@ -46,5 +46,5 @@ fn a_program_that_ends_learns_what_dropped_producers_lost() {
     let p = Producer::new([("bootstrap.servers", "embedded:nobody-for-the-forgotten")]).unwrap();
     p.send(&ProducerRecord::to("t").value(b"x")).unwrap();
     drop(p);
-    assert!(finish_forgotten(Duration::from_millis(1)) >= 1);
+    assert!(flush_dropped_producers(Duration::from_millis(1)) >= 1);
 }

@@ -376,11 +376,11 @@ fn troubles_wake_who_waits_for_reports() {
         ("reconnect.backoff.ms", "1"),
     ])
     .unwrap();
-    p.watch_troubles(true);
+    p.watch_connection_errors(true);
     let (mut reported, until) = (Vec::new(), Instant::now() + LONG);
     while reported.len() < 2 && Instant::now() < until {
         assert!(p.poll_reports(1, LONG).is_empty());
-        reported.extend(p.take_troubles());
+        reported.extend(p.take_connection_errors());
     }
     assert_eq!(
         reported.iter().map(|e| e.code).collect::<Vec<_>>(),
@@ -398,7 +398,7 @@ fn an_idle_producer_hears_that_its_broker_is_gone() {
         ("reconnect.backoff.ms", "1"),
     ])
     .unwrap();
-    p.watch_troubles(true);
+    p.watch_connection_errors(true);
     while p.stats().brokers.iter().all(|b| !b.connected) {
         std::thread::yield_now();
     }
@@ -406,7 +406,7 @@ fn an_idle_producer_hears_that_its_broker_is_gone() {
     let (mut reported, until) = (Vec::new(), Instant::now() + LONG);
     while reported.len() < 2 && Instant::now() < until {
         assert!(p.poll_reports(1, LONG).is_empty());
-        reported.extend(p.take_troubles());
+        reported.extend(p.take_connection_errors());
     }
     assert_eq!(
         reported.iter().map(|e| e.code).collect::<Vec<_>>(),

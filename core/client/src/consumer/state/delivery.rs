@@ -5,7 +5,7 @@
 
 use super::{ConsumerState, Done};
 use crate::config::ConsumerConfig;
-use crate::consumer::borrowed_batch::{Loan, TakenCounter};
+use crate::consumer::borrowed_batch::{BorrowedBatch, TakenCounter};
 use crate::consumer::queue::{CompletedFetch, LeasedFetch, QueueItem};
 use crate::consumer::records::{Corruption, RecordSet};
 use crate::consumer::{Event, cursor::FetchPosition};
@@ -183,7 +183,7 @@ impl ConsumerState {
     }
 
     /// Leases the first decoded set. None if there is none or the fetch is outdated.
-    pub fn lease(&mut self, fetch: CompletedFetch, cfg: &ConsumerConfig) -> Option<Loan> {
+    pub fn lease(&mut self, fetch: CompletedFetch, cfg: &ConsumerConfig) -> Option<BorrowedBatch> {
         self.end_leases();
         if !self.is_deliverable(&fetch) {
             return None;
@@ -197,7 +197,7 @@ impl ConsumerState {
             seen: 1,
             auto_store: cfg.auto_store,
         });
-        Some(Loan::new(set, first))
+        Some(BorrowedBatch::new(set, first))
     }
     /// Leases up to `max` decoded records, in addition to the current leases.
     pub fn lease_more(
@@ -205,7 +205,7 @@ impl ConsumerState {
         mut fetch: CompletedFetch,
         max: usize,
         cfg: &ConsumerConfig,
-    ) -> Vec<Loan> {
+    ) -> Vec<BorrowedBatch> {
         let (mut batches, mut counters, mut n) = (Vec::new(), Vec::new(), 0);
         if !self.is_deliverable(&fetch) {
             return batches;
@@ -218,7 +218,7 @@ impl ConsumerState {
             }
             n += fetch.sets[at].len();
             let counter = Arc::new(TakenCounter::default());
-            batches.push(Loan::new(fetch.sets[at].clone(), counter.clone()));
+            batches.push(BorrowedBatch::new(fetch.sets[at].clone(), counter.clone()));
             counters.push(counter);
         }
         let mut counters = counters.into_iter();

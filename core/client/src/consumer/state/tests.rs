@@ -5,7 +5,7 @@ use super::*;
 use crate::cluster::{PartitionInfo, TopicInfo};
 use crate::config::Config;
 use crate::consumer::records::{AbortedTransactions, FetchedBatches, RecordSet, TransactionState};
-use crate::consumer::{Event, Loan};
+use crate::consumer::{BorrowedBatch, Event};
 use crate::types::{OFFSET_BEGINNING, OFFSET_END, OFFSET_STORED};
 use std::sync::Arc;
 use wellhead_base::TopicId;
@@ -421,8 +421,8 @@ fn special_offsets_are_places_to_find_and_others_are_refused() {
     assert!(check_offset(-3).is_err());
 }
 
-/// What `Consumer::poll_loan` does of it.
-fn lend(s: &mut ConsumerState, cfg: &ConsumerConfig) -> Option<Loan> {
+/// What `Consumer::poll_borrowed` does of it.
+fn lend(s: &mut ConsumerState, cfg: &ConsumerConfig) -> Option<BorrowedBatch> {
     let Some(QueueItem::CompletedFetch(mut l)) = s.pop() else { return None };
     l.read();
     s.lease(l, cfg)

@@ -192,7 +192,7 @@ impl Member {
             return self.answers(broker, e);
         }
         match self.reads {
-            Reads::Loan => {
+            Reads::BorrowedBatch => {
                 if let Some(QueueItem::CompletedFetch(mut l)) = self.s.pop() {
                     l.read();
                     self.loan = self.s.lease(l, &self.cfg);
@@ -263,7 +263,7 @@ impl Member {
         }
         self.next.insert(tp.clone(), end);
         self.hand.push((tp.clone(), first, end));
-        if matches!(self.reads, Reads::Poll | Reads::Loan) {
+        if matches!(self.reads, Reads::Poll | Reads::BorrowedBatch) {
             // One record is what a program risks that reads one by one.
             broker.is_done(tp, first, end);
             if self.commits == Commits::Auto {

@@ -5,7 +5,7 @@ use crate::config::{Config, ConsumerConfig};
 use crate::consumer::cursor::{FetchPosition, OffsetLookup};
 use crate::consumer::records::{AbortedTransactions, FetchedBatches, TransactionState};
 use crate::consumer::state::{ConsumerState, PartitionResponse, RevocationStep};
-use crate::consumer::{Event, Loan};
+use crate::consumer::{BorrowedBatch, Event};
 use crate::types::{TopicPartition, TopicPartitionOffset};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
@@ -18,7 +18,7 @@ pub(super) type Outcome = Result<(), String>;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Reads {
     Poll,
-    Loan,
+    BorrowedBatch,
     Consume,
     Batches,
 }
@@ -94,7 +94,7 @@ pub struct Member {
     pub(super) stalls: usize,
     /// A rebalance that it was told of and has not answered.
     pub(super) late: Option<Event>,
-    pub(super) loan: Option<Loan>,
+    pub(super) loan: Option<BorrowedBatch>,
     /// What it works on: partition, first offset, the one behind the last.
     pub(super) hand: Vec<(TopicPartition, i64, i64)>,
     /// The same of partitions that went meanwhile.
@@ -133,7 +133,7 @@ impl fmt::Debug for Member {
 
 impl Member {
     pub fn new(id: usize, fault: Option<Fault>, broker: &Broker, dice: &mut Dice) -> Self {
-        let reads = dice.pick(&[Reads::Poll, Reads::Loan, Reads::Consume, Reads::Batches]);
+        let reads = dice.pick(&[Reads::Poll, Reads::BorrowedBatch, Reads::Consume, Reads::Batches]);
         let commits = dice.pick(&[
             Commits::Auto,
             Commits::Auto,
