@@ -1,1 +1,10 @@
-//! Tests across rooms live in `tidy.rs` (the layout) and `it/` (the whole node); this library is empty.
+//! Runs the Rust examples of the manual as doc tests. The other tests of this crate are in
+//! `tidy.rs`, `it/` and `hostile/`.
+
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/tutorial.md")]
+mod tutorial {}
+
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/guides/rust.md")]
+mod rust_guide {}

@@ -174,10 +174,10 @@ mod tests {
             "ALLOW bob ALTER_CONFIGS CLUSTER kafka-cluster",
         ]);
         use Operation::*;
-        let may = |who: &str, host: &str, o, name: &str| {
-            all.authorize(&Principal::user(who), host, o, Kind::Topic, name, false)
+        let may = |user: &str, host: &str, o, name: &str| {
+            all.authorize(&Principal::user(user), host, o, Kind::Topic, name, false)
         };
-        for (who, host, operation, name, want) in [
+        for (user, host, operation, name, want) in [
             ("ann", "h", Read, "orders", true),
             ("ann", "h", Describe, "orders", true),
             ("ann", "h", Read, "orders-new", false),
@@ -190,7 +190,7 @@ mod tests {
             ("eve", "10.0.0.1", Describe, "orders", false),
             ("eve", "h", Read, "orders", false),
         ] {
-            assert_eq!(may(who, host, operation, name), want, "{who} {operation:?} {name}");
+            assert_eq!(may(user, host, operation, name), want, "{user} {operation:?} {name}");
         }
         let bob = Principal::user("bob");
         assert!(all.authorize(&bob, "h", DescribeConfigs, Kind::Cluster, CLUSTER, false));
@@ -201,12 +201,12 @@ mod tests {
         );
         assert!(
             !all.authorize(&bob, "h", Read, Kind::Topic, "orders", true),
-            "somebody speaks of it"
+            "the resource has an ACL"
         );
     }
 
     #[test]
-    fn who_may_write_somewhere() {
+    fn authorization_by_resource_type() {
         let may = |lines: &[&str]| {
             acls(lines).authorize_by_resource_type(
                 &Principal::user("ann"),
@@ -256,12 +256,13 @@ mod tests {
     }
 
     /// What the authorizer's documentation says, in as few words as possible.
-    fn model(all: &[Acl], who: &Principal, operation: Operation, name: &str) -> bool {
+    fn model(all: &[Acl], user: &Principal, operation: Operation, name: &str) -> bool {
         let about = |a: &&Acl| match a.pattern {
             Pattern::Literal => a.name == ANY || a.name == name,
             Pattern::Prefixed => name.starts_with(&a.name),
         };
-        let applies = |a: &&Acl| [WILDCARD_PRINCIPAL, who.as_str()].contains(&a.principal.as_str());
+        let applies =
+            |a: &&Acl| [WILDCARD_PRINCIPAL, user.as_str()].contains(&a.principal.as_str());
         let mine = || all.iter().filter(about).filter(applies);
         let denied = mine().any(|a| {
             a.permission == Permission::Deny && [Operation::All, operation].contains(&a.operation)
@@ -276,7 +277,7 @@ mod tests {
         #[test]
         fn entries_come_and_go_one_by_one(steps in proptest::collection::vec((0u8..12, 0usize..6, 0usize..3, 0usize..4, any::<bool>(), any::<bool>()), 1..60)) {
             let (mut all, mut list) = (Acls::default(), BTreeMap::new());
-            for (id, name, who, operation, prefixed, deny) in steps {
+            for (id, name, user, operation, prefixed, deny) in steps {
                 let id = TopicId([id; 16]);
                 if list.remove(&id).is_some() {
                     prop_assert!(all.remove(id) && !all.remove(id));
@@ -285,7 +286,7 @@ mod tests {
                         kind: Kind::Topic,
                         name: ["a", "ab", "abc", "b", "*", "ä"][name].into(),
                         pattern: if prefixed { Pattern::Prefixed } else { Pattern::Literal },
-                        principal: ["User:ann", "User:bob", "User:*"][who].into(),
+                        principal: ["User:ann", "User:bob", "User:*"][user].into(),
                         host: ANY.into(),
                         operation: [Operation::Read, Operation::Write, Operation::Describe, Operation::All][operation],
                         permission: if deny { Permission::Deny } else { Permission::Allow },
@@ -295,9 +296,9 @@ mod tests {
                 }
                 let now: Vec<Acl> = list.values().cloned().collect();
                 for name in ["a", "ab", "abcd", "b", "c", "äb", "*"] {
-                    for who in ["ann", "bob"].map(Principal::user) {
+                    for user in ["ann", "bob"].map(Principal::user) {
                         for operation in [Operation::Read, Operation::Describe] {
-                            prop_assert_eq!(all.authorize(&who, "h", operation, Kind::Topic, name, false), model(&now, &who, operation, name));
+                            prop_assert_eq!(all.authorize(&user, "h", operation, Kind::Topic, name, false), model(&now, &user, operation, name));
                         }
                     }
                 }

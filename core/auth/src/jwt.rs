@@ -260,8 +260,8 @@ mod tests {
         );
         for (name, value, part) in [
             ("exp", 900.into(), "expired"),
-            ("exp", Value::Null, "until when"),
-            ("nbf", 2000.into(), "not good yet"),
+            ("exp", Value::Null, "no expiry time"),
+            ("nbf", 2000.into(), "not valid yet"),
             ("iss", "j".into(), "issuer i"),
             ("aud", "c".into(), "not for a"),
             ("aud", "not a".into(), "not for a"),
@@ -269,7 +269,7 @@ mod tests {
             ("nbf", "2000".into(), "not a number"),
             ("exp", (-1e30).into(), "expired"),
             ("scope", "write".into(), "scope read"),
-            ("sub", "".into(), "whose"),
+            ("sub", "".into(), "no subject claim"),
         ] {
             let message = with(name, value);
             assert!(message.contains(part), "{message}");

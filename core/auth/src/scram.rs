@@ -467,7 +467,7 @@ mod tests {
     }
 
     #[test]
-    fn who_knows_the_password_gets_in_and_nobody_else() {
+    fn only_the_correct_password_authenticates() {
         for m in Mechanism::ALL {
             let credential = Credential::from_password(m, "pass,=word", b"salt", 4096);
             log_in(m, "a=n,n", "pass,=word", credential.clone()).unwrap();

@@ -44,7 +44,7 @@ impl Code {
     pub fn retriable(self) -> bool {
         self.row().is_some_and(|r| r.3)
     }
-    /// Made on this side of the wire; never sent.
+    /// Whether this is a client-side code, which is never sent.
     pub fn is_local(self) -> bool {
         self.0 < -100
     }

@@ -64,7 +64,9 @@ mod tests {
     #[test]
     fn changes_are_checked_and_reach_the_log() {
         let response = |r: Result<()>| r.err().map_or(String::new(), |e| e.message().to_owned());
-        assert!(response(set_level("root", Some("INFO"), false)).contains("belong to the program"));
+        assert!(
+            response(set_level("root", Some("INFO"), false)).contains("controlled by the program")
+        );
         let seen = Arc::new(Mutex::new(Vec::new()));
         let log = seen.clone();
         install_level_setter(move |name, level| {

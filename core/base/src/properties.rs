@@ -1,6 +1,6 @@
 //! A builder for configuration properties. They are validated in `props`.
 
-/// Configuration properties by name, for a broker, a client or a program of streams.
+/// Configuration properties by name, for a broker, a client or a streams application.
 ///
 /// ```
 /// let properties = wellhead_base::Properties::new()

@@ -6,76 +6,70 @@
 
 use std::fmt::Write as _;
 use std::path::Path;
-use wellhead_base::props::{Kind, Property, broker, find, topic};
+use wellhead_base::props::{Kind, Property, Side, broker, client, find, topic};
 
-/// Where we take other values than Kafka, or none, or have another default.
+/// Properties whose valid values, default or update mode deliberately differ from Kafka's.
 const DIFFERENCES: &[(&str, &str)] = &[
-    ("broker.heartbeat.interval.ms", "a dead node is missed sooner"),
-    ("broker.session.timeout.ms", "a dead node is missed sooner"),
-    ("cleanup.policy", "a comma too many does no harm"),
-    ("config.providers", "it is read at the start"),
-    ("authorizer.class.name", "a class of somebody's own is Java, and is not run here"),
+    ("broker.heartbeat.interval.ms", "failed nodes are detected sooner"),
+    ("broker.session.timeout.ms", "failed nodes are detected sooner"),
+    ("cleanup.policy", "empty list items are ignored"),
+    ("config.providers", "read only at startup"),
+    ("authorizer.class.name", "custom Java classes are not supported"),
     ("connection.failed.authentication.delay.ms", "it may be longer than connections.max.idle.ms"),
-    ("connections.max.idle.ms", "a failed login may be answered later than that"),
-    ("sasl.enabled.mechanisms", "what is served; Kerberos is not. It is read at the start"),
-    ("sasl.jaas.config", "it is read at the start"),
-    ("sasl.oauthbearer.expected.audience", "a comma too many does no harm"),
-    ("ssl.cipher.suites", "it is read at the start"),
-    ("ssl.client.auth", "it is read at the start"),
-    ("ssl.enabled.protocols", "it is read at the start"),
-    ("ssl.key.password", "it is read at the start"),
-    ("ssl.keystore.certificate.chain", "it is read at the start"),
-    ("ssl.keystore.key", "it is read at the start"),
-    ("ssl.keystore.location", "a file that changes is read again without being told"),
-    ("ssl.keystore.password", "it is read at the start"),
-    ("ssl.keystore.type", "it is read at the start"),
-    ("ssl.truststore.certificates", "it is read at the start"),
-    ("ssl.truststore.location", "a file that changes is read again without being told"),
-    ("ssl.truststore.password", "it is read at the start"),
-    ("ssl.truststore.type", "it is read at the start"),
-    ("default.replication.factor", "a number of replicas is 1 to 32767"),
-    ("group.coordinator.rebalance.protocols", "classic is the protocol that is served"),
-    ("group.initial.rebalance.delay.ms", "a first record does not wait"),
-    ("group.max.session.timeout.ms", "a session has a length"),
-    ("group.min.session.timeout.ms", "a session has a length"),
-    ("listener.security.protocol.map", "it is read at the start"),
-    (
-        "listeners",
-        "a program's own broker needs no port; `wellhead serve` listens on 127.0.0.1:9092",
-    ),
+    ("connections.max.idle.ms", "it may be shorter than the failed authentication delay"),
+    ("sasl.enabled.mechanisms", "Kerberos is not supported; read only at startup"),
+    ("sasl.jaas.config", "read only at startup"),
+    ("sasl.oauthbearer.expected.audience", "empty list items are ignored"),
+    ("ssl.cipher.suites", "read only at startup"),
+    ("ssl.client.auth", "read only at startup"),
+    ("ssl.enabled.protocols", "read only at startup"),
+    ("ssl.key.password", "read only at startup"),
+    ("ssl.keystore.certificate.chain", "read only at startup"),
+    ("ssl.keystore.key", "read only at startup"),
+    ("ssl.keystore.location", "a changed file is reloaded automatically"),
+    ("ssl.keystore.password", "read only at startup"),
+    ("ssl.keystore.type", "read only at startup"),
+    ("ssl.truststore.certificates", "read only at startup"),
+    ("ssl.truststore.location", "a changed file is reloaded automatically"),
+    ("ssl.truststore.password", "read only at startup"),
+    ("ssl.truststore.type", "read only at startup"),
+    ("default.replication.factor", "must be 1 to 32767"),
+    ("group.coordinator.rebalance.protocols", "only classic is supported"),
+    ("group.initial.rebalance.delay.ms", "new groups start without a delay"),
+    ("group.max.session.timeout.ms", "must be positive"),
+    ("group.min.session.timeout.ms", "must be positive"),
+    ("listener.security.protocol.map", "read only at startup"),
+    ("listeners", "an embedded broker needs no port; `wellhead serve` listens on 127.0.0.1:9092"),
     (
         "log.cleaner.dedupe.buffer.size",
-        "one compaction needs no more than its keys; it is read at the start",
+        "a compaction allocates only what its keys need; read only at startup",
     ),
-    ("log.cleaner.io.max.bytes.per.second", "less than a byte a second would never end"),
-    ("log.cleanup.policy", "a comma too many does no harm"),
-    (
-        "log.dir",
-        "the directory is named when a broker is opened; `wellhead serve` takes wellhead-data",
-    ),
-    ("log.flush.interval.ms", "wellhead.durability decides"),
-    ("log.retention.hours", "-1 is the word for no limit, other negative numbers are slips"),
-    ("log.retention.minutes", "-1 is the word for no limit, other negative numbers are slips"),
-    ("log.retention.ms", "-1 is the word for no limit, other negative numbers are slips"),
-    ("log.segment.bytes", "small ones are for trying things out"),
-    ("max.connection.creation.rate", "0 would accept nobody"),
-    ("max.connections", "a bound that one machine can hold"),
-    ("max.connections.per.ip", "a bound that one machine can hold"),
+    ("log.cleaner.io.max.bytes.per.second", "must be at least 1, so that compaction finishes"),
+    ("log.cleanup.policy", "empty list items are ignored"),
+    ("log.dir", "the directory is an argument of the broker; `wellhead serve` uses wellhead-data"),
+    ("log.flush.interval.ms", "wellhead.durability controls syncing"),
+    ("log.retention.hours", "-1 means no limit; other negative values are rejected"),
+    ("log.retention.minutes", "-1 means no limit; other negative values are rejected"),
+    ("log.retention.ms", "-1 means no limit; other negative values are rejected"),
+    ("log.segment.bytes", "small segments are allowed, for testing"),
+    ("max.connection.creation.rate", "0 would block all connections"),
+    ("max.connections", "limited by default, to protect the machine"),
+    ("max.connections.per.ip", "limited by default, to protect the machine"),
     ("metadata.log.segment.bytes", "one node has little metadata"),
-    ("node.id", "one node needs no number of its own"),
-    ("num.recovery.threads.per.data.dir", "more than 1024 threads recover nothing faster"),
-    ("offset.metadata.max.bytes", "a length is not negative"),
+    ("node.id", "optional"),
+    ("num.recovery.threads.per.data.dir", "at most 1024; more would not be faster"),
+    ("offset.metadata.max.bytes", "must not be negative"),
     (
         "offsets.topic.replication.factor",
-        "1 on a node alone; unless it is set, up to 3 in a cluster",
+        "defaults to 1 on a single node, and up to 3 in a cluster",
     ),
     (
         "queued.max.request.bytes",
-        "a bound that one machine can hold; one request of the largest size always fits",
+        "limited by default, to protect the machine; one request of the largest size always fits",
     ),
-    ("replica.selector.class", "a class of somebody's own is Java, and is not run here"),
-    ("segment.bytes", "small ones are for trying things out"),
-    ("socket.listen.backlog.size", "many clients that start together are let in"),
+    ("replica.selector.class", "custom Java classes are not supported"),
+    ("segment.bytes", "small segments are allowed, for testing"),
+    ("socket.listen.backlog.size", "larger, for bursts of connections"),
     ("socket.receive.buffer.bytes", "the kernel grows it as needed"),
     ("socket.send.buffer.bytes", "the kernel grows it as needed"),
 ];
@@ -180,17 +174,17 @@ fn our_tables_take_what_kafka_takes() {
         let other: Vec<&String> = probes.iter().filter(|p| !same(p) && !more(p)).collect();
         let text = |d: &str| p.check(d).unwrap_or_default();
         let default = text(&k.default) == text(p.default);
-        let live = k.side == "topic"
+        let dynamic = k.side == "topic"
             || !p.has_effect
             || p.dynamic == matches!(&*k.changes, "per-broker" | "cluster-wide");
-        if other.is_empty() && default && live {
+        if other.is_empty() && default && dynamic {
             continue;
         }
         needless.retain(|n| *n != p.name);
         if !DIFFERENCES.iter().any(|d| d.0 == p.name) {
             writeln!(
                 wrong,
-                "{}: default {} (Kafka's: {}), live {} ({}), other answers for {other:?}",
+                "{}: default {} (Kafka's: {}), dynamic {} ({}), other answers for {other:?}",
                 p.name, p.default, k.default, p.dynamic, k.changes
             )
             .unwrap();
@@ -273,13 +267,13 @@ fn kind(k: &Kafka) -> String {
 #[test]
 fn the_rows_without_effect_are_fresh() {
     let mut text = String::from(
-        "//! The properties of Kafka's broker on which nothing here depends.
+        "//! Kafka broker properties that have no effect in Wellhead.
 //! @generated by core/base/tests/properties.rs from Kafka's own list.
 
 use super::{Kind, Property, Side};
 
 const fn row(name: &'static str, kind: Kind, default: &'static str) -> Property {
-    Property::new(Side::Broker, name, kind, default, \"Without effect here.\").without_effect()
+    Property::new(Side::Broker, name, kind, default, \"Has no effect.\").without_effect()
 }
 
 #[rustfmt::skip]
@@ -289,7 +283,7 @@ pub const TABLE: &[Property] = &[
     for k in
         kafka().1.iter().filter(|k| k.side == "broker" && find(broker::TABLE, &k.name).is_none())
     {
-        let live = matches!(&*k.changes, "per-broker" | "cluster-wide")
+        let dynamic = matches!(&*k.changes, "per-broker" | "cluster-wide")
             && !broker::security_relevant(&k.name);
         writeln!(
             text,
@@ -297,7 +291,7 @@ pub const TABLE: &[Property] = &[
             k.name,
             kind(k),
             k.default,
-            if live { ".live()" } else { "" }
+            if dynamic { ".dynamic()" } else { "" }
         )
         .unwrap();
     }
@@ -314,7 +308,9 @@ fn values(p: &Property) -> String {
         (lo, hi) => format!("{lo} to {hi}"),
     };
     let words = |w: &[&str]| {
-        w.iter().map(|w| w.rsplit('=').next().unwrap_or(w)).collect::<Vec<_>>().join(", ")
+        let mut seen = std::collections::HashSet::new();
+        let canonical = w.iter().map(|w| w.rsplit('=').next().unwrap_or(w));
+        canonical.filter(|w| seen.insert(*w)).collect::<Vec<_>>().join(", ")
     };
     match p.kind {
         Kind::Bool => "true, false".into(),
@@ -329,12 +325,12 @@ fn values(p: &Property) -> String {
     }
 }
 
-fn table(text: &mut String, rows: &[Property], live: bool) {
-    let last = if live { " live |" } else { "" };
+fn table(text: &mut String, rows: &[Property], dynamic: bool) {
+    let last = if dynamic { " dynamic |" } else { "" };
     writeln!(
         text,
-        "| property | values | default |{last} |\n|---|---|---|---|{}",
-        if live { "---|" } else { "" }
+        "| property | values | default |{last} description |\n|---|---|---|---|{}",
+        if dynamic { "---|" } else { "" }
     )
     .unwrap();
     let mut rows: Vec<&Property> = rows.iter().filter(|p| p.has_effect).collect();
@@ -345,12 +341,16 @@ fn table(text: &mut String, rows: &[Property], live: bool) {
             "9223372036854775807" | "1.7976931348623157E308" | "2147483647" => "no limit",
             d => d,
         };
-        let live = match (live, p.dynamic) {
+        let dynamic = match (dynamic, p.dynamic) {
             (false, _) => "",
             (true, true) => " yes |",
             (true, false) => " |",
         };
-        writeln!(text, "| `{}` | {} | {default} |{live} {} |", p.name, values(p), p.doc).unwrap();
+        write!(text, "| `{}` | {} | {default} |{dynamic} {}", p.name, values(p), p.doc).unwrap();
+        for alias in p.aliases {
+            write!(text, " Alias: `{alias}`.").unwrap();
+        }
+        text.push_str(" |\n");
     }
     text.push('\n');
 }
@@ -374,33 +374,33 @@ fn names<'a>(text: &mut String, names: impl Iterator<Item = &'a str>) {
 }
 
 #[test]
-fn the_reference_is_fresh() {
+fn the_broker_reference_is_fresh() {
     let mut text = String::from(
-        "# Properties of a broker and its topics
+        "# Broker and topic properties
 <!-- Generated by core/base/tests/properties.rs; edit the tables in core/base/src/props. -->
 
 The names are Apache Kafka 4.3's. A broker takes its properties from `wellhead serve --config FILE`
-(Kafka's `server.properties` as it is), `KAFKA_*` variables ([deployment.md](deployment.md)) or
-`-c NAME=VALUE`, and from the arguments of `Broker` in a program. *Live* ones can also be changed
-while the broker runs, as with `kafka-configs.sh --alter`.
+(Kafka's `server.properties` as it is), `KAFKA_*` variables ([deployment](../guides/deployment.md)),
+`-c NAME=VALUE`, or the arguments of an embedded `Broker`. *Dynamic* properties can also be changed
+while the broker runs, for example with `kafka-configs.sh --alter`.
 
-A wrong value and an unknown name are refused. The exceptions are values with which release 0.1.0
-ran: a gzip level or a retention of 0 applies with a warning, and a wrong value of a property that
+Invalid values and unknown names are rejected. The exceptions are values with which release 0.1.0
+ran: a gzip level or a retention of 0 applies with a warning, and an invalid value of a property that
 0.1.0 ignored is ignored with a warning.
 
 ## Broker
 ",
     );
     table(&mut text, broker::TABLE, true);
-    text.push_str("## Topic\nA topic that does not set one takes the broker's.\n\n");
+    text.push_str("## Topic\nAn unset topic property takes the broker's default.\n\n");
     table(&mut text, topic::TABLE, false);
-    text.push_str("## Other than Kafka\n| property | why |\n|---|---|\n");
+    text.push_str("## Differences from Kafka\n| property | difference |\n|---|---|\n");
     for (name, reason) in DIFFERENCES {
         writeln!(text, "| `{name}` | {reason} |").unwrap();
     }
     text.push_str(
-        "\n## Without effect\nThese are checked as Kafka checks them and change nothing. What is \
-         set of them is said in the log\nat the start, and for a topic when it is set.\n\nTopic:\n",
+        "\n## Without effect\nThese properties are validated as in Kafka and then ignored. \
+         The broker logs those that are set:\nits own at startup, and a topic's when they change.\n\nTopic:\n",
     );
     names(&mut text, topic::TABLE.iter().filter(|p| !p.has_effect).map(|p| p.name));
     text.push_str("Broker:\n");
@@ -408,10 +408,41 @@ ran: a gzip level or a retention of 0 applies with a warning, and a wrong value 
         || broker::TABLE.iter().chain(broker::UNUSED).filter(|p| !p.has_effect).map(|p| p.name);
     names(&mut text, all().filter(|n| !broker::security_relevant(n)));
     text.push_str(
-        "## Refused
-A broker does not start without what was asked for, and these would change who may connect. So they
-are refused unless they say Kafka's default:\n",
+        "## Rejected
+These security settings are not supported, and ignoring them would be unsafe. The broker does not
+start unless they are unset or have Kafka's default:\n",
     );
     names(&mut text, all().filter(|n| broker::security_relevant(n)));
     fresh("docs/reference/properties.md", &format!("{}\n", text.trim_end()));
+}
+
+#[test]
+fn the_client_reference_is_fresh() {
+    let mut text = String::from(
+        "# Client properties
+<!-- Generated by core/base/tests/properties.rs; edit the tables in core/base/src/props. -->
+
+These properties configure producers, consumers and admin clients in every language. The `wellhead`
+command takes them with `-X NAME=VALUE` or `-F FILE`. The names are librdkafka's, with Java's as
+aliases where they mean the same. Unknown names and invalid values are rejected; properties of
+another client type are ignored.
+
+See also [security](../guides/security.md) and [schema registry credentials](../guides/oauth.md).
+
+",
+    );
+    let is_callback = |p: &Property| matches!(p.kind, Kind::Host);
+    for (title, side) in
+        [("All clients", Side::Client), ("Producer", Side::Producer), ("Consumer", Side::Consumer)]
+    {
+        writeln!(text, "## {title}").unwrap();
+        let rows = client::TABLE.iter().filter(|p| p.side == side && !is_callback(p));
+        table(&mut text, &rows.copied().collect::<Vec<_>>(), false);
+    }
+    text.push_str("## Callbacks\nThese names are reserved for the language bindings:\n");
+    let callbacks = client::TABLE.iter().filter(|p| is_callback(p));
+    names(&mut text, callbacks.flat_map(|p| [&[p.name], p.aliases].concat()));
+    text.push_str("## Without effect\nThese are validated and ignored, for compatibility:\n");
+    names(&mut text, client::TABLE.iter().filter(|p| !p.has_effect).map(|p| p.name));
+    fresh("docs/reference/client-properties.md", &format!("{}\n", text.trim_end()));
 }

@@ -431,7 +431,7 @@ mod tests {
     }
 
     #[test]
-    fn static_members_keep_their_place_whatever_their_member_id() {
+    fn static_members_keep_their_position_whatever_their_member_id() {
         let m = |id: &str, instance: &str| Member {
             instance_id: Some(instance.into()),
             ..member(id, &["t"])

@@ -427,7 +427,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_built_says_so() {
+    fn unsupported_features_are_rejected() {
         for pair in [("transactional.id", "t"), ("group.protocol", "consumer")] {
             let c = Config::read([pair]).and_then(|c| c.producer().and_then(|_| c.consumer()));
             assert!(c.is_err(), "{pair:?}");

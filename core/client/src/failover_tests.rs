@@ -184,7 +184,7 @@ fn a_producer_goes_on_at_the_new_leader_and_nothing_is_written_twice() {
         assert_eq!(p.flush(LONG), 0);
         shared.silent.store(true, Ordering::SeqCst);
         (1..20).for_each(send);
-        assert_eq!(p.flush(LONG), 0, "it waits for who does not answer");
+        assert_eq!(p.flush(LONG), 0, "it waits for the unresponsive broker");
         let reports = p.poll_reports(100, Duration::ZERO);
         assert!(reports.iter().all(|r| r.error.is_none()), "{reports:?}");
         assert_eq!(
@@ -216,7 +216,10 @@ fn a_consumer_goes_on_at_the_new_leader_where_it_was() {
     c.assign(&[TopicPartition::new("t", 0).at(0)]).unwrap();
     let (mut read, until) = (Vec::new(), Instant::now() + LONG);
     while read.len() < 9 {
-        assert!(Instant::now() < until, "it waits for who does not answer, and has read {read:?}");
+        assert!(
+            Instant::now() < until,
+            "it waits for the unresponsive broker, and has read {read:?}"
+        );
         for e in c.poll(100, Duration::from_millis(10)).unwrap() {
             match e {
                 Event::Records(r) => read.extend(r.iter().map(|r| number(r.value))),

@@ -152,7 +152,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_place_is_its_number_and_back() {
+    fn each_position_is_its_number_and_back() {
         let places = [
             Offset::Beginning,
             Offset::End,

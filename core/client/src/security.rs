@@ -56,7 +56,7 @@ enum Source {}
 #[cfg(not(feature = "tls"))]
 impl Source {
     fn read(props: &impl PropertySource, _: Option<&jaas::LoginModule>) -> Result<Option<Source>> {
-        match props.given("sasl.oauthbearer.token.endpoint.url") {
+        match props.non_empty("sasl.oauthbearer.token.endpoint.url") {
             None => Ok(None),
             Some(_) => Err(Error::new(
                 Code::UNSUPPORTED_FEATURE,

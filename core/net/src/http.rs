@@ -18,6 +18,7 @@ use ureq::unversioned::resolver::DefaultResolver;
 use ureq::unversioned::transport::{ConnectProxyConnector, Connector, TcpConnector};
 use ureq::{Agent, Proxy};
 use wellhead_auth::basic;
+use wellhead_base::{Code, Error};
 
 /// The longest wait for a connection, and for the response headers.
 const STEP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -97,11 +98,13 @@ impl HttpEndpoint {
     ///
     /// HTTPS requests to other hosts try the environment's proxy first and then go directly,
     /// because internal hosts are often missing from `NO_PROXY`.
-    pub fn request(
+    ///
+    /// The error code is `SSL` if TLS failed on either attempt, and otherwise `TRANSPORT`.
+    pub fn execute(
         &self,
         outgoing: &HttpRequest<'_>,
         trusted: Option<&tls::Client>,
-    ) -> Result<HttpResponse, String> {
+    ) -> Result<HttpResponse, Error> {
         let host = self.host();
         let local = host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
         let applies = |proxy: &Proxy| !self.is_plain() && !local && !proxy.is_no_proxy(&self.uri);
@@ -109,19 +112,31 @@ impl HttpEndpoint {
         match Proxy::try_from_env().filter(applies) {
             None => direct(),
             proxy => self.send(outgoing, trusted, proxy).or_else(|first| {
-                direct().map_err(|second| format!("through the proxy: {first}; directly: {second}"))
+                direct().map_err(|second| {
+                    let code = if first.code == Code::SSL { Code::SSL } else { second.code };
+                    Error::new(code, format!("through the proxy: {first}; directly: {second}"))
+                })
             }),
         }
+    }
+
+    /// Like [`Self::execute`], for callers that need only the error message.
+    pub fn request(
+        &self,
+        outgoing: &HttpRequest<'_>,
+        trusted: Option<&tls::Client>,
+    ) -> Result<HttpResponse, String> {
+        self.execute(outgoing, trusted).map_err(|e| e.to_string())
     }
 
     #[cfg_attr(not(feature = "tls"), allow(unused_variables))]
     fn send(
         &self,
-        question: &HttpRequest<'_>,
+        outgoing: &HttpRequest<'_>,
         trusted: Option<&tls::Client>,
         proxy: Option<Proxy>,
-    ) -> Result<HttpResponse, String> {
-        let HttpRequest { method, path, headers, body } = *question;
+    ) -> Result<HttpResponse, Error> {
+        let HttpRequest { method, path, headers, body } = *outgoing;
         let config = Agent::config_builder()
             .http_status_as_error(false)
             .user_agent("wellhead")
@@ -146,28 +161,42 @@ impl HttpEndpoint {
         for (name, value) in headers.iter().copied().chain(from_url.map(|v| ("Authorization", v))) {
             request = request.header(name, value);
         }
-        let request =
-            request.header("Connection", "close").body(body).map_err(|e| e.to_string())?;
+        let request = request
+            .header("Connection", "close")
+            .body(body)
+            .map_err(|e| Error::new(Code::TRANSPORT, e.to_string()))?;
         let response = match method {
             "POST" | "PUT" => agent.run(request),
             _ => agent.run(request.map(|_| ())),
         };
-        let mut response = response.map_err(|e| self.describe(e))?;
+        let mut response = response.map_err(|e| self.to_error(e))?;
         let status = response.status();
         if let Some(target) = response.headers().get("location").filter(|_| status.is_redirection())
         {
             let target = redact_url(target.to_str().unwrap_or("another URL"));
-            return Err(format!("the server redirects to {target}: configure that URL instead"));
+            return Err(Error::new(
+                Code::TRANSPORT,
+                format!("the server redirects to {target}: configure that URL instead"),
+            ));
         }
         let body = response.body_mut().with_config().limit(BODY_BYTES_MAX).read_to_vec();
-        Ok(HttpResponse { status: status.as_u16(), body: body.map_err(|e| self.describe(e))? })
+        Ok(HttpResponse { status: status.as_u16(), body: body.map_err(|e| self.to_error(e))? })
+    }
+
+    fn to_error(&self, error: ureq::Error) -> Error {
+        let code = match &error {
+            #[cfg(feature = "tls")]
+            ureq::Error::Io(e) if tls::is_tls_error(e) => Code::SSL,
+            _ => Code::TRANSPORT,
+        };
+        Error::new(code, self.describe(error))
     }
 
     fn describe(&self, error: ureq::Error) -> String {
         use ureq::Error;
         match error {
             #[cfg(feature = "tls")]
-            Error::Io(e) => tls::describe_https_error(&e),
+            Error::Io(e) => tls::https_error(&e),
             Error::Protocol(e) if self.is_plain() => {
                 format!("the response is not HTTP ({e}); if the server uses TLS, write https://")
             }

@@ -10,7 +10,7 @@ pub(crate) fn block() {
     let mut set = MaybeUninit::uninit();
     // SAFETY: the first call makes the set, the others read it, and it lives until the end of this
     // function; nothing is written back where the last pointer is null (tested:
-    // a_write_to_who_hung_up_is_an_error).
+    // sigpipe_is_blocked_on_runtime_threads).
     unsafe {
         libc::sigemptyset(set.as_mut_ptr());
         libc::sigaddset(set.as_mut_ptr(), libc::SIGPIPE);
@@ -22,7 +22,7 @@ pub(crate) fn block() {
 mod tests {
     /// Otherwise, killing a broker terminates the Go programs connected to it.
     #[test]
-    fn a_write_to_who_hung_up_is_an_error() {
+    fn sigpipe_is_blocked_on_runtime_threads() {
         let (done, wait) = std::sync::mpsc::channel();
         crate::runtime()
             .unwrap()

@@ -218,12 +218,12 @@ fn edges_in_process_and_over_tcp() {
             .iter()
             .for_each(|(n, r)| assert!(r.is_ok(), "{n}: {r:?}"));
         let names: Vec<&str> = topics.iter().map(|t| t.name.as_str()).collect();
-        let told = a.describe_topics(&names, LONG).unwrap();
+        let reported = a.describe_topics(&names, LONG).unwrap();
         assert!(
-            told.iter().all(|t| t.error.is_none()
+            reported.iter().all(|t| t.error.is_none()
                 && !t.partitions.is_empty()
                 && t.partitions.iter().all(|p| p.leader >= 0)),
-            "{told:?}"
+            "{reported:?}"
         );
         let p = Producer::new(pairs).unwrap();
         for n in &names {
@@ -244,10 +244,10 @@ fn edges_in_process_and_over_tcp() {
         let of = |topic: &str, offset| TopicPartitionOffset::new(topic, 0, offset);
         let rows =
             a.delete_records(&[of("t0", OFFSET_END), of("t1", 99), of("none", 1)], LONG).unwrap();
-        let told: Vec<_> =
+        let reported: Vec<_> =
             rows.iter().map(|o| (&*o.topic, o.offset, o.error.as_ref().map(|e| e.code))).collect();
         assert_eq!(
-            told,
+            reported,
             [
                 ("t0", 1, None),
                 ("t1", OFFSET_INVALID, Some(Code::OFFSET_OUT_OF_RANGE)),

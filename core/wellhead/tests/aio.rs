@@ -68,7 +68,7 @@ fn what_is_sent_is_received_and_committed_by_futures() {
         assert_eq!((first.partition, first.offset), (0, Some(0)));
         for i in 1..50 {
             let value = i.to_string();
-            // Whoever gives up waiting has sent it all the same, once there was room for it.
+            // A cancelled send is still delivered once the record is queued.
             while p
                 .enqueue(&ProducerRecord::to("t").key(b"ann").value(value.as_bytes()))
                 .map(drop)
@@ -109,7 +109,7 @@ fn what_is_sent_is_received_and_committed_by_futures() {
 
 /// A record that comes wakes a task that waits, and so does the consumer's end.
 #[test]
-fn who_waits_is_woken() {
+fn a_pending_future_is_woken() {
     let folder = tempfile::tempdir().unwrap();
     let broker = Broker::open(folder.path(), &[]).unwrap();
     let at = broker.bootstrap_servers();
@@ -144,11 +144,11 @@ fn who_waits_is_woken() {
     assert_eq!(waits.join().unwrap(), [Ok(0), Ok(1), Err(Code::STATE)]);
 }
 
-/// A notebook's cell that is run twice makes its consumer anew, and the old one goes without a
+/// A notebook's cell that is run twice makes its consumer again, and the old one goes without a
 /// word. The new one waited for the end of that session, which here would be after the test's
 /// patience.
 #[test]
-fn a_dropped_member_leaves_its_place_and_commits_nothing() {
+fn a_dropped_member_leaves_without_committing() {
     let folder = tempfile::tempdir().unwrap();
     let broker = Broker::open(folder.path(), &[]).unwrap();
     let at = broker.bootstrap_servers();
@@ -175,7 +175,7 @@ fn a_dropped_member_leaves_its_place_and_commits_nothing() {
 /// A program of futures heard nothing of rebalances, and one that asked for their events by
 /// `sync()` stood still, as nobody answered them.
 #[test]
-fn rebalances_are_told_and_answered_by_futures() {
+fn rebalances_are_reported_and_answered_by_futures() {
     let folder = tempfile::tempdir().unwrap();
     let broker = Broker::open(folder.path(), &[]).unwrap();
     let at = broker.bootstrap_servers();
@@ -195,9 +195,9 @@ fn rebalances_are_told_and_answered_by_futures() {
                 ];
                 AsyncConsumer::new(pairs).unwrap()
             };
-            let told: Arc<Mutex<Vec<&str>>> = Arc::default();
+            let reported: Arc<Mutex<Vec<&str>>> = Arc::default();
             let c = consumer();
-            let hears = told.clone();
+            let hears = reported.clone();
             c.on_rebalance(move |c, event| {
                 let what = match event {
                     Event::Assign(_) => "comes",
@@ -214,14 +214,14 @@ fn rebalances_are_told_and_answered_by_futures() {
             c.sync().unsubscribe().unwrap();
             c.subscribe(&[strategy]).unwrap();
             assert_eq!(c.recv().await.unwrap().offset(), 1, "behind what was committed as it went");
-            assert_eq!(*told.lock().unwrap(), ["comes", "goes", "comes"]);
+            assert_eq!(*reported.lock().unwrap(), ["comes", "goes", "comes"]);
             c.close(LONG).await.unwrap();
         });
     }
 }
 
 #[test]
-fn questions_to_the_cluster_are_awaited() {
+fn requests_to_the_cluster_are_awaited() {
     let folder = tempfile::tempdir().unwrap();
     run(async {
         let dir = folder.path().to_owned();
@@ -239,9 +239,9 @@ fn questions_to_the_cluster_are_awaited() {
         admin.create_partitions(&[("t", 2, Vec::new())], LONG, false).await.unwrap();
 
         let p = AsyncProducer::new([("bootstrap.servers", at.as_str())]).unwrap();
-        let told = p.metadata(Some("t"), LONG).await.unwrap();
-        let leaders: Vec<_> = told.topics[0].partitions.iter().map(|p| p.leader()).collect();
-        assert_eq!(leaders, [Some(told.controller().unwrap()); 2]);
+        let reported = p.metadata(Some("t"), LONG).await.unwrap();
+        let leaders: Vec<_> = reported.topics[0].partitions.iter().map(|p| p.leader()).collect();
+        assert_eq!(leaders, [Some(reported.controller().unwrap()); 2]);
         let late = 4_000_000_000_000;
         let mut times = Vec::new();
         for _ in 0..3 {

@@ -150,7 +150,7 @@ fn every_codec_comes_back_in_order_and_a_new_group_reads_at_once() {
 }
 
 #[test]
-fn without_a_group_places_are_chosen_by_offset_end_time_and_seek() {
+fn without_a_group_positions_are_chosen_by_offset_end_time_and_seek() {
     let w = World::new();
     w.produce("t", 0, 0..1000, &[("batch.num.messages", "10")]);
     let c = w.consumer(&[("enable.partition.eof", "true")]);
@@ -166,7 +166,7 @@ fn without_a_group_places_are_chosen_by_offset_end_time_and_seek() {
     for (time, want) in [(1_000_500, 500), (9_000_000, OFFSET_END)] {
         assert_eq!(c.offsets_for_times(&[tp(0).at(time)], LONG).unwrap()[0].offset, want);
     }
-    // At the end: told once, and what comes later wakes the waiting fetch.
+    // At the end: reported once, and what comes later wakes the waiting fetch.
     c.assign(&[tp(0).at(OFFSET_END)]).unwrap();
     let until = Instant::now() + LONG;
     let eof = loop {
@@ -354,7 +354,7 @@ fn a_static_member_keeps_its_partitions_through_a_restart_and_commits_go_on() {
     assert_eq!(
         c.group_metadata().unwrap().generation_id,
         1,
-        "nobody's partitions were shared anew"
+        "nobody's partitions were shared again"
     );
     c.close(LONG).unwrap();
 }

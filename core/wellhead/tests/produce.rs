@@ -72,7 +72,7 @@ fn a_restart_of_the_broker_costs_no_record_and_doubles_none() {
     let (mut sent, total) = (0u64, 6_000u64);
     while sent < total {
         if sent > 0 && sent.is_multiple_of(2_000) {
-            // Sent and not awaited: some of it is under way while the broker goes.
+            // Sent and not awaited: some of it is in flight while the broker goes.
             b.take().unwrap().close().unwrap();
             b = Some(broker(dir.path(), Some(&address)));
         }

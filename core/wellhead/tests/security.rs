@@ -23,7 +23,7 @@ fn topic(name: &str) -> NewTopic {
     NewTopic { name: name.into(), partitions: 1, replication: -1, ..NewTopic::default() }
 }
 
-/// What a client is told to log in as this user.
+/// Client properties that authenticate as this user.
 fn as_user<'a>(
     broker: &Broker,
     mechanism: &'a str,
@@ -107,7 +107,7 @@ fn users_log_in_by_each_mechanism_and_strangers_do_not() {
     let plain = vec![("bootstrap.servers", broker.listen_addrs()[0].to_string())];
     let (sent, listed) = try_refused(&plain, "t");
     assert!(sent.is_err() && listed.is_err());
-    // And who owns the directory needs no user.
+    // The directory's owner needs no user.
     let (user, password) = Broker::owner_login(dir.path()).unwrap();
     assert!(try_both(&as_user(&broker, "SCRAM-SHA-512", &user, &password), "t").0.is_ok());
     assert!(owner.set_password(&user, "mine", SOON).is_err());
@@ -115,7 +115,7 @@ fn users_log_in_by_each_mechanism_and_strangers_do_not() {
 }
 
 #[test]
-fn a_login_that_ends_is_renewed_on_the_same_connection() {
+fn an_expiring_session_reauthenticates_on_the_same_connection() {
     let dir = tempfile::tempdir().unwrap();
     let broker = open(
         dir.path(),
@@ -306,8 +306,8 @@ fn a_listener_gets_another_certificate_while_the_node_runs() {
     let other = made[1].identity.to_string_lossy().into_owned();
     alter(&id, name, AlterOp::Set, Some(other.clone())).unwrap();
     assert!(sees(1).is_ok() && sees(0).is_err());
-    let told = owner.describe_configs(&[of(&id)], SOON).unwrap().remove(0).1.unwrap();
-    assert!(told.iter().any(|c| c.name == name && c.value.as_ref() == Some(&other)));
+    let reported = owner.describe_configs(&[of(&id)], SOON).unwrap().remove(0).1.unwrap();
+    assert!(reported.iter().any(|c| c.name == name && c.value.as_ref() == Some(&other)));
     alter(&id, name, AlterOp::Delete, None).unwrap();
     assert!(sees(0).is_ok() && sees(1).is_err());
     drop(owner);
@@ -353,13 +353,13 @@ fn schemas_are_guarded_as_their_topic_is() {
         let place = HttpEndpoint::parse(&url.replace("://", &format!("://{login}"))).unwrap();
         let question =
             HttpRequest { method, path, headers: &[("Content-Type", "application/json")], body };
-        let said = place.request(&question, Some(&trusted)).unwrap();
-        (said.status, String::from_utf8(said.body).unwrap())
+        let response = place.request(&question, Some(&trusted)).unwrap();
+        (response.status, String::from_utf8(response.body).unwrap())
     };
     let schema = r#"{"schema":"\"int\""}"#;
     let register = |login: &str| ask(login, "POST", "/subjects/t/versions", schema).0;
     assert_eq!([register(""), register("ann:wrong@"), register("nobody:pw@")], [401; 3]);
-    assert_eq!([register("bob:pw@"), register("eve:pw@")], [403; 2], "who may read does not write");
+    assert_eq!([register("bob:pw@"), register("eve:pw@")], [403; 2], "READ does not imply WRITE");
     assert_eq!(register("ann:pw@"), 200);
     assert_eq!(ask("bob:pw@", "GET", "/subjects", ""), (200, r#"["t"]"#.to_owned()));
     assert_eq!(ask("eve:pw@", "GET", "/subjects", "").0, 403);
@@ -373,7 +373,7 @@ fn schemas_are_guarded_as_their_topic_is() {
 }
 
 #[test]
-fn who_takes_more_than_his_quota_is_held_back_and_loses_nothing() {
+fn a_client_over_its_quota_is_throttled_without_loss() {
     let dir = tempfile::tempdir().unwrap();
     let broker = open(dir.path(), &[("listeners", "127.0.0.1:0")]);
     let at = broker.listen_addrs()[0].to_string();
@@ -402,8 +402,11 @@ fn who_takes_more_than_his_quota_is_held_back_and_loses_nothing() {
         (begun.elapsed(), producer.take_throttled().len())
     };
     // 250 kB at 100 kB a second, of which the first second is free.
-    let (greedy, told) = took("greedy");
-    assert!(greedy >= Duration::from_millis(1_300) && told > 0, "{greedy:?}, told {told} times");
+    let (greedy, reported) = took("greedy");
+    assert!(
+        greedy >= Duration::from_millis(1_300) && reported > 0,
+        "{greedy:?}, reported {reported} times"
+    );
     assert_eq!(took("modest").1, 0);
     broker.close().unwrap();
 }

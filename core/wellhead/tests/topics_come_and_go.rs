@@ -55,19 +55,19 @@ impl World {
 
 /// Reads until `n` records came, or as many errors as `errors`.
 fn read(c: &Consumer, n: usize, errors: usize) -> (Vec<String>, Vec<wellhead::Error>) {
-    let (mut got, mut told, until) = (Vec::new(), Vec::new(), Instant::now() + LONG);
-    while got.len() < n || told.len() < errors {
-        assert!(Instant::now() < until, "{got:?} {told:?}");
+    let (mut got, mut reported, until) = (Vec::new(), Vec::new(), Instant::now() + LONG);
+    while got.len() < n || reported.len() < errors {
+        assert!(Instant::now() < until, "{got:?} {reported:?}");
         for e in c.poll(100, Duration::from_millis(100)).unwrap() {
             match e {
                 Event::Records(set) => got
                     .extend(set.values().map(|v| String::from_utf8(v.unwrap().to_vec()).unwrap())),
-                Event::Error(e) => told.push(e),
+                Event::Error(e) => reported.push(e),
                 _ => {}
             }
         }
     }
-    (got, told)
+    (got, reported)
 }
 
 /// Nothing came for five minutes, and no error.
@@ -76,10 +76,12 @@ fn an_assigned_partition_is_read_once_it_is_there() {
     let w = World::new();
     let c = w.consumer(&[]);
     c.assign(&[TopicPartition::new("t", 0).at(0), TopicPartition::new("t", 1).at(0)]).unwrap();
-    let (_, told) = read(&c, 0, 2);
+    let (_, reported) = read(&c, 0, 2);
     assert!(
-        told.iter().all(|e| e.code == Code::UNKNOWN_TOPIC_OR_PART && e.message().contains("t [")),
-        "{told:?}"
+        reported
+            .iter()
+            .all(|e| e.code == Code::UNKNOWN_TOPIC_OR_PART && e.message().contains("t [")),
+        "{reported:?}"
     );
     w.make("t", 1);
     w.write("t", 0, &["one", "two"]);
@@ -93,12 +95,12 @@ fn an_assigned_partition_is_read_once_it_is_there() {
         .1
         .unwrap();
     w.write("t", 1, &["three"]);
-    let (got, told) = read(&c, 1, 0);
-    assert_eq!((got, told.len()), (vec!["three".to_owned()], 0), "it was told once");
+    let (got, reported) = read(&c, 1, 0);
+    assert_eq!((got, reported.len()), (vec!["three".to_owned()], 0), "it was reported once");
 }
 
 #[test]
-fn a_topic_made_anew_is_read_from_its_first_record() {
+fn a_recreated_topic_is_read_from_its_first_record() {
     let w = World::new();
     let assigned = w.consumer(&[]);
     let member = w.consumer(&[("group.id", "g"), ("enable.auto.commit", "false")]);
@@ -139,7 +141,7 @@ fn added_partitions_reach_a_subscription() {
 }
 
 #[test]
-fn a_producer_writes_to_a_topic_made_anew_and_hears_of_one_that_is_gone() {
+fn a_producer_writes_to_a_recreated_topic_and_hears_of_one_that_is_gone() {
     let w = World::new();
     w.make("t", 2);
     let p = w.producer(&[("topic.metadata.propagation.max.ms", "300"), ("linger.ms", "0")]);

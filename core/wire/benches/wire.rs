@@ -61,7 +61,7 @@ fn benches(c: &mut Criterion) {
     g.throughput(Throughput::Elements((TOPICS * PARTITIONS) as u64));
     let frame = produce_frame();
     g.bench_function("decode struct", |b| {
-        b.iter(|| ProduceRequest::decode(&mut Reader::new(black_box(&frame)), 12))
+        b.iter(|| ProduceRequest::decode(&mut Reader::new(black_box(&frame)), 12));
     });
     g.bench_function("parse and iterate view", |b| {
         b.iter(|| {
@@ -126,7 +126,7 @@ fn benches(c: &mut Criterion) {
         });
     });
     g.bench_function("decode", |b| {
-        b.iter(|| MetadataResponse::decode(&mut Reader::new(black_box(&frame)), 12))
+        b.iter(|| MetadataResponse::decode(&mut Reader::new(black_box(&frame)), 12));
     });
     g.finish();
 }

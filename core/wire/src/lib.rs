@@ -1,8 +1,7 @@
 //! The Kafka wire protocol: primitives, every message of Apache Kafka 4.3.1 in every version it
 //! knows, headers, the table of APIs.
 //!
-//! Owns: what bytes mean. Does not own: record batches (room `record`), sockets and frame lengths
-//! (room `net`), what a broker answers. Pure: no threads, no I/O, no clock.
+//! This crate does no I/O. Record batches are in `record`; sockets and framing are in `net`.
 //!
 //! # Naming
 //! - `messages::ProduceRequest` is the message; its inner structs are beside it in

@@ -1,11 +1,8 @@
-//! The words of the protocol: integers, varints, strings, byte strings, arrays, tagged fields; read
+//! Protocol primitives: integers, varints, strings, byte strings, arrays, tagged fields; read
 //! by [`Reader`], written by [`Writer`]. Each exists in a classic form (fixed-size lengths) and,
 //! from a message's flexible versions on, in a compact one (unsigned varint lengths, one more than
 //! the length so that 0 is null); a `flexible` bool chooses at run time, which keeps the generated
 //! code small.
-//!
-//! Owns: bounds. Does not own: which fields a message has (the generated modules), frames and
-//! headers (`headers`).
 //!
 //! Invariants of reading:
 //! - Nothing is read beyond the frame, and nothing beyond its own length inside a tagged field.

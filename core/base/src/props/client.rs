@@ -27,7 +27,7 @@ const fn row(
 }
 /// A property that is accepted for compatibility and has no effect.
 const fn ignored(side: Side, name: &'static str, kind: Kind, default: &'static str) -> Property {
-    row(side, name, &[], kind, default, "Accepted for compatibility; changes nothing.")
+    row(side, name, &[], kind, default, "Accepted for compatibility; has no effect.")
         .without_effect()
 }
 

@@ -76,8 +76,8 @@ struct Map {
     only: &'static [(i16, i16, i16)],
 }
 
-/// Brokers 1, 2, ... whose versions, metadata and coordinators are told from the map; the rest is
-/// the handler's, which is silent where it gives None.
+/// Brokers 1, 2, ... whose versions, metadata and coordinators are reported from the map; the rest
+/// is the handler's, which is silent where it gives None.
 struct Fleet {
     first: String,
     map: Arc<Mutex<Map>>,
@@ -89,12 +89,12 @@ impl Drop for Fleet {
     }
 }
 
-type Said = Option<Frame>;
-type Handler = dyn Fn(&mut Map, i32, &RequestHeader, &Bytes) -> Said + Send + Sync;
+type ScriptedReply = Option<Frame>;
+type Handler = dyn Fn(&mut Map, i32, &RequestHeader, &Bytes) -> ScriptedReply + Send + Sync;
 
 fn fleet(
     size: i32,
-    handler: impl Fn(&mut Map, i32, &RequestHeader, &Bytes) -> Said + Send + Sync + 'static,
+    handler: impl Fn(&mut Map, i32, &RequestHeader, &Bytes) -> ScriptedReply + Send + Sync + 'static,
 ) -> Fleet {
     let handler: Arc<Handler> = Arc::new(handler);
     let map = Map {
@@ -261,7 +261,7 @@ fn tp(topic: &str, partition: i32) -> TopicPartition {
     TopicPartition::new(topic, partition)
 }
 /// `name: ok` or `name: CODE message`.
-fn told<N: Display, T>(rows: &[(N, Result<T>)]) -> Vec<String> {
+fn summarize<N: Display, T>(rows: &[(N, Result<T>)]) -> Vec<String> {
     let row = |(n, r): &(N, Result<T>)| match r {
         Ok(_) => format!("{n}: ok"),
         Err(e) => format!("{n}: {} {}", e.code, e.message()),
@@ -324,7 +324,7 @@ fn created_topics_have_their_own_outcomes_and_only_open_ones_are_asked_for_again
         .create_topics(&[new_topic("late"), new_topic("there"), given], NEVER, false)
         .unwrap();
     assert_eq!(
-        told(&rows),
+        summarize(&rows),
         ["late: ok", "there: TOPIC_ALREADY_EXISTS Topic 'there' already exists.", "given: ok"]
     );
     let requested = s.asked();
@@ -356,22 +356,31 @@ fn a_created_topic_is_waited_for_until_it_has_leaders() {
     };
     let s = script(1, reply);
     s.fleet.map.lock().leaderless = 3;
-    assert_eq!(told(&s.admin.create_topics(&[new_topic("a")], LONG, false).unwrap()), ["a: ok"]);
+    assert_eq!(
+        summarize(&s.admin.create_topics(&[new_topic("a")], LONG, false).unwrap()),
+        ["a: ok"]
+    );
     assert_eq!(s.fleet.map.lock().metadata_asks, 4);
     // Only validated: there is nothing to wait for.
-    assert_eq!(told(&s.admin.create_topics(&[new_topic("a")], LONG, true).unwrap()), ["a: ok"]);
+    assert_eq!(
+        summarize(&s.admin.create_topics(&[new_topic("a")], LONG, true).unwrap()),
+        ["a: ok"]
+    );
     assert_eq!(s.fleet.map.lock().metadata_asks, 4);
     assert!(s.asked()[1].1.validate_only);
     // It was created, even if it does not show in time.
     s.fleet.map.lock().leaderless = usize::MAX;
-    assert_eq!(told(&s.admin.create_topics(&[new_topic("a")], SHORT, false).unwrap()), ["a: ok"]);
+    assert_eq!(
+        summarize(&s.admin.create_topics(&[new_topic("a")], SHORT, false).unwrap()),
+        ["a: ok"]
+    );
 }
 
 #[test]
 fn nothing_may_be_named_twice() {
     let a = Admin::new([("bootstrap.servers", "embedded:nobody")]).unwrap();
     let e = a.create_topics(&[new_topic("a"), new_topic("a")], LONG, false).unwrap_err();
-    assert_eq!((e.code, e.message()), (Code::INVALID_ARG, "topic a is named twice"));
+    assert_eq!((e.code, e.message()), (Code::INVALID_ARG, "topic a is listed twice"));
     let e = a.delete_group_offsets("g", &[tp("t", 0), tp("t", 0)], LONG).unwrap_err();
     assert_eq!((e.code, e.message()), (Code::INVALID_ARG, "partition t [0] is named twice"));
     for e in [
@@ -380,7 +389,7 @@ fn nothing_may_be_named_twice() {
     ] {
         assert_eq!(e.code, Code::INVALID_ARG);
     }
-    // And what asks for nothing asks nobody.
+    // An empty call sends no request.
     assert!(a.create_topics(&[], LONG, false).unwrap().is_empty());
     assert!(a.describe_topics(&[], LONG).unwrap().is_empty());
     assert!(a.list_group_offsets("g", Some(&[]), false, LONG).unwrap().is_empty());
@@ -404,7 +413,7 @@ fn deleted_topics_and_new_partitions_have_their_own_outcomes() {
     });
     let rows = s.admin.delete_topics(&["a", "never"], LONG).unwrap();
     assert_eq!(
-        told(&rows),
+        summarize(&rows),
         ["a: ok", "never: UNKNOWN_TOPIC_OR_PART Broker: Unknown topic or partition"]
     );
     assert_eq!(s.asked().len(), 1, "an unknown topic is not asked for again");
@@ -424,7 +433,10 @@ fn deleted_topics_and_new_partitions_have_their_own_outcomes() {
         .admin
         .create_partitions(&[("a", 3, vec![vec![1], vec![2]]), ("b", 2, vec![])], LONG, false)
         .unwrap();
-    assert_eq!(told(&rows), ["a: ok", "b: INVALID_PARTITIONS Topic currently has 3 partitions."]);
+    assert_eq!(
+        summarize(&rows),
+        ["a: ok", "b: INVALID_PARTITIONS Topic currently has 3 partitions."]
+    );
     let (_, r) = &s.asked()[0];
     assert_eq!(r.topics[0].assignments.as_ref().unwrap()[1].broker_ids, [2]);
     assert_eq!((r.topics[1].count, r.topics[1].assignments.is_none()), (2, true));
@@ -596,7 +608,10 @@ fn a_brokers_configs_are_asked_of_that_broker() {
     );
     let secret = &rows[0].1.as_ref().unwrap()[1];
     assert!(secret.value.is_none() && secret.sensitive && secret.read_only && !secret.is_default);
-    assert_eq!(told(&rows)[1], "Topic never: UNKNOWN_TOPIC_OR_PART Topic 'never' does not exist.");
+    assert_eq!(
+        summarize(&rows)[1],
+        "Topic never: UNKNOWN_TOPIC_OR_PART Topic 'never' does not exist."
+    );
     assert_eq!(
         [4, 5].map(|i: usize| rows[i].1.as_ref().unwrap_err().code),
         [Code::UNKNOWN_BROKER, Code::INVALID_ARG]
@@ -631,7 +646,7 @@ fn configs_are_altered_where_they_live() {
         (resource(ResourceType::Topic, "t"), set("bad", None)),
     ];
     assert_eq!(
-        told(&s.admin.alter_configs(&changes, LONG, true).unwrap()),
+        summarize(&s.admin.alter_configs(&changes, LONG, true).unwrap()),
         ["Broker 2: ok", "Topic t: INVALID_CONFIG Unknown config bad"]
     );
     let requested = s.asked();
@@ -663,7 +678,7 @@ fn configs_are_altered_where_they_live() {
     };
     let changes = vec![change("a", AlterOp::Delete, None), change("b", AlterOp::Append, Some("x"))];
     assert_eq!(
-        told(
+        summarize(
             &s.admin
                 .incremental_alter_configs(
                     &[(resource(ResourceType::Topic, "t"), changes)],
@@ -720,7 +735,7 @@ fn the_cluster_is_described_by_old_brokers_too() {
 
 #[test]
 fn what_is_open_at_the_end_is_timed_out_with_what_was_waited_for() {
-    // Nobody there.
+    // No broker is listening.
     let a = Admin::with_cluster(cluster("embedded:nobody-is-here-either"), "tests");
     let e = a.create_topics(&[new_topic("a")], SHORT, false).unwrap_err();
     assert!(
@@ -766,7 +781,7 @@ fn what_is_open_at_the_end_is_timed_out_with_what_was_waited_for() {
     assert!(
         e.code == Code::TIMED_OUT
             && e.message().contains("describing configs")
-            && e.message().contains("no answer"),
+            && e.message().contains("no response"),
         "{e}"
     );
 }
@@ -792,10 +807,10 @@ fn an_answer_that_cannot_be_read_spoils_only_itself() {
     let a = Admin::with_cluster(cluster(&f.first), "tests");
     // What cannot be read is not repeated by itself, and does not spoil what comes after.
     assert_eq!(
-        told(&a.delete_groups(&["g"], LONG).unwrap())[0].split(' ').nth(1),
+        summarize(&a.delete_groups(&["g"], LONG).unwrap())[0].split(' ').nth(1),
         Some("_BAD_MSG")
     );
-    assert_eq!(told(&a.delete_groups(&["g"], LONG).unwrap()), ["g: ok"]);
+    assert_eq!(summarize(&a.delete_groups(&["g"], LONG).unwrap()), ["g: ok"]);
 }
 
 #[test]

@@ -210,8 +210,8 @@ impl Cluster {
         self.call_on(&connection, version, timeout, request).await.map(|(_, r)| r)
     }
 
-    /// Like `call`, for requests whose fields depend on the version, which is at most `version_max`.
-    /// Also gives the version.
+    /// Like `call`, for requests whose fields depend on the version, which is at most
+    /// `version_max`. Also gives the version.
     pub async fn call_with<R: Request>(
         &self,
         target: Target,

@@ -451,7 +451,7 @@ mod tests {
     }
 
     #[test]
-    fn in_an_outage_addresses_are_tried_every_second_and_all_anew_when_one_is_back() {
+    fn in_an_outage_addresses_are_tried_every_second_and_all_again_when_one_is_back() {
         let reach = ConnectionPool::default();
         let (a, b) = (address("a"), address("b"));
         for failures in 1..=3 {

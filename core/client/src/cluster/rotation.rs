@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn who_kept_silent_stands_behind_until_it_answers_or_for_a_while() {
+    fn an_unresponsive_broker_is_deprioritized_temporarily() {
         let mut turns = BrokerRotation::default();
         assert!("abc".chars().all(|name| turns.mark_unresponsive(&at(name), 0)));
         assert!(!turns.mark_unresponsive(&at('a'), 0), "no news");

@@ -247,7 +247,7 @@ fn a_refusal_that_cannot_be_read_is_followed_by_lower_versions() {
 }
 
 #[test]
-fn nobody_there_is_a_transport_error_that_names_the_address() {
+fn an_unreachable_broker_is_a_transport_error_with_its_address() {
     let c = cluster("embedded:nobody-is-here");
     let d = c.clone();
     let e = c
@@ -333,7 +333,7 @@ fn a_broker_that_is_cut_off_from_its_cluster_is_not_the_only_one_asked() {
 }
 
 #[test]
-fn who_knows_no_controller_has_the_last_word_only_where_nobody_else_answers() {
+fn metadata_without_a_controller_is_only_a_fallback() {
     for (others_answer, want) in [(true, (1, 3)), (false, (-1, 2))] {
         let mut brokers = one_is_cut_off(-1);
         let first = brokers.remove(1);

@@ -344,7 +344,7 @@ async fn find_listed(inner: &Arc<Inner>, lookups: &[(TopicPartition, u64, Offset
         };
         match found {
             Ok(offset) => {
-                lock(inner).lookup_succeeded(tp, *version, FetchPosition::At(offset), None)
+                lock(inner).lookup_succeeded(tp, *version, FetchPosition::At(offset), None);
             }
             Err(e) => retry_lookup(inner, tp, *version, e),
         }

@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn those_that_nobody_waits_for_go_together_and_in_order() {
+    fn async_commits_are_coalesced_in_order() {
         let mut q = CommitQueue::default();
         for a in [
             asked(&[(0, 5)], false, 0),

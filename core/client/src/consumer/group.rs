@@ -439,7 +439,7 @@ impl GroupDriver {
             match step {
                 RevocationStep::Wait => self.wait_heartbeating(&mut tick).await,
                 RevocationStep::Commit(offsets) => {
-                    self.inner.commit_and_report(offsets, LEAVE_TIMEOUT).await
+                    self.inner.commit_and_report(offsets, LEAVE_TIMEOUT).await;
                 }
                 RevocationStep::Done => break,
             }
@@ -541,7 +541,7 @@ impl GroupDriver {
             match self.heartbeat().await {
                 Ok(GroupAction::Proceed) => answered_ms = self.inner.cluster.now_ms(),
                 Ok(GroupAction::FindCoordinator) => {
-                    self.inner.cluster.forget_coordinator(&self.group)
+                    self.inner.cluster.forget_coordinator(&self.group);
                 }
                 Ok(next) => return next,
                 Err(e) => {

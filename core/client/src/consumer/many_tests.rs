@@ -70,7 +70,7 @@ fn what_is_asked_of_many_partitions_looks_through_them_once() {
     assert!(c.paused().is_empty());
 }
 
-/// Who subscribes to a pattern is told of every topic each second.
+/// A pattern subscription receives every topic each second.
 #[test]
 fn all_topics_of_a_large_cluster_are_taken_in_at_once() {
     let topic = |i| TopicMetadata {

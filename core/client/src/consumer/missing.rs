@@ -83,8 +83,8 @@ impl MissingTopics {
 mod tests {
     use super::*;
 
-    /// Shows the answers one after the other; what is told after each.
-    fn told(
+    /// Shows the answers one after the other; what is reported after each.
+    fn reported(
         subscribed: &[&str],
         assigned: &[i32],
         answers: &[Option<(Code, usize)>],
@@ -107,29 +107,29 @@ mod tests {
     }
 
     #[test]
-    fn each_is_told_once_until_it_was_there() {
+    fn each_is_reported_once_until_it_was_there() {
         let (gone, made, there) = (
             Some((Code::UNKNOWN_TOPIC_OR_PART, 0)),
             Some((Code::LEADER_NOT_AVAILABLE, 0)),
             Some((Code::NO_ERROR, 2)),
         );
-        assert_eq!(told(&["t"], &[], &[gone, gone, there, there, gone]), [1, 0, 0, 0, 1]);
+        assert_eq!(reported(&["t"], &[], &[gone, gone, there, there, gone]), [1, 0, 0, 0, 1]);
         assert_eq!(
-            told(&["t"], &[0], &[gone, gone, gone]),
+            reported(&["t"], &[0], &[gone, gone, gone]),
             [1, 0, 0],
             "a member's partition is its topic's"
         );
-        assert_eq!(told(&[], &[0], &[gone, gone, gone, there, gone, gone]), [0, 1, 0, 0, 0, 1]);
+        assert_eq!(reported(&[], &[0], &[gone, gone, gone, there, gone, gone]), [0, 1, 0, 0, 0, 1]);
         assert_eq!(
-            told(&[], &[0], &[made, there, made, there]),
+            reported(&[], &[0], &[made, there, made, there]),
             [0, 0, 0, 0],
             "it was just being made"
         );
         assert_eq!(
-            told(&[], &[0, 1, 2, 3], &[there, there, there]),
+            reported(&[], &[0, 1, 2, 3], &[there, there, there]),
             [0, 2, 0],
             "partitions that were not added yet"
         );
-        assert_eq!(told(&[], &[0], &[None, None, None]), [0, 1, 0]);
+        assert_eq!(reported(&[], &[0], &[None, None, None]), [0, 1, 0]);
     }
 }

@@ -632,7 +632,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_batch_ends_the_records_with_an_error_that_names_the_place() {
+    fn a_corrupt_batch_ends_the_records_with_an_error_that_names_the_position() {
         let mut all = batch(0, Codec::None, &["a"]);
         let first = all.len();
         all.extend(batch(1, Codec::None, &["b"]));
@@ -646,7 +646,7 @@ mod tests {
         assert_eq!((d.at, d.resume_offset, d.error.code), (1, Some(2), Code::BAD_MSG));
         assert!(
             message.contains("offset 1 of t [3]")
-                && message.contains("a seek to offset 2")
+                && message.contains("seek to offset 2")
                 && message.contains("wellhead doctor"),
             "{message}"
         );
@@ -654,7 +654,7 @@ mod tests {
 
     /// Whatever is wrong, and wherever: what stands before it is given, and the place is named.
     #[test]
-    fn damage_of_each_kind_has_its_place() {
+    fn corruption_of_each_kind_has_its_position() {
         type Harm = fn(&mut Vec<u8>);
         let crc: Harm = |b| *b.last_mut().expect("bytes") ^= 1;
         // The CRC is right: the client that wrote it was wrong.

@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn a_topic_made_anew_starts_a_new_session() {
+    fn a_recreated_topic_starts_a_new_session() {
         let (mut s, mut r) = (FetchSession::default(), FetchRequest::default());
         s.next(&wants(&[("t", 0, 5)]), &mut r);
         assert!(s.on_response(Code::NO_ERROR, 9));
@@ -266,7 +266,7 @@ mod tests {
         assert_eq!(
             s.unchanged(&BTreeSet::new()).collect::<Vec<_>>(),
             [(&first, 5, watermarks)],
-            "of the other nothing was told"
+            "of the other nothing was reported"
         );
         assert_eq!(s.unchanged(&BTreeSet::from([first.clone()])).count(), 0);
         s.reset();

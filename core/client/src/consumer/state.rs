@@ -218,7 +218,7 @@ impl ConsumerState {
             let subscribed = self.subscribed_among(all.iter());
             let eager = self.eager;
             self.update_fetchable(&all, |tp, c| {
-                c.unsubscribed |= eager || !subscribed.contains(&tp.topic)
+                c.unsubscribed |= eager || !subscribed.contains(&tp.topic);
             });
             // Remove unsubscribed topics from undelivered `Assign` events.
             for e in &mut self.queue.events {

@@ -31,7 +31,7 @@ pub(super) const LONG: Duration = Duration::from_secs(30);
 /// other members. The goodbye of a consumer that closed meanwhile waited behind it: `close` took
 /// the five seconds that a leave may take, and the group did not hear of it at all.
 #[test]
-fn the_goodbye_does_not_wait_behind_a_join() {
+fn leave_group_does_not_wait_behind_a_join() {
     let left = Arc::new((Mutex::new(false), Condvar::new()));
     let joins = Arc::new(AtomicUsize::new(0));
     let (seen, counted) = (left.clone(), joins.clone());
@@ -88,12 +88,12 @@ fn the_goodbye_does_not_wait_behind_a_join() {
         c.poll(1, Duration::from_millis(10)).unwrap();
     }
     c.close(LONG).unwrap();
-    assert!(*left.0.lock(), "the group was not told");
+    assert!(*left.0.lock(), "no LeaveGroup was sent");
 }
 
 /// A program hears that nobody can be reached: once per address, and once that it is all of them.
 #[test]
-fn an_address_where_nobody_is_is_told_of_once() {
+fn an_unreachable_address_is_reported_once() {
     let c = Consumer::new([
         ("bootstrap.servers", "embedded:nobody-a,embedded:nobody-b"),
         ("group.id", "g"),
@@ -122,7 +122,7 @@ fn an_address_where_nobody_is_is_told_of_once() {
 
 /// A thread that asks the cluster without a bound is let go when another one closes the consumer.
 #[test]
-fn closing_ends_the_questions_of_other_threads() {
+fn closing_ends_the_requests_of_other_threads() {
     let c = Consumer::new([("bootstrap.servers", "embedded:nobody-to-ask"), ("group.id", "g")])
         .unwrap();
     let tp = TopicPartition::new("t", 0);
@@ -236,7 +236,7 @@ fn a_program_that_waits_for_more_than_there_is_can_sleep_on_the_descriptor() {
 
 /// librdkafka's code, by which programs know that there is nothing to ask about.
 #[test]
-fn questions_about_partitions_that_are_not_there_fail() {
+fn requests_about_partitions_that_are_not_there_fail() {
     let broker = FakeBroker::start("unknown", 1, Arc::new(|_, _| None));
     let c = Consumer::new([("bootstrap.servers", broker.address().as_str())]).unwrap();
     for tp in [TopicPartition::new("missing", 0), TopicPartition::new("t", 7)] {
@@ -381,7 +381,7 @@ fn a_stuck_member_does_not_join_again_by_itself() {
     );
     let until = Instant::now() + LONG;
     while joins.load(Ordering::SeqCst) < 2 {
-        assert!(Instant::now() < until, "who comes back joins again");
+        assert!(Instant::now() < until, "the next poll rejoins");
         c.poll(1, Duration::from_millis(10)).unwrap();
     }
 }
@@ -484,7 +484,7 @@ fn each_asynchronous_commit_has_an_outcome_and_a_synchronous_one_wakes_nobody() 
     );
 }
 
-/// Who commits each message met the moment in which a group shares its partitions anew, and got an
+/// An application that committed each message ran into a rebalance, and got an
 /// exception though nothing of its own went.
 #[test]
 fn a_commit_waits_until_the_group_has_shared() {
@@ -519,9 +519,9 @@ fn a_commit_waits_until_the_group_has_shared() {
     assert_eq!(requested.load(Ordering::SeqCst), 3);
 }
 
-/// Whoever commits each message asks for more commits than a broker answers in that time.
+/// Committing each message creates more commits than a broker answers in that time.
 #[test]
-fn commits_that_nobody_waits_for_share_a_request() {
+fn async_commits_share_a_request() {
     const COMMITS: i64 = 1_000;
     let all_asked = Arc::new((Mutex::new(false), Condvar::new()));
     let (go, requests) = (all_asked.clone(), Arc::new(Mutex::new(Vec::new())));

@@ -204,7 +204,7 @@ fn a_full_queue_refuses_until_reports_are_polled() {
 /// A program that was refused for a moment after the last report waited for the next one, which
 /// never came.
 #[test]
-fn whoever_has_the_report_has_the_room() {
+fn polling_a_report_frees_queue_space() {
     let (b, _log) = broker(1, 0, Code::NO_ERROR);
     let p = producer(&b, &[("queue.buffering.max.messages", "1"), ("linger.ms", "0")]);
     for _ in 0..1_000 {
@@ -239,7 +239,7 @@ fn a_flush_makes_room_where_nobody_polls_reports() {
         p.poll_reports(100, Duration::ZERO).iter().map(|r| r.tokens.len()).sum::<usize>(),
         10
     );
-    // Whoever polls them loses none.
+    // An application that polls them loses none.
     for _ in 0..10 {
         p.send(&ProducerRecord::to("t").value(b"x")).unwrap();
     }
@@ -370,7 +370,7 @@ fn whatever_was_taken_is_reported_also_while_closing() {
 }
 
 #[test]
-fn troubles_wake_who_waits_for_reports() {
+fn connection_errors_wake_a_report_poll() {
     let p = Producer::new([
         ("bootstrap.servers", "embedded:nobody-to-probe"),
         ("reconnect.backoff.ms", "1"),
@@ -417,7 +417,7 @@ fn an_idle_producer_hears_that_its_broker_is_gone() {
 
 /// It went on with the fewer partitions, and keys went where no other producer put them.
 #[test]
-fn a_topic_made_anew_with_fewer_partitions_may_grow_to_what_it_had() {
+fn a_recreated_topic_with_fewer_partitions_may_grow_to_what_it_had() {
     use wellhead_wire::messages::MetadataResponse;
     use wellhead_wire::messages::metadata_response::{
         MetadataResponsePartition, MetadataResponseTopic,

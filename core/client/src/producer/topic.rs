@@ -337,7 +337,7 @@ mod tests {
         (0..n).map(|p| Arc::new(acc(p))).collect()
     }
 
-    /// The first partitions are found without a lock; a topic that was made anew with others must
+    /// The first partitions are found without a lock; a topic that was recreated with others must
     /// not be taken for what it was.
     #[test]
     fn partitions_may_become_more_and_fewer() {

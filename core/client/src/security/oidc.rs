@@ -265,11 +265,11 @@ mod tests {
                 "HTTP 401 invalid_client: no such client",
             ),
             (502, "<html>", "HTTP 502"),
-            (200, "<html>", "its answer has no access_token"),
+            (200, "<html>", "the response has no access_token"),
             (
                 200,
                 r#"{"access_token":"a","expires_in":0}"#,
-                "the token that it gave has expired: compare the clocks",
+                "the returned token has expired: compare the clocks",
             ),
         ] {
             assert_eq!(response(status, body), Err(says.into()), "{body}");

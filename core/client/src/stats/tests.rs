@@ -23,10 +23,10 @@ fn round_trips_are_those_since_the_last_look() {
 }
 
 #[test]
-fn a_wait_for_a_quota_is_told_and_so_is_its_end() {
+fn a_wait_for_a_quota_is_reported_and_so_is_its_end() {
     let c = BrokerCounters::default();
     assert!(!c.throttled(0) && c.throttled(250) && c.throttled(250));
-    assert!(c.throttled(0) && !c.throttled(0), "the end is told once");
+    assert!(c.throttled(0) && !c.throttled(0), "the end is reported once");
     assert!(!c.throttled(-5));
     let w = c.snapshot("a:1".into(), 0, false).throttled;
     assert_eq!((w.count, w.sum), (2, 500));

@@ -107,7 +107,7 @@ async fn a_hostile_length_or_an_unasked_answer_ends_the_connection() {
 }
 
 #[tokio::test]
-async fn nobody_listening_and_nobody_registered_are_said() {
+async fn missing_listeners_are_reported() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
     drop(listener);

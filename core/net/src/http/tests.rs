@@ -87,7 +87,7 @@ fn a_proxy_is_asked_for_a_tunnel() {
     let request = HttpRequest { method: "GET", ..HttpRequest::default() };
     let place = HttpEndpoint::parse(&format!("https://{target}")).unwrap();
     let refused = place.send(&request, None, Proxy::new(&proxy).ok());
-    assert!(refused.is_err_and(|e| e.contains("403")));
+    assert!(refused.is_err_and(|e| e.message().contains("403")));
     assert!(requests.recv().unwrap().starts_with(&format!("CONNECT {target}")));
 }
 
@@ -114,4 +114,25 @@ fn responses_are_complete_and_bounded() {
     assert!(get("\x15\x03\x03\0\x02\x02\x32").unwrap_err().contains("https://"));
     let huge = format!("HTTP/1.0 200 OK\r\n\r\n{}", "x".repeat(17 << 20));
     assert!(get(&huge).unwrap_err().contains("limit of 16777216 bytes"));
+}
+
+#[cfg(feature = "tls")]
+#[test]
+fn only_tls_failures_have_the_code_ssl() {
+    use std::io::Read;
+    let settings = tls::ClientSettings { skip_verification: true, ..Default::default() };
+    let client = tls::Client::new(&settings).unwrap();
+    let code = |url: String| {
+        let request = HttpRequest { method: "GET", ..HttpRequest::default() };
+        HttpEndpoint::parse(&url).unwrap().execute(&request, Some(&client)).err().map(|e| e.code)
+    };
+    let plaintext = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = plaintext.local_addr().unwrap();
+    std::thread::spawn(move || {
+        let (mut socket, _) = plaintext.accept().unwrap();
+        socket.write_all(OK.as_bytes()).unwrap();
+        let _ = socket.read_to_end(&mut Vec::new());
+    });
+    assert_eq!(code(format!("https://{address}")), Some(Code::SSL));
+    assert_eq!(code(format!("http://{}", serve("not HTTP\r\n\r\n").0)), Some(Code::TRANSPORT));
 }

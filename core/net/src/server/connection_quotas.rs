@@ -157,7 +157,7 @@ mod tests {
             (count(&mut arrivals, 99), count(&mut arrivals, 100), count(&mut arrivals, 400)),
             (0, 1, 3)
         );
-        // Who was away for long has no more than that second.
+        // A long idle period does not increase the burst.
         assert_eq!(count(&mut arrivals, 60_000), 11);
     }
 }

@@ -113,7 +113,7 @@ async fn answers_keep_the_order_of_requests_while_a_later_one_is_called() {
 }
 
 #[tokio::test]
-async fn who_asks_behind_a_change_without_waiting_hears_of_it() {
+async fn a_pipelined_request_sees_the_preceding_change() {
     let service = Arc::new(Echo::default());
     let (_server, mut client) = start(service.clone(), ServerOptions::default()).await;
     client.write_all(&[framed(b"00000001a"), framed(b"00000002?")].concat()).await.unwrap();
@@ -238,7 +238,7 @@ async fn idle_and_half_sent_connections_are_closed() {
 }
 
 #[tokio::test]
-async fn connection_limits_hold_and_places_come_back() {
+async fn connection_limits_hold_and_permits_are_released() {
     let (server, mut first) = start(
         Arc::default(),
         ServerOptions {

@@ -8,6 +8,10 @@ fn inner(e: &io::Error) -> Option<&Error> {
     e.get_ref().and_then(|e| e.downcast_ref::<Error>())
 }
 
+pub(crate) fn is_tls_error(e: &io::Error) -> bool {
+    inner(e).is_some()
+}
+
 /// Describes what is wrong with the peer's certificate.
 fn certificate(bad: &Bad) -> String {
     match bad {
@@ -43,7 +47,7 @@ fn violation(error: &str) -> String {
 }
 
 /// The message for an HTTPS client.
-pub(super) fn https_error(e: &io::Error) -> String {
+pub(crate) fn https_error(e: &io::Error) -> String {
     match inner(e) {
         Some(Error::InvalidCertificate(Bad::UnknownIssuer | Bad::BadSignature)) => {
             "its certificate is not signed by a trusted CA: set SSL_CERT_FILE, or \
@@ -71,7 +75,7 @@ pub(crate) fn client_handshake_error(e: &io::Error) -> String {
                 broker("is not signed by a trusted CA: set ssl.ca.location to the CA certificate")
             }
             Bad::NotValidForName | Bad::NotValidForNameContext { .. } => broker(
-                "does not match the host name in bootstrap.servers or advertised.listeners \
+                "is for other names than the host in bootstrap.servers or advertised.listeners \
                  (ssl.endpoint.identification.algorithm=none skips this check)",
             ),
             Bad::ApplicationVerificationFailure => {

@@ -34,7 +34,3 @@ pub async fn accept(
     let subject = certificate.and_then(|c| super::subject(c));
     Ok((stream, subject))
 }
-
-pub(crate) fn describe_https_error(e: &io::Error) -> String {
-    diagnostics::https_error(e)
-}

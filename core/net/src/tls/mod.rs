@@ -61,8 +61,8 @@ pub use {
 #[cfg(feature = "tls")]
 pub(crate) use {
     crypto::provider,
-    diagnostics::{client_handshake_error, server_handshake_error},
-    https::{client_stream, describe_https_error},
+    diagnostics::{client_handshake_error, https_error, is_tls_error, server_handshake_error},
+    https::client_stream,
 };
 
 /// Whether a listener asks for client certificates (`ssl.client.auth`).

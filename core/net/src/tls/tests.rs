@@ -75,7 +75,7 @@ fn trusting(made: &GeneratedCertificate) -> ClientSettings {
     }
 }
 
-/// Sends a large request and reads it back; the error as a client is told.
+/// Sends a large request and reads it back; returns the client's error.
 async fn talk(port: u16, host: &str, tls: Option<Client>) -> Result<(), String> {
     let at = Address::Tcp { host: host.into(), port };
     let options =
@@ -92,7 +92,7 @@ async fn talk(port: u16, host: &str, tls: Option<Client>) -> Result<(), String> 
 }
 
 #[tokio::test]
-async fn whoever_trusts_the_authority_gets_in_and_the_others_are_told_why_not() {
+async fn clients_need_the_ca_and_errors_name_the_cause() {
     let made = generate_certificate(&["localhost".into()]).unwrap();
     let (_, _server, port) =
         listen(Echo { tls: server(&made, ClientAuth::None, &[]), ..Echo::default() });
@@ -142,15 +142,15 @@ async fn whoever_trusts_the_authority_gets_in_and_the_others_are_told_why_not() 
 }
 
 #[tokio::test]
-async fn tls_where_plain_text_is_spoken_is_told_on_both_sides() {
+async fn tls_to_a_plaintext_listener_is_reported() {
     let (_, _server, port) = listen(Echo::default());
     let message =
         talk(port, "localhost", Some(Client::new(&trusting(&own())).unwrap())).await.unwrap_err();
-    assert!(message.contains("plain text"), "{message}");
+    assert!(message.contains("plaintext"), "{message}");
 }
 
 #[tokio::test]
-async fn clients_show_who_they_are() {
+async fn mutual_tls_identifies_clients() {
     let (made, ann) = (own(), generate_certificate(&["ann".into()]).unwrap());
     let (echo, _server, port) =
         listen(Echo { tls: server(&made, ClientAuth::Required, &[&ann]), ..Echo::default() });
@@ -229,9 +229,9 @@ async fn nodes_know_each_other_by_the_clusters_secret() {
     assert!(message.contains("secret"), "{message}");
 }
 
-/// Who asked for the nodes' name needed no certificate, whatever the listener demanded.
+/// A client with the inter-node SNI name needed no certificate, whatever the listener demanded.
 #[tokio::test]
-async fn the_name_of_the_nodes_lets_nobody_in_without_their_key() {
+async fn inter_node_tls_requires_the_cluster_key() {
     let (made, nodes) = (own(), InterNodeTls::of(b"secret").unwrap());
     let tls = server(&made, ClientAuth::Required, &[&made]);
     let (echo, _server, port) = listen(Echo { tls, nodes: Some(nodes.server), ..Echo::default() });
@@ -336,14 +336,14 @@ fn keys_are_read_whatever_became_of_their_lines() {
             })
             .is_ok()
     );
-    // What is wrong with it is told without it.
+    // What is wrong with it is reported without it.
     for broken in [
         made.identity.replace("-----END", "----END"),
         made.identity.replacen("MI", "M?", 1),
         made.identity[..made.identity.len() / 3].to_owned(),
     ] {
         let message = identity(broken.as_bytes(), None, None).unwrap_err();
-        assert!(message.contains("no whole PEM") && message.len() < 100, "{message}");
+        assert!(message.contains("invalid PEM") && message.len() < 100, "{message}");
     }
 }
 
@@ -373,7 +373,7 @@ fn keys_that_cannot_be_read_say_what_to_do() {
         ca_certificates: vec![],
         protocols: ProtocolOptions::default(),
     };
-    assert!(Server::new(&settings).unwrap_err().contains("do not go together"));
+    assert!(Server::new(&settings).unwrap_err().contains("private key does not match"));
     let choice = |v: &[&str], c: &[&str]| {
         let text = |l: &[&str]| l.iter().map(|s| (*s).to_owned()).collect();
         let client = ClientSettings {
@@ -382,8 +382,8 @@ fn keys_that_cannot_be_read_say_what_to_do() {
         };
         Client::new(&client).map(|_| ()).unwrap_err()
     };
-    assert!(choice(&["TLSv1.1"], &[]).contains("not safe"));
-    assert!(choice(&["TLSv2"], &[]).contains("no version"));
+    assert!(choice(&["TLSv1.1"], &[]).contains("insecure"));
+    assert!(choice(&["TLSv2"], &[]).contains("unknown TLS version"));
     assert!(choice(&[], &["RC4-MD5"]).contains("TLS_AES_256_GCM_SHA384"));
 }
 

@@ -22,7 +22,7 @@ pub const ROWS: &[Property] = &[
         "wellhead.durability",
         Kind::OneOf(&["fsync", "page-cache"]),
         "fsync",
-        "The default of topics that do not set wellhead.durability.",
+        "The default for the topic property wellhead.durability.",
     )
     .dynamic(),
     row(
@@ -37,28 +37,28 @@ pub const ROWS: &[Property] = &[
         "compression.gzip.level",
         Kind::IntOr(-1, 1, 9),
         "-1",
-        "The default of topics that do not set compression.gzip.level.",
+        "The default for the topic property compression.gzip.level.",
     )
     .dynamic(),
     row(
         "compression.lz4.level",
         Kind::Int(1, 17),
         "9",
-        "The default of topics that do not set compression.lz4.level.",
+        "The default for the topic property compression.lz4.level.",
     )
     .dynamic(),
     row(
         "compression.type",
         Kind::OneOf(&["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"]),
         "producer",
-        "The default of topics that do not set compression.type.",
+        "The default for the topic property compression.type.",
     )
     .dynamic(),
     row(
         "compression.zstd.level",
         Kind::Int(-131_072, 22),
         "3",
-        "The default of topics that do not set compression.zstd.level.",
+        "The default for the topic property compression.zstd.level.",
     )
     .dynamic(),
     row(
@@ -78,7 +78,7 @@ pub const ROWS: &[Property] = &[
         "log.cleaner.delete.retention.ms",
         Kind::Int(0, MAX),
         "86400000",
-        "The default of topics that do not set delete.retention.ms.",
+        "The default for the topic property delete.retention.ms.",
     )
     .dynamic(),
     row("log.cleaner.enable", Kind::Bool, "true", "Whether logs are compacted."),
@@ -86,7 +86,7 @@ pub const ROWS: &[Property] = &[
         "log.cleaner.max.compaction.lag.ms",
         Kind::Int(1, MAX),
         "9223372036854775807",
-        "The default of topics that do not set max.compaction.lag.ms.",
+        "The default for the topic property max.compaction.lag.ms.",
     )
     .dynamic(),
     row(
@@ -100,35 +100,35 @@ pub const ROWS: &[Property] = &[
         "log.cleaner.min.cleanable.ratio",
         Kind::Float(0.0, 1.0),
         "0.5",
-        "The default of topics that do not set min.cleanable.dirty.ratio.",
+        "The default for the topic property min.cleanable.dirty.ratio.",
     )
     .dynamic(),
     row(
         "log.cleaner.min.compaction.lag.ms",
         Kind::Int(0, MAX),
         "0",
-        "The default of topics that do not set min.compaction.lag.ms.",
+        "The default for the topic property min.compaction.lag.ms.",
     )
     .dynamic(),
     row(
         "log.cleanup.policy",
         Kind::ListOf(&["delete", "compact"]),
         "delete",
-        "The default of topics that do not set cleanup.policy.",
+        "The default for the topic property cleanup.policy.",
     )
     .dynamic(),
     row(
         "log.flush.interval.messages",
         Kind::Int(1, MAX),
         "9223372036854775807",
-        "The default of topics that do not set flush.messages.",
+        "The default for the topic property flush.messages.",
     )
     .dynamic(),
     row(
         "log.flush.interval.ms",
         Kind::Int(0, MAX),
         "9223372036854775807",
-        "The default of topics that do not set flush.ms.",
+        "The default for the topic property flush.ms.",
     )
     .dynamic(),
     row(
@@ -141,21 +141,21 @@ pub const ROWS: &[Property] = &[
         "log.index.interval.bytes",
         Kind::Int(0, INT_MAX),
         "4096",
-        "The default of topics that do not set index.interval.bytes.",
+        "The default for the topic property index.interval.bytes.",
     )
     .dynamic(),
     row(
         "log.index.size.max.bytes",
         Kind::Int(4, INT_MAX),
         "10485760",
-        "The default of topics that do not set segment.index.bytes.",
+        "The default for the topic property segment.index.bytes.",
     )
     .dynamic(),
     row(
         "log.local.retention.bytes",
         Kind::Int(-2, MAX),
         "-2",
-        "The default of topics that do not set local.retention.bytes.",
+        "The default for the topic property local.retention.bytes.",
     )
     .dynamic()
     .without_effect(),
@@ -163,7 +163,7 @@ pub const ROWS: &[Property] = &[
         "log.local.retention.ms",
         Kind::Int(-2, MAX),
         "-2",
-        "The default of topics that do not set local.retention.ms.",
+        "The default for the topic property local.retention.ms.",
     )
     .dynamic()
     .without_effect(),
@@ -171,36 +171,31 @@ pub const ROWS: &[Property] = &[
         "log.message.timestamp.after.max.ms",
         Kind::Int(0, MAX),
         "3600000",
-        "The default of topics that do not set message.timestamp.after.max.ms.",
+        "The default for the topic property message.timestamp.after.max.ms.",
     )
     .dynamic(),
     row(
         "log.message.timestamp.before.max.ms",
         Kind::Int(0, MAX),
         "9223372036854775807",
-        "The default of topics that do not set message.timestamp.before.max.ms.",
+        "The default for the topic property message.timestamp.before.max.ms.",
     )
     .dynamic(),
     row(
         "log.message.timestamp.type",
         Kind::OneOf(&["createtime=CreateTime", "logappendtime=LogAppendTime"]),
         "CreateTime",
-        "The default of topics that do not set message.timestamp.type.",
+        "The default for the topic property message.timestamp.type.",
     )
     .dynamic(),
-    row(
-        "log.preallocate",
-        Kind::Bool,
-        "false",
-        "The default of topics that do not set preallocate.",
-    )
-    .dynamic()
-    .without_effect(),
+    row("log.preallocate", Kind::Bool, "false", "The default for the topic property preallocate.")
+        .dynamic()
+        .without_effect(),
     row(
         "log.retention.bytes",
         Kind::Int(i64::MIN, MAX),
         "-1",
-        "The default of topics that do not set retention.bytes.",
+        "The default for the topic property retention.bytes.",
     )
     .dynamic(),
     row(
@@ -213,7 +208,7 @@ pub const ROWS: &[Property] = &[
         "log.retention.hours",
         Kind::IntOr(-1, 1, INT_MAX),
         "168",
-        "The default of topics that do not set retention.ms, in hours.",
+        "The default for the topic property retention.ms, in hours.",
     ),
     row(
         "log.retention.minutes",
@@ -232,13 +227,13 @@ pub const ROWS: &[Property] = &[
         "log.roll.hours",
         Kind::Int(1, INT_MAX),
         "168",
-        "The default of topics that do not set segment.ms, in hours.",
+        "The default for the topic property segment.ms, in hours.",
     ),
     row(
         "log.roll.jitter.hours",
         Kind::Int(0, INT_MAX),
         "0",
-        "The default of topics that do not set segment.jitter.ms, in hours.",
+        "The default for the topic property segment.jitter.ms, in hours.",
     ),
     row(
         "log.roll.jitter.ms",
@@ -258,14 +253,14 @@ pub const ROWS: &[Property] = &[
         "log.segment.bytes",
         Kind::Int(crate::limits::SEGMENT_BYTES_MIN, INT_MAX),
         "1073741824",
-        "The default of topics that do not set segment.bytes.",
+        "The default for the topic property segment.bytes.",
     )
     .dynamic(),
     row(
         "log.segment.delete.delay.ms",
         Kind::Int(0, MAX),
         "60000",
-        "The default of topics that do not set file.delete.delay.ms.",
+        "The default for the topic property file.delete.delay.ms.",
     )
     .dynamic()
     .without_effect(),
@@ -273,14 +268,14 @@ pub const ROWS: &[Property] = &[
         "message.max.bytes",
         Kind::Int(0, INT_MAX),
         "1048588",
-        "The default of topics that do not set max.message.bytes.",
+        "The default for the topic property max.message.bytes.",
     )
     .dynamic(),
     row(
         "min.insync.replicas",
         Kind::Int(1, INT_MAX),
         "1",
-        "The default of topics that do not set min.insync.replicas.",
+        "The default for the topic property min.insync.replicas.",
     )
     .dynamic(),
     row(
@@ -294,7 +289,7 @@ pub const ROWS: &[Property] = &[
         "unclean.leader.election.enable",
         Kind::Bool,
         "false",
-        "The default of topics that do not set unclean.leader.election.enable.",
+        "The default for the topic property unclean.leader.election.enable.",
     )
     .dynamic(),
     row(

@@ -120,12 +120,12 @@ fn a_topic_of_many_partitions_is_made_in_steps() {
     let large =
         NewTopic { name: "large".into(), partitions: 25_000, replication: 1, ..Default::default() };
     assert_eq!(
-        told(&admin.create_topics(std::slice::from_ref(&large), LONG, false).unwrap()),
+        summarize(&admin.create_topics(std::slice::from_ref(&large), LONG, false).unwrap()),
         ["large: ok"]
     );
     assert_eq!(*made.lock(), [MAX as i32 - 1, 2 * MAX as i32 - 1, 25_000]);
     assert_eq!(
-        told(&admin.create_partitions(&[("large", 36_000, vec![])], LONG, false).unwrap()),
+        summarize(&admin.create_partitions(&[("large", 36_000, vec![])], LONG, false).unwrap()),
         ["large: ok"]
     );
     assert_eq!(made.lock()[3..], [25_000 + MAX as i32, 36_000]);

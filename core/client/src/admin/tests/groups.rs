@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn groups_are_listed_by_all_brokers_and_one_that_fails_is_told() {
+fn groups_are_listed_by_all_brokers_and_one_that_fails_is_reported() {
     let s = script::<ListGroupsRequest>(3, |_, n, node, _| {
         let group = |id: &str| ListedGroup {
             group_id: id.into(),
@@ -95,7 +95,7 @@ fn a_group_is_described_by_its_coordinator_wherever_it_moved() {
     });
     let rows = s.admin.describe_groups(&["g", "gone", "secret", "connect"], LONG).unwrap();
     assert_eq!(
-        told(&rows),
+        summarize(&rows),
         [
             "g: ok",
             "gone: ok",
@@ -153,7 +153,7 @@ fn deleted_groups_have_their_own_outcomes() {
     });
     let rows = s.admin.delete_groups(&["loading", "busy", "a"], LONG).unwrap();
     assert_eq!(
-        told(&rows),
+        summarize(&rows),
         ["loading: ok", "busy: NON_EMPTY_GROUP Broker: The group is not empty", "a: ok"]
     );
     assert_eq!(s.asked().iter().map(|a| a.1.groups_names.len()).collect::<Vec<_>>(), [3, 1]);
@@ -275,7 +275,7 @@ fn a_groups_offsets_are_committed_and_deleted_per_partition() {
     assert_eq!(
         s.fleet.map.lock().coordinator_asks,
         2,
-        "the coordinator is asked for anew after NOT_COORDINATOR"
+        "the coordinator is asked for again after NOT_COORDINATOR"
     );
     assert_eq!(
         s.admin.delete_group_offsets("gone", &[tp("t", 0)], LONG).unwrap_err().code,

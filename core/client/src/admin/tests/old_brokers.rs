@@ -54,7 +54,7 @@ fn a_version_of_each_api_of_kafka_0_11_is_known() {
 }
 
 #[test]
-fn configs_are_described_by_a_broker_that_tells_only_what_is_default() {
+fn configs_are_described_by_a_broker_that_reports_only_what_is_default() {
     let s = script::<DescribeConfigsRequest>(1, |_, _, _, r| {
         let row = |name: &str, is_default| DescribeConfigsResourceResult {
             name: name.into(),

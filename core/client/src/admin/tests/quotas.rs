@@ -4,7 +4,7 @@ use super::*;
 use crate::stats::Throttled;
 
 #[test]
-fn a_throttled_client_waits_and_tells() {
+fn a_throttled_client_waits_and_reports_it() {
     let at: Arc<Mutex<Vec<Instant>>> = Arc::default();
     let times = at.clone();
     let s = script::<DescribeClusterRequest>(1, move |_, n, _, _| {

@@ -76,7 +76,7 @@ fn what_kafkas_classes_wrote_is_read_as_they_read_it() {
 
 /// Whatever a broker sends: an end with an error, or records. The seed is in the message.
 #[test]
-fn damaged_messages_end_in_an_error_or_in_records() {
+fn corrupt_messages_end_in_an_error_or_in_records() {
     let seed = 7;
     let mut rng = Rng::seeded(seed);
     for (what, set, _) in vectors().into_iter().filter(|v| v.1.len() < 2000) {

@@ -143,7 +143,7 @@ fn out_of_range_follows_the_reset_policy() {
 }
 
 #[test]
-fn the_end_is_told_once_per_place() {
+fn the_end_is_reported_once_per_position() {
     let (mut s, cfg) = (ConsumerState::default(), cfg(&[("enable.partition.eof", "true")]));
     s.assign(&[tp().at(5)]);
     for wake in [true, false] {
@@ -155,7 +155,7 @@ fn the_end_is_told_once_per_place() {
 /// A consumer that reads up to the end once heard nothing of it: the session left the unchanged
 /// partition out of the next answer.
 #[test]
-fn the_end_is_told_with_the_last_records() {
+fn the_end_is_reported_with_the_last_records() {
     let (mut s, cfg) = (ConsumerState::default(), cfg(&[("enable.partition.eof", "true")]));
     s.assign(&[tp().at(0)]);
     s.fetched(&tp(), 0, answer(Code::NO_ERROR, 0, 3), &cfg, 0);
@@ -177,7 +177,7 @@ fn errors_wait_and_ask_for_new_metadata() {
 }
 
 #[test]
-fn a_damaged_batch_is_an_error_and_asked_for_again() {
+fn a_corrupt_batch_is_an_error_and_asked_for_again() {
     let (mut s, cfg) = (ConsumerState::default(), cfg(&[]));
     s.assign(&[tp().at(0)]);
     let mut a = answer(Code::NO_ERROR, 0, 3);
@@ -195,7 +195,7 @@ fn a_damaged_batch_is_an_error_and_asked_for_again() {
 /// Once the error went with the poll that met it, and when that poll had room for a part of the
 /// good records only, the next ones went on behind the damage without a word.
 #[test]
-fn damage_behind_records_that_are_given_one_by_one_is_told_and_not_passed_over() {
+fn corruption_behind_records_that_are_given_one_by_one_is_reported_and_not_passed_over() {
     let (mut s, cfg) = (ConsumerState::default(), cfg(&[]));
     s.assign(&[tp().at(0)]);
     let mut a = answer(Code::NO_ERROR, 0, 2);
@@ -236,9 +236,9 @@ fn offsets_that_go_back_are_an_error_and_asked_for_after_a_pause() {
     assert_eq!(s.cursors[&tp()].fetch_position, FetchPosition::At(0));
 }
 
-/// Once each attempt was told, twice a second, for as long as the reader lived.
+/// Once each attempt was reported, twice a second, for as long as the reader lived.
 #[test]
-fn damage_on_the_brokers_disk_is_told_once_and_asked_for_ever_more_seldom() {
+fn corruption_on_the_brokers_disk_is_reported_once_and_asked_for_with_backoff() {
     let (mut s, cfg) = (ConsumerState::default(), cfg(&[("fetch.error.backoff.ms", "500")]));
     s.assign(&[tp().at(5)]);
     let (mut now, mut pauses) = (0, Vec::new());
@@ -260,7 +260,7 @@ fn damage_on_the_brokers_disk_is_told_once_and_asked_for_ever_more_seldom() {
 }
 
 #[test]
-fn damaged_records_are_told_once_and_a_seek_goes_past_them() {
+fn corrupt_records_are_reported_once_and_a_seek_goes_past_them() {
     let (mut s, cfg) = (ConsumerState::default(), cfg(&[]));
     s.assign(&[tp().at(0)]);
     let share = |offset| {
@@ -283,7 +283,7 @@ fn damaged_records_are_told_once_and_a_seek_goes_past_them() {
         s.fetched(&tp(), 0, share(0), &cfg, 0);
         assert_eq!((reported(&mut s), s.halted()), (news, vec![tp().at(3)]));
     }
-    // Into the damaged batch again, which is told, and behind it.
+    // Into the damaged batch again, which is reported, and behind it.
     s.seek(&tp(), 1).expect("assigned");
     assert!(s.halted().is_empty());
     s.fetched(&tp(), 1, share(1), &cfg, 0);
@@ -291,7 +291,7 @@ fn damaged_records_are_told_once_and_a_seek_goes_past_them() {
     s.seek(&tp(), 3).expect("assigned");
     s.fetched(&tp(), 3, answer(Code::NO_ERROR, 3, 2), &cfg, 0);
     assert_eq!((poll(&mut s, 9, &cfg), s.halted().len()), (vec![(3, 2)], 0));
-    // Whoever assigns it again is told again.
+    // Assigning it again reports the error again.
     s.seek(&tp(), 0).expect("assigned");
     for _ in 0..2 {
         s.fetched(&tp(), 0, share(0), &cfg, 0);
@@ -316,7 +316,7 @@ fn cache_of(id: u8) -> MetadataCache {
 
 /// A position of the deleted topic passed over what the new one had before it, without a word.
 #[test]
-fn a_topic_made_anew_is_read_from_its_beginning() {
+fn a_recreated_topic_is_read_from_its_beginning() {
     let (mut s, cfg) = (ConsumerState::default(), cfg(&[("auto.offset.reset", "latest")]));
     s.assign(&[tp().at(5)]);
     assert_eq!(s.fetch_targets(1, &cache_of(1), &cfg, 0)[&tp()].offset, 5);
@@ -332,15 +332,15 @@ fn a_topic_made_anew_is_read_from_its_beginning() {
     s.lookup_succeeded(&tp(), version, FetchPosition::At(0), None);
     assert!(s.has_stale_topic_id(&cache_of(1)) && !s.has_stale_topic_id(&cache_of(2)));
     // A broker that is behind still tells the old one: nothing is asked of it, and nothing begins
-    // anew.
+    // again.
     assert!(s.fetch_targets(1, &cache_of(1), &cfg, 0).is_empty());
     assert_eq!(s.fetch_targets(1, &cache_of(2), &cfg, 0)[&tp()].offset, 0);
     assert_eq!(s.cursors[&tp()].version, version);
 }
 
-/// The deleted topic was told after the new one, which was then taken for the old one for ever.
+/// The deleted topic was reported after the new one, which was then taken for the old one for ever.
 #[test]
-fn a_topic_that_was_taken_for_deleted_is_read_again_when_nobody_tells_another() {
+fn a_former_topic_id_that_persists_is_accepted() {
     use crate::consumer::cursor::STALE_TOPIC_ID_MS;
     let (mut s, cfg) = (ConsumerState::default(), cfg(&[]));
     s.assign(&[tp().at(0)]);
@@ -355,9 +355,9 @@ fn a_topic_that_was_taken_for_deleted_is_read_again_when_nobody_tells_another() 
     );
 }
 
-/// What was lent of the old topic moved the place in the new one.
+/// What was leased of the old topic moved the place in the new one.
 #[test]
-fn a_loan_of_a_deleted_topic_says_nothing_of_the_new_one() {
+fn a_lease_of_a_deleted_topic_says_nothing_of_the_new_one() {
     let (mut s, cfg) = (member(), cfg(&[]));
     s.assign(&[tp().at(5)]);
     s.fetch_targets(1, &cache_of(1), &cfg, 0);
@@ -407,7 +407,7 @@ fn compressed_batches_are_opened_some_at_a_time() {
 }
 
 #[test]
-fn special_offsets_are_places_to_find_and_others_are_refused() {
+fn special_offsets_are_positions_to_find_and_others_are_refused() {
     for (offset, start) in [
         (OFFSET_BEGINNING, OffsetLookup::Earliest),
         (OFFSET_END, OffsetLookup::Latest),
@@ -429,15 +429,15 @@ fn lend(s: &mut ConsumerState, cfg: &ConsumerConfig) -> Option<BorrowedBatch> {
 }
 
 #[test]
-fn a_loan_counts_what_was_taken_and_gives_back_the_rest() {
+fn a_lease_counts_what_was_taken_and_gives_back_the_rest() {
     let (mut s, cfg) = (ConsumerState::default(), cfg(&[]));
     s.assign(&[tp().at(5)]);
     s.fetched(&tp(), 5, answer(Code::NO_ERROR, 5, 10), &cfg, 0);
     let batch = lend(&mut s, &cfg).expect("records");
-    assert!(!s.idle(), "what is lent still waits for the application");
+    assert!(!s.idle(), "what is leased still waits for the application");
     assert_eq!((batch.take(1), batch.take(3), batch.records().len()), (0..1, 1..4, 10));
     assert_eq!((s.uncommitted()[0].offset, s.position(&tp())), (9, 9));
-    assert_eq!(batch.take(1), 0..0, "a commit ends the loan");
+    assert_eq!(batch.take(1), 0..0, "a commit ends the lease");
     let batch = lend(&mut s, &cfg).expect("the rest");
     assert_eq!((batch.records().first_offset(), batch.take(100)), (9, 0..6));
     assert_eq!(batch.take(1), 6..6);
@@ -446,7 +446,7 @@ fn a_loan_counts_what_was_taken_and_gives_back_the_rest() {
 }
 
 #[test]
-fn a_loan_ends_with_what_it_was_of() {
+fn a_lease_ends_when_its_partition_changes() {
     type Change = fn(&mut ConsumerState);
     let changes: [(&str, Change, i64); 5] = [
         ("seek", |s| s.seek(&tp(), 7).expect("assigned"), 7),
@@ -471,7 +471,7 @@ fn a_loan_ends_with_what_it_was_of() {
 }
 
 #[test]
-fn taking_from_a_loan_is_polling() {
+fn taking_from_a_lease_is_polling() {
     let (mut s, cfg) = (ConsumerState::default(), cfg(&[]));
     s.assign(&[tp().at(0)]);
     s.fetched(&tp(), 0, answer(Code::NO_ERROR, 0, 10), &cfg, 0);
@@ -543,7 +543,7 @@ fn what_the_application_stores_stands() {
         let batch = lend(&mut s, &cfg).expect("records");
         assert_eq!(batch.take(3), 0..3);
         s.store(&tp().at(2)).expect("assigned");
-        assert_eq!(batch.take(1), next, "a loan goes on unless it stores offsets itself");
+        assert_eq!(batch.take(1), next, "a lease goes on unless it stores offsets itself");
         assert_eq!(s.uncommitted()[0].offset, 2);
     }
 }
@@ -645,7 +645,7 @@ fn what_is_held_is_stored_when_the_application_comes_back() {
     }
 }
 
-/// Who pauses, works, and polls on to stay in the group was handed records after a rebalance.
+/// A paused consumer that polled to stay in the group got records after a rebalance.
 #[test]
 fn a_pause_belongs_to_the_partition() {
     let (mut s, cfg) = (member(), cfg(&[]));
@@ -710,7 +710,7 @@ fn a_new_subscription_outdates_what_was_fetched_of_former_topics() {
 /// A program that unsubscribes and subscribes, to return to its last commit, went on behind what it
 /// had read and not committed.
 #[test]
-fn what_is_subscribed_to_anew_goes_to_the_group_first() {
+fn what_is_subscribed_to_again_goes_to_the_group_first() {
     let (mut s, cfg) = (member(), cfg(&[("partition.assignment.strategy", "cooperative-sticky")]));
     let other = TopicPartition::new("u", 0);
     s.subscribe(&["t", "u"]).expect("names");
@@ -803,7 +803,7 @@ fn as_many_as_were_asked_for_are_ready_or_as_many_as_come() {
 }
 
 #[test]
-fn what_was_not_taken_of_several_loans_comes_again_in_order() {
+fn what_was_not_taken_of_several_leases_comes_again_in_order() {
     let (mut s, cfg) = (member(), cfg(&[]));
     s.assign(&[tp().at(0)]);
     for at in [0, 10, 20] {
@@ -841,7 +841,7 @@ fn a_partition_goes_when_everything_about_it_is_finished() {
     s.fetched(&tp(), 0, answer(Code::NO_ERROR, 0, 10), &cfg, 0);
     poll(&mut s, 3, &cfg);
     s.begin_revocation(vec![tp()], false, 0, &cfg);
-    assert_eq!(s.next_step(0, &cfg), RevocationStep::Wait, "the application is told");
+    assert_eq!(s.next_step(0, &cfg), RevocationStep::Wait, "the application is notified");
     assert!(matches!(s.next_event(), Some(Event::Revoke { lost: false, .. })));
     s.commit_begins(&[tp().at(2)]); // By the callback.
     s.unassign(&[tp()]);
@@ -855,8 +855,8 @@ fn a_partition_goes_when_everything_about_it_is_finished() {
     assert!(matches!(s.next_step(0, &cfg), RevocationStep::Commit(o) if o[0].offset == 3));
     s.committed(&[tp().at(3)]);
     assert_eq!((s.next_step(0, &cfg), s.cursors.len()), (RevocationStep::Done, 0));
-    // Who does not answer is not waited for longer than it may go without polling, and a session
-    // that ended meanwhile commits nothing.
+    // An unresponsive application is not waited for longer than it may go without polling, and a
+    // session that ended meanwhile commits nothing.
     s.assign(&[tp().at(0)]);
     s.begin_revocation(vec![tp()], false, 50_000, &cfg);
     assert_eq!(s.next_step(60_000, &cfg), RevocationStep::Wait);

@@ -128,7 +128,7 @@ impl Rig {
     }
     /// Answers the oldest request, the same for all its partitions.
     fn answer(&mut self, code: Code) -> Vec<Sent> {
-        let (request, node, sent) = self.out.pop_front().expect("a request is under way");
+        let (request, node, sent) = self.out.pop_front().expect("a request is in flight");
         let a = |s: &Sent| {
             (
                 s.partition,
@@ -141,7 +141,7 @@ impl Rig {
         sent
     }
     fn break_oldest(&mut self) -> Vec<Sent> {
-        let (request, node, sent) = self.out.pop_front().expect("a request is under way");
+        let (request, node, sent) = self.out.pop_front().expect("a request is in flight");
         let effects =
             self.sender.on_request_failed(self.now, node, request, &Error::code(Code::TRANSPORT));
         self.take(effects);
@@ -157,7 +157,7 @@ fn five_are_in_flight_and_a_failed_one_is_sent_again_with_all_after_it() {
     let mut r = Rig::new(&[], 1);
     r.append(0, 7);
     r.poll();
-    assert_eq!(r.sequences(), [0, 1, 2, 3, 4], "five requests under way");
+    assert_eq!(r.sequences(), [0, 1, 2, 3, 4], "five requests in flight");
     r.answer(Code::NO_ERROR);
     r.answer(Code::NOT_LEADER_FOR_PARTITION);
     r.poll();
@@ -265,7 +265,7 @@ fn a_broken_connection_resends_everything_in_order_and_a_duplicate_is_a_success(
 }
 
 #[test]
-fn a_lost_place_at_the_head_begins_anew_under_a_new_id_for_this_partition_alone() {
+fn a_sequence_gap_renews_the_producer_id_of_one_partition() {
     let mut r = Rig::new(&[], 2);
     r.append(0, 1);
     r.append(1, 1);
@@ -277,7 +277,7 @@ fn a_lost_place_at_the_head_begins_anew_under_a_new_id_for_this_partition_alone(
     r.answer(Code::OUT_OF_ORDER_SEQUENCE_NUMBER);
     r.answer(Code::OUT_OF_ORDER_SEQUENCE_NUMBER);
     r.poll();
-    assert!(r.out.is_empty() && r.others.contains(&"WantIds".to_owned()), "{:?}", r.others);
+    assert!(r.out.is_empty() && r.others.contains(&"InitProducerId".to_owned()), "{:?}", r.others);
     r.sender.on_producer_id(200, 0);
     r.append(1, 1);
     r.poll();
@@ -424,7 +424,7 @@ fn random_faults_never_reorder_or_duplicate() {
                 let n = (1 + rng.below(5) as usize).min(total - r.next_token as usize);
                 r.append(0, n);
             }
-            if r.others.iter().any(|o| o == "WantIds") {
+            if r.others.iter().any(|o| o == "InitProducerId") {
                 r.others.clear();
                 ids += 1;
                 r.sender.on_producer_id(ids, 0);
@@ -435,7 +435,7 @@ fn random_faults_never_reorder_or_duplicate() {
                 continue;
             }
             if rng.below(12) == 0 {
-                // The connection breaks: what is under way may or may not have been appended, in
+                // The connection breaks: what is in flight may or may not have been appended, in
                 // order.
                 let reach = rng.below(r.out.len() as u64 + 1) as usize;
                 for q in r.out.iter().take(reach).cloned().collect::<Vec<_>>() {
@@ -582,7 +582,7 @@ fn a_batch_that_is_too_large_is_cut_and_keeps_its_numbers() {
         let mut r = Rig::new(&[("batch.num.messages", "100"), ("compression.type", codec)], 1);
         r.append(0, 200);
         r.poll();
-        assert_eq!(r.sequences(), [0, 100], "two batches are under way");
+        assert_eq!(r.sequences(), [0, 100], "two batches are in flight");
         let mut log = Vec::new();
         while !r.out.is_empty() {
             let s = r.out[0].2[0].clone();
@@ -603,7 +603,7 @@ fn a_batch_that_is_too_large_is_cut_and_keeps_its_numbers() {
         assert!(
             r.reports.iter().all(|x| x.error.is_none() && x.tokens.len() == x.timestamps.len())
         );
-        assert!(!r.others.contains(&"WantIds".to_owned()), "nothing begins anew");
+        assert!(!r.others.contains(&"InitProducerId".to_owned()), "nothing begins again");
         // Nor does a further batch become so large.
         r.append(0, 100);
         r.poll();
@@ -657,7 +657,7 @@ fn parts_give_back_what_the_whole_was_counted_with() {
 }
 
 #[test]
-fn a_record_that_is_too_large_alone_is_told_with_its_limit() {
+fn a_record_that_is_too_large_alone_is_reported_with_its_limit() {
     for (code, limit) in [
         (Code::MSG_SIZE_TOO_LARGE, "max.message.bytes"),
         (Code::RECORD_LIST_TOO_LARGE, "segment.bytes"),
@@ -679,7 +679,7 @@ fn a_record_that_is_too_large_alone_is_told_with_its_limit() {
 /// A broker closes the connection that brings more than it reads, and says nothing: a record of 120
 /// MB was sent again each second for five minutes.
 #[test]
-fn what_no_request_can_carry_is_told_once_the_broker_said_how_much_it_reads() {
+fn what_no_request_can_carry_is_reported_once_the_broker_said_how_much_it_reads() {
     let large = |r: &mut Rig, bytes: usize| {
         let value = vec![b'x'; bytes];
         let record =
@@ -765,7 +765,7 @@ fn a_muted_broker_gets_no_request_until_its_time_is_over() {
 }
 
 #[test]
-fn the_accumulator_is_told_what_is_under_way() {
+fn the_accumulator_tracks_in_flight_records() {
     let mut r = Rig::new(&[], 1);
     let beyond = |r: &Rig| {
         let queue = r.sender.accumulator(0).queue.lock();
@@ -791,7 +791,7 @@ fn a_silent_leader_is_left_when_another_one_is_named_and_order_is_kept() {
     r.now = 1_000_000;
     for _ in 0..2 {
         r.poll();
-        assert_eq!(std::mem::take(&mut r.others), ["Silent(1)", "Refresh(\"t\")"]);
+        assert_eq!(std::mem::take(&mut r.others), ["Unresponsive(1)", "Refresh(\"t\")"]);
         assert_eq!(r.out.len(), 5, "the same leader is waited for");
         r.now += 1_000_000;
     }

@@ -142,7 +142,7 @@ impl Member {
                 self.due.clear();
             }
             8 if self.s.auto_commit && !self.s.rebalance_pending => {
-                // It begins anew.
+                // It begins again.
                 let all = self.s.assignment();
                 self.s.unassign(&all);
                 let left = self.s.acknowledge_rebalance();
@@ -157,7 +157,7 @@ impl Member {
     }
 
     fn reads(&mut self, broker: &mut Broker, dice: &mut Dice) -> Outcome {
-        if let Some(batch) = &self.loan {
+        if let Some(batch) = &self.lease {
             let (records, at) = (batch.records().clone(), batch.take(1));
             if let Some(r) = records.get(at.start).filter(|_| !at.is_empty()) {
                 return self.gets(
@@ -167,7 +167,7 @@ impl Member {
                     r.offset + 1,
                 );
             }
-            self.loan = None;
+            self.lease = None;
         }
         self.s.mark_processed();
         self.s.poll_timed_out = false;
@@ -195,7 +195,7 @@ impl Member {
             Reads::BorrowedBatch => {
                 if let Some(QueueItem::CompletedFetch(mut l)) = self.s.pop() {
                     l.read();
-                    self.loan = self.s.lease(l, &self.cfg);
+                    self.lease = self.s.lease(l, &self.cfg);
                 }
                 Ok(())
             }

@@ -11,7 +11,7 @@ use wellhead_base::{Code, TopicId};
 const SESSION_MS: i64 = 1_000;
 
 #[derive(Debug, Default)]
-pub struct Seat {
+pub struct GroupMember {
     topics: Vec<&'static str>,
     pub joined: bool,
     owns: BTreeSet<TopicPartition>,
@@ -25,7 +25,7 @@ pub struct Broker {
     pub generation: i32,
     /// Every member has its share.
     pub settled: bool,
-    seats: BTreeMap<usize, Seat>,
+    seats: BTreeMap<usize, GroupMember>,
     pub committed: BTreeMap<TopicPartition, i64>,
     /// For each record whether a program is done with it.
     log: BTreeMap<TopicPartition, Vec<bool>>,
@@ -101,7 +101,7 @@ impl Broker {
         self.log.get_mut(tp).expect("a partition")[first as usize..end as usize].fill(true);
     }
 
-    pub fn hears(&mut self, id: usize) -> Option<&Seat> {
+    pub fn hears(&mut self, id: usize) -> Option<&GroupMember> {
         let now = self.now_ms;
         self.seats.get_mut(&id).map(|s| {
             s.heard_ms = now;
@@ -112,7 +112,13 @@ impl Broker {
         self.unsettle();
         self.seats.insert(
             id,
-            Seat { topics, joined: true, owns, gets: BTreeSet::new(), heard_ms: self.now_ms },
+            GroupMember {
+                topics,
+                joined: true,
+                owns,
+                gets: BTreeSet::new(),
+                heard_ms: self.now_ms,
+            },
         );
         self.settle();
     }
@@ -147,7 +153,7 @@ impl Broker {
                 continue;
             }
             let to = wanted[i % wanted.len()];
-            // Who has it must give it back before another gets it.
+            // The owner must revoke it before another gets it.
             if !self.cooperative
                 || self.seats.iter().all(|(id, s)| *id == to || !s.owns.contains(&tp))
             {

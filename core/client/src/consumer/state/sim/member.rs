@@ -92,9 +92,9 @@ pub struct Member {
     pub(super) on_revoke: OnRevoke,
     pub(super) topics: Vec<&'static str>,
     pub(super) stalls: usize,
-    /// A rebalance that it was told of and has not answered.
+    /// A delivered rebalance event that is not applied yet.
     pub(super) late: Option<Event>,
-    pub(super) loan: Option<BorrowedBatch>,
+    pub(super) lease: Option<BorrowedBatch>,
     /// What it works on: partition, first offset, the one behind the last.
     pub(super) hand: Vec<(TopicPartition, i64, i64)>,
     /// The same of partitions that went meanwhile.
@@ -165,7 +165,7 @@ impl Member {
             topics,
             stalls: 0,
             late: None,
-            loan: None,
+            lease: None,
             hand: Vec::new(),
             void: Vec::new(),
             paused: BTreeSet::new(),
@@ -190,7 +190,7 @@ impl Member {
         self.keep_seat(broker)
     }
 
-    /// Whether commits are under way.
+    /// Whether commits are in flight.
     pub(super) fn sends(&self) -> bool {
         !self.outbox.is_empty()
     }

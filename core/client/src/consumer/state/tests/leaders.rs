@@ -69,7 +69,7 @@ fn a_new_leader_proves_that_it_has_what_was_read_before_anything_is_asked_of_it(
     assert!(!s.complete_validation(&tp(), doubts[0].1, (2, 25), &cfg));
     let want = s.fetch_targets(2, &led_by(2, 3), &cfg, 100)[&tp()];
     assert_eq!((want.offset, want.leader_epoch), (20, 3));
-    // What the leader before it still had under way says nothing any more.
+    // What the leader before it still had in flight says nothing any more.
     s.fetched(&tp(), 20, answer_of(2, 20, 5), &cfg, 100);
     assert_eq!(s.cursors[&tp()].fetch_position, FetchPosition::At(20));
 }
@@ -110,7 +110,7 @@ fn without_a_reset_policy_a_cut_is_an_error_that_says_where_to_go_on() {
     let (mut s, cfg) = reader(&[("auto.offset.reset", "error")], 20);
     let (tp, doubt) = s.pending_validations(2, &led_by(2, 3), 0).remove(0);
     assert!(s.complete_validation(&tp, doubt, (2, 17), &cfg));
-    let Some(QueueItem::Error(e)) = s.pop() else { panic!("it is told") };
+    let Some(QueueItem::Error(e)) = s.pop() else { panic!("it is reported") };
     assert!(
         e.code == Code::LOG_TRUNCATION
             && ["t [0]", "17 to 19", "3 records", "seek to 17"]
