@@ -113,7 +113,7 @@ fn without_a_reset_policy_a_cut_is_an_error_that_says_where_to_go_on() {
     let Some(QueueItem::Error(e)) = s.pop() else { panic!("it is reported") };
     assert!(
         e.code == Code::LOG_TRUNCATION
-            && ["t [0]", "17 to 19", "3 records", "seek to 17"]
+            && ["t [0]", "17 to 19", "3 consumed records", "seek to 17"]
                 .iter()
                 .all(|w| e.message().contains(w)),
         "{e}"
