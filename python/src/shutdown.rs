@@ -44,7 +44,7 @@ pub fn _end_clients(
                         c.give_up(CONSUMER_CLOSE_TIMEOUT)
                     } else {
                         c.close(CONSUMER_CLOSE_TIMEOUT)
-                    })
+                    });
                 };
                 if std::thread::Builder::new()
                     .stack_size(128 * 1024)

@@ -74,5 +74,5 @@ def test_protobuf_brings_all_of_our_files(tmp_path):
 def test_a_frozen_program_is_told_what_to_import(monkeypatch):
     monkeypatch.setattr(sys, "frozen", True, raising=False)
     monkeypatch.setitem(sys.modules, "datafusion", None)
-    with pytest.raises(ModuleNotFoundError, match="says `import datafusion` itself"):
+    with pytest.raises(ModuleNotFoundError, match="add `import datafusion` to it"):
         from wellhead._large import datafusion  # noqa: F401 - it raises

@@ -129,7 +129,7 @@ if pid == 0:
             said.append("no error")
         except RuntimeError as e:
             said.append(str(e))
-    assert all("made before a fork" in s for s in said), said
+    assert all("created before a fork" in s for s in said), said
     sys.exit(0)  # an ordinary end: nothing of the parent's may be closed or waited for
 assert os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]) == 0
 p.produce("u", b"after"); assert p.flush(10) == 0
