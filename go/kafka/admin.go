@@ -23,7 +23,7 @@ type AdminClient struct {
 	closed atomic.Bool
 }
 
-// NewAdminClient makes an admin. It does not wait for a broker.
+// NewAdminClient creates an admin client. It does not wait for a broker.
 func NewAdminClient(conf *ConfigMap) (*AdminClient, error) {
 	s, err := readConfig(conf)
 	if err != nil {
@@ -59,28 +59,26 @@ func adminOf(handle uint64, closed bool, name string, logs chan LogEvent) (*Admi
 	return &AdminClient{handle: h, name: name, logs: logs}, nil
 }
 
-// NewAdminClientFromProducer makes an admin with a producer's configuration. It is closed on its
-// own.
+// NewAdminClientFromProducer creates an admin client with p's configuration. Close it separately.
 func NewAdminClientFromProducer(p *Producer) (*AdminClient, error) {
 	return adminOf(p.handle, p.IsClosed(), p.name, p.logs)
 }
 
-// NewAdminClientFromConsumer makes an admin with a consumer's configuration. It is closed on its
-// own.
+// NewAdminClientFromConsumer creates an admin client with c's configuration. Close it separately.
 func NewAdminClientFromConsumer(c *Consumer) (*AdminClient, error) {
 	return adminOf(c.handle, c.IsClosed(), c.name, c.logs)
 }
 
-// String is the admin's name.
+// String returns the client's name.
 func (a *AdminClient) String() string { return fmt.Sprintf("admin-%s", a.name) }
 
-// IsClosed tells whether Close was called.
+// IsClosed reports whether Close was called.
 func (a *AdminClient) IsClosed() bool { return a.closed.Load() }
 
-// Logs is the channel of log lines, nil unless go.logs.channel.enable.
+// Logs returns the channel of log lines, nil unless go.logs.channel.enable.
 func (a *AdminClient) Logs() chan LogEvent { return a.logs }
 
-// Close cancels what is under way. A second call does nothing.
+// Close cancels pending requests. Further calls do nothing.
 func (a *AdminClient) Close() {
 	if a.closed.Swap(true) {
 		return
@@ -91,11 +89,10 @@ func (a *AdminClient) Close() {
 	}
 }
 
-// requestDefault is how long an operation takes at most when neither an option nor the context
-// says.
+// defaultRequestTimeout limits an operation unless an option or the context sets a limit.
 const requestDefault = 60 * time.Second
 
-// adminOptions are all options that there are; each operation reads those it knows.
+// adminOptions holds every admin option. Each operation reads those that apply to it.
 type adminOptions struct {
 	requestTimeout, operationTimeout time.Duration
 	validateOnly                     bool
@@ -104,7 +101,7 @@ type adminOptions struct {
 	includeOperations                bool
 	states                           []ConsumerGroupState
 	types                            []ConsumerGroupType
-	bad                              error // of an option that cannot be
+	bad                              error // set by an invalid option
 }
 
 func (o adminOptions) timeout() time.Duration {
@@ -141,12 +138,12 @@ func call[T any](ctx context.Context, a *AdminClient, o adminOptions, op string,
 	}
 	var out T
 	if err := json.Unmarshal(answer, &out); err != nil {
-		return none, errorf(ErrBadMsg, "the answer to %s cannot be read: %v", op, err)
+		return none, errorf(ErrBadMsg, "cannot decode the response to %s: %v", op, err)
 	}
 	return out, nil
 }
 
-// GetMetadata asks the cluster about one topic, or all of them.
+// GetMetadata fetches metadata for one topic or for all topics.
 func (a *AdminClient) GetMetadata(topic *string, allTopics bool, timeoutMs int) (*Metadata, error) {
 	if a.closed.Load() {
 		return nil, errClosed
@@ -154,7 +151,7 @@ func (a *AdminClient) GetMetadata(topic *string, allTopics bool, timeoutMs int) 
 	return getMetadata(a.handle, topic, allTopics, timeoutMs)
 }
 
-// ClusterID is the cluster's id.
+// ClusterID returns the cluster ID.
 func (a *AdminClient) ClusterID(ctx context.Context) (string, error) {
 	c, err := a.DescribeCluster(ctx)
 	if err != nil || c.ClusterID == nil {
@@ -163,7 +160,7 @@ func (a *AdminClient) ClusterID(ctx context.Context) (string, error) {
 	return *c.ClusterID, nil
 }
 
-// ControllerID is the id of the cluster's controller.
+// ControllerID returns the node ID of the controller, or -1 if it is unknown.
 func (a *AdminClient) ControllerID(ctx context.Context) (int32, error) {
 	c, err := a.DescribeCluster(ctx)
 	if err != nil {
@@ -187,7 +184,7 @@ type TopicSpecification struct {
 	Config            map[string]string
 }
 
-// PartitionsSpecification says how many partitions a topic is to have.
+// PartitionsSpecification is the new partition count of a topic.
 type PartitionsSpecification struct {
 	Topic      string
 	IncreaseTo int
@@ -195,13 +192,13 @@ type PartitionsSpecification struct {
 	ReplicaAssignment [][]int32
 }
 
-// TopicResult is the outcome for one topic; Error's code is ErrNoError when it went well.
+// TopicResult is the result for one topic. On success, Error has the code ErrNoError.
 type TopicResult struct {
 	Topic string
 	Error Error
 }
 
-// String is the topic, with the error if there is one.
+// String returns the topic, with the error if there is one.
 func (t TopicResult) String() string {
 	if t.Error.code == ErrNoError {
 		return t.Topic
@@ -240,7 +237,7 @@ func (a *AdminClient) createTopics(ctx context.Context, topics []TopicSpecificat
 	for i, t := range topics {
 		if len(t.ReplicaAssignment) > 0 && t.ReplicationFactor > 0 {
 			return nil, errorf(ErrInvalidArg,
-				"topic %s: ReplicationFactor and ReplicaAssignment exclude each other", t.Topic)
+				"topic %s: ReplicationFactor and ReplicaAssignment are mutually exclusive", t.Topic)
 		}
 		if t.NumPartitions > 0 && len(t.ReplicaAssignment) > 0 &&
 			len(t.ReplicaAssignment) != t.NumPartitions {
@@ -259,20 +256,20 @@ func (a *AdminClient) createTopics(ctx context.Context, topics []TopicSpecificat
 	return topicResults(all), err
 }
 
-// CreateTopics creates topics; each one's outcome is in its result.
+// CreateTopics creates topics and returns a result for each.
 func (a *AdminClient) CreateTopics(ctx context.Context, topics []TopicSpecification,
 	options ...CreateTopicsAdminOption) ([]TopicResult, error) {
 	return a.createTopics(ctx, topics, gather(options))
 }
 
-// DeleteTopics deletes topics; each one's outcome is in its result.
+// DeleteTopics deletes topics and returns a result for each.
 func (a *AdminClient) DeleteTopics(ctx context.Context, topics []string,
 	options ...DeleteTopicsAdminOption) ([]TopicResult, error) {
 	all, err := call[[]outcomeJSON](ctx, a, gather(options), "delete_topics", object{"topics": topics})
 	return topicResults(all), err
 }
 
-// CreatePartitions adds partitions to topics; each one's outcome is in its result.
+// CreatePartitions adds partitions to topics and returns a result for each topic.
 func (a *AdminClient) CreatePartitions(ctx context.Context, partitions []PartitionsSpecification,
 	options ...CreatePartitionsAdminOption) ([]TopicResult, error) {
 	o := gather(options)
@@ -322,28 +319,28 @@ func fromJSON(all []partitionJSON) []TopicPartition {
 	return out
 }
 
-// DeletedRecords is what DeleteRecords did to one partition.
+// DeletedRecords describes a partition after DeleteRecords.
 type DeletedRecords struct {
-	// LowWatermark is the first offset now.
+	// LowWatermark is the new log start offset.
 	LowWatermark Offset
 }
 
-// DeleteRecordsResult is the outcome for one partition.
+// DeleteRecordsResult is the result for one partition.
 type DeleteRecordsResult struct {
 	TopicPartition TopicPartition
 	DeletedRecords *DeletedRecords
 }
 
-// DeleteRecordsResults are all outcomes.
+// DeleteRecordsResults holds the results for all partitions.
 type DeleteRecordsResults struct {
 	DeleteRecordsResults []DeleteRecordsResult
 }
 
-// DeleteRecords deletes what lies before each offset; OffsetEnd is everything.
+// DeleteRecords deletes the records before each offset. OffsetEnd deletes all records.
 func (a *AdminClient) DeleteRecords(ctx context.Context, before []TopicPartition,
 	options ...DeleteRecordsAdminOption) (DeleteRecordsResults, error) {
 	if before == nil {
-		return DeleteRecordsResults{}, errorf(ErrInvalidArg, "no partition is named")
+		return DeleteRecordsResults{}, errorf(ErrInvalidArg, "no partitions specified")
 	}
 	list, err := toJSON(before)
 	if err != nil {
@@ -365,12 +362,12 @@ func (a *AdminClient) DeleteRecords(ctx context.Context, before []TopicPartition
 	return out, nil
 }
 
-// TopicCollection names topics.
+// TopicCollection is a set of topics.
 type TopicCollection struct {
 	topicNames []string
 }
 
-// NewTopicCollectionOfTopicNames names topics.
+// NewTopicCollectionOfTopicNames returns a collection of the named topics.
 func NewTopicCollectionOfTopicNames(names []string) TopicCollection {
 	return TopicCollection{topicNames: names}
 }
@@ -383,15 +380,15 @@ type Node struct {
 	Rack *string
 }
 
-// String is host:port/id.
+// String returns host:port/id.
 func (n Node) String() string { return fmt.Sprintf("[%s:%d]/%d", n.Host, n.Port, n.ID) }
 
-// UUID is a topic's identity, as Kafka writes it.
+// UUID is a topic ID.
 type UUID struct {
 	text string
 }
 
-// String is 22 characters of base64.
+// String returns 22 characters of base64.
 func (u UUID) String() string { return u.text }
 
 func (u UUID) half(at int) int64 {
@@ -402,13 +399,13 @@ func (u UUID) half(at int) int64 {
 	return int64(binary.BigEndian.Uint64(b[at:]))
 }
 
-// GetMostSignificantBits is the first half of its 128 bits.
+// GetMostSignificantBits returns the first half of its 128 bits.
 func (u UUID) GetMostSignificantBits() int64 { return u.half(0) }
 
-// GetLeastSignificantBits is the second half of its 128 bits.
+// GetLeastSignificantBits returns the second half of its 128 bits.
 func (u UUID) GetLeastSignificantBits() int64 { return u.half(8) }
 
-// watermarks and offsetsForTimes serve the producer's calls of these names.
+// watermarks implements Producer.QueryWatermarkOffsets.
 func (a *AdminClient) watermarks(topic string, partition int32,
 	timeoutMs int) (low, high int64, err error) {
 	ctx, cancel := contextOf(timeoutMs)
@@ -465,8 +462,7 @@ func contextOf(timeoutMs int) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.Background(), time.Duration(timeoutMs)*time.Millisecond)
 }
 
-// OffsetSpec says which offset ListOffsets asks for: EarliestOffsetSpec, LatestOffsetSpec,
-// MaxTimestampOffsetSpec, or a time.
+// OffsetSpec selects the offset that ListOffsets returns: one of the constants, or a timestamp.
 type OffsetSpec int64
 
 const (
@@ -478,10 +474,10 @@ const (
 	LatestOffsetSpec = OffsetSpec(-1)
 )
 
-// NewOffsetSpecForTimestamp is the first offset at or after this many milliseconds.
+// NewOffsetSpecForTimestamp selects the first offset at or after a Unix time in milliseconds.
 func NewOffsetSpecForTimestamp(timestamp int64) OffsetSpec { return OffsetSpec(timestamp) }
 
-// ListOffsetsResultInfo is the outcome for one partition.
+// ListOffsetsResultInfo is the result for one partition.
 type ListOffsetsResultInfo struct {
 	Offset      Offset
 	Timestamp   int64
@@ -489,7 +485,7 @@ type ListOffsetsResultInfo struct {
 	Error       Error
 }
 
-// ListOffsetsResult has the outcomes by the partitions asked for.
+// ListOffsetsResult holds the result for each requested partition.
 type ListOffsetsResult struct {
 	ResultInfos map[TopicPartition]ListOffsetsResultInfo
 }
@@ -499,7 +495,7 @@ func (a *AdminClient) ListOffsets(ctx context.Context, partitions map[TopicParti
 	options ...ListOffsetsAdminOption) (ListOffsetsResult, error) {
 	o := gather(options)
 	if partitions == nil {
-		return ListOffsetsResult{}, errorf(ErrInvalidArg, "no partition is named")
+		return ListOffsetsResult{}, errorf(ErrInvalidArg, "no partitions specified")
 	}
 	if len(partitions) == 0 && o.bad == nil {
 		return ListOffsetsResult{ResultInfos: map[TopicPartition]ListOffsetsResultInfo{}}, nil
@@ -557,32 +553,32 @@ func (a *AdminClient) ListOffsets(ctx context.Context, partitions map[TopicParti
 	return out, nil
 }
 
-// ConfigResource names what a configuration belongs to, and for AlterConfigs its entries.
+// ConfigResource identifies a topic, broker or group, and holds the entries to alter.
 type ConfigResource struct {
 	Type   ResourceType
 	Name   string
 	Config []ConfigEntry
 }
 
-// String is type(name).
+// String returns type(name).
 func (c ConfigResource) String() string { return fmt.Sprintf("Resource(%s, %s)", c.Type, c.Name) }
 
 // ConfigEntry is one entry to set.
 type ConfigEntry struct {
 	Name  string
 	Value string
-	// Operation is accepted: AlterConfigs sets.
+	// Operation is ignored: AlterConfigs always sets the value.
 	Operation AlterOperation
 	// IncrementalOperation is read by IncrementalAlterConfigs.
 	IncrementalOperation AlterConfigOpType
 }
 
-// String is what is done to the entry, its name and value.
+// String returns the operation, name and value.
 func (c ConfigEntry) String() string {
 	return fmt.Sprintf("%v %s=%q", c.IncrementalOperation, c.Name, c.Value)
 }
 
-// ConfigEntryResult is one entry as it is.
+// ConfigEntryResult is the current state of one config entry.
 type ConfigEntryResult struct {
 	Name        string
 	Value       string
@@ -594,12 +590,12 @@ type ConfigEntryResult struct {
 	Synonyms    map[string]ConfigEntryResult
 }
 
-// String is name=value with the source.
+// String returns name="value".
 func (c ConfigEntryResult) String() string {
 	return fmt.Sprintf("%s=%q", c.Name, c.Value)
 }
 
-// ConfigResourceResult is the outcome for one resource.
+// ConfigResourceResult is the result for one resource.
 type ConfigResourceResult struct {
 	Type   ResourceType
 	Name   string
@@ -607,7 +603,7 @@ type ConfigResourceResult struct {
 	Config map[string]ConfigEntryResult
 }
 
-// String is type(name), with the error if there is one.
+// String returns type(name), with the error if there is one.
 func (c ConfigResourceResult) String() string {
 	if c.Error.code != ErrNoError {
 		return fmt.Sprintf("ResourceResult(%s, %s, \"%v\")", c.Type, c.Name, c.Error)
@@ -656,7 +652,7 @@ func configResults(all []configJSON) []ConfigResourceResult {
 	return out
 }
 
-// DescribeConfigs tells the configuration of topics, brokers and groups.
+// DescribeConfigs returns the configuration of topics, brokers and groups.
 func (a *AdminClient) DescribeConfigs(ctx context.Context, resources []ConfigResource,
 	options ...DescribeConfigsAdminOption) ([]ConfigResourceResult, error) {
 	list := make([]object, len(resources))
@@ -668,8 +664,7 @@ func (a *AdminClient) DescribeConfigs(ctx context.Context, resources []ConfigRes
 	return configResults(all), err
 }
 
-// AlterConfigs replaces all entries of each resource. IncrementalAlterConfigs is usually what is
-// wanted.
+// AlterConfigs replaces all entries of each resource. Prefer IncrementalAlterConfigs.
 func (a *AdminClient) AlterConfigs(ctx context.Context, resources []ConfigResource,
 	options ...AlterConfigsAdminOption) ([]ConfigResourceResult, error) {
 	o := gather(options)
@@ -686,7 +681,7 @@ func (a *AdminClient) AlterConfigs(ctx context.Context, resources []ConfigResour
 	return configResults(all), err
 }
 
-// IncrementalAlterConfigs changes the entries that are named.
+// IncrementalAlterConfigs changes only the given entries.
 func (a *AdminClient) IncrementalAlterConfigs(ctx context.Context, resources []ConfigResource,
 	options ...AlterConfigsAdminOption) ([]ConfigResourceResult, error) {
 	o := gather(options)
@@ -703,7 +698,7 @@ func (a *AdminClient) IncrementalAlterConfigs(ctx context.Context, resources []C
 	return configResults(all), err
 }
 
-// StringMapToConfigEntries makes entries of a map, for AlterConfigs.
+// StringMapToConfigEntries converts a map to entries for AlterConfigs.
 func StringMapToConfigEntries(stringMap map[string]string, operation AlterOperation) []ConfigEntry {
 	out := make([]ConfigEntry, 0, len(stringMap))
 	for name, value := range stringMap {
@@ -712,7 +707,7 @@ func StringMapToConfigEntries(stringMap map[string]string, operation AlterOperat
 	return out
 }
 
-// StringMapToIncrementalConfigEntries makes entries of a map, for IncrementalAlterConfigs.
+// StringMapToIncrementalConfigEntries converts a map to entries for IncrementalAlterConfigs.
 func StringMapToIncrementalConfigEntries(stringMap map[string]string,
 	operations map[string]AlterConfigOpType) []ConfigEntry {
 	out := make([]ConfigEntry, 0, len(stringMap))

@@ -1,6 +1,6 @@
 //go:build cgo
 
-// Who may do what: ACLs. A broker without an authorizer, as Wellhead's own, answers with ErrSecurityDisabled.
+// ACL operations. A broker without an authorizer returns ErrSecurityDisabled.
 
 package kafka
 
@@ -9,19 +9,19 @@ import (
 	"context"
 )
 
-// ResourcePatternType says how a name stands for resources.
+// ResourcePatternType determines how an ACL's name matches resources.
 type ResourcePatternType int
 
 const (
-	// ResourcePatternTypeUnknown is no pattern.
+	// ResourcePatternTypeUnknown is the invalid zero value.
 	ResourcePatternTypeUnknown ResourcePatternType = iota
-	// ResourcePatternTypeAny matches every pattern; in filters alone.
+	// ResourcePatternTypeAny matches every pattern type. Filters only.
 	ResourcePatternTypeAny
-	// ResourcePatternTypeMatch matches all patterns that apply to the name; in filters alone.
+	// ResourcePatternTypeMatch matches all patterns that apply to the name. Filters only.
 	ResourcePatternTypeMatch
-	// ResourcePatternTypeLiteral is the resource of that name, * being all of them.
+	// ResourcePatternTypeLiteral matches the exact name, or every name if it is "*".
 	ResourcePatternTypeLiteral
-	// ResourcePatternTypePrefixed is the resources whose names begin so.
+	// ResourcePatternTypePrefixed matches names with the given prefix.
 	ResourcePatternTypePrefixed
 )
 
@@ -29,23 +29,23 @@ var patternTypes = []string{"UNKNOWN", "ANY", "MATCH", "LITERAL", "PREFIXED"}
 
 func (t ResourcePatternType) String() string { return wordOf(patternTypes, int(t)) }
 
-// ResourcePatternTypeFromString reads a pattern type's name.
+// ResourcePatternTypeFromString parses a pattern type's name.
 func ResourcePatternTypeFromString(patternTypeString string) (ResourcePatternType, error) {
 	n, err := numberOf(patternTypes, "pattern type", patternTypeString)
 	return ResourcePatternType(n), err
 }
 
-// ACLPermissionType says whether an operation is allowed.
+// ACLPermissionType determines whether an ACL allows or denies an operation.
 type ACLPermissionType int
 
 const (
-	// ACLPermissionTypeUnknown is neither.
+	// ACLPermissionTypeUnknown is the invalid zero value.
 	ACLPermissionTypeUnknown ACLPermissionType = iota
-	// ACLPermissionTypeAny matches both; in filters alone.
+	// ACLPermissionTypeAny matches both allow and deny. Filters only.
 	ACLPermissionTypeAny
-	// ACLPermissionTypeDeny denies, whatever else allows it.
+	// ACLPermissionTypeDeny denies access, and overrides any ACL that allows it.
 	ACLPermissionTypeDeny
-	// ACLPermissionTypeAllow allows.
+	// ACLPermissionTypeAllow grants access.
 	ACLPermissionTypeAllow
 )
 
@@ -53,7 +53,7 @@ var permissionTypes = []string{"UNKNOWN", "ANY", "DENY", "ALLOW"}
 
 func (o ACLPermissionType) String() string { return wordOf(permissionTypes, int(o)) }
 
-// ACLPermissionTypeFromString reads a permission type's name.
+// ACLPermissionTypeFromString parses a permission type's name.
 func ACLPermissionTypeFromString(aclPermissionTypeString string) (ACLPermissionType, error) {
 	n, err := numberOf(permissionTypes, "permission type", aclPermissionTypeString)
 	return ACLPermissionType(n), err
@@ -62,24 +62,24 @@ func ACLPermissionTypeFromString(aclPermissionTypeString string) (ACLPermissionT
 // ACLBinding allows or denies a principal an operation on resources.
 type ACLBinding struct {
 	Type ResourceType
-	// Name of the resource; ResourceBroker stands for the cluster, whose name is kafka-cluster.
+	// Name is the resource name. The cluster is ResourceBroker with the name "kafka-cluster".
 	Name                string
 	ResourcePatternType ResourcePatternType
-	// Principal is User:ann.
+	// Principal has the form "User:ann".
 	Principal string
-	// Host from which it comes, * being any.
+	// Host is the client's address, or "*" for any.
 	Host           string
 	Operation      ACLOperation
 	PermissionType ACLPermissionType
 }
 
-// ACLBindingFilter chooses bindings: empty texts match any, and so do the types and operations that are called Any.
+// ACLBindingFilter selects bindings. Empty strings and the Any constants match everything.
 type ACLBindingFilter = ACLBinding
 
-// ACLBindings can be sorted.
+// ACLBindings is a list of bindings that implements sort.Interface.
 type ACLBindings []ACLBinding
 
-// ACLBindingFilters are filters.
+// ACLBindingFilters is a list of filters.
 type ACLBindingFilters []ACLBindingFilter
 
 func (a ACLBindings) Len() int           { return len(a) }
@@ -94,19 +94,19 @@ func (a *ACLBinding) compare(b *ACLBinding) int {
 	)
 }
 
-// CreateACLResult is the outcome for one binding; Error's code is ErrNoError when it went well.
+// CreateACLResult is the result for one binding. On success, Error has the code ErrNoError.
 type CreateACLResult struct {
 	Error Error
 }
 
-// DescribeACLsResult has the bindings that match a filter.
+// DescribeACLsResult holds the bindings that match a filter.
 type DescribeACLsResult struct {
 	ACLBindings ACLBindings
-	// Error's code is ErrNoError when all of them could be told, or deleted.
+	// Error has the code ErrNoError if all matching bindings were listed or deleted.
 	Error Error
 }
 
-// DeleteACLsResult has the bindings that one filter deleted.
+// DeleteACLsResult holds the bindings that one filter deleted.
 type DeleteACLsResult = DescribeACLsResult
 
 type aclJSON struct {
@@ -134,7 +134,7 @@ func bindingsOf(all []aclJSON) ACLBindings {
 	return out
 }
 
-// toJSON checks a binding, or a filter, and lays it out. An empty text of a filter matches any, which is null on the wire.
+// toJSON validates and encodes a binding or filter. A filter's empty strings are sent as null.
 func (a *ACLBinding) toJSON(i int, filter bool) (aclJSON, error) {
 	text := func(s string) *string {
 		if filter && s == "" {
@@ -142,7 +142,7 @@ func (a *ACLBinding) toJSON(i int, filter bool) (aclJSON, error) {
 		}
 		return &s
 	}
-	// What matches many is for filters.
+	// Only filters may use the wildcard constants.
 	lowest := func(of int) int {
 		if filter {
 			return 1
@@ -177,7 +177,7 @@ func (a *ACLBinding) toJSON(i int, filter bool) (aclJSON, error) {
 
 func aclsToJSON(all []ACLBinding, filter bool) ([]aclJSON, error) {
 	if len(all) == 0 {
-		return nil, errorf(ErrInvalidArg, "no ACL is given")
+		return nil, errorf(ErrInvalidArg, "no ACLs specified")
 	}
 	out := make([]aclJSON, len(all))
 	for i := range all {
@@ -189,7 +189,7 @@ func aclsToJSON(all []ACLBinding, filter bool) ([]aclJSON, error) {
 	return out, nil
 }
 
-// CreateACLs adds bindings; the outcomes are in their order.
+// CreateACLs creates bindings and returns their results in the same order.
 func (a *AdminClient) CreateACLs(ctx context.Context, aclBindings ACLBindings, options ...CreateACLsAdminOption) ([]CreateACLResult, error) {
 	list, err := aclsToJSON(aclBindings, false)
 	if err != nil {
@@ -207,7 +207,7 @@ func (a *AdminClient) CreateACLs(ctx context.Context, aclBindings ACLBindings, o
 	return out, nil
 }
 
-// DescribeACLs tells the bindings that match.
+// DescribeACLs returns the bindings that match a filter.
 func (a *AdminClient) DescribeACLs(ctx context.Context, aclBindingFilter ACLBindingFilter, options ...DescribeACLsAdminOption) (*DescribeACLsResult, error) {
 	filter, err := aclBindingFilter.toJSON(0, true)
 	if err != nil {
@@ -220,7 +220,7 @@ func (a *AdminClient) DescribeACLs(ctx context.Context, aclBindingFilter ACLBind
 	return &DescribeACLsResult{ACLBindings: bindingsOf(all)}, nil
 }
 
-// DeleteACLs deletes the bindings that match any of the filters; the outcomes are in the filters' order.
+// DeleteACLs deletes the bindings that match each filter, and returns one result per filter.
 func (a *AdminClient) DeleteACLs(ctx context.Context, aclBindingFilters ACLBindingFilters, options ...DeleteACLsAdminOption) ([]DeleteACLsResult, error) {
 	list, err := aclsToJSON(aclBindingFilters, true)
 	if err != nil {

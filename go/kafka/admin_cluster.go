@@ -1,6 +1,6 @@
 //go:build cgo
 
-// What is the cluster's: its id, users' SCRAM credentials, and elections of leaders.
+// Cluster operations: the cluster ID, SCRAM credentials and leader election.
 
 package kafka
 
@@ -14,7 +14,7 @@ import (
 	"strings"
 )
 
-// ClusterID is the cluster's id.
+// ClusterID returns the cluster ID.
 func (p *Producer) ClusterID(ctx context.Context) (string, error) {
 	a, err := NewAdminClientFromProducer(p)
 	if err != nil {
@@ -24,7 +24,7 @@ func (p *Producer) ClusterID(ctx context.Context) (string, error) {
 	return a.ClusterID(ctx)
 }
 
-// ClusterID is the cluster's id.
+// ClusterID returns the cluster ID.
 func (c *Consumer) ClusterID(ctx context.Context) (string, error) {
 	a, err := NewAdminClientFromConsumer(c)
 	if err != nil {
@@ -34,11 +34,11 @@ func (c *Consumer) ClusterID(ctx context.Context) (string, error) {
 	return a.ClusterID(ctx)
 }
 
-// ScramMechanism is a way to log in by name and password.
+// ScramMechanism is a SASL/SCRAM mechanism.
 type ScramMechanism int
 
 const (
-	// ScramMechanismUnknown is none.
+	// ScramMechanismUnknown is the invalid zero value.
 	ScramMechanismUnknown ScramMechanism = iota
 	// ScramMechanismSHA256 is SCRAM-SHA-256.
 	ScramMechanismSHA256
@@ -50,19 +50,19 @@ var scramMechanisms = []string{"UNKNOWN", "SCRAM-SHA-256", "SCRAM-SHA-512"}
 
 func (o ScramMechanism) String() string { return wordOf(scramMechanisms, int(o)) }
 
-// ScramMechanismFromString reads a mechanism's name.
+// ScramMechanismFromString parses a mechanism's name.
 func ScramMechanismFromString(mechanism string) (ScramMechanism, error) {
 	n, err := numberOf(scramMechanisms, "SCRAM mechanism", mechanism)
 	return ScramMechanism(n), err
 }
 
-// ScramCredentialInfo is what is told of a credential.
+// ScramCredentialInfo holds the non-secret parameters of a credential.
 type ScramCredentialInfo struct {
 	Iterations int
 	Mechanism  ScramMechanism
 }
 
-// UserScramCredentialsDescription has a user's credentials, without their secrets.
+// UserScramCredentialsDescription holds a user's credentials, without their secrets.
 type UserScramCredentialsDescription struct {
 	User                 string
 	ScramCredentialInfos []ScramCredentialInfo
@@ -79,23 +79,23 @@ type UserScramCredentialDeletion struct {
 type UserScramCredentialUpsertion struct {
 	User                string
 	ScramCredentialInfo ScramCredentialInfo
-	// Password does not leave this process; what it and the salt give does.
+	// Password is salted and hashed locally. It is never sent.
 	Password []byte
-	// Salt is made when it is empty.
+	// Salt is generated randomly if it is empty.
 	Salt []byte
 }
 
-// DescribeUserScramCredentialsResult has the descriptions by user.
+// DescribeUserScramCredentialsResult holds the descriptions by user.
 type DescribeUserScramCredentialsResult struct {
 	Descriptions map[string]UserScramCredentialsDescription
 }
 
-// AlterUserScramCredentialsResult has the outcomes by user.
+// AlterUserScramCredentialsResult holds the results by user.
 type AlterUserScramCredentialsResult struct {
 	Errors map[string]Error
 }
 
-// DescribeUserScramCredentials tells the credentials of these users; nil: of all that have some.
+// DescribeUserScramCredentials describes the given users, or all users if the list is empty.
 func (a *AdminClient) DescribeUserScramCredentials(
 	ctx context.Context, users []string, options ...DescribeUserScramCredentialsAdminOption,
 ) (DescribeUserScramCredentialsResult, error) {
@@ -119,7 +119,7 @@ func (a *AdminClient) DescribeUserScramCredentials(
 	return DescribeUserScramCredentialsResult{Descriptions: out}, nil
 }
 
-// saltBytes is as long as Kafka's own tools make it.
+// saltBytes is the length of a generated salt.
 const saltBytes = 32
 
 func (u *UserScramCredentialUpsertion) toJSON() (object, error) {
@@ -133,13 +133,13 @@ func (u *UserScramCredentialUpsertion) toJSON() (object, error) {
 	var err error
 	switch {
 	case info.Iterations < 1:
-		return nil, errorf(ErrInvalidArg, "user %s: a credential has at least one iteration, not %d", u.User, info.Iterations)
+		return nil, errorf(ErrInvalidArg, "user %s: Iterations must be at least 1, got %d", u.User, info.Iterations)
 	case info.Mechanism == ScramMechanismSHA256:
 		salted, err = pbkdf2.Key(sha256.New, string(u.Password), salt, info.Iterations, sha256.Size)
 	case info.Mechanism == ScramMechanismSHA512:
 		salted, err = pbkdf2.Key(sha512.New, string(u.Password), salt, info.Iterations, sha512.Size)
 	default:
-		return nil, errorf(ErrInvalidArg, "user %s: there is no SCRAM mechanism %d", u.User, int(info.Mechanism))
+		return nil, errorf(ErrInvalidArg, "user %s: unknown SCRAM mechanism %d", u.User, int(info.Mechanism))
 	}
 	if err != nil {
 		return nil, errorf(ErrInvalidArg, "user %s: %v", u.User, err)
@@ -167,7 +167,7 @@ func (a *AdminClient) AlterUserScramCredentials(
 		changes = append(changes, object{"user": d.User, "mechanism": int(d.Mechanism), "delete": true})
 	}
 	if len(changes) == 0 {
-		return AlterUserScramCredentialsResult{}, errorf(ErrInvalidArg, "no credential is given")
+		return AlterUserScramCredentialsResult{}, errorf(ErrInvalidArg, "no credentials specified")
 	}
 	all, err := call[[]outcomeJSON](ctx, a, gather(options), "alter_scram", object{"changes": changes})
 	if err != nil {
@@ -180,17 +180,18 @@ func (a *AdminClient) AlterUserScramCredentials(
 	return AlterUserScramCredentialsResult{Errors: out}, nil
 }
 
-// ElectionType says who may become leader.
+// ElectionType determines which replica may become the leader.
 type ElectionType int
 
 const (
 	// ElectionTypePreferred elects the first replica of a partition's list.
 	ElectionTypePreferred ElectionType = iota
-	// ElectionTypeUnclean elects any replica there is, where none that has everything is left: records are lost.
+	// ElectionTypeUnclean elects an out-of-sync replica if no ISR member is available. It can lose
+	// data.
 	ElectionTypeUnclean
 )
 
-// ElectionTypeFromString reads an election type's name.
+// ElectionTypeFromString parses an election type's name.
 func ElectionTypeFromString(electionTypeString string) (ElectionType, error) {
 	switch strings.ToLower(electionTypeString) {
 	case "preferred":
@@ -198,26 +199,27 @@ func ElectionTypeFromString(electionTypeString string) (ElectionType, error) {
 	case "unclean":
 		return ElectionTypeUnclean, nil
 	}
-	return ElectionTypePreferred, errorf(ErrInvalidArg, "there is no election type %q: expected preferred or unclean", electionTypeString)
+	return ElectionTypePreferred, errorf(ErrInvalidArg, "unknown election type %q: expected preferred or unclean", electionTypeString)
 }
 
-// ElectLeadersRequest says whose leaders to elect, and how.
+// ElectLeadersRequest holds the arguments of ElectLeaders.
 type ElectLeadersRequest struct {
 	electionType ElectionType
 	partitions   []TopicPartition
 }
 
-// NewElectLeadersRequest elects the leaders of these partitions; nil: of all that need it.
+// NewElectLeadersRequest creates a request. A nil list selects all partitions that need an
+// election.
 func NewElectLeadersRequest(electionType ElectionType, partitions []TopicPartition) ElectLeadersRequest {
 	return ElectLeadersRequest{electionType: electionType, partitions: partitions}
 }
 
-// ElectLeadersResult has the partitions with their outcomes in Error; ErrElectionNotNeeded is one.
+// ElectLeadersResult holds each partition's result in its Error, which may be ErrElectionNotNeeded.
 type ElectLeadersResult struct {
 	TopicPartitions []TopicPartition
 }
 
-// ElectLeaders has leaders elected anew.
+// ElectLeaders triggers a preferred or unclean leader election.
 func (a *AdminClient) ElectLeaders(ctx context.Context, electLeaderRequest ElectLeadersRequest, options ...ElectLeadersAdminOption) (ElectLeadersResult, error) {
 	request := object{"unclean": electLeaderRequest.electionType == ElectionTypeUnclean}
 	if electLeaderRequest.partitions != nil {

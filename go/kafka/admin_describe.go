@@ -2,7 +2,7 @@
 
 package kafka
 
-// Topics and the cluster as an AdminClient describes them, with what this client may do.
+// DescribeTopics and DescribeCluster, with authorized operations (KIP-430).
 
 import (
 	"context"
@@ -18,7 +18,7 @@ type TopicPartitionInfo struct {
 	Isr       []Node
 }
 
-// TopicDescription is what DescribeTopics tells of one topic.
+// TopicDescription describes one topic.
 type TopicDescription struct {
 	Name                 string
 	TopicID              UUID
@@ -28,19 +28,19 @@ type TopicDescription struct {
 	AuthorizedOperations []ACLOperation
 }
 
-// DescribeTopicsResult has one description per topic.
+// DescribeTopicsResult holds one description per topic.
 type DescribeTopicsResult struct {
 	TopicDescriptions []TopicDescription
 }
 
 func (b brokerJSON) node() Node { return Node{ID: int(b.ID), Host: b.Host, Port: b.Port, Rack: b.Rack} }
 
-// DescribeTopics tells of topics, their partitions and replicas.
+// DescribeTopics returns the partitions, leaders, replicas and ISRs of topics.
 func (a *AdminClient) DescribeTopics(ctx context.Context, topics TopicCollection, options ...DescribeTopicsAdminOption) (DescribeTopicsResult, error) {
 	var out DescribeTopicsResult
 	o := gather(options)
 	if topics.topicNames == nil {
-		return out, errorf(ErrInvalidArg, "no topic is named")
+		return out, errorf(ErrInvalidArg, "no topics specified")
 	}
 	if slices.Contains(topics.topicNames, "") {
 		return out, errorf(ErrInvalidArg, "a topic's name is empty")
@@ -102,7 +102,7 @@ func (a *AdminClient) DescribeTopics(ctx context.Context, topics TopicCollection
 	return out, nil
 }
 
-// DescribeClusterResult is what DescribeCluster tells.
+// DescribeClusterResult describes a cluster.
 type DescribeClusterResult struct {
 	ClusterID            *string
 	Controller           *Node
@@ -122,7 +122,7 @@ type operationsJSON struct {
 	Bits *int32 `json:"authorized_operations"`
 }
 
-// asked gives them when they were asked for and told.
+// authorized returns the operations, if they were requested and the broker reported them.
 func (j operationsJSON) asked(o adminOptions) []ACLOperation {
 	if !o.includeOperations || j.Bits == nil || *j.Bits == math.MinInt32 {
 		return nil
@@ -140,7 +140,7 @@ func (a *AdminClient) describeCluster(ctx context.Context, o adminOptions) (clus
 	return call[clusterJSON](ctx, a, o, "describe_cluster", object{})
 }
 
-// DescribeCluster tells of the cluster and its brokers.
+// DescribeCluster returns the cluster's ID, controller and brokers.
 func (a *AdminClient) DescribeCluster(ctx context.Context, options ...DescribeClusterAdminOption) (DescribeClusterResult, error) {
 	o := gather(options)
 	c, err := a.describeCluster(ctx, o)

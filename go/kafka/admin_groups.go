@@ -15,8 +15,7 @@ type ConsumerGroupListing struct {
 	Type                  ConsumerGroupType
 }
 
-// ListConsumerGroupsResult has the groups of the brokers that answered, and the errors of those
-// that did not.
+// ListConsumerGroupsResult holds the groups found, and an error for each broker that failed.
 type ListConsumerGroupsResult struct {
 	Valid  []ConsumerGroupListing
 	Errors []error
@@ -33,7 +32,7 @@ func (a *AdminClient) ListConsumerGroups(ctx context.Context,
 	for _, t := range o.types {
 		if t == ConsumerGroupTypeUnknown || slices.Contains(types, t.String()) {
 			return ListConsumerGroupsResult{}, errorf(ErrInvalidArg,
-				"group types to match must be known, and each named once: %v", o.types)
+				"group types must be known and unique: %v", o.types)
 		}
 		types = append(types, t.String())
 	}
@@ -63,7 +62,7 @@ func (a *AdminClient) ListConsumerGroups(ctx context.Context,
 	return out, nil
 }
 
-// MemberAssignment is what a member of a group reads.
+// MemberAssignment holds the partitions assigned to a group member.
 type MemberAssignment struct {
 	TopicPartitions []TopicPartition
 }
@@ -75,8 +74,8 @@ type MemberDescription struct {
 	ConsumerID      string
 	Host            string
 	Assignment      MemberAssignment
-	// TargetAssignment is where the broker is moving the member, in groups whose broker assigns the
-	// partitions. It is nil in classic groups, which are all that this client describes so far.
+	// TargetAssignment is the pending assignment in a KIP-848 group. It is always nil, because this
+	// client describes only classic groups.
 	TargetAssignment *MemberAssignment
 }
 
@@ -93,12 +92,12 @@ type ConsumerGroupDescription struct {
 	AuthorizedOperations  []ACLOperation
 }
 
-// DescribeConsumerGroupsResult has one description per group.
+// DescribeConsumerGroupsResult holds one description per group.
 type DescribeConsumerGroupsResult struct {
 	ConsumerGroupDescriptions []ConsumerGroupDescription
 }
 
-// DescribeConsumerGroups tells of groups and their members.
+// DescribeConsumerGroups returns the state and members of groups.
 func (a *AdminClient) DescribeConsumerGroups(ctx context.Context, groups []string,
 	options ...DescribeConsumerGroupsAdminOption) (DescribeConsumerGroupsResult, error) {
 	type description struct {
@@ -118,7 +117,7 @@ func (a *AdminClient) DescribeConsumerGroups(ctx context.Context, groups []strin
 		operationsJSON
 	}
 	if len(groups) == 0 {
-		return DescribeConsumerGroupsResult{}, errorf(ErrInvalidArg, "no group is named")
+		return DescribeConsumerGroupsResult{}, errorf(ErrInvalidArg, "no groups specified")
 	}
 	o := gather(options)
 	all, err := call[[]description](ctx, a, o, "describe_groups", object{"groups": groups})
@@ -150,13 +149,13 @@ func (a *AdminClient) DescribeConsumerGroups(ctx context.Context, groups []strin
 	return out, nil
 }
 
-// ConsumerGroupResult is the outcome for one group.
+// ConsumerGroupResult is the result for one group.
 type ConsumerGroupResult struct {
 	Group string
 	Error Error
 }
 
-// String is the group, with the error if there is one.
+// String returns the group, with the error if there is one.
 func (g ConsumerGroupResult) String() string {
 	if g.Error.code == ErrNoError {
 		return g.Group
@@ -164,7 +163,7 @@ func (g ConsumerGroupResult) String() string {
 	return g.Group + " (" + g.Error.str + ")"
 }
 
-// DeleteConsumerGroupsResult has one outcome per group.
+// DeleteConsumerGroupsResult holds one result per group.
 type DeleteConsumerGroupsResult struct {
 	ConsumerGroupResults []ConsumerGroupResult
 }
@@ -191,7 +190,7 @@ type ConsumerGroupTopicPartitions struct {
 	Partitions []TopicPartition
 }
 
-// String is the group with its partitions.
+// String returns the group with its partitions.
 func (g ConsumerGroupTopicPartitions) String() string {
 	s := g.Group + "[ "
 	for _, p := range g.Partitions {
@@ -200,12 +199,12 @@ func (g ConsumerGroupTopicPartitions) String() string {
 	return s + "]"
 }
 
-// ListConsumerGroupOffsetsResult has the offsets of one group.
+// ListConsumerGroupOffsetsResult holds the offsets of one group.
 type ListConsumerGroupOffsetsResult struct {
 	ConsumerGroupsTopicPartitions []ConsumerGroupTopicPartitions
 }
 
-// AlterConsumerGroupOffsetsResult has the outcomes for one group.
+// AlterConsumerGroupOffsetsResult holds the results for one group.
 type AlterConsumerGroupOffsetsResult struct {
 	ConsumerGroupsTopicPartitions []ConsumerGroupTopicPartitions
 }
@@ -218,7 +217,7 @@ func oneGroup(groups []ConsumerGroupTopicPartitions) (ConsumerGroupTopicPartitio
 	return groups[0], nil
 }
 
-// ListConsumerGroupOffsets tells what a group committed. One group at a time.
+// ListConsumerGroupOffsets returns the committed offsets of exactly one group.
 func (a *AdminClient) ListConsumerGroupOffsets(ctx context.Context,
 	groups []ConsumerGroupTopicPartitions,
 	options ...ListConsumerGroupOffsetsAdminOption) (ListConsumerGroupOffsetsResult, error) {
@@ -231,7 +230,7 @@ func (a *AdminClient) ListConsumerGroupOffsets(ctx context.Context,
 	request := object{"group": g.Group, "require_stable": o.requireStable}
 	if g.Partitions != nil {
 		if len(g.Partitions) == 0 {
-			return out, errorf(ErrInvalidArg, "group %s: no partition is named; nil stands for all", g.Group)
+			return out, errorf(ErrInvalidArg, "group %s: the partition list is empty; use nil for all partitions", g.Group)
 		}
 		if request["partitions"], err = toJSON(g.Partitions); err != nil {
 			return out, err

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// AdminOption is an option of one or more operations of AdminClient. Which options an operation takes is its own type, so that a
-// wrong one does not compile.
+// AdminOption is an option of AdminClient operations. Each operation has its own option interface,
+// so an unsupported option does not compile.
 type AdminOption interface {
 	set(*adminOptions)
 }
@@ -108,10 +108,11 @@ type (
 	}
 )
 
-// AdminOptionRequestTimeout bounds the whole operation on this side.
+// AdminOptionRequestTimeout is the client-side timeout of an operation.
 type AdminOptionRequestTimeout struct{ d time.Duration }
 
-// SetAdminRequestTimeout bounds the whole operation on this side; 60 s unless set, and the context's deadline if that is earlier.
+// SetAdminRequestTimeout sets the client-side timeout of an operation. The default is 60 seconds.
+// An earlier context deadline takes precedence.
 func SetAdminRequestTimeout(t time.Duration) AdminOptionRequestTimeout {
 	return AdminOptionRequestTimeout{t}
 }
@@ -119,7 +120,7 @@ func SetAdminRequestTimeout(t time.Duration) AdminOptionRequestTimeout {
 func (o AdminOptionRequestTimeout) set(all *adminOptions) {
 	all.requestTimeout = o.d
 	if o.d < 0 {
-		all.bad = errorf(ErrInvalidArg, "SetAdminRequestTimeout: a time-out cannot be negative: %v", o.d)
+		all.bad = errorf(ErrInvalidArg, "SetAdminRequestTimeout: the timeout cannot be negative: %v", o.d)
 	}
 }
 func (AdminOptionRequestTimeout) createTopics()              {}
@@ -147,7 +148,7 @@ func (AdminOptionRequestTimeout) alterUserScramCredentials()    {}
 // AdminOptionOperationTimeout bounds how long the broker takes.
 type AdminOptionOperationTimeout struct{ d time.Duration }
 
-// SetAdminOperationTimeout bounds how long the broker takes to make it so on all nodes.
+// SetAdminOperationTimeout sets how long the broker may take to propagate a change.
 func SetAdminOperationTimeout(t time.Duration) AdminOptionOperationTimeout {
 	return AdminOptionOperationTimeout{t}
 }
@@ -159,10 +160,10 @@ func (AdminOptionOperationTimeout) createPartitions()       {}
 func (AdminOptionOperationTimeout) deleteRecords()          {}
 func (AdminOptionOperationTimeout) electLeaders()           {}
 
-// AdminOptionValidateOnly changes nothing and tells what would happen.
+// AdminOptionValidateOnly validates a request without applying it.
 type AdminOptionValidateOnly struct{ only bool }
 
-// SetAdminValidateOnly changes nothing and tells what would happen.
+// SetAdminValidateOnly validates a request without applying it.
 func SetAdminValidateOnly(validateOnly bool) AdminOptionValidateOnly {
 	return AdminOptionValidateOnly{validateOnly}
 }
@@ -172,20 +173,20 @@ func (AdminOptionValidateOnly) createTopics()           {}
 func (AdminOptionValidateOnly) createPartitions()       {}
 func (AdminOptionValidateOnly) alterConfigs()           {}
 
-// IsolationLevel says which transactional records count.
+// IsolationLevel determines which transactional records are visible.
 type IsolationLevel int
 
 const (
-	// IsolationLevelReadUncommitted: all records.
+	// IsolationLevelReadUncommitted includes all records.
 	IsolationLevelReadUncommitted = IsolationLevel(0)
-	// IsolationLevelReadCommitted: those of committed transactions.
+	// IsolationLevelReadCommitted excludes open and aborted transactions.
 	IsolationLevelReadCommitted = IsolationLevel(1)
 )
 
-// AdminOptionIsolationLevel says which records count.
+// AdminOptionIsolationLevel is the isolation level of ListOffsets.
 type AdminOptionIsolationLevel struct{ level IsolationLevel }
 
-// SetAdminIsolationLevel says which records count.
+// SetAdminIsolationLevel sets the isolation level of ListOffsets.
 func SetAdminIsolationLevel(level IsolationLevel) AdminOptionIsolationLevel {
 	return AdminOptionIsolationLevel{level}
 }
@@ -195,10 +196,10 @@ func (o AdminOptionIsolationLevel) set(all *adminOptions) {
 }
 func (AdminOptionIsolationLevel) listOffsets() {}
 
-// AdminOptionRequireStableOffsets waits for offsets of transactions under way.
+// AdminOptionRequireStableOffsets waits for pending transactional offset commits.
 type AdminOptionRequireStableOffsets struct{ stable bool }
 
-// SetAdminRequireStableOffsets waits for offsets of transactions under way.
+// SetAdminRequireStableOffsets waits for pending transactional offset commits.
 func SetAdminRequireStableOffsets(val bool) AdminOptionRequireStableOffsets {
 	return AdminOptionRequireStableOffsets{val}
 }
@@ -228,10 +229,10 @@ func SetAdminMatchConsumerGroupTypes(types []ConsumerGroupType) AdminOptionMatch
 func (o AdminOptionMatchConsumerGroupTypes) set(all *adminOptions) { all.types = o.types }
 func (AdminOptionMatchConsumerGroupTypes) listConsumerGroups()     {}
 
-// AdminOptionIncludeAuthorizedOperations asks for the operations that are allowed.
+// AdminOptionIncludeAuthorizedOperations requests the operations that the client may perform.
 type AdminOptionIncludeAuthorizedOperations struct{ include bool }
 
-// SetAdminOptionIncludeAuthorizedOperations asks for the operations that are allowed.
+// SetAdminOptionIncludeAuthorizedOperations requests the operations that the client may perform.
 func SetAdminOptionIncludeAuthorizedOperations(val bool) AdminOptionIncludeAuthorizedOperations {
 	return AdminOptionIncludeAuthorizedOperations{val}
 }
@@ -243,7 +244,7 @@ func (AdminOptionIncludeAuthorizedOperations) describeTopics()         {}
 func (AdminOptionIncludeAuthorizedOperations) describeCluster()        {}
 func (AdminOptionIncludeAuthorizedOperations) describeConsumerGroups() {}
 
-// A word table: the value is the place.
+// enumName returns the name at index n, or the first name if n is out of range.
 func wordOf(words []string, n int) string {
 	if n >= 0 && n < len(words) {
 		return words[n]
@@ -260,8 +261,7 @@ func placeOf(words []string, word string) int {
 	return -1
 }
 
-// numberOf reads a word of a table, also as Kafka's Java classes write it: ClusterAction for
-// CLUSTER_ACTION.
+// parseEnum ignores case and underscores, so Java's ClusterAction matches CLUSTER_ACTION.
 func numberOf(words []string, what, word string) (int, error) {
 	plain := func(w string) string { return strings.ReplaceAll(w, "_", "") }
 	for n, w := range words {
@@ -269,7 +269,7 @@ func numberOf(words []string, what, word string) (int, error) {
 			return n, nil
 		}
 	}
-	return 0, errorf(ErrInvalidArg, "there is no %s %q: expected one of %s", what, word, strings.Join(words[1:], ", "))
+	return 0, errorf(ErrInvalidArg, "unknown %s %q: expected one of %s", what, word, strings.Join(words[1:], ", "))
 }
 
 // ConsumerGroupState is the state of a group.
@@ -288,7 +288,7 @@ var groupStates = []string{"Unknown", "PreparingRebalance", "CompletingRebalance
 
 func (t ConsumerGroupState) String() string { return wordOf(groupStates, int(t)) }
 
-// ConsumerGroupStateFromString reads a state's name; unknown ones are Unknown.
+// ConsumerGroupStateFromString parses a state's name; any other string gives Unknown.
 func ConsumerGroupStateFromString(stateString string) (ConsumerGroupState, error) {
 	return ConsumerGroupState(max(placeOf(groupStates, stateString), 0)), nil
 }
@@ -306,12 +306,12 @@ var groupTypes = []string{"Unknown", "Consumer", "Classic"}
 
 func (t ConsumerGroupType) String() string { return wordOf(groupTypes, int(t)) }
 
-// ConsumerGroupTypeFromString reads a type's name; unknown ones are Unknown.
+// ConsumerGroupTypeFromString parses a type's name; any other string gives Unknown.
 func ConsumerGroupTypeFromString(typeString string) ConsumerGroupType {
 	return ConsumerGroupType(max(placeOf(groupTypes, typeString), 0))
 }
 
-// ResourceType is what a configuration belongs to. The numbers are Kafka's of configuration resources.
+// ResourceType is the type of resource that a config or ACL applies to.
 type ResourceType int
 
 const (
@@ -320,7 +320,7 @@ const (
 	ResourceTopic   = ResourceType(2)
 	ResourceGroup   = ResourceType(3)
 	ResourceBroker  = ResourceType(4)
-	// ResourceTransactionalID belongs to ACLs alone.
+	// ResourceTransactionalID applies only to ACLs.
 	ResourceTransactionalID = ResourceType(5)
 )
 
@@ -328,7 +328,7 @@ var resourceTypes = []string{"UNKNOWN", "ANY", "TOPIC", "GROUP", "BROKER", "TRAN
 
 func (t ResourceType) String() string { return wordOf(resourceTypes, int(t)) }
 
-// wire is Kafka's number of a configuration's owner, where a group is 32.
+// wire returns Kafka's config resource type, in which a group is 32.
 func (t ResourceType) wire() int {
 	if t == ResourceGroup {
 		return 32
@@ -349,13 +349,13 @@ func (t *ResourceType) UnmarshalJSON(text []byte) error {
 	return nil
 }
 
-// ResourceTypeFromString reads a resource type's name.
+// ResourceTypeFromString parses a resource type's name.
 func ResourceTypeFromString(typeString string) (ResourceType, error) {
 	n, err := numberOf(resourceTypes, "resource type", typeString)
 	return ResourceType(n), err
 }
 
-// ConfigSource tells where an entry's value comes from. The numbers are librdkafka's, which are Kafka's.
+// ConfigSource is the origin of a config value. The numbers match Kafka and librdkafka.
 type ConfigSource int
 
 const (
@@ -377,10 +377,10 @@ var configSources = []string{
 
 func (t ConfigSource) String() string { return wordOf(configSources, int(t)) }
 
-// AlterOperation is how AlterConfigs sets: there is one way.
+// AlterOperation is the operation of AlterConfigs.
 type AlterOperation int
 
-// AlterOperationSet sets.
+// AlterOperationSet sets the value. It is the only operation.
 const AlterOperationSet = AlterOperation(0)
 
 func (o AlterOperation) String() string { return "Set" }
@@ -391,11 +391,11 @@ type AlterConfigOpType int
 const (
 	// AlterConfigOpTypeSet sets the value.
 	AlterConfigOpTypeSet AlterConfigOpType = iota
-	// AlterConfigOpTypeDelete goes back to the default.
+	// AlterConfigOpTypeDelete restores the default.
 	AlterConfigOpTypeDelete
 	// AlterConfigOpTypeAppend adds to a list.
 	AlterConfigOpTypeAppend
-	// AlterConfigOpTypeSubtract takes from a list.
+	// AlterConfigOpTypeSubtract removes from a list.
 	AlterConfigOpTypeSubtract
 )
 
@@ -429,7 +429,7 @@ const (
 
 func (o ACLOperation) String() string { return wordOf(aclOperations, int(o)) }
 
-// ACLOperationFromString reads an operation's name.
+// ACLOperationFromString parses an operation's name.
 func ACLOperationFromString(aclOperationString string) (ACLOperation, error) {
 	n, err := numberOf(aclOperations, "operation", aclOperationString)
 	return ACLOperation(n), err

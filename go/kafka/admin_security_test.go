@@ -17,7 +17,7 @@ func testAdmin(t *testing.T, b *Broker) *AdminClient {
 	return a
 }
 
-// A broker without an authorizer says so, for every binding and filter.
+// A broker without an authorizer says so, forevery binding and filter.
 func TestACLsWhereThereAreNone(t *testing.T) {
 	a := testAdmin(t, testBroker(t))
 	ctx, cancel := context.WithTimeout(context.Background(), patience)

@@ -1,6 +1,6 @@
 //go:build cgo
 
-// What clients log in with, where that changes while they live.
+// Updating the SASL credentials of a running client.
 
 package kafka
 
@@ -11,16 +11,16 @@ import (
 	"github.com/wellhead-io/wellhead/go/internal/cabi"
 )
 
-// OAuthBearerToken is what a client shows a broker when it logs in by SASL/OAUTHBEARER.
+// OAuthBearerToken is a token for SASL/OAUTHBEARER authentication.
 type OAuthBearerToken struct {
 	TokenValue string
-	// Expiration must lie in the future.
+	// Expiration must be in the future.
 	Expiration time.Time
 	Principal  string
 	Extensions map[string]string
 }
 
-// setToken is for the next connection. A client that is not configured for OAUTHBEARER returns ErrState.
+// setToken sets the token for new connections, and schedules its refresh.
 func setToken(closed bool, handle uint64, asked *tokens, t OAuthBearerToken) error {
 	if closed {
 		return errClosed
@@ -36,7 +36,7 @@ func setToken(closed bool, handle uint64, asked *tokens, t OAuthBearerToken) err
 	return err
 }
 
-// noToken has the program asked again. The last token stays.
+// setTokenFailure keeps the previous token and schedules another refresh event.
 func noToken(closed bool, handle uint64, asked *tokens) error {
 	err := setToken(closed, handle, asked, OAuthBearerToken{})
 	if err == nil {
@@ -52,47 +52,56 @@ func setCredentials(closed bool, handle uint64, username, password string) error
 	return check(cabi.SetLogin(handle, []cabi.Property{{Name: "sasl.username", Value: username}, {Name: "sasl.password", Value: password}}))
 }
 
-// SetOAuthBearerToken is what the next connection shows. ErrState: sasl.mechanisms is not OAUTHBEARER.
+// SetOAuthBearerToken sets the token for new connections. It returns ErrState unless
+// sasl.mechanisms is OAUTHBEARER.
 func (p *Producer) SetOAuthBearerToken(oauthBearerToken OAuthBearerToken) error {
 	return setToken(p.IsClosed(), p.handle, &p.tokens, oauthBearerToken)
 }
 
-// SetOAuthBearerTokenFailure says that there is no token. ErrState: sasl.mechanisms is not OAUTHBEARER.
+// SetOAuthBearerTokenFailure reports that no token could be obtained. It returns ErrState unless
+// sasl.mechanisms is OAUTHBEARER.
 func (p *Producer) SetOAuthBearerTokenFailure(errstr string) error {
 	return noToken(p.IsClosed(), p.handle, &p.tokens)
 }
 
-// SetSaslCredentials is for the next login by SASL PLAIN or SCRAM. A client that is not configured for one has none.
+// SetSaslCredentials sets the PLAIN or SCRAM credentials for new connections. Other mechanisms
+// ignore them.
 func (p *Producer) SetSaslCredentials(username, password string) error {
 	return setCredentials(p.IsClosed(), p.handle, username, password)
 }
 
-// SetOAuthBearerToken is what the next connection shows. ErrState: sasl.mechanisms is not OAUTHBEARER.
+// SetOAuthBearerToken sets the token for new connections. It returns ErrState unless
+// sasl.mechanisms is OAUTHBEARER.
 func (c *Consumer) SetOAuthBearerToken(oauthBearerToken OAuthBearerToken) error {
 	return setToken(c.IsClosed(), c.handle, &c.tokens, oauthBearerToken)
 }
 
-// SetOAuthBearerTokenFailure says that there is no token. ErrState: sasl.mechanisms is not OAUTHBEARER.
+// SetOAuthBearerTokenFailure reports that no token could be obtained. It returns ErrState unless
+// sasl.mechanisms is OAUTHBEARER.
 func (c *Consumer) SetOAuthBearerTokenFailure(errstr string) error {
 	return noToken(c.IsClosed(), c.handle, &c.tokens)
 }
 
-// SetSaslCredentials is for the next login by SASL PLAIN or SCRAM. A client that is not configured for one has none.
+// SetSaslCredentials sets the PLAIN or SCRAM credentials for new connections. Other mechanisms
+// ignore them.
 func (c *Consumer) SetSaslCredentials(username, password string) error {
 	return setCredentials(c.IsClosed(), c.handle, username, password)
 }
 
-// SetOAuthBearerToken is what the next connection shows. ErrState: sasl.mechanisms is not OAUTHBEARER.
+// SetOAuthBearerToken sets the token for new connections. It returns ErrState unless
+// sasl.mechanisms is OAUTHBEARER.
 func (a *AdminClient) SetOAuthBearerToken(oauthBearerToken OAuthBearerToken) error {
 	return setToken(a.IsClosed(), a.handle, new(tokens), oauthBearerToken)
 }
 
-// SetOAuthBearerTokenFailure says that there is no token. ErrState: sasl.mechanisms is not OAUTHBEARER.
+// SetOAuthBearerTokenFailure reports that no token could be obtained. It returns ErrState unless
+// sasl.mechanisms is OAUTHBEARER.
 func (a *AdminClient) SetOAuthBearerTokenFailure(errstr string) error {
 	return noToken(a.IsClosed(), a.handle, new(tokens))
 }
 
-// SetSaslCredentials is for the next login by SASL PLAIN or SCRAM. A client that is not configured for one has none.
+// SetSaslCredentials sets the PLAIN or SCRAM credentials for new connections. Other mechanisms
+// ignore them.
 func (a *AdminClient) SetSaslCredentials(username, password string) error {
 	return setCredentials(a.IsClosed(), a.handle, username, password)
 }

@@ -105,7 +105,7 @@ func TestManyAtATime(t *testing.T) {
 	}
 }
 
-// One at a time, and nobody waits for ever, however the waiters and those who pass by meet.
+// One at a time, and nobody waits forever, however the waiters and those who pass by meet.
 func TestTurn(t *testing.T) {
 	turn := newTurn()
 	var inside, done atomic.Int32

@@ -30,7 +30,7 @@ func leakRounds(t *testing.T, otherwise int) int {
 	return n
 }
 
-// within fails when f takes for ever.
+// within fails when f takes forever.
 func within(t *testing.T, what string, f func()) {
 	t.Helper()
 	done := make(chan struct{})

@@ -10,7 +10,8 @@ import (
 	"github.com/wellhead-io/wellhead/go/internal/cabi"
 )
 
-// Broker is a broker inside this process: a durable log in a directory, reached without a socket.
+// Broker is an embedded broker. It stores a durable log in a directory, and clients in the same
+// process reach it without a socket.
 type Broker struct {
 	mu        sync.Mutex
 	handle    uint64
@@ -19,9 +20,9 @@ type Broker struct {
 	closeErr  error
 }
 
-// NewBroker opens the broker of a data directory, which is made when it is not there. conf (may be
-// nil) has Kafka's broker properties; without listeners the broker takes no port and only this
-// process reaches it. A directory has one broker at a time.
+// NewBroker starts a broker on a data directory, creating the directory if needed. conf holds Kafka
+// broker properties and may be nil. Without listeners, the broker opens no port. Only one broker
+// can use a directory at a time.
 func NewBroker(dir string, conf *ConfigMap) (*Broker, error) {
 	s, err := readConfig(conf)
 	if err != nil {
@@ -44,10 +45,10 @@ func NewBroker(dir string, conf *ConfigMap) (*Broker, error) {
 	return &Broker{handle: handle, bootstrap: bootstrap, registry: registry}, nil
 }
 
-// JoinBroker opens a broker as NewBroker does, as a node of the cluster that join is of: HOST:PORT
-// of one of its nodes, or of several, comma-separated. token is what `wellhead cluster token`
-// prints on one of them. conf must name listeners that the others reach. The directory is empty the
-// first time, and knows its cluster from then on: NewBroker opens it again.
+// JoinBroker is like NewBroker, but joins an existing cluster. join is a comma-separated list of
+// HOST:PORT addresses of its nodes, and token is the output of `wellhead cluster token`. conf must
+// set listeners that the other nodes can reach. The directory must be empty the first time;
+// afterwards NewBroker is enough to rejoin.
 func JoinBroker(dir, join, token string, conf *ConfigMap) (*Broker, error) {
 	given := ConfigMap{}
 	if conf != nil {
@@ -57,15 +58,15 @@ func JoinBroker(dir, join, token string, conf *ConfigMap) (*Broker, error) {
 	return NewBroker(dir, &given)
 }
 
-// BootstrapServers is what a client's bootstrap.servers takes to reach this broker.
+// BootstrapServers returns the bootstrap.servers value for this broker.
 func (b *Broker) BootstrapServers() string { return b.bootstrap }
 
-// RegistryURL is what schemaregistry.NewConfig takes to reach the broker's schema registry. It is
-// empty unless registry.listeners in conf says where one answers ("127.0.0.1:0" takes a free port).
+// RegistryURL returns the URL of the broker's schema registry. It is empty unless
+// registry.listeners is set; "127.0.0.1:0" picks a free port.
 func (b *Broker) RegistryURL() string { return b.registry }
 
-// Close stops the broker; it blocks until everything is on disk. A second call does nothing, and
-// returns what the first one did.
+// Close stops the broker and blocks until all data is on disk. Further calls return the same
+// result.
 func (b *Broker) Close() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -76,6 +77,6 @@ func (b *Broker) Close() error {
 	return b.closeErr
 }
 
-// CloseContext is Close until the context ends. The broker goes on stopping then: Close waits for
-// that, and tells how it ended.
+// CloseContext is like Close, but stops waiting when ctx is done. Shutdown continues in the
+// background, and Close returns its result.
 func (b *Broker) CloseContext(ctx context.Context) error { return closing(ctx, b.Close) }

@@ -12,7 +12,7 @@ import (
 	"github.com/wellhead-io/wellhead/go/internal/cabi"
 )
 
-// Handle is what Producer, Consumer and AdminClient have in common.
+// Handle is the interface shared by Producer, Consumer and AdminClient.
 type Handle interface {
 	String() string
 	IsClosed() bool
@@ -21,12 +21,12 @@ type Handle interface {
 	SetOAuthBearerTokenFailure(errstr string) error
 }
 
-// LibrdkafkaLinkInfo tells programs that ask how the library is linked: into the program, as one archive.
+// LibrdkafkaLinkInfo describes how the native library is linked.
 const LibrdkafkaLinkInfo = "static, as a part of wellhead"
 
 var instances atomic.Int64
 
-// instanceName is client.id#kind-number.
+// instanceName returns client.id#kind-number.
 func instanceName(s *settings, kind string) string {
 	id := s.props["client.id"]
 	if id == "" {
@@ -35,28 +35,28 @@ func instanceName(s *settings, kind string) string {
 	return fmt.Sprintf("%s#%s-%d", id, kind, instances.Add(1))
 }
 
-// LibraryVersion is that of librdkafka whose calls this package has, as a number (0xMMmmppff): programs ask it for what they may use. The text
-// also has the version of Wellhead.
+// LibraryVersion returns the librdkafka version that this package is compatible with, as 0xMMmmppff
+// and as a string. The string also includes the Wellhead version.
 func LibraryVersion() (int, string) {
 	return 0x020e01ff, "2.14.1 (wellhead " + cabi.Version() + ")"
 }
 
-// LibraryCommit is the git commit that the linked library was built from, or "unknown".
+// LibraryCommit returns the git commit that the linked library was built from, or "unknown".
 func LibraryCommit() string { return cabi.Commit() }
 
-// LogLevel is how much the library writes to standard error.
+// LogLevel controls what the library logs to standard error.
 type LogLevel uint32
 
 const (
-	// LogOff: nothing.
+	// LogOff disables logging.
 	LogOff = LogLevel(cabi.LogOff)
-	// LogErrors: what went wrong for good.
+	// LogErrors logs permanent failures.
 	LogErrors = LogLevel(cabi.LogErrors)
-	// LogWarnings: also what is tried again. The default.
+	// LogWarnings also logs failures that are retried. It is the default.
 	LogWarnings = LogLevel(cabi.LogWarnings)
 )
 
-// SetLogLevel sets it for the whole process.
+// SetLogLevel sets the log level for the whole process.
 func SetLogLevel(level LogLevel) error { return check(cabi.SetLogLevel(uint32(level))) }
 
 // BrokerMetadata is one broker.
@@ -82,14 +82,14 @@ type TopicMetadata struct {
 	Error      Error
 }
 
-// Metadata is what the cluster says about itself.
+// Metadata describes a cluster's brokers and topics.
 type Metadata struct {
 	Brokers           []BrokerMetadata
 	Topics            map[string]TopicMetadata
 	OriginatingBroker BrokerMetadata
 }
 
-// The JSON of the border; docs/internals/format.md, "The C border".
+// JSON responses of the C library; see docs/internals/format.md.
 type (
 	errorJSON struct {
 		Code    int32
@@ -124,7 +124,7 @@ type (
 	}
 )
 
-// value is the Error, whose code is ErrNoError when there is none.
+// value returns the Error, whose code is ErrNoError when there is none.
 func (e *errorJSON) value() Error {
 	if e == nil {
 		return Error{}
@@ -132,7 +132,7 @@ func (e *errorJSON) value() Error {
 	return errorFromRow(e.Code, e.Flags, e.Message)
 }
 
-// plain is the error, nil when there is none.
+// orNil returns the error, or nil if there is none.
 func (e *errorJSON) plain() error {
 	if e == nil {
 		return nil
@@ -167,7 +167,7 @@ func fetchMetadata(handle uint64, topic *string, allTopics bool, timeoutMs int) 
 	return &m, nil
 }
 
-// getMetadata asks the cluster. Without a topic it tells about all of them.
+// getMetadata fetches one topic, or all topics if topic is nil.
 func getMetadata(handle uint64, topic *string, allTopics bool, timeoutMs int) (*Metadata, error) {
 	m, err := fetchMetadata(handle, topic, allTopics, timeoutMs)
 	if err != nil {
@@ -214,7 +214,7 @@ func allPartitionsOf(b *cabi.Batch) []TopicPartition {
 	return partitionsOf(b, 0, uint32(len(b.Partitions)))
 }
 
-// listOf is the border's form of partitions; each must have a topic.
+// listOf converts partitions for the C library. Each must have a topic.
 func listOf(partitions []TopicPartition) (*cabi.List, error) {
 	l := &cabi.List{Rows: make([]cabi.Partition, 0, len(partitions))}
 	for _, p := range partitions {
@@ -230,7 +230,7 @@ func listOf(partitions []TopicPartition) (*cabi.List, error) {
 	return l, nil
 }
 
-// timeOf is a timestamp in milliseconds as a time; -1 is none.
+// timeOf returns a timestamp in milliseconds as a time; -1 is none.
 func timeOf(ms int64) time.Time {
 	if ms < 0 {
 		return time.Time{}
@@ -238,7 +238,8 @@ func timeOf(ms int64) time.Time {
 	return time.UnixMilli(ms)
 }
 
-// mockOf opens the embedded broker that test.mock.num.brokers asks for, and points bootstrap.servers at it.
+// startMock starts a MockCluster if test.mock.num.brokers is set, and points bootstrap.servers at
+// it.
 func mockOf(s *settings) (*MockCluster, error) {
 	text, set := s.props["test.mock.num.brokers"]
 	n, err := strconv.Atoi(text)
@@ -257,7 +258,7 @@ func mockOf(s *settings) (*MockCluster, error) {
 	return m, nil
 }
 
-// logTo puts a line on a channel of Logs(), unless it is full: logging never holds up the client.
+// logTo sends a log event, or drops it if the channel is full, so logging never blocks the client.
 func logTo(ch chan LogEvent, name, tag, text string, level int) {
 	if ch == nil {
 		return

@@ -17,20 +17,18 @@ import (
 // those (joined by commas), and a ConfigMap for default.topic.config.
 type ConfigValue interface{}
 
-// ConfigMap holds configuration properties by name. Names are librdkafka's; those that begin with
-// go. belong to this package:
+// ConfigMap holds configuration properties under librdkafka's names. This package adds:
 //
-//	go.delivery.reports (true)              make delivery reports
-//	go.delivery.report.fields (key,value)   what a report carries besides its partition and
-//	                                        offset: "all", "none" or a list
-//	go.events.channel.size                  of Events(): 1000000 of a producer, 1000 of a consumer
-//	go.produce.channel.size (1000000)       of ProduceChannel()
-//	go.batch.producer (false)               accepted: the producer always batches
-//	go.events.channel.enable (false)        a consumer's events go to Events() instead of Poll
-//	go.application.rebalance.enable (false) AssignedPartitions and RevokedPartitions are events,
-//	                                        which the application answers
-//	go.logs.channel.enable (false)          log lines go to Logs()
-//	go.logs.channel (nil)                   a chan kafka.LogEvent of yours for them
+//	go.delivery.reports (true)              send delivery reports to Events()
+//	go.delivery.report.fields (key,value)   message fields in a report: "all", "none" or a list
+//	go.events.channel.size                  Events() capacity: producer 1000000, consumer 1000
+//	go.produce.channel.size (1000000)       ProduceChannel() capacity
+//	go.batch.producer (false)               ignored: the producer always batches
+//	go.events.channel.enable (false)        deliver consumer events on Events() instead of Poll
+//	go.application.rebalance.enable (false) return AssignedPartitions and RevokedPartitions
+//	                                        events for the application to handle
+//	go.logs.channel.enable (false)          send log events to Logs()
+//	go.logs.channel (nil)                   your own chan kafka.LogEvent for log events
 type ConfigMap map[string]ConfigValue
 
 const (
@@ -38,7 +36,7 @@ const (
 	topicDefaults = "default.topic.config"
 )
 
-// SetKey sets one property. A name that begins with {topic}. is one of the topics' defaults.
+// SetKey sets a property. Names with the prefix "{topic}." go into default.topic.config.
 func (m ConfigMap) SetKey(key string, value ConfigValue) error {
 	if name, ok := strings.CutPrefix(key, topicPrefix); ok {
 		sub, err := m.topicDefaults()
@@ -56,7 +54,7 @@ func (m ConfigMap) SetKey(key string, value ConfigValue) error {
 	return nil
 }
 
-// Set reads "name=value", as a flag's value.
+// Set parses "name=value" and sets that property.
 func (m ConfigMap) Set(kv string) error {
 	name, value, ok := strings.Cut(kv, "=")
 	if !ok || name == "" {
@@ -98,7 +96,7 @@ func (m ConfigMap) topicDefaults() (ConfigMap, error) {
 	}
 }
 
-// valueText is how the library reads a value.
+// valueText formats a value for the C library.
 func valueText(key string, value ConfigValue) (string, error) {
 	switch v := value.(type) {
 	case string:
@@ -133,14 +131,13 @@ func valueText(key string, value ConfigValue) (string, error) {
 	return "", errorf(ErrInvalidArg, "property %q cannot have a value of type %T", key, value)
 }
 
-// settings is a ConfigMap taken apart: what this package reads, and what the library reads. The
-// caller's map is not touched.
+// settings is a copy of a ConfigMap, split into go.* properties and those for the C library.
 type settings struct {
 	goKeys ConfigMap
 	props  map[string]string
 }
 
-// Which go. keys there are, with their defaults where both sides agree.
+// goDefaults lists the go.* properties, with the defaults that producer and consumer share.
 var goDefaults = ConfigMap{
 	"go.batch.producer":               false,
 	"go.delivery.reports":             true,
@@ -209,7 +206,7 @@ func goKey[T any](s *settings, name string, defval T) (T, error) {
 	return v.(T), nil
 }
 
-// list is what the library gets, in a steady order.
+// list returns the C library's properties, sorted by name.
 func (s *settings) list() []cabi.Property {
 	out := make([]cabi.Property, 0, len(s.props))
 	for name, value := range s.props {
@@ -219,7 +216,7 @@ func (s *settings) list() []cabi.Property {
 	return out
 }
 
-// number is a property that the library has already checked, under any of its names.
+// number returns a property that the library has already checked, under any of its names.
 func (s *settings) number(defval int, names ...string) int {
 	for _, name := range names {
 		if n, err := strconv.Atoi(strings.TrimSpace(s.props[name])); err == nil {
@@ -229,7 +226,7 @@ func (s *settings) number(defval int, names ...string) int {
 	return defval
 }
 
-// isTrue reads a property as the library reads one.
+// isTrue parses a boolean property by the C library's rules.
 func (s *settings) isTrue(name string, defval bool) (bool, error) {
 	text, set := s.props[name]
 	if !set {
@@ -245,7 +242,7 @@ func (s *settings) isTrue(name string, defval bool) (bool, error) {
 		"Invalid value %q for configuration property %q: expected true or false", text, name)
 }
 
-// logs is the channel for log lines, nil when none is wanted.
+// logs returns the log channel, or nil if it is disabled.
 func (s *settings) logs() (chan LogEvent, error) {
 	enabled, err := goKey(s, "go.logs.channel.enable", false)
 	if err != nil {

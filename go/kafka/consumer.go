@@ -12,16 +12,14 @@ import (
 	"github.com/wellhead-io/wellhead/go/internal/cabi"
 )
 
-// Consumer reads messages, of a group's share of the topics or of partitions that it is assigned by
-// hand.
+// Consumer reads messages as a member of a consumer group, or from manually assigned partitions.
 //
-// Its methods may be called from several goroutines, but messages come in order only to one that
-// polls. It has no goroutine of its own (but for go.events.channel.enable): everything, rebalance
-// callbacks too, happens in Poll, ReadMessage and Close.
+// It is safe for concurrent use, but messages are ordered only if one goroutine polls. Unless
+// go.events.channel.enable is set, it starts no goroutine: rebalance callbacks run inside Poll,
+// ReadMessage and Close.
 //
-// Messages are lent by the library some hundreds at a time, which knows all the same where the
-// consumer stands: what counts as consumed, and is committed, is what Poll and ReadMessage have
-// returned.
+// Messages are prefetched in batches. Only those that Poll and ReadMessage have returned count as
+// consumed and are committed.
 type Consumer struct {
 	handle       uint64
 	name         string
@@ -30,42 +28,41 @@ type Consumer struct {
 	autoStore    bool
 	appRebalance bool
 	logs         chan LogEvent
-	closing      atomic.Bool // Close was called; from here on nobody else calls it
+	closing      atomic.Bool // set by the first call of Close
 	closed       atomic.Bool
 	done         chan struct{}
 	routines     sync.WaitGroup
 	inCallback   atomic.Pointer[callbackRun] // nil while no rebalance callback runs
 
-	events     chan Event // nil until asked for, unless go.events.channel.enable
+	events     chan Event // used only with go.events.channel.enable
 	turn       turn
 	byChannel  bool
 	answering  atomic.Bool // a rebalance waits for Assign or Unassign
-	unanswered Event       // that rebalance, when Poll gave it out; of who has the turn
-	stats      statistics  // of who has the turn
+	unanswered Event       // the rebalance that Poll returned; guarded by pollLock
+	stats      statistics  // guarded by pollLock
 	tokens     tokens
-	inbox      inbox       // of who has the turn
-	control    *time.Timer // sets controlDue a while after the library was asked
-	controlDue atomic.Bool // the library must be asked for rebalances, although there are messages
+	inbox      inbox       // guarded by pollLock
+	control    *time.Timer // sets controlDue after controlInterval
+	controlDue atomic.Bool // check for a rebalance even if messages are buffered
 
-	mu        sync.Mutex // of rebalance; never held while the application's code runs
+	mu        sync.Mutex // guards rebalance; never held while application code runs
 	rebalance RebalanceCb
 }
 
 // commitTimeoutMs bounds calls that take no timeout.
 const commitTimeoutMs = 60_000
 
-// closeTimeoutMs bounds Close, which commits and leaves the group; without a broker it ends all the
-// same.
+// closeTimeoutMs limits how long Close tries to commit and leave the group.
 const closeTimeoutMs = 5_000
 
-// NewConsumer makes a consumer; group.id must be set. It does not wait for a broker.
+// NewConsumer creates a consumer; group.id must be set. It does not wait for a broker.
 func NewConsumer(conf *ConfigMap) (*Consumer, error) {
 	s, err := readConfig(conf)
 	if err != nil {
 		return nil, err
 	}
 	if s.props["group.id"] == "" {
-		// A misspelt group.id is better told by its own name; the library knows what it may have meant.
+		// Let the library report a misspelled property first: it suggests the right name.
 		handle, e := cabi.ConsumerNew(s.list())
 		if e != nil {
 			return nil, check(e)
@@ -135,16 +132,16 @@ func (c *Consumer) open(s *settings) error {
 	return err
 }
 
-// String is the consumer's name.
+// String returns the consumer's name.
 func (c *Consumer) String() string { return c.name }
 
-// IsClosed tells whether Close was called.
+// IsClosed reports whether Close was called.
 func (c *Consumer) IsClosed() bool { return c.closed.Load() }
 
-// Logs is the channel of log lines, nil unless go.logs.channel.enable.
+// Logs returns the channel of log lines, nil unless go.logs.channel.enable.
 func (c *Consumer) Logs() chan LogEvent { return c.logs }
 
-// Events is the channel of events with go.events.channel.enable; without it nothing comes there.
+// Events returns the event channel. It is used only if go.events.channel.enable is set.
 func (c *Consumer) Events() chan Event { return c.events }
 
 func (c *Consumer) usable() error {
@@ -159,14 +156,14 @@ func (c *Consumer) Subscribe(topic string, rebalanceCb RebalanceCb) error {
 	return c.SubscribeTopics([]string{topic}, rebalanceCb)
 }
 
-// SubscribeTopics joins the group for these topics, instead of those of before; a name that begins
-// with ^ is a regular expression. A topic need not exist yet. The callback may be nil.
+// SubscribeTopics replaces the subscription. A name that starts with ^ is a regular expression. The
+// topics need not exist yet, and rebalanceCb may be nil.
 func (c *Consumer) SubscribeTopics(topics []string, rebalanceCb RebalanceCb) error {
 	if err := c.usable(); err != nil {
 		return err
 	}
 	if len(topics) == 0 {
-		return errorf(ErrInvalidArg, "no topic is named: Unsubscribe leaves those there are")
+		return errorf(ErrInvalidArg, "no topics specified; use Unsubscribe to clear the subscription")
 	}
 	l := &cabi.List{}
 	for _, t := range topics {
@@ -184,7 +181,7 @@ func (c *Consumer) SubscribeTopics(topics []string, rebalanceCb RebalanceCb) err
 	return nil
 }
 
-// Unsubscribe leaves the group's topics.
+// Unsubscribe clears the subscription.
 func (c *Consumer) Unsubscribe() error {
 	if err := c.usable(); err != nil {
 		return err
@@ -192,7 +189,7 @@ func (c *Consumer) Unsubscribe() error {
 	return check(cabi.ConsumerSubscribe(c.handle, &cabi.List{}))
 }
 
-// Subscription is what was subscribed to.
+// Subscription returns the subscribed topics.
 func (c *Consumer) Subscription() ([]string, error) {
 	if err := c.usable(); err != nil {
 		return nil, err
@@ -223,12 +220,13 @@ func (c *Consumer) assign(how uint32, partitions []TopicPartition) error {
 	return nil
 }
 
-// Assign replaces the assignment. OffsetInvalid means the committed offset, else auto.offset.reset.
+// Assign replaces the assignment. OffsetInvalid starts at the committed offset, or else applies
+// auto.offset.reset.
 func (c *Consumer) Assign(partitions []TopicPartition) error {
 	return c.assign(cabi.AssignReplace, partitions)
 }
 
-// Unassign gives everything back.
+// Unassign clears the assignment.
 func (c *Consumer) Unassign() error { return c.assign(cabi.AssignNone, nil) }
 
 // IncrementalAssign adds to the assignment.
@@ -236,12 +234,12 @@ func (c *Consumer) IncrementalAssign(partitions []TopicPartition) error {
 	return c.assign(cabi.AssignAdd, partitions)
 }
 
-// IncrementalUnassign takes from the assignment.
+// IncrementalUnassign removes partitions from the assignment.
 func (c *Consumer) IncrementalUnassign(partitions []TopicPartition) error {
 	return c.assign(cabi.AssignRemove, partitions)
 }
 
-// Assignment is what this consumer reads, with the offsets that it was given to begin at.
+// Assignment returns the assigned partitions with the start offsets that they were assigned with.
 func (c *Consumer) Assignment() ([]TopicPartition, error) {
 	if err := c.usable(); err != nil {
 		return nil, err
@@ -253,14 +251,14 @@ func (c *Consumer) Assignment() ([]TopicPartition, error) {
 	return allPartitionsOf(b), nil
 }
 
-// AssignmentLost tells, in a rebalance callback, that the partitions are gone already: a commit
-// would be refused.
+// AssignmentLost reports, in a rebalance callback, whether the partitions are already lost. A
+// commit would then fail.
 func (c *Consumer) AssignmentLost() bool {
 	lost, _, _ := cabi.ConsumerMembership(c.handle)
 	return lost
 }
 
-// GetRebalanceProtocol is NONE, EAGER or COOPERATIVE.
+// GetRebalanceProtocol returns NONE, EAGER or COOPERATIVE.
 func (c *Consumer) GetRebalanceProtocol() string {
 	_, protocol, e := cabi.ConsumerMembership(c.handle)
 	if e != nil {
@@ -289,11 +287,11 @@ func (c *Consumer) commit(ctx context.Context, offsets []TopicPartition) ([]Topi
 	})
 }
 
-// Commit commits the stored offsets, which are those of the messages returned so far, and waits.
-// ErrNoOffset: nothing to commit.
+// Commit synchronously commits the stored offsets, by default those of the messages returned so
+// far. It returns ErrNoOffset if there is nothing to commit.
 func (c *Consumer) Commit() ([]TopicPartition, error) { return c.commit(context.Background(), nil) }
 
-// CommitContext is Commit until the context ends.
+// CommitContext is like Commit, but returns ctx.Err() when ctx is done.
 func (c *Consumer) CommitContext(ctx context.Context) ([]TopicPartition, error) {
 	return c.commit(ctx, nil)
 }
@@ -303,7 +301,7 @@ func (c *Consumer) CommitMessage(m *Message) ([]TopicPartition, error) {
 	return c.CommitMessageContext(context.Background(), m)
 }
 
-// CommitMessageContext is CommitMessage until the context ends.
+// CommitMessageContext is like CommitMessage, but returns ctx.Err() when ctx is done.
 func (c *Consumer) CommitMessageContext(ctx context.Context, m *Message) ([]TopicPartition, error) {
 	tp, err := after(m)
 	if err != nil {
@@ -317,7 +315,7 @@ func (c *Consumer) CommitOffsets(offsets []TopicPartition) ([]TopicPartition, er
 	return c.CommitOffsetsContext(context.Background(), offsets)
 }
 
-// CommitOffsetsContext is CommitOffsets until the context ends.
+// CommitOffsetsContext is like CommitOffsets, but returns ctx.Err() when ctx is done.
 func (c *Consumer) CommitOffsetsContext(ctx context.Context,
 	offsets []TopicPartition) ([]TopicPartition, error) {
 	if offsets == nil {
@@ -340,8 +338,8 @@ func after(m *Message) ([]TopicPartition, error) {
 	return []TopicPartition{tp}, nil
 }
 
-// StoreOffsets sets what the next Commit commits. It needs enable.auto.offset.store=false. What
-// became of each partition is in its Error; the call fails when none could be stored.
+// StoreOffsets stores offsets for the next commit. It requires enable.auto.offset.store=false. Each
+// partition's result is in its Error; the call fails only if every partition fails.
 func (c *Consumer) StoreOffsets(offsets []TopicPartition) ([]TopicPartition, error) {
 	if err := c.usable(); err != nil {
 		return nil, err
@@ -378,7 +376,7 @@ func (c *Consumer) StoreMessage(m *Message) ([]TopicPartition, error) {
 	return c.StoreOffsets(tp)
 }
 
-// Seek goes on from partition.Offset. It does not wait for a broker, whatever the timeout.
+// Seek moves the fetch position to partition.Offset. It never waits for a broker.
 func (c *Consumer) Seek(partition TopicPartition, timeoutMs int) error {
 	if timeoutMs <= 0 {
 		timeoutMs = commitTimeoutMs
@@ -390,13 +388,13 @@ func (c *Consumer) Seek(partition TopicPartition, timeoutMs int) error {
 	return done[0].Error
 }
 
-// SeekPartitions is Seek of several; each one's outcome is in its Error.
+// SeekPartitions seeks several partitions. Each partition's result is in its Error.
 func (c *Consumer) SeekPartitions(partitions []TopicPartition) ([]TopicPartition, error) {
 	if err := c.usable(); err != nil {
 		return nil, err
 	}
 	if len(partitions) == 0 {
-		return nil, errorf(ErrInvalidArg, "no partition is named")
+		return nil, errorf(ErrInvalidArg, "no partitions specified")
 	}
 	return c.seek(partitions, commitTimeoutMs)
 }
@@ -427,14 +425,14 @@ func (c *Consumer) pause(paused bool, partitions []TopicPartition) error {
 	return check(cabi.ConsumerPause(c.handle, paused, l))
 }
 
-// Pause stops the delivery of these partitions until Resume, also where they are assigned later or
-// anew.
+// Pause suspends consumption of the partitions until Resume, even if they are assigned later or
+// reassigned.
 func (c *Consumer) Pause(partitions []TopicPartition) error { return c.pause(true, partitions) }
 
-// Resume goes on after Pause.
+// Resume resumes paused partitions.
 func (c *Consumer) Resume(partitions []TopicPartition) error { return c.pause(false, partitions) }
 
-// Position is the offset after the last message that was returned; OffsetInvalid before the first.
+// Position returns the offset after the last message that was returned; OffsetInvalid before the first.
 func (c *Consumer) Position(partitions []TopicPartition) ([]TopicPartition, error) {
 	return c.offsets(cabi.OffsetsPosition, partitions, 0)
 }
@@ -455,7 +453,7 @@ func (c *Consumer) offsets(which uint32, partitions []TopicPartition,
 	return allPartitionsOf(b), nil
 }
 
-// Committed is what the group committed; OffsetInvalid where nothing.
+// Committed returns the group's committed offsets, with OffsetInvalid where there is none.
 func (c *Consumer) Committed(partitions []TopicPartition, timeoutMs int) ([]TopicPartition, error) {
 	return c.offsets(cabi.OffsetsCommitted, partitions, timeoutMs)
 }
@@ -480,19 +478,19 @@ func (c *Consumer) watermarks(cached bool, topic string, partition int32,
 	return low, high, check(e)
 }
 
-// QueryWatermarkOffsets asks the broker for a partition's first and next offset.
+// QueryWatermarkOffsets fetches a partition's low and high watermarks from the broker.
 func (c *Consumer) QueryWatermarkOffsets(topic string, partition int32,
 	timeoutMs int) (low, high int64, err error) {
 	return c.watermarks(false, topic, partition, timeoutMs)
 }
 
-// GetWatermarkOffsets is a partition's first and next offset as the last fetch said; OffsetInvalid
-// where that is not known.
+// GetWatermarkOffsets returns the low and high watermarks of the last fetch response, or
+// OffsetInvalid if they are unknown.
 func (c *Consumer) GetWatermarkOffsets(topic string, partition int32) (low, high int64, err error) {
 	return c.watermarks(true, topic, partition, 0)
 }
 
-// GetMetadata asks the cluster about one topic, or all of them.
+// GetMetadata fetches metadata for one topic or for all topics.
 func (c *Consumer) GetMetadata(topic *string, allTopics bool, timeoutMs int) (*Metadata, error) {
 	if err := c.usable(); err != nil {
 		return nil, err
@@ -500,7 +498,7 @@ func (c *Consumer) GetMetadata(topic *string, allTopics bool, timeoutMs int) (*M
 	return getMetadata(c.handle, topic, allTopics, timeoutMs)
 }
 
-// ConsumerGroupMetadata tells which membership of a group wrote something.
+// ConsumerGroupMetadata identifies a group member and its generation.
 type ConsumerGroupMetadata struct {
 	groupID         string
 	generationID    int32
@@ -508,7 +506,7 @@ type ConsumerGroupMetadata struct {
 	groupInstanceID *string
 }
 
-// GetConsumerGroupMetadata is this consumer's membership.
+// GetConsumerGroupMetadata returns this consumer's membership.
 func (c *Consumer) GetConsumerGroupMetadata() (*ConsumerGroupMetadata, error) {
 	if err := c.usable(); err != nil {
 		return nil, err
@@ -529,22 +527,22 @@ func (c *Consumer) GetConsumerGroupMetadata() (*ConsumerGroupMetadata, error) {
 	return &ConsumerGroupMetadata{m.GroupID, m.GenerationID, m.MemberID, m.GroupInstanceID}, nil
 }
 
-// NewTestConsumerGroupMetadata is for tests that need one of a group without a consumer.
+// NewTestConsumerGroupMetadata creates group metadata without a consumer, for tests.
 func NewTestConsumerGroupMetadata(groupID string) (*ConsumerGroupMetadata, error) {
 	if groupID == "" {
-		return nil, errorf(ErrInvalidArg, "the group has no name")
+		return nil, errorf(ErrInvalidArg, "the group ID is empty")
 	}
 	return &ConsumerGroupMetadata{groupID: groupID, generationID: -1}, nil
 }
 
-// Close gives the partitions back (the rebalance callback is called), commits what is stored when
-// enable.auto.commit is on, leaves the group, and stops. A Poll on another goroutine returns. It
-// may be called from the rebalance callback, which is then not called again. A second call returns
-// ErrState.
+// Close revokes the assignment through the rebalance callback, commits the stored offsets if
+// enable.auto.commit is set, and leaves the group. A concurrent Poll returns. If the rebalance
+// callback calls Close, it is not invoked again. Further calls return ErrState.
 func (c *Consumer) Close() error { return c.CloseContext(context.Background()) }
 
-// CloseContext is Close until the context ends. The consumer is closed all the same then, and goes
-// on to commit and to leave its group. The rebalance callback runs on this goroutine, to its end.
+// CloseContext is like Close, but stops waiting when ctx is done. The consumer still closes, and
+// commits and leaves its group in the background. The rebalance callback always runs to completion
+// on the calling goroutine.
 func (c *Consumer) CloseContext(ctx context.Context) (err error) {
 	if !c.closing.CompareAndSwap(false, true) {
 		return errClosed
@@ -558,9 +556,9 @@ func (c *Consumer) CloseContext(ctx context.Context) (err error) {
 	return nil
 }
 
-// giveBack lets the application see its partitions go. Within its callback it sees that already;
-// where the callback runs on another goroutine, which was given partitions a moment ago, it sees
-// that first.
+// revokeOnClose invokes the rebalance callback with the current assignment, unless Close was called
+// from that callback. It first waits for a callback on another goroutine, which may be assigning
+// partitions.
 func (c *Consumer) giveBack() {
 	c.mu.Lock()
 	callback := c.rebalance
@@ -578,7 +576,7 @@ func (c *Consumer) end() error {
 	c.control.Stop()
 	c.waiter.close()
 	if c.inCallback.Load() == nil {
-		c.routines.Wait() // else it may be the goroutine of Events() itself that is here
+		c.routines.Wait() // inside a callback, this may be the runEvents goroutine
 	}
 	e := cabi.ConsumerClose(c.handle, closeTimeoutMs)
 	if !c.byChannel {

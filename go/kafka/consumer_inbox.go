@@ -11,47 +11,48 @@ import (
 )
 
 const (
-	// recordsPerCrossing and bytesPerCrossing bound what is fetched from the library at once. A message keeps the bytes of its
-	// whole crossing alive.
+	// borrowMaxRecords and borrowMaxBytes limit one borrowed batch. A retained message keeps the
+	// whole batch's bytes alive.
 	recordsPerCrossing = 2_000
 	bytesPerCrossing   = 512 * 1024
-	// recordsAtFirst are fetched when little is known of how the application reads. A commit, a seek or a pause ends what was lent, so who
-	// commits each message is better off with few.
+	// borrowMinRecords is the initial batch size. A commit, seek or pause invalidates the batch, so
+	// small batches suit an application that commits every message.
 	recordsAtFirst = 64
-	// controlEvery is how long messages are served from memory before the library is asked for rebalances.
+	// controlInterval is how long buffered messages are served between checks for a rebalance.
 	controlEvery = 50 * time.Millisecond
-	// messagesTogether are allocated at once; one that is kept keeps them.
+	// messageSlabSize messages share one allocation, so retaining one retains them all.
 	messagesTogether = 128
 )
 
-// inbox holds records that the library lent, and gives them out one by one. It keeps no book: what was taken is counted in the library's own
-// memory, and what may still be taken is the library's to say. It belongs to who has the consumer's turn.
+// borrowedBatch returns records borrowed from the C library one at a time. A counter in the
+// library's memory records how many were consumed, and lets the library invalidate the rest. It is
+// guarded by the consumer's pollLock.
 type inbox struct {
-	batch *cabi.Batch // nil: nothing is lent
-	lent  uint64      // its handle
-	at    int         // of the batch's events, the one whose records are taken
+	batch *cabi.Batch // nil if no records remain
+	lent  uint64      // the C library's batch handle
+	at    int         // index of the current event
 
-	// Of that event.
+	// State of the current event.
 	counter   *uint32
 	next      uint32
 	topic     *string
 	partition int32
 	epoch     *int32
 
-	size   int // of this batch, in records
-	taken  int // of them
-	want   int // records of the next one; 0: the first
+	size   int // records in this batch
+	taken  int // records returned from it
+	want   int // size of the next batch; 0 before the first
 	topics map[string]*string
-	slab   []Message // made together, given out one by one
+	slab   []Message // preallocated messages
 }
 
-// start takes a new batch. Its events are records alone.
+// start begins a new batch, which contains only record events.
 func (b *inbox) start(batch *cabi.Batch, lent uint64) {
 	b.batch, b.lent, b.at, b.size, b.taken = batch, lent, -1, len(batch.Records), 0
 	b.nextEvent()
 }
 
-// drop gives back what is lent.
+// drop frees the batch.
 func (b *inbox) drop() {
 	if b.lent != 0 {
 		cabi.BatchFree(b.lent)
@@ -59,7 +60,7 @@ func (b *inbox) drop() {
 	*b = inbox{}
 }
 
-// nextEvent goes on to the records of the next partition; false when there are none.
+// nextEvent advances to the next partition's records, and reports whether there are any.
 func (b *inbox) nextEvent() bool {
 	if b.at++; b.at >= len(b.batch.Events) {
 		return false
@@ -82,7 +83,7 @@ func (b *inbox) nextEvent() bool {
 	return true
 }
 
-// message takes the next record, if one is left that may be taken.
+// message consumes the next valid record, or returns nil.
 func (b *inbox) message() *Message {
 	for b.batch != nil {
 		e := &b.batch.Events[b.at]
@@ -97,7 +98,7 @@ func (b *inbox) message() *Message {
 			b.taken++
 			return m
 		}
-		// All are taken, or the loan is over.
+		// The event is exhausted, or the library invalidated it.
 		if !b.nextEvent() {
 			b.batch = nil
 		}
@@ -105,7 +106,7 @@ func (b *inbox) message() *Message {
 	return nil
 }
 
-// wanted is how many records to ask for: more after a batch that was read to its end, and about as many as were taken of one that was not.
+// nextSize doubles after a fully consumed batch, and otherwise follows the number consumed.
 func (b *inbox) wanted() int {
 	switch {
 	case b.lent == 0:
@@ -118,7 +119,7 @@ func (b *inbox) wanted() int {
 	return b.want
 }
 
-// fillMessage makes an empty message that of a record; its bytes are those of the batch.
+// fillMessage populates m from a record. The message shares the batch's bytes.
 func fillMessage(m *Message, b *cabi.Batch, r *cabi.Record, of *inbox) {
 	to := &m.TopicPartition
 	to.Topic, to.Partition, to.Offset, to.LeaderEpoch = of.topic, of.partition, Offset(r.Offset), of.epoch

@@ -13,13 +13,13 @@ import (
 	"github.com/wellhead-io/wellhead/go/internal/cabi"
 )
 
-// pollEvery is how long a wait lasts at most before the library is polled again: it counts polls
-// for max.poll.interval.ms.
+// pollInterval is the longest wait between polls of the library, which enforces
+// max.poll.interval.ms.
 const pollEvery = time.Second
 
-// limit is how long a call may wait. The clock is read only when it has to wait.
+// lazyDeadline is a timeout that reads the clock only if the call has to wait.
 type limit struct {
-	timeout time.Duration // negative: for ever
+	timeout time.Duration // negative: no limit
 	at      time.Time
 }
 
@@ -30,40 +30,39 @@ func (l *limit) deadline() time.Time {
 	return l.at
 }
 
-// Poll waits up to timeoutMs (negative: for ever) for one event and returns it, nil when there was
-// none: *Message, and as values Error, PartitionEOF, OffsetsCommitted, and with
-// go.application.rebalance.enable AssignedPartitions and RevokedPartitions. Rebalances are
-// otherwise handled here. After Close it returns nil.
+// Poll waits up to timeoutMs for an event; a negative timeout means no limit. It returns nil on
+// timeout and after Close. Events include *Message, Error, PartitionEOF and OffsetsCommitted. Poll
+// handles rebalances itself unless go.application.rebalance.enable is set, in which case it returns
+// AssignedPartitions and RevokedPartitions.
 func (c *Consumer) Poll(timeoutMs int) Event {
 	ev, _ := c.poll(context.Background(), &limit{timeout: time.Duration(timeoutMs) * time.Millisecond})
 	return ev
 }
 
-// PollContext is Poll until the context ends, whose error it then returns.
+// PollContext is like Poll, but returns ctx.Err() when ctx is done.
 func (c *Consumer) PollContext(ctx context.Context) (Event, error) {
 	return c.poll(ctx, &limit{timeout: -1})
 }
 
-// ReadMessage waits for a message; -1 is for ever, 0 does not wait. A message with an error comes
-// with that error; an error that belongs to no message comes alone; time running out is
-// ErrTimedOut. Other events are passed over.
+// ReadMessage waits up to timeout for a message, and returns ErrTimedOut if none arrives. A timeout
+// of -1 means no limit, and 0 does not wait. A message's error is returned with the message, and a
+// client error without one. Other events are discarded.
 func (c *Consumer) ReadMessage(timeout time.Duration) (*Message, error) {
 	return c.readMessage(context.Background(), &limit{timeout: timeout})
 }
 
-// ReadMessageContext is ReadMessage until the context ends, whose error it then returns.
+// ReadMessageContext is like ReadMessage, but returns ctx.Err() when ctx is done.
 func (c *Consumer) ReadMessageContext(ctx context.Context) (*Message, error) {
 	return c.readMessage(ctx, &limit{timeout: -1})
 }
 
-// ReadMessages waits for a message as ReadMessage does, and returns with it those that are in
-// memory then, at most limit: for programs that work on many at a time. Rebalances and errors come
-// between calls; an error is never beside messages.
+// ReadMessages waits for a message like ReadMessage, and then adds buffered messages up to limit. A
+// batch never spans a rebalance, and the call returns either messages or an error.
 func (c *Consumer) ReadMessages(limit int, timeout time.Duration) ([]*Message, error) {
 	return c.readMessages(context.Background(), limit, timeout)
 }
 
-// ReadMessagesContext is ReadMessages until the context ends, whose error it then returns.
+// ReadMessagesContext is like ReadMessages, but returns ctx.Err() when ctx is done.
 func (c *Consumer) ReadMessagesContext(ctx context.Context, limit int) ([]*Message, error) {
 	return c.readMessages(ctx, limit, -1)
 }
@@ -71,7 +70,7 @@ func (c *Consumer) ReadMessagesContext(ctx context.Context, limit int) ([]*Messa
 func (c *Consumer) readMessages(ctx context.Context, most int,
 	timeout time.Duration) ([]*Message, error) {
 	if most < 1 {
-		return nil, errorf(ErrInvalidArg, "at most %d messages cannot be waited for", most)
+		return nil, errorf(ErrInvalidArg, "the message limit must be at least 1, got %d", most)
 	}
 	first, err := c.readMessage(ctx, &limit{timeout: timeout})
 	if err != nil {
@@ -109,8 +108,7 @@ func (c *Consumer) readMessage(ctx context.Context, l *limit) (*Message, error) 
 	}
 }
 
-// poll returns an event; or nil and nil when the time is over; or the context's error, or that of a
-// closed consumer.
+// poll returns the next event, or nil and no error on timeout.
 func (c *Consumer) poll(ctx context.Context, l *limit) (Event, error) {
 	if !c.turn.try() {
 		if done, err := c.waitTurn(ctx, l.deadline()); !done {
@@ -119,7 +117,7 @@ func (c *Consumer) poll(ctx context.Context, l *limit) (Event, error) {
 	}
 	defer c.leave()
 	if ev := c.unanswered; ev != nil {
-		// The application was given a rebalance and polls on: what it did not answer is answered for it.
+		// The application polls again without having handled the rebalance, so apply it.
 		c.unanswered = nil
 		if c.answering.Load() {
 			c.answer(ev)
@@ -152,8 +150,8 @@ func (c *Consumer) poll(ctx context.Context, l *limit) (Event, error) {
 	}
 }
 
-// wait waits for what take returns; neither nor an error when the deadline passed. It is early when
-// statistics or a token are due before.
+// wait blocks until take has a result, and returns nothing if the deadline passes. It sets early if
+// statistics or a token refresh become due first.
 func (c *Consumer) wait(ctx context.Context,
 	deadline time.Time) (m *Message, it *occurrence, early bool, err error) {
 	for {
@@ -190,8 +188,8 @@ func (c *Consumer) wait(ctx context.Context,
 	}
 }
 
-// leave ends the turn. What is lent to a closed consumer goes back by whoever has the turn last:
-// Close may find it taken.
+// unlockPoll releases pollLock. The last holder frees a closed consumer's batch, because Close may
+// find the lock taken.
 func (c *Consumer) leave() {
 	c.turn.release()
 	if c.closed.Load() && c.turn.try() {
@@ -200,12 +198,12 @@ func (c *Consumer) leave() {
 	}
 }
 
-// waitTurn waits until no other goroutine polls. While the rebalance callback runs nothing can
-// come, and if it is the callback that polls it would wait for itself: that is an error at once.
+// waitPollLock acquires pollLock. It fails at once during a rebalance callback: no event can arrive
+// then, and a callback that polls would deadlock.
 func (c *Consumer) waitTurn(ctx context.Context, deadline time.Time) (bool, error) {
 	if c.inCallback.Load() != nil {
 		return false, errorf(ErrState,
-			"a rebalance callback is running: nothing can be polled before it returns")
+			"cannot poll while a rebalance callback is running")
 	}
 	var end <-chan time.Time
 	if !deadline.IsZero() {
@@ -229,8 +227,7 @@ func (c *Consumer) waitTurn(ctx context.Context, deadline time.Time) (bool, erro
 	return true, nil
 }
 
-// take returns a message or another event that is there now, from memory or from the library. The
-// caller has the turn.
+// take returns a message or another event without blocking. The caller holds pollLock.
 func (c *Consumer) take() (*Message, *occurrence) {
 	if c.closed.Load() {
 		return nil, nil
@@ -249,18 +246,18 @@ func (c *Consumer) take() (*Message, *occurrence) {
 	return c.inbox.message(), nil
 }
 
-// occurrence is an event that is no message, in the batch that has its texts.
+// rawEvent is a non-message event, with the batch that holds its strings.
 type occurrence struct {
 	batch *cabi.Batch
 	event *cabi.Event
 }
 
-// cross asks the library for records, at most so many, and returns another event if that comes
-// first. An error of the call is one, too.
+// borrow requests up to the given number of records from the library. It returns any event that
+// precedes them, including a failure of the call.
 func (c *Consumer) cross(records int) *occurrence {
 	back := c.inbox.lent
 	if records == 0 {
-		back = 0 // Its records are still being taken.
+		back = 0 // The current batch is still in use.
 	}
 	b, lent, e := cabi.ConsumerLend(c.handle, records, bytesPerCrossing, back)
 	c.controlDue.Store(false)
@@ -285,7 +282,7 @@ func (c *Consumer) cross(records int) *occurrence {
 	return nil
 }
 
-// eventOf is what the application gets of an event; nil when it was handled here.
+// eventOf converts an event for the application, or returns nil if it was handled here.
 func (c *Consumer) eventOf(it *occurrence) Event {
 	b, e := it.batch, it.event
 	switch e.Kind {
@@ -312,7 +309,7 @@ func (c *Consumer) eventOf(it *occurrence) Event {
 	return nil
 }
 
-// rebalanced lets the application answer a rebalance, and answers when it does not.
+// rebalanced offers a rebalance to the application, and otherwise applies it.
 func (c *Consumer) rebalanced(ev Event) Event {
 	c.mu.Lock()
 	callback := c.rebalance
@@ -338,9 +335,8 @@ type callbackRun struct {
 	ended     chan struct{}
 }
 
-// ends waits until the callback has returned and the group has its answer. Within the callback
-// itself that would be for ever: then it is false at once, as it is when the callback takes too
-// long.
+// wait reports whether the callback returned and its rebalance was applied within closeTimeoutMs.
+// Inside the callback it returns false at once, to avoid a deadlock.
 func (r *callbackRun) ends() bool {
 	if r == nil {
 		return true
@@ -356,8 +352,7 @@ func (r *callbackRun) ends() bool {
 	}
 }
 
-// goroutine tells one goroutine from another, by the first line of its stack: "goroutine 7
-// [running]:".
+// goroutineID parses the first line of the stack trace: "goroutine 7 [running]:".
 func goroutine() string {
 	var line [40]byte
 	first := string(line[:runtime.Stack(line[:], false)])
@@ -365,8 +360,8 @@ func goroutine() string {
 	return number
 }
 
-// call calls the application, and answers the group when it did not. That also holds when it
-// panics: who recovers from it can poll on.
+// runCallback invokes the callback and applies the rebalance if the callback did not. It does so
+// even on a panic, so an application that recovers can keep polling.
 func (c *Consumer) call(callback RebalanceCb, ev Event) {
 	run := &callbackRun{goroutine: goroutine(), ended: make(chan struct{})}
 	c.inCallback.Store(run)
@@ -380,14 +375,14 @@ func (c *Consumer) call(callback RebalanceCb, ev Event) {
 	}
 }
 
-// answerFor answers a rebalance that the application has not answered.
+// applyIfPending applies a rebalance that the application has not handled.
 func (c *Consumer) answerFor(ev Event) {
 	if c.answering.Load() && !c.closed.Load() {
 		c.answer(ev)
 	}
 }
 
-// answer takes on, or gives back, what the group says.
+// applyRebalance assigns or revokes the event's partitions.
 func (c *Consumer) answer(ev Event) {
 	cooperative := c.GetRebalanceProtocol() == "COOPERATIVE"
 	var err error

@@ -2,11 +2,10 @@
 
 package kafka
 
-// The forms with a context of calls that wait in the library.
+// Context variants of calls that block in the C library.
 //
-// The library knows time-outs and no cancelling. So such a call runs on a goroutine of its own,
-// which its caller leaves behind when the context ends; what it reads of the caller's is copied
-// before.
+// The library supports timeouts but not cancellation. Each call therefore runs on its own
+// goroutine, with copies of its arguments, and is abandoned when the context is done.
 
 import (
 	"context"
@@ -15,21 +14,21 @@ import (
 	"time"
 )
 
-// bounded runs a call with the time that a context leaves, at most requestDefault.
+// callContext runs call with the context's remaining time, at most defaultRequestTimeout.
 func bounded[T any](ctx context.Context, call func(timeoutMs int) (T, error)) (T, error) {
 	began := time.Now()
 	value, err := blocking(ctx, func() (T, error) {
-		// Rounded up, so that the library does not give up before the context.
+		// Round up, so that the library does not time out before the context.
 		return call(millisOf(ctx, requestDefault) + 1)
 	})
 	if deadline, has := ctx.Deadline(); has && err != nil && !time.Now().Before(deadline) {
-		// Whatever the library calls it: without a broker, metadata end with ErrTransport.
+		// The library's code varies: without a broker, a metadata request fails with ErrTransport.
 		return value, context.DeadlineExceeded
 	}
 	return value, orContext(ctx, requestDefault, began, err)
 }
 
-// boundedFor is bounded for a call about partitions.
+// partitionsContext is callContext with a deep copy of partitions.
 func boundedFor(ctx context.Context, partitions []TopicPartition,
 	call func([]TopicPartition, int) ([]TopicPartition, error)) ([]TopicPartition, error) {
 	own := slices.Clone(partitions)
@@ -64,63 +63,64 @@ func boundedWatermarks(ctx context.Context, topic string, partition int32,
 	return both[0], both[1], err
 }
 
-// GetMetadataContext is GetMetadata until the context ends.
+// GetMetadataContext is like GetMetadata, but returns ctx.Err() when ctx is done.
 func (a *AdminClient) GetMetadataContext(ctx context.Context, topic *string,
 	allTopics bool) (*Metadata, error) {
 	return boundedMetadata(ctx, a, topic, allTopics)
 }
 
-// GetMetadataContext is GetMetadata until the context ends.
+// GetMetadataContext is like GetMetadata, but returns ctx.Err() when ctx is done.
 func (p *Producer) GetMetadataContext(ctx context.Context, topic *string,
 	allTopics bool) (*Metadata, error) {
 	return boundedMetadata(ctx, p, topic, allTopics)
 }
 
-// QueryWatermarkOffsetsContext is QueryWatermarkOffsets until the context ends.
+// QueryWatermarkOffsetsContext is like QueryWatermarkOffsets, but returns ctx.Err() when ctx is done.
 func (p *Producer) QueryWatermarkOffsetsContext(ctx context.Context, topic string,
 	partition int32) (low, high int64, err error) {
 	return boundedWatermarks(ctx, topic, partition, p.QueryWatermarkOffsets)
 }
 
-// OffsetsForTimesContext is OffsetsForTimes until the context ends.
+// OffsetsForTimesContext is like OffsetsForTimes, but returns ctx.Err() when ctx is done.
 func (p *Producer) OffsetsForTimesContext(ctx context.Context,
 	times []TopicPartition) ([]TopicPartition, error) {
 	return boundedFor(ctx, times, p.OffsetsForTimes)
 }
 
-// GetMetadataContext is GetMetadata until the context ends.
+// GetMetadataContext is like GetMetadata, but returns ctx.Err() when ctx is done.
 func (c *Consumer) GetMetadataContext(ctx context.Context, topic *string,
 	allTopics bool) (*Metadata, error) {
 	return boundedMetadata(ctx, c, topic, allTopics)
 }
 
-// QueryWatermarkOffsetsContext is QueryWatermarkOffsets until the context ends.
+// QueryWatermarkOffsetsContext is like QueryWatermarkOffsets, but returns ctx.Err() when ctx is done.
 func (c *Consumer) QueryWatermarkOffsetsContext(ctx context.Context, topic string,
 	partition int32) (low, high int64, err error) {
 	return boundedWatermarks(ctx, topic, partition, c.QueryWatermarkOffsets)
 }
 
-// OffsetsForTimesContext is OffsetsForTimes until the context ends.
+// OffsetsForTimesContext is like OffsetsForTimes, but returns ctx.Err() when ctx is done.
 func (c *Consumer) OffsetsForTimesContext(ctx context.Context,
 	times []TopicPartition) ([]TopicPartition, error) {
 	return boundedFor(ctx, times, c.OffsetsForTimes)
 }
 
-// CommittedContext is Committed until the context ends.
+// CommittedContext is like Committed, but returns ctx.Err() when ctx is done.
 func (c *Consumer) CommittedContext(ctx context.Context,
 	partitions []TopicPartition) ([]TopicPartition, error) {
 	return boundedFor(ctx, partitions, c.Committed)
 }
 
-// NewBrokerContext is NewBroker until the context ends. A broker that is still opening then, as
-// one that recovers a long log, is closed as soon as it is open, and has its directory until then.
+// NewBrokerContext is like NewBroker, but stops waiting when ctx is done. A broker that is still
+// starting, such as during log recovery, keeps its directory locked until it has started and
+// closed.
 func NewBrokerContext(ctx context.Context, dir string, conf *ConfigMap) (*Broker, error) {
 	own := configCopy(conf)
 	return opened(ctx, func() (*Broker, error) { return NewBroker(dir, own) })
 }
 
-// JoinBrokerContext is JoinBroker until the context ends, as NewBrokerContext is. The directory may
-// then have become a node of the cluster all the same.
+// JoinBrokerContext is like JoinBroker, with the cancellation of NewBrokerContext. The node may
+// join the cluster even if the call is cancelled.
 func JoinBrokerContext(ctx context.Context, dir, join, token string,
 	conf *ConfigMap) (*Broker, error) {
 	own := configCopy(conf)
@@ -135,7 +135,7 @@ func configCopy(conf *ConfigMap) *ConfigMap {
 	return &copied
 }
 
-// opened returns the broker that open makes, or closes it where nobody waits for it any more.
+// openContext returns the broker from open, or closes it if the caller has stopped waiting.
 func opened(ctx context.Context, open func() (*Broker, error)) (*Broker, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -144,7 +144,7 @@ func opened(ctx context.Context, open func() (*Broker, error)) (*Broker, error) 
 		broker *Broker
 		err    error
 	}
-	taken := make(chan outcome) // Without room, so that both sides know whether it was taken.
+	taken := make(chan outcome) // Unbuffered, so both sides agree on who owns the broker.
 	go func() {
 		broker, err := open()
 		select {
@@ -163,8 +163,7 @@ func opened(ctx context.Context, open func() (*Broker, error)) (*Broker, error) 
 	}
 }
 
-// closing runs a call that ends something, also where the context is over: that bounds the wait and
-// not the wish.
+// closeContext always runs end. The context limits only the wait.
 func closing(ctx context.Context, end func() error) error {
 	if ctx.Done() == nil {
 		return end()

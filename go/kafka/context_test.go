@@ -67,7 +67,7 @@ type metadataClient interface {
 	GetMetadataContext(context.Context, *string, bool) (*Metadata, error)
 }
 
-// silent is an address that takes connections, and never answers.
+// silent returns an address that takes connections, and never answers.
 func silent(t *testing.T) string {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
@@ -76,7 +76,7 @@ func silent(t *testing.T) string {
 }
 
 // No call has an answer here: whenever its context ends, that is the only way out before the
-// library's own time-out, which has another error.
+// library's own timeout, which has another error.
 func TestCallsEndWithTheirContext(t *testing.T) {
 	address := silent(t)
 	p, err := NewProducer(&ConfigMap{"bootstrap.servers": address})

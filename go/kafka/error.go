@@ -8,10 +8,10 @@ import (
 	"github.com/wellhead-io/wellhead/go/internal/cabi"
 )
 
-// ErrorCode tells what went wrong. It is an error itself, so that errors.Is(err, kafka.ErrQueueFull) can be written.
+// ErrorCode identifies an error. It implements error, so errors.Is(err, kafka.ErrQueueFull) works.
 type ErrorCode int
 
-// String describes the code for a person.
+// String returns a description of the code.
 func (c ErrorCode) String() string {
 	if text, known := errorTexts[c]; known {
 		return text
@@ -19,22 +19,22 @@ func (c ErrorCode) String() string {
 	return fmt.Sprintf("Unknown error code %d", int(c))
 }
 
-// Error is String.
+// Error returns the same text as String.
 func (c ErrorCode) Error() string { return c.String() }
 
-// Error is what every function returns and what Poll and Events give for an error that belongs to no message. It is always
-// passed by value.
+// Error is the error type of this package, and the event for errors that are not tied to a message.
+// It is always passed by value.
 type Error struct {
 	code             ErrorCode
 	str              string
 	fatal            bool
 	retriable        bool
 	txnRequiresAbort bool
-	// What led to it, for errors.Is and errors.As; a pointer, so that errors can be compared whatever it is.
+	// cause is a pointer, so that Error stays comparable whatever it wraps.
 	cause *error
 }
 
-// NewError makes an error; an empty text stands for the code's own.
+// NewError creates an error. If str is empty, the code's description is used.
 func NewError(code ErrorCode, str string, fatal bool) Error {
 	return Error{code: code, str: str, fatal: fatal, retriable: errorRetriable[code] && !fatal}
 }
@@ -45,7 +45,7 @@ func errorf(code ErrorCode, format string, args ...any) Error {
 	return NewError(code, fmt.Sprintf(format, args...), false)
 }
 
-// errClosed is what every call on a closed client returns: one value, which can be compared with ==.
+// errClosed is returned by every call on a closed client. It can be compared with ==.
 var errClosed error = NewError(ErrState, "the client is closed", false)
 
 func errorFromC(e *cabi.Error) Error {
@@ -56,9 +56,8 @@ func errorFromRow(code int32, flags uint32, message string) Error {
 	return Error{code: ErrorCode(code), str: message, fatal: flags&cabi.FlagFatal != 0, retriable: flags&cabi.FlagRetriable != 0}
 }
 
-// check turns the library's answer into a plain error, nil when there is none. What ended the
-// client is told by an event, with its own code; calls that come to nothing because of it have
-// ErrFatal, and errors.Is finds the other.
+// check converts a C library error, which may be nil. An event reports a fatal error under its own
+// code; calls that fail because of it return ErrFatal, wrapping that code.
 func check(e *cabi.Error) error {
 	if e == nil {
 		return nil
@@ -71,13 +70,13 @@ func check(e *cabi.Error) error {
 	return err
 }
 
-// Code is the error's code.
+// Code returns the error's code.
 func (e Error) Code() ErrorCode { return e.code }
 
-// Error is the text for a person.
+// Error returns the error message.
 func (e Error) Error() string { return e.String() }
 
-// String is the text for a person.
+// String returns the error message.
 func (e Error) String() string {
 	text := e.str
 	if text == "" {
@@ -89,18 +88,18 @@ func (e Error) String() string {
 	return text
 }
 
-// IsFatal tells that the object which reported it cannot go on and must be closed.
+// IsFatal reports whether the client is unusable and must be closed.
 func (e Error) IsFatal() bool { return e.fatal }
 
-// IsRetriable tells that the same call may succeed later.
+// IsRetriable reports whether the same call may succeed later.
 func (e Error) IsRetriable() bool { return e.retriable }
 
-// IsTimeout tells that time ran out, of the call or of the message.
+// IsTimeout reports whether a call or a message timed out.
 func (e Error) IsTimeout() bool {
 	return e.code == ErrTimedOut || e.code == ErrTimedOutQueue || e.code == ErrMsgTimedOut
 }
 
-// TxnRequiresAbort tells that the current transaction must be aborted.
+// TxnRequiresAbort reports whether the current transaction must be aborted.
 func (e Error) TxnRequiresAbort() bool { return e.txnRequiresAbort }
 
 // Is makes errors.Is compare by code: with an ErrorCode, or with another Error.

@@ -7,21 +7,21 @@ import (
 	"time"
 )
 
-// Event is what Poll and Events give: *Message and *Stats as pointers; Error, AssignedPartitions, RevokedPartitions,
-// PartitionEOF, OffsetsCommitted and OAuthBearerTokenRefresh as values.
+// Event is returned by Poll and Events: *Message, *Stats, Error, AssignedPartitions,
+// RevokedPartitions, PartitionEOF, OffsetsCommitted or OAuthBearerTokenRefresh.
 type Event interface {
 	String() string
 }
 
-// Stats is a report of statistics, as JSON with librdkafka's names, every statistics.interval.ms: of a producer on Events(), of a consumer
-// from Poll.
+// Stats holds statistics in librdkafka's JSON format. It is emitted every statistics.interval.ms,
+// on Events() for a producer and from Poll for a consumer.
 type Stats struct {
 	statsJSON string
 }
 
 func (s Stats) String() string { return s.statsJSON }
 
-// AssignedPartitions: these were given to this consumer.
+// AssignedPartitions is the rebalance event for newly assigned partitions.
 type AssignedPartitions struct {
 	Partitions []TopicPartition
 }
@@ -30,19 +30,19 @@ func (e AssignedPartitions) String() string {
 	return fmt.Sprintf("AssignedPartitions: %v", e.Partitions)
 }
 
-// RevokedPartitions: these are taken from this consumer.
+// RevokedPartitions is the rebalance event for revoked partitions.
 type RevokedPartitions struct {
 	Partitions []TopicPartition
 }
 
 func (e RevokedPartitions) String() string { return fmt.Sprintf("RevokedPartitions: %v", e.Partitions) }
 
-// PartitionEOF: the end of a partition was reached (enable.partition.eof).
+// PartitionEOF reports the end of a partition, if enable.partition.eof is set.
 type PartitionEOF TopicPartition
 
 func (p PartitionEOF) String() string { return fmt.Sprintf("EOF at %s", TopicPartition(p)) }
 
-// OffsetsCommitted is the outcome of an asynchronous or automatic commit.
+// OffsetsCommitted is the result of an asynchronous or automatic commit.
 type OffsetsCommitted struct {
 	Error   error
 	Offsets []TopicPartition
@@ -52,14 +52,15 @@ func (o OffsetsCommitted) String() string {
 	return fmt.Sprintf("OffsetsCommitted (%v, %v)", o.Error, o.Offsets)
 }
 
-// OAuthBearerTokenRefresh: a token is needed. Answer it with SetOAuthBearerToken or SetOAuthBearerTokenFailure.
+// OAuthBearerTokenRefresh requests a new token. Respond with SetOAuthBearerToken or
+// SetOAuthBearerTokenFailure.
 type OAuthBearerTokenRefresh struct {
 	Config string
 }
 
 func (o OAuthBearerTokenRefresh) String() string { return "OAuthBearerTokenRefresh" }
 
-// LogEvent is a line of the log, on the channel of Logs().
+// LogEvent is a log message on the Logs() channel.
 type LogEvent struct {
 	Name      string
 	Tag       string
@@ -68,7 +69,7 @@ type LogEvent struct {
 	Timestamp time.Time
 }
 
-// String is one line with the time, level, name and text.
+// String returns one line with the time, level, name and text.
 func (l LogEvent) String() string {
 	return fmt.Sprintf("[%s][%s][%s][%d]%s", l.Timestamp.Format(time.RFC3339), l.Name, l.Tag, l.Level, l.Message)
 }

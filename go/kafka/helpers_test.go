@@ -13,7 +13,7 @@ import (
 // patience bounds what a test waits for; nothing is expected to take that long.
 const patience = 30 * time.Second
 
-// testBroker is an embedded broker for one test.
+// testBroker returns an embedded broker for one test.
 func testBroker(t testing.TB) *Broker {
 	t.Helper()
 	b, err := NewBroker(t.TempDir(), nil)
@@ -132,7 +132,7 @@ func wantCode(t testing.TB, err error, code ErrorCode) {
 	}
 }
 
-// nowhere is an address that refuses connections: its port is taken by a socket that does not listen.
+// nowhere returns an address that refuses connections: its port is taken by a socket that does not listen.
 func nowhere(t testing.TB) string {
 	t.Helper()
 	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)

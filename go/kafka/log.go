@@ -2,11 +2,10 @@
 
 package kafka
 
-// levelDebug is that of lines which only `debug` asks for, as syslog counts.
+// levelDebug is the syslog debug level.
 const levelDebug = 7
 
-// logStart says on the channel of Logs() what runs, if `debug` asks for it: programs look there for
-// the library that they have.
+// logStart logs the library version if `debug` is set. Programs read it to identify the library.
 func logStart(s *settings, logs chan LogEvent, name string) {
 	if s.props["debug"] == "" {
 		return

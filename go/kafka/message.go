@@ -12,15 +12,15 @@ import (
 // PartitionAny lets the partitioner choose.
 const PartitionAny = int32(-1)
 
-// Offset is a position in a partition, or one of the special ones.
+// Offset is a position in a partition, or a logical offset.
 type Offset int64
 
 const (
-	// OffsetBeginning is the first record there is.
+	// OffsetBeginning is the log start offset.
 	OffsetBeginning = Offset(-2)
 	// OffsetEnd is the next record that will be written.
 	OffsetEnd = Offset(-1)
-	// OffsetStored is what the group committed.
+	// OffsetStored is the group's committed offset.
 	OffsetStored = Offset(-1000)
 	// OffsetInvalid is no offset.
 	OffsetInvalid = Offset(-1001)
@@ -28,10 +28,11 @@ const (
 	offsetTailBase = -2000
 )
 
-// OffsetTail is the offset of the n-th record before the end.
+// OffsetTail returns the offset of the n-th record before the end.
 func OffsetTail(n Offset) Offset { return offsetTailBase - n }
 
-// NewOffset reads a number, a number's text or a special offset's name: beginning (earliest), end (latest), stored, unset (invalid).
+// NewOffset converts an integer, a numeric string, or the name of a logical offset: beginning
+// (earliest), end (latest), stored or unset (invalid).
 func NewOffset(offset interface{}) (Offset, error) {
 	switch v := offset.(type) {
 	case Offset:
@@ -62,7 +63,7 @@ func NewOffset(offset interface{}) (Offset, error) {
 	return OffsetInvalid, errorf(ErrInvalidArg, "a %T is not an offset", offset)
 }
 
-// Set is NewOffset in place.
+// Set assigns the result of NewOffset to o.
 func (o *Offset) Set(offset interface{}) error {
 	n, err := NewOffset(offset)
 	if err == nil {
@@ -71,7 +72,7 @@ func (o *Offset) Set(offset interface{}) error {
 	return err
 }
 
-// String is the number, or the special offset's name.
+// String returns the number, or the name of a logical offset.
 func (o Offset) String() string {
 	switch o {
 	case OffsetBeginning:
@@ -86,19 +87,19 @@ func (o Offset) String() string {
 	return strconv.FormatInt(int64(o), 10)
 }
 
-// TimestampType tells who set a message's timestamp.
+// TimestampType is the origin of a message's timestamp.
 type TimestampType int
 
 const (
-	// TimestampNotAvailable: there is none.
+	// TimestampNotAvailable means that the message has no timestamp.
 	TimestampNotAvailable = TimestampType(0)
-	// TimestampCreateTime: the producer.
+	// TimestampCreateTime is set by the producer.
 	TimestampCreateTime = TimestampType(1)
-	// TimestampLogAppendTime: the broker.
+	// TimestampLogAppendTime is set by the broker.
 	TimestampLogAppendTime = TimestampType(2)
 )
 
-// String is CreateTime, LogAppendTime or NotAvailable.
+// String returns CreateTime, LogAppendTime or NotAvailable.
 func (t TimestampType) String() string {
 	switch t {
 	case TimestampCreateTime:
@@ -109,7 +110,8 @@ func (t TimestampType) String() string {
 	return "NotAvailable"
 }
 
-// TopicPartition is a partition of a topic with an offset and what belongs to it. In answers Error tells about it alone.
+// TopicPartition is a topic, partition and offset. In results, Error applies to this partition
+// only.
 type TopicPartition struct {
 	Topic     *string
 	Partition int32
@@ -117,11 +119,11 @@ type TopicPartition struct {
 	// Metadata is text committed with the offset.
 	Metadata *string
 	Error    error
-	// LeaderEpoch is nil where it is not known.
+	// LeaderEpoch is nil if it is unknown.
 	LeaderEpoch *int32
 }
 
-// String is topic[partition]@offset, with the error in parentheses.
+// String returns topic[partition]@offset, with the error in parentheses.
 func (p TopicPartition) String() string {
 	topic := "<null>"
 	if p.Topic != nil {
@@ -152,7 +154,7 @@ func topicOf(t *string) string {
 	return *t
 }
 
-// Header is one header of a message. A nil value is not an empty one.
+// Header is a message header. A nil value is distinct from an empty one.
 type Header struct {
 	Key   string
 	Value []byte
@@ -161,7 +163,7 @@ type Header struct {
 // headerShown is how much of a long header value String shows.
 const headerShown = 50
 
-// String is key=value, the value quoted and cut when it is long.
+// String returns key="value", truncating a long value.
 func (h Header) String() string {
 	switch n := len(h.Value); {
 	case h.Value == nil:
@@ -174,7 +176,7 @@ func (h Header) String() string {
 	return fmt.Sprintf("%s=%q", h.Key, h.Value)
 }
 
-// Message is a record, to send or received, and as a delivery report what became of one.
+// Message is a produced or consumed record, or a delivery report.
 type Message struct {
 	TopicPartition TopicPartition
 	Value          []byte
@@ -182,14 +184,14 @@ type Message struct {
 	// Timestamp: zero means now when sending.
 	Timestamp     time.Time
 	TimestampType TimestampType
-	// Opaque comes back in the delivery report.
+	// Opaque is returned in the delivery report.
 	Opaque  interface{}
 	Headers []Header
-	// LeaderEpoch is nil where it is not known.
+	// LeaderEpoch is nil if it is unknown.
 	LeaderEpoch *int32
 }
 
-// String is topic[partition]@offset.
+// String returns topic[partition]@offset.
 func (m *Message) String() string {
 	return fmt.Sprintf("%s[%d]@%s", topicOf(m.TopicPartition.Topic), m.TopicPartition.Partition, m.TopicPartition.Offset)
 }

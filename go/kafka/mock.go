@@ -10,23 +10,21 @@ import (
 	"time"
 )
 
-// MockCluster is a broker for tests: the embedded one, on a free port of the loopback interface,
-// with a directory of its own that goes with it. It is a real broker, so what works against it
-// works.
+// MockCluster is a real embedded broker for tests, on a free loopback port and a temporary
+// directory.
 type MockCluster struct {
 	mu      sync.Mutex
 	dir     string
 	broker  *Broker
 	address string
-	// slow stands at the address in the broker's place, once the broker was to answer later.
+	// proxy takes over the broker's address at the first SetRoundtripDuration.
 	slow *delayed
 }
 
-// NewMockCluster starts one. brokerCount is accepted for compatibility: there is one broker,
-// whatever it says.
+// NewMockCluster starts a cluster. It has one broker for any positive brokerCount.
 func NewMockCluster(brokerCount int) (*MockCluster, error) {
 	if brokerCount < 1 {
-		return nil, errorf(ErrInvalidArg, "a cluster has at least one broker, not %d", brokerCount)
+		return nil, errorf(ErrInvalidArg, "brokerCount must be at least 1, got %d", brokerCount)
 	}
 	dir, err := os.MkdirTemp("", "wellhead-mock-")
 	if err != nil {
@@ -59,15 +57,15 @@ func (m *MockCluster) up(address string) error {
 	return nil
 }
 
-// BootstrapServers is its address.
+// BootstrapServers returns the cluster's address.
 func (m *MockCluster) BootstrapServers() string { return m.address }
 
-// CreateTopic makes a topic. The replication factor must be 1, there being one broker.
+// CreateTopic creates a topic. The replication factor must be 1.
 func (m *MockCluster) CreateTopic(topic string, partitions, replicationFactor int) error {
 	return m.CreateTopicContext(context.Background(), topic, partitions, replicationFactor)
 }
 
-// CreateTopicContext is CreateTopic that also ends with its context, and returns ctx.Err() then.
+// CreateTopicContext is like CreateTopic, but returns ctx.Err() when ctx is done.
 func (m *MockCluster) CreateTopicContext(ctx context.Context, topic string,
 	partitions, replicationFactor int) error {
 	a, err := NewAdminClient(&ConfigMap{"bootstrap.servers": m.address})
@@ -108,7 +106,7 @@ func (m *MockCluster) down() error {
 	return err
 }
 
-// SetBrokerUp starts it again.
+// SetBrokerUp restarts a stopped broker.
 func (m *MockCluster) SetBrokerUp(brokerID int) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -121,8 +119,8 @@ func (m *MockCluster) SetBrokerUp(brokerID int) error {
 	return m.up(m.address)
 }
 
-// SetRoundtripDuration has each answer of the broker come so much later than it would. The first
-// call ends the connections that there are; clients make new ones.
+// SetRoundtripDuration delays every response by duration. The first call closes existing
+// connections, and clients reconnect.
 func (m *MockCluster) SetRoundtripDuration(brokerID int, duration time.Duration) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -149,7 +147,7 @@ func (m *MockCluster) SetRoundtripDuration(brokerID int, duration time.Duration)
 	return nil
 }
 
-// Close stops it and removes its directory.
+// Close stops the broker and removes its directory.
 func (m *MockCluster) Close() {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -10,18 +10,18 @@ import (
 	"time"
 )
 
-// delayed passes connections on to a broker, and its answers back after a while. What is under way
-// does not add up: answers that follow each other come as far apart as the broker sent them.
+// delayProxy is a TCP proxy that delays responses. Delays do not accumulate: pipelined responses
+// keep their spacing.
 type delayed struct {
 	listener net.Listener
 	by       atomic.Int64 // A time.Duration.
 
 	mu     sync.Mutex
-	broker string // Empty while there is none.
+	broker string // Empty while the broker is down.
 	open   map[net.Conn]struct{}
 }
 
-// partsMax is how many pieces of answers may wait; the broker waits then too.
+// maxDelayedChunks limits buffered response data. Beyond it, the broker sees backpressure.
 const partsMax = 1024
 
 func newDelayed(address string) (*delayed, error) {
@@ -34,7 +34,7 @@ func newDelayed(address string) (*delayed, error) {
 		for {
 			client, err := listener.Accept()
 			if err != nil {
-				return // close ended it.
+				return // The listener was closed.
 			}
 			go d.pass(client)
 		}
@@ -57,7 +57,7 @@ func (d *delayed) close() {
 	d.setBroker("")
 }
 
-// keep remembers a connection for setBroker, unless its broker is gone already.
+// track registers a connection for setBroker, unless the broker has changed meanwhile.
 func (d *delayed) keep(conn net.Conn, broker string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -116,7 +116,7 @@ func (d *delayed) pass(client net.Conn) {
 	for p := range parts {
 		time.Sleep(time.Until(p.due))
 		if _, err := client.Write(p.bytes); err != nil {
-			broker.Close() // So that its reader ends, which may wait for a place.
+			broker.Close() // Stop the reader, but keep draining: it may be blocked on parts.
 		}
 	}
 }

@@ -12,23 +12,23 @@ import (
 	"github.com/wellhead-io/wellhead/go/internal/cabi"
 )
 
-// What Purge fails.
+// Flags of Purge.
 const (
-	// PurgeInFlight: also messages that are on their way to the broker.
+	// PurgeInFlight purges messages that were sent but not acknowledged.
 	PurgeInFlight = 0x2
-	// PurgeQueue: messages that wait to be sent.
+	// PurgeQueue purges messages that have not been sent.
 	PurgeQueue = 0x1
-	// PurgeNonBlocking is accepted; purging never blocks.
+	// PurgeNonBlocking is ignored; purging never blocks.
 	PurgeNonBlocking = 0x4
 )
 
-// reportsPerCrossing bounds how many batches' reports come at once.
+// maxReportsPerCall limits the batch reports fetched in one cgo call.
 const reportsPerCrossing = 256
 
-// Producer sends messages. Its methods may be called from several goroutines.
+// Producer sends messages. It is safe for concurrent use.
 //
-// Two goroutines serve it: one hands buffered messages over, the other brings reports. Both wait
-// without a thread.
+// One goroutine passes buffered messages to the native library, and another dispatches delivery
+// reports. Neither blocks an OS thread while idle.
 type Producer struct {
 	handle   uint64
 	name     string
@@ -46,27 +46,27 @@ type Producer struct {
 	routines sync.WaitGroup
 
 	groups  groups
-	sendMu  sync.Mutex // one hand-over at a time, so that order holds; taken before mu
-	crossed batch      // the one before, which is given back with the next; of sendMu
+	sendMu  sync.Mutex // serializes sends to preserve order; taken before mu
+	crossed batch      // recycled by the next send; guarded by sendMu
 
-	mu     sync.Mutex // of all below
+	mu     sync.Mutex // guards the fields below
 	buffer buffer
-	count  int // messages that Produce took and whose report is not yet out
+	count  int // accepted messages whose reports are not yet delivered
 	bytes  int
-	fatal  error // of TestFatalError
-	// changed is closed, and forgotten, when count went down or an event was queued; made by who
-	// waits.
+	fatal  error // set by TestFatalError
+	// changed is created by waiters, and closed when count drops or events reach their channel.
 	changed chan struct{}
 
 	eventsMax   int
 	eventQueue  []queued     // not yet in the channel
-	unread      int          // events in it
+	unread      int          // number of events in eventQueue
 	moving      atomic.Int64 // taken out of the queue by runEvents, and not yet in the channel
 	events      chan Event
 	eventsReady chan struct{}
-	asked       atomic.Pointer[chan Event] // events, once it is there; for who has no lock
+	asked       atomic.Pointer[chan Event] // points to events once it exists, for lock-free reads
 
-	// Reports that wait for channels which did not take them at once; a goroutine for each.
+	// backlog holds reports for full delivery channels. One goroutine drains each channel's
+	// backlog.
 	late         map[chan Event][]late
 	lateChannels atomic.Int32
 
@@ -83,7 +83,7 @@ type producerLimits struct {
 	messages, bytes, messageBytes int
 }
 
-// NewProducer makes a producer. It does not wait for a broker.
+// NewProducer creates a producer. It does not wait for a broker.
 func NewProducer(conf *ConfigMap) (*Producer, error) {
 	s, err := readConfig(conf)
 	if err != nil {
@@ -123,7 +123,7 @@ func NewProducer(conf *ConfigMap) (*Producer, error) {
 	}
 	if onlyErrors {
 		return nil, errorf(ErrUnsupportedFeature, "delivery.report.only.error=true is not supported: "+
-			"reports without an error tell that a message is there")
+			"reports of successful deliveries are required")
 	}
 	if err = p.tokens.start(s); err != nil {
 		return nil, err
@@ -192,27 +192,28 @@ func parseFields(text string) (f reportFields, err error) {
 		case "headers":
 			f.headers = true
 		default:
-			return f, errorf(ErrInvalidArg, "go.delivery.report.fields: there is no field %q; "+
+			return f, errorf(ErrInvalidArg, "go.delivery.report.fields: unknown field %q; "+
 				"expected all, none, key, value, headers", word)
 		}
 	}
 	return f, nil
 }
 
-// String is the producer's name.
+// String returns the producer's name.
 func (p *Producer) String() string { return p.name }
 
-// IsClosed tells whether Close was called.
+// IsClosed reports whether Close was called.
 func (p *Producer) IsClosed() bool { return p.closed.Load() }
 
-// Logs is the channel of log lines, nil unless go.logs.channel.enable.
+// Logs returns the channel of log lines, nil unless go.logs.channel.enable.
 func (p *Producer) Logs() chan LogEvent { return p.logs }
 
-// Produce queues a message, copying what it holds, and never blocks: ErrQueueFull when
-// queue.buffering.max.messages (or kbytes) are under way. What becomes of it is told by a *Message
-// with TopicPartition.Error, on deliveryChan, or when that is nil on Events(). Reports that a
-// delivery channel has no room for wait for it, and count among those under way until they are
-// read: give it room for one (make(chan Event, 1)) where the program may stop waiting.
+// Produce copies and queues a message without blocking. It returns ErrQueueFull when
+// queue.buffering.max.messages or queue.buffering.max.kbytes is reached.
+//
+// The delivery report is a *Message with any failure in TopicPartition.Error. It is sent to
+// deliveryChan, or to Events() if that is nil. A message counts against the queue limits until
+// deliveryChan accepts its report, so use a buffered channel if you might stop reading.
 func (p *Producer) Produce(msg *Message, deliveryChan chan Event) error {
 	size, err := p.check(msg)
 	if err != nil {
@@ -227,10 +228,10 @@ func (p *Producer) Produce(msg *Message, deliveryChan chan Event) error {
 	return err
 }
 
-// ProduceBatch is Produce of several messages, which costs less than a call for each. It returns
-// how many were queued, in order; when these are not all, the error is that of the next one.
+// ProduceBatch queues several messages in order, more cheaply than separate Produce calls. It
+// returns the number queued, and the error of the first message that was not.
 func (p *Producer) ProduceBatch(msgs []*Message, deliveryChan chan Event) (n int, err error) {
-	const together = 64 // under the lock, so that others get their turn
+	const together = 64 // messages per lock acquisition, for fairness
 	for n < len(msgs) && err == nil {
 		var first, one bool
 		var size int
@@ -252,7 +253,7 @@ func (p *Producer) ProduceBatch(msgs []*Message, deliveryChan chan Event) (n int
 	return n, err
 }
 
-// check is the size of a message that may be sent.
+// validate checks a message and returns its size.
 func (p *Producer) check(msg *Message) (size int, err error) {
 	if msg == nil || msg.TopicPartition.Topic == nil || *msg.TopicPartition.Topic == "" {
 		return 0, errorf(ErrInvalidArg, "the message has no topic")
@@ -268,7 +269,7 @@ func (p *Producer) check(msg *Message) (size int, err error) {
 	return size, nil
 }
 
-// bufferLocked takes a message in, and tells whether the buffer was empty.
+// bufferLocked buffers a message, and reports whether the buffer was empty.
 func (p *Producer) bufferLocked(msg *Message, size int,
 	deliveryChan chan Event) (first bool, err error) {
 	if p.closed.Load() {
@@ -286,7 +287,7 @@ func (p *Producer) bufferLocked(msg *Message, size int,
 	return first, nil
 }
 
-// awake tells the sender that there is something.
+// wakeSender signals that the buffer has messages.
 func (p *Producer) awake() {
 	select {
 	case p.wake <- struct{}{}:
@@ -294,8 +295,7 @@ func (p *Producer) awake() {
 	}
 }
 
-// ProduceContext is Produce that waits for room instead of returning ErrQueueFull, until the
-// context ends.
+// ProduceContext is like Produce, but waits for queue space until ctx is done.
 func (p *Producer) ProduceContext(ctx context.Context, msg *Message,
 	deliveryChan chan Event) error {
 	return p.produceWaiting(ctx, msg, deliveryChan, nil)
@@ -309,7 +309,7 @@ func (p *Producer) produceWaiting(ctx context.Context, msg *Message, deliveryCha
 		if e, ok := err.(Error); !ok || e.code != ErrQueueFull {
 			return err
 		}
-		// Watched before it is tried, so that room made in between is not missed.
+		// Watch before retrying, so that space freed in between is not missed.
 		changed := p.watch()
 		if err = p.Produce(msg, deliveryChan); err == nil {
 			return nil
@@ -343,8 +343,8 @@ func (p *Producer) ProduceSync(ctx context.Context, msg *Message) (*Message, err
 	}
 }
 
-// ProduceChannel is another way to Produce: messages put there are sent, waiting for room; their
-// reports go to Events().
+// ProduceChannel returns a channel whose messages are produced as queue space allows. Their
+// delivery reports go to Events().
 func (p *Producer) ProduceChannel() chan *Message {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -383,8 +383,8 @@ func (p *Producer) runProduceChannel(messages chan *Message, held chan<- int) {
 	}
 }
 
-// Len is how many messages and events are under way: on ProduceChannel, queued, in flight, and
-// reports that nobody has read, once somebody asked for Events().
+// Len returns the number of messages on ProduceChannel, queued or in flight. Once Events() has been
+// called, it also counts unread events.
 func (p *Producer) Len() int {
 	p.mu.Lock()
 	n, held := p.lenLocked(), p.held
@@ -407,16 +407,15 @@ func (p *Producer) lenLocked() int {
 	return underWay + p.unreadLocked() + len(p.events)
 }
 
-// Flush waits up to timeoutMs until every message is delivered or failed and every event read, and
-// returns how many are left. A negative timeout lasts as long as messages do (message.timeout.ms),
-// and then as long as somebody reads their reports. While nobody has called Events(), the reports
-// meant for it do not count.
+// Flush waits up to timeoutMs until Len is zero, and returns the number of remaining messages and
+// events. With a negative timeout, it waits until every message is delivered or fails
+// (message.timeout.ms), and then for as long as the application keeps reading reports.
 func (p *Producer) Flush(timeoutMs int) int {
 	if timeoutMs >= 0 {
 		n, _ := p.flush(context.Background(), deadlineOf(timeoutMs))
 		return n
 	}
-	// Reports that nobody takes would be waited for for ever.
+	// Stop when reports are no longer being read, or this would never return.
 	for before := -1; ; {
 		n, _ := p.flush(context.Background(), time.Now().Add(unreadFor))
 		p.mu.Lock()
@@ -429,17 +428,15 @@ func (p *Producer) Flush(timeoutMs int) int {
 	}
 }
 
-// unreadFor is how long an unread report is waited for while no other is read either.
+// unreadReportTimeout is how long an unlimited Flush waits for the next report to be read.
 const unreadFor = time.Second
 
-// FlushContext is Flush until the context ends; it then returns how many are left, and the
-// context's error.
+// FlushContext is like Flush. When ctx is done, it returns the remaining count and ctx.Err().
 func (p *Producer) FlushContext(ctx context.Context) (int, error) {
 	return p.flush(ctx, time.Time{})
 }
 
-// flushAgain is how often a flush says so to the library, for messages that were produced
-// meanwhile, and looks at channels.
+// flushInterval is how often a flush sends newly produced messages and rechecks the channels.
 const flushAgain = 20 * time.Millisecond
 
 func (p *Producer) flush(ctx context.Context, deadline time.Time) (int, error) {
@@ -484,7 +481,7 @@ func (p *Producer) Purge(flags int) error {
 		return errClosed
 	}
 	if flags&^(PurgeInFlight|PurgeQueue|PurgeNonBlocking) != 0 {
-		return errorf(ErrInvalidArg, "%#x are no flags of Purge: see PurgeQueue and PurgeInFlight", flags)
+		return errorf(ErrInvalidArg, "invalid Purge flags %#x: use PurgeQueue and PurgeInFlight", flags)
 	}
 	if flags&PurgeQueue != 0 {
 		p.sendBuffered(p.buffered())
@@ -492,7 +489,7 @@ func (p *Producer) Purge(flags int) error {
 	return check(cabi.ProducerPurge(p.handle, flags&PurgeQueue != 0, flags&PurgeInFlight != 0))
 }
 
-// GetMetadata asks the cluster about one topic, or all of them.
+// GetMetadata fetches metadata for one topic or for all topics.
 func (p *Producer) GetMetadata(topic *string, allTopics bool, timeoutMs int) (*Metadata, error) {
 	if p.closed.Load() {
 		return nil, errClosed
@@ -500,7 +497,7 @@ func (p *Producer) GetMetadata(topic *string, allTopics bool, timeoutMs int) (*M
 	return getMetadata(p.handle, topic, allTopics, timeoutMs)
 }
 
-// QueryWatermarkOffsets asks the broker for a partition's first and next offset.
+// QueryWatermarkOffsets fetches a partition's low and high watermarks from the broker.
 func (p *Producer) QueryWatermarkOffsets(topic string, partition int32,
 	timeoutMs int) (low, high int64, err error) {
 	a, err := NewAdminClientFromProducer(p)
@@ -525,7 +522,7 @@ func (p *Producer) OffsetsForTimes(times []TopicPartition,
 	return found, asTimeout(err)
 }
 
-// asTimeout is for calls that make a context of their time-out: who gave none expects an Error.
+// asTimeout converts the expiry of an internal context to the Error that the caller expects.
 func asTimeout(err error) error {
 	if err == context.DeadlineExceeded {
 		return errorOf(ErrTimedOut).Because(err)
@@ -533,7 +530,7 @@ func asTimeout(err error) error {
 	return err
 }
 
-// GetFatalError is what stopped this producer, nil while it runs.
+// GetFatalError returns the error that stopped the producer, or nil.
 func (p *Producer) GetFatalError() error {
 	if p.closed.Load() {
 		return errClosed
@@ -547,8 +544,8 @@ func (p *Producer) GetFatalError() error {
 	return check(cabi.FatalError(p.handle))
 }
 
-// TestFatalError is for tests of programs: from here on the producer is as after a fatal error of
-// this code, which it also tells on Events(). ErrPrevInProgress when it has one already.
+// TestFatalError simulates a fatal error for tests, and emits it on Events(). It returns
+// ErrPrevInProgress if the producer has already failed.
 func (p *Producer) TestFatalError(code ErrorCode, str string) ErrorCode {
 	if p.GetFatalError() != nil {
 		return ErrPrevInProgress
@@ -563,8 +560,8 @@ func (p *Producer) TestFatalError(code ErrorCode, str string) ErrorCode {
 	return ErrNoError
 }
 
-// Close stops the producer at once: what is not delivered is purged (Flush first). It returns when
-// nothing of it runs any more; the channel of Events() is closed. A second call does nothing.
+// Close stops the producer and discards undelivered messages, so call Flush first. It waits for the
+// producer's goroutines and closes the Events() channel. Further calls do nothing.
 func (p *Producer) Close() {
 	p.mu.Lock()
 	if p.closed.Swap(true) {
@@ -590,7 +587,7 @@ func (p *Producer) Close() {
 	}
 }
 
-// watch is closed at the next change that may make room or end a flush.
+// watch returns a channel that is closed at the next change that may free space or end a flush.
 func (p *Producer) watch() <-chan struct{} {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -611,23 +608,23 @@ func (p *Producer) noTransactions() error {
 	if p.closed.Load() {
 		return errClosed
 	}
-	return errorf(ErrNotImplemented, "transactions are not served yet")
+	return errorf(ErrNotImplemented, "transactions are not supported yet")
 }
 
-// InitTransactions returns ErrNotImplemented: transactions are not served yet.
+// InitTransactions returns ErrNotImplemented: transactions are not supported yet.
 func (p *Producer) InitTransactions(ctx context.Context) error { return p.noTransactions() }
 
-// BeginTransaction returns ErrNotImplemented: transactions are not served yet.
+// BeginTransaction returns ErrNotImplemented: transactions are not supported yet.
 func (p *Producer) BeginTransaction() error { return p.noTransactions() }
 
-// SendOffsetsToTransaction returns ErrNotImplemented: transactions are not served yet.
+// SendOffsetsToTransaction returns ErrNotImplemented: transactions are not supported yet.
 func (p *Producer) SendOffsetsToTransaction(ctx context.Context, offsets []TopicPartition,
 	meta *ConsumerGroupMetadata) error {
 	return p.noTransactions()
 }
 
-// CommitTransaction returns ErrNotImplemented: transactions are not served yet.
+// CommitTransaction returns ErrNotImplemented: transactions are not supported yet.
 func (p *Producer) CommitTransaction(ctx context.Context) error { return p.noTransactions() }
 
-// AbortTransaction returns ErrNotImplemented: transactions are not served yet.
+// AbortTransaction returns ErrNotImplemented: transactions are not supported yet.
 func (p *Producer) AbortTransaction(ctx context.Context) error { return p.noTransactions() }

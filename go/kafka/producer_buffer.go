@@ -10,34 +10,34 @@ import (
 )
 
 const (
-	// blockBytes is how much memory the buffer takes at a time. Reports of delivered messages point into it, so it is not written
-	// twice; when the last report is gone the collector has it. Where reports carry neither keys nor values it is used again.
+	// blockBytes is the buffer's allocation unit. Delivery reports point into blocks, so a block is
+	// reused only if reports include neither keys nor values.
 	blockBytes = 64 * 1024
-	// blocksKept is how many wait to be used again.
+	// maxFreeBlocks limits the blocks kept for reuse.
 	blocksKept = 8
 )
 
-// batch is what crosses at once.
+// outgoingBatch is the input of one cgo call.
 type batch struct {
 	arena []byte
 	sends []cabi.Send
 	group *group
 }
 
-// buffer holds messages that were produced and not handed over yet, encoded as they will cross.
+// sendBuffer holds produced messages, encoded for the C library, until they are sent to it.
 type buffer struct {
-	full  []batch // earlier than the open one
-	open  batch   // its arena grows within its capacity alone
+	full  []batch // older than the open batch
+	open  batch   // its arena is never reallocated
 	spare []cabi.Send
-	// Blocks that have crossed and that nothing points into.
+	// blocks were sent and are no longer referenced.
 	blocks [][]byte
 	topic  *string // our copy of the open batch's last topic
 	at     uint64
-	added  uint64 // messages ever
-	taken  uint64 // of them, those that take returned
+	added  uint64 // total messages added
+	taken  uint64 // total messages returned by take
 }
 
-// add encodes a message and tells whether the buffer was empty.
+// add encodes a message and reports whether the buffer was empty.
 func (b *buffer) add(msg *Message, size int, delivery chan Event, fields reportFields, groups *groups) (first bool) {
 	first = len(b.open.sends) == 0 && len(b.full) == 0
 	topic := *msg.TopicPartition.Topic
@@ -57,7 +57,7 @@ func (b *buffer) add(msg *Message, size int, delivery chan Event, fields reportF
 	}
 	group, arena := b.open.group, b.open.arena
 	if b.topic == nil || topic != *b.topic {
-		own := topic // else each call would allocate it
+		own := topic // copied here so that topic does not escape on every call
 		b.topic = &own
 		b.at = math.MaxUint64
 	}
@@ -125,7 +125,7 @@ func (b *buffer) block(need int) []byte {
 	return make([]byte, 0, max(blockBytes, need))
 }
 
-// take returns the oldest batch; the rest of an open one's block goes on as the next one's.
+// take removes the oldest batch. The unused part of the open block starts the next batch.
 func (b *buffer) take(fields reportFields) (batch, bool) {
 	if len(b.full) > 0 {
 		t := b.full[0]
@@ -154,7 +154,7 @@ func (b *buffer) took(t batch, fields reportFields) batch {
 	return t
 }
 
-// giveBack lets the table of a batch that has crossed be used again, and its block when it is whole and no report points into it.
+// recycle reuses a sent batch's table, and its block if that is whole and no report points into it.
 func (b *buffer) giveBack(t batch, fields reportFields) {
 	if t.group == nil {
 		return
@@ -162,7 +162,7 @@ func (b *buffer) giveBack(t batch, fields reportFields) {
 	if cap(t.sends) > cap(b.spare) && cap(t.sends) <= 16*1024 {
 		b.spare = t.sends[:0]
 	}
-	// A block that was taken half full goes on as the open one: its capacity tells.
+	// A reduced capacity means that the block is shared with another batch.
 	if !fields.key && !fields.value && cap(t.arena) == blockBytes && len(b.blocks) < blocksKept {
 		b.blocks = append(b.blocks, t.arena[:0])
 	}

@@ -5,25 +5,27 @@ package kafka
 import "github.com/wellhead-io/wellhead/go/internal/cabi"
 
 const (
-	// eventsKeptUnread is how many reports wait while nobody has called Events(); older ones go.
+	// maxUnreadEvents limits the reports kept before Events() is first called. Older ones are
+	// dropped.
 	eventsKeptUnread = 10_000
-	// eventsInChannel is the most that the channel of Events() itself holds; more wait in a queue up to go.events.channel.size.
+	// eventChannelCap limits the channel itself. Further events are queued, up to
+	// go.events.channel.size.
 	eventsInChannel = 1_000
-	// reportsTogether are allocated at once; one that is kept keeps them.
+	// reportSlabSize reports share one allocation, so retaining one retains them all.
 	reportsTogether = 64
 )
 
-// outcome is what became of a batch's messages. Their reports are made of it when the channel has room for them, so that what waits there
-// takes 32 bytes a message instead of 200, none of which the collector looks at.
+// deliveryResult is the result of one record batch. Its reports are built only when the channel has
+// space, so a waiting report takes 32 pointer-free bytes instead of 200.
 type outcome struct {
 	tokens        []uint64 // 0: not for Events()
 	timestamps    []int64
-	base          int64 // offset of the first; -1 where not known
-	partition     int32 // -1 where it never got one
+	base          int64 // first offset, or -1 if unknown
+	partition     int32 // -1 if none was assigned
 	timestampType TimestampType
 	epoch         *int32
 	failure       error
-	next          int // of the tokens
+	next          int // index into tokens
 }
 
 func outcomeOf(b *cabi.Batch, r *cabi.Report) *outcome {
@@ -41,7 +43,7 @@ func outcomeOf(b *cabi.Batch, r *cabi.Report) *outcome {
 	return o
 }
 
-// fill makes an empty message the report of the i-th token's.
+// fill populates m with the report for token i.
 func (o *outcome) fill(m *Message, i int, g *group, r *row, e *extra, fields reportFields) {
 	g.fill(m, r, e, fields)
 	to := &m.TopicPartition
@@ -55,7 +57,7 @@ func (o *outcome) fill(m *Message, i int, g *group, r *row, e *extra, fields rep
 	m.LeaderEpoch, m.Timestamp, m.TimestampType = o.epoch, timeOf(o.timestamps[i]), o.timestampType
 }
 
-// queued is what waits for the channel of Events(): an event, or a batch's reports of which some are left.
+// queuedEvent is one event, or the remaining reports of a batch, waiting for the Events() channel.
 type queued struct {
 	event   Event
 	outcome *outcome
@@ -80,7 +82,7 @@ func (q *queued) take(to []Event, max int, p *Producer) []Event {
 	return to
 }
 
-// drop lets the next events go, at most max, and tells how many.
+// drop discards up to max events and returns their number.
 func (q *queued) drop(max int, p *Producer) int {
 	n := min(q.left, max)
 	q.left -= n
@@ -90,7 +92,8 @@ func (q *queued) drop(max int, p *Producer) int {
 	return n
 }
 
-// eachRow gives the next n rows of an outcome to f, with the number of each among them and among the tokens, and then lets them go.
+// eachRow calls f for the next n messages and releases them. k counts the calls, and i indexes
+// tokens.
 func (p *Producer) eachRow(o *outcome, n int, f func(k, i int, g *group, r *row, e *extra)) {
 	var before found
 	for k := 0; k < n && o.next < len(o.tokens); o.next++ {
@@ -107,7 +110,8 @@ func (p *Producer) eachRow(o *outcome, n int, f func(k, i int, g *group, r *row,
 	}
 }
 
-// Events is the channel of delivery reports (*Message) and errors (Error). Read it, or Flush does not end: what is unread counts.
+// Events returns the channel of delivery reports (*Message) and errors (Error). Once you have
+// called it, keep reading: Flush waits for unread events.
 func (p *Producer) Events() chan Event {
 	if events := p.asked.Load(); events != nil {
 		return *events
@@ -160,15 +164,15 @@ func (p *Producer) runEvents(events chan Event) {
 	}
 }
 
-// toChannel waits for room in the channel, and tells how many it took before the producer was closed. They count in moving until they are
-// in the channel, so that Len never misses one; for a moment some count twice.
+// toChannel sends events until the producer closes, and returns the number sent. They count in
+// moving until they are in the channel, so Len may briefly count one twice but never misses one.
 func (p *Producer) toChannel(events chan Event, some []Event) int {
 	moved := int64(0)
 	for i, ev := range some {
 		select {
 		case events <- ev:
 		default:
-			// The channel is full: those who wait for room or for the end hear of what went before.
+			// The channel is full. Publish the progress so far before blocking.
 			p.moving.Add(-moved)
 			moved = 0
 			p.changedNow()
@@ -184,7 +188,7 @@ func (p *Producer) toChannel(events chan Event, some []Event) int {
 	return len(some)
 }
 
-// putBack queues again what a closed producer did not get rid of: Close moves what still fits.
+// putBack requeues unsent events at shutdown, so that Close can deliver those that fit.
 func (p *Producer) putBack(events []Event, queue []queued) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -217,7 +221,7 @@ func (p *Producer) changedNow() {
 	p.mu.Unlock()
 }
 
-// waitForEventRoom waits while as many events are unread as go.events.channel.size allows.
+// waitForEventSpace blocks while the unread events are at go.events.channel.size.
 func (p *Producer) waitForEventRoom() {
 	for {
 		changed := p.watch()
@@ -235,7 +239,7 @@ func (p *Producer) waitForEventRoom() {
 	}
 }
 
-// unreadLocked is how many events are on their way to the channel.
+// unreadLocked returns the number of events that have not reached the channel.
 func (p *Producer) unreadLocked() int {
 	return p.unread + int(p.moving.Load())
 }
@@ -259,7 +263,7 @@ func (p *Producer) queueLocked(q queued) {
 	}
 }
 
-// dropLocked lets the oldest events in the queue go.
+// dropLocked discards the n oldest queued events.
 func (p *Producer) dropLocked(n int) {
 	p.unread -= n
 	for n > 0 {

@@ -10,10 +10,10 @@ import (
 	"github.com/wellhead-io/wellhead/go/internal/cabi"
 )
 
-// fullRetry is how long a hand-over waits when the library's queue is full and no report tells of room.
+// queueFullBackoff is the retry delay when the library's queue is full and no report frees space.
 const fullRetry = 5 * time.Millisecond
 
-// runSender hands messages over as soon as there are some. While it crosses, more gather: that is the batch.
+// runSender passes messages to the library. Those produced during one cgo call form the next batch.
 func (p *Producer) runSender() {
 	defer p.routines.Done()
 	for {
@@ -26,22 +26,23 @@ func (p *Producer) runSender() {
 	}
 }
 
-// sendBuffered hands over what is buffered, up to the message of that number: whoever flushes or purges must not become the sender of
-// those who go on producing meanwhile.
+// sendBuffered sends messages up to the sequence number upTo. The bound keeps Flush and Purge from
+// sending indefinitely for concurrent producers.
 func (p *Producer) sendBuffered(upTo uint64) {
 	var results []int16
 	for !p.closed.Load() && p.sendOne(upTo, &results) {
 	}
 }
 
-// buffered is the number of the last message that was buffered.
+// buffered returns the sequence number of the last buffered message.
 func (p *Producer) buffered() uint64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.buffer.added
 }
 
-// sendOne hands over one batch. The turn is given up after each, so that nobody waits for it longer than a batch takes.
+// sendOne sends one batch. It releases sendMu after each, so other callers wait for one batch at
+// most.
 func (p *Producer) sendOne(upTo uint64, results *[]int16) bool {
 	p.sendMu.Lock()
 	defer p.sendMu.Unlock()
@@ -65,10 +66,10 @@ func (p *Producer) sendOne(upTo uint64, results *[]int16) bool {
 	return true
 }
 
-// sendBatch crosses, and again for what found the library's queue full. What is refused for good is reported.
+// sendBatch retries messages that found the library's queue full, and reports other rejections.
 func (p *Producer) sendBatch(b batch, results []int16) {
 	sends := b.sends
-	var changed <-chan struct{} // watched once the queue was full, and then looked again before it is waited for
+	var changed <-chan struct{} // on a full queue: watch, retry once, then wait
 	for len(sends) > 0 {
 		results = results[:len(sends)]
 		if e := cabi.ProducerSendBatch(p.handle, b.arena, sends, results); e != nil {
@@ -100,7 +101,8 @@ func (p *Producer) sendBatch(b batch, results []int16) {
 	}
 }
 
-// refuse reports the messages that were not queued: all of them with err, or those whose result is not 0.
+// reportRejected fails all sends with err if results is nil, and otherwise those with a nonzero
+// result.
 func (p *Producer) refuse(sends []cabi.Send, results []int16, err Error) {
 	var before found
 	for i := range sends {
@@ -125,7 +127,7 @@ func (p *Producer) refuse(sends []cabi.Send, results []int16, err Error) {
 	}
 }
 
-// runReports brings reports as they come.
+// runReports dispatches delivery reports as they arrive.
 func (p *Producer) runReports() {
 	defer p.routines.Done()
 	for {
@@ -150,8 +152,8 @@ func (p *Producer) runReports() {
 	}
 }
 
-// trouble puts what belongs to no message (a broker that cannot be reached) on Events() and Logs(). It waits for nobody: an unread
-// channel must not keep reports from those who read theirs.
+// reportClientError emits an error such as an unreachable broker on Events() and Logs(). It never
+// blocks, so an unread Events() channel cannot delay reports for other channels.
 func (p *Producer) trouble(b *cabi.Batch, e *cabi.Event) {
 	err := errorFromRow(e.Code, e.Flags, b.Text(e.MessageOffset, e.MessageLen))
 	logTo(p.logs, p.name, "ERROR", err.String(), 3)
@@ -162,7 +164,7 @@ func (p *Producer) trouble(b *cabi.Batch, e *cabi.Event) {
 	}
 }
 
-// send gives a report to the application's channel, when that takes it.
+// send blocks until the channel accepts the report or the producer closes.
 func (p *Producer) send(delivery chan Event, m *Message) {
 	defer p.dropped()
 	select {
@@ -171,7 +173,7 @@ func (p *Producer) send(delivery chan Event, m *Message) {
 	}
 }
 
-// sendNow is send without waiting; false when the channel does not take it now.
+// trySend is a non-blocking send. It returns false if the channel is full.
 func (p *Producer) sendNow(delivery chan Event, m *Message) (done bool) {
 	done = true // also when the channel is closed
 	defer p.dropped()
@@ -183,21 +185,20 @@ func (p *Producer) sendNow(delivery chan Event, m *Message) (done bool) {
 	return done
 }
 
-// dropped is for a channel that the application has closed, which takes none: the report goes, and
-// with it not the whole program.
+// recoverClosedChannel drops a report, instead of panicking, if the application closed its channel.
 func (p *Producer) dropped() {
 	if recover() != nil {
 		logTo(p.logs, p.name, "DELIVERY", "a delivery channel is closed: its report is dropped", 4)
 	}
 }
 
-// dispatch gives the reports of one batch to those who wait for them: to a channel of the message's own now, to Events() when there is room.
+// dispatch delivers one batch's reports to their own channels at once, or queues them for Events().
 func (p *Producer) dispatch(b *cabi.Batch, r *cabi.Report) {
 	o := outcomeOf(b, r)
 	if o.failure != nil {
 		logTo(p.logs, p.name, "DELIVERY", o.failure.Error(), 4)
 	}
-	quiet, quietBytes := 0, 0 // those that no channel of their own is told of
+	quiet, quietBytes := 0, 0 // messages without a delivery channel
 	var before found
 	for i, token := range o.tokens {
 		group := p.groups.of(token, &before)
@@ -210,7 +211,7 @@ func (p *Producer) dispatch(b *cabi.Batch, r *cabi.Report) {
 		if to := e.delivery; to != nil {
 			m := &Message{}
 			o.fill(m, i, group, row, e, p.fields)
-			o.tokens[i] = 0 // The row is another's from here on.
+			o.tokens[i] = 0 // The row may be reused after this call.
 			p.groups.reported(group, row, e)
 			p.deliver(to, size, m)
 			continue
@@ -237,15 +238,14 @@ func (p *Producer) dispatch(b *cabi.Batch, r *cabi.Report) {
 	p.mu.Unlock()
 }
 
-// late is a report whose channel did not take it at once.
+// backloggedReport is a report whose delivery channel was full.
 type late struct {
 	message *Message
 	size    int
 }
 
-// waits gives a report to a goroutine of its channel's own when the channel does not take it at
-// once: who gave up waiting for one must not keep all others from theirs. The reports of a channel
-// stay in order.
+// sendOrBacklog sends a report, or queues it for a per-channel goroutine and returns true. An
+// abandoned channel thus cannot block the others, and each channel's reports stay in order.
 func (p *Producer) waits(to chan Event, size int, m *Message) bool {
 	if !p.isLate(to) && p.sendNow(to, m) {
 		return false
@@ -278,7 +278,7 @@ func (p *Producer) isLate(to chan Event) bool {
 	return runs
 }
 
-// runLate gives a channel what waits for it, and ends with that.
+// drainBacklog delivers a channel's backlog and exits when it is empty.
 func (p *Producer) runLate(to chan Event) {
 	defer p.routines.Done()
 	for {
@@ -301,15 +301,15 @@ func (p *Producer) runLate(to chan Event) {
 	}
 }
 
-// toldLocked lets the room of a message go whose report is out.
+// releaseLocked frees the queue space of a reported message.
 func (p *Producer) toldLocked(size int) {
 	p.count--
 	p.bytes -= size
 	p.changedLocked()
 }
 
-// deliver gives one report to its channel (or to Events()) and then lets the message's room go, so that nobody who saw Flush
-// return 0 gets a report later.
+// deliver sends a report before it frees the message's queue space, so that no report arrives after
+// Flush has returned 0.
 func (p *Producer) deliver(to chan Event, size int, m *Message) {
 	switch {
 	case to != nil:

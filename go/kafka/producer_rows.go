@@ -8,43 +8,44 @@ import (
 	"sync/atomic"
 )
 
-// row is a message whose report is still to come: what most messages need, without a pointer, so that the collector passes over it. The
-// rest is in extra.
+// pendingMessage is a message that awaits its delivery report. It has no pointers, so the garbage
+// collector need not scan it.
 type row struct {
-	at               uint32 // where its key lies in the group's arena; its value follows
-	keyLen, valueLen int32  // -1: nil; a keyLen of rowReported: the report has come
+	at               uint32 // offset of the key in the arena; the value follows
+	keyLen, valueLen int32  // -1 is nil; keyLen is rowReported after the report
 	partition        int32
 }
 
 const rowReported = -2
 
-// extra is what only some messages have.
+// messageExtra holds the fields that only some messages use.
 type extra struct {
-	topic       *string // where it is another than the group's
+	topic       *string // overrides the batch's topic
 	headers     []Header
 	headerBytes int
 	opaque      interface{}
 	delivery    chan Event
 }
 
-// group is what crosses at once, as its reports need it. Under the producer's lock it is filled; once it is taken, a row belongs to whoever
-// has the report of its token, so that reports are made without that lock.
+// pendingBatch holds the data for the reports of one outgoingBatch. It is filled under the
+// producer's lock. Once it is sent, each row belongs to the goroutine that has its report, so
+// building reports needs no lock.
 type group struct {
 	id     uint32
 	topic  *string
-	arena  []byte // nil where reports carry neither keys nor values
+	arena  []byte // nil if reports include neither keys nor values
 	rows   []row
 	extras []extra      // empty, or one for each row up to the last that needs one
 	left   atomic.Int32 // rows without a report
 }
 
-// add gives a message its token: the group's number and the row's.
+// add appends a message and returns its token: the batch ID and the row index.
 func (g *group) add(r row) uint64 {
 	g.rows = append(g.rows, r)
 	return uint64(g.id)<<32 | uint64(len(g.rows)-1)
 }
 
-// addExtra is of the row that was added last.
+// addExtra attaches e to the last added row.
 func (g *group) addExtra(e extra) {
 	for len(g.extras) < len(g.rows)-1 {
 		g.extras = append(g.extras, extra{})
@@ -54,7 +55,7 @@ func (g *group) addExtra(e extra) {
 
 var noExtra extra
 
-// at is a token's row and what else there is of it; nil for a token that was never given or whose report has come.
+// at returns a token's row, or nil if the token is unknown or already reported.
 func (g *group) at(token uint64) (*row, *extra) {
 	i := token & math.MaxUint32
 	if g == nil || i >= uint64(len(g.rows)) || g.rows[i].keyLen == rowReported {
@@ -71,7 +72,7 @@ func (r *row) size(e *extra) int {
 	return int(max(r.keyLen, 0)) + int(max(r.valueLen, 0)) + e.headerBytes
 }
 
-// fill makes an empty message that of a report, but for what the broker said.
+// fill populates a report, except for the fields that come from the broker.
 func (g *group) fill(m *Message, r *row, e *extra, fields reportFields) {
 	m.TopicPartition.Topic, m.TopicPartition.Partition = g.topic, r.partition
 	if e != &noExtra {
@@ -90,12 +91,12 @@ func (g *group) fill(m *Message, r *row, e *extra, fields reportFields) {
 }
 
 const (
-	// groupsKept is how many groups wait to be used again, and groupRowsKept how large one may be for it.
+	// These limit the number and size of batches kept for reuse.
 	groupsKept    = 32
 	groupRowsKept = 16 * 1024
 )
 
-// groups finds them by their numbers.
+// pendingBatches indexes batches by ID.
 type groups struct {
 	mu    sync.Mutex
 	byID  map[uint32]*group
@@ -113,7 +114,7 @@ func (g *groups) open() *group {
 	} else {
 		out = &group{}
 	}
-	// No group has the number 0, so that the token 0 is nobody's.
+	// Skip ID 0, so that token 0 is never valid.
 	for g.last++; g.last == 0 || g.byID[g.last] != nil; g.last++ {
 	}
 	out.id = g.last
@@ -124,14 +125,14 @@ func (g *groups) open() *group {
 	return out
 }
 
-// found is the group of the token before, which is likely that of the next one, too. It remembers the number itself: once another goroutine
-// has reported the group's last row, the group is somebody else's.
+// batchLookup caches the previous token's batch. It keeps its own copy of the ID, because the batch
+// may be reused once another goroutine reports its last row.
 type found struct {
 	id    uint32
 	group *group
 }
 
-// of is a token's group; nil where there is none.
+// lookup returns a token's batch, or nil.
 func (g *groups) of(token uint64, before *found) *group {
 	id := uint32(token >> 32)
 	if before.group == nil || before.id != id {
@@ -142,7 +143,7 @@ func (g *groups) of(token uint64, before *found) *group {
 	return before.group
 }
 
-// reported lets a row go; with the last one the group, which is then another's.
+// release marks a row as reported, and recycles the batch after its last row.
 func (g *groups) reported(of *group, r *row, e *extra) {
 	r.keyLen = rowReported
 	if e != &noExtra {

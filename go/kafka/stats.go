@@ -9,7 +9,7 @@ import (
 	"github.com/wellhead-io/wellhead/go/internal/cabi"
 )
 
-// statistics makes a *Stats event every statistics.interval.ms; never when that is 0. The numbers are the library's.
+// statistics emits the library's statistics every statistics.interval.ms, unless that is 0.
 type statistics struct {
 	handle uint64
 	every  time.Duration
@@ -22,7 +22,7 @@ func (s *statistics) start(conf *settings, handle uint64) {
 	s.next = time.Now().Add(s.every)
 }
 
-// due is the event, when it is time for one.
+// due returns an event if the interval has elapsed.
 func (s *statistics) due() *Stats {
 	if s.every <= 0 {
 		return nil
@@ -38,21 +38,21 @@ func (s *statistics) due() *Stats {
 func (s *statistics) report() *Stats {
 	text, e := cabi.Stats(s.handle)
 	if e != nil {
-		return nil // It is being closed.
+		return nil // The client is closing.
 	}
 	return &Stats{statsJSON: text}
 }
 
-// nameOf is what the client is called in its statistics, client.id#kind-number, so that both can be brought together.
+// nameOf returns the client's name in its statistics, client.id#kind-number.
 func nameOf(handle uint64) string {
 	var s struct{ Name string }
 	if text, e := cabi.Stats(handle); e == nil {
-		json.Unmarshal([]byte(text), &s) // the library's own text
+		json.Unmarshal([]byte(text), &s) // the library's JSON is always valid
 	}
 	return s.Name
 }
 
-// runStats serves a producer's, on Events(). An unread channel misses them.
+// runStats emits a producer's statistics on Events(), and skips them while the queue is full.
 func (p *Producer) runStats() {
 	defer p.routines.Done()
 	ticker := time.NewTicker(p.stats.every)

@@ -2,9 +2,10 @@
 
 package kafka
 
-// What package streams has of this one: errors that keep what led to them, and a configuration as the library reads it.
+// Error wrapping and config conversion, exported for package streams.
 
-// Because is the error with the one that led to it, which errors.Is and errors.As find behind it. The text stays.
+// Because returns a copy of e that wraps cause, for errors.Is and errors.As. The message is
+// unchanged.
 func (e Error) Because(cause error) Error {
 	if cause != nil {
 		e.cause = &cause
@@ -12,7 +13,7 @@ func (e Error) Because(cause error) Error {
 	return e
 }
 
-// Unwrap is what led to the error, as the one that a function of a stream program returned; nil where nothing of Go did.
+// Unwrap returns the underlying error, such as one returned by a streams function, or nil.
 func (e Error) Unwrap() error {
 	if e.cause == nil {
 		return nil
@@ -20,7 +21,7 @@ func (e Error) Unwrap() error {
 	return *e.cause
 }
 
-// Properties are the map's properties as text, without those of this package (go. ...): what the library reads.
+// Properties returns all properties except go.* as strings, as the native library receives them.
 func (m ConfigMap) Properties() (map[string]string, error) {
 	s, err := readConfig(&m)
 	if err != nil {

@@ -110,7 +110,7 @@ func TestNoTopicIsNoSubscription(t *testing.T) {
 	}
 }
 
-// A negative time-out lasts until all is delivered, and does not wait for ever for an unread report.
+// A negative timeout lasts until all is delivered, and does not wait forever for an unread report.
 func TestFlushWithoutAnEnd(t *testing.T) {
 	b := testBroker(t)
 	p := testProducer(t, b, ConfigMap{"linger.ms": 1000})
@@ -139,7 +139,7 @@ func TestAdminEndsByItsContext(t *testing.T) {
 	if results, err := a.CreateTopics(ctx, []TopicSpecification{{Topic: "t"}}, nil); results != nil || !errors.Is(err, context.DeadlineExceeded) {
 		t.Error(results, err)
 	}
-	// Its own time-out is its own error.
+	// Its own timeout is its own error.
 	if _, err := a.DeleteTopics(context.Background(), []string{"t"}, SetAdminRequestTimeout(50*time.Millisecond)); !errors.Is(err, ErrTimedOut) {
 		t.Error(err)
 	}

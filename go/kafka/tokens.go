@@ -9,17 +9,17 @@ import (
 )
 
 const (
-	// tokenRetry is when a token is asked for again after SetOAuthBearerTokenFailure.
+	// tokenRetry is the delay before another refresh after SetOAuthBearerTokenFailure.
 	tokenRetry = 10 * time.Second
-	// tokenLook is how often a producer looks whether one is due.
+	// tokenCheckInterval is how often a producer checks whether a refresh is due.
 	tokenLook = 100 * time.Millisecond
 )
 
-// tokens makes an OAuthBearerTokenRefresh when a client that logs in by OAUTHBEARER needs a token: at once, and after four fifths of
-// each one's life.
+// tokenRefresher schedules OAuthBearerTokenRefresh events: at startup, and after 80% of each
+// token's lifetime.
 type tokens struct {
 	config string
-	next   atomic.Int64 // nanoseconds since 1970; 0: none is needed
+	next   atomic.Int64 // Unix nanoseconds; 0 if no refresh is scheduled
 }
 
 func (t *tokens) start(s *settings) error {
@@ -36,13 +36,13 @@ func (t *tokens) start(s *settings) error {
 	return nil
 }
 
-// before tells whether one is due by then, and when.
+// before returns the time of the next refresh, and whether it is due by then.
 func (t *tokens) before(then time.Time) (time.Time, bool) {
 	next := t.next.Load()
 	return time.Unix(0, next), next != 0 && next <= then.UnixNano()
 }
 
-// due is the event, when it is time for one. The next comes when the program has answered this one.
+// due returns an event if a refresh is due. The application's response schedules the next one.
 func (t *tokens) due() (OAuthBearerTokenRefresh, bool) {
 	next := t.next.Load()
 	asks := next != 0 && next <= time.Now().UnixNano() && t.next.CompareAndSwap(next, 0)
@@ -55,7 +55,7 @@ func (t *tokens) given(expires time.Time) {
 
 func (t *tokens) failed() { t.next.Store(time.Now().Add(tokenRetry).UnixNano()) }
 
-// runTokens serves a producer's, on Events(). It waits until the program has asked for that channel.
+// runTokens emits a producer's refresh events, once the application has called Events().
 func (p *Producer) runTokens() {
 	defer p.routines.Done()
 	ticker := time.NewTicker(tokenLook)

@@ -1,5 +1,5 @@
 package kafka
 
-// Version is that of Wellhead that this package is a part of. LibraryVersion tells the same of the
-// library that a program links with.
+// Version is the Wellhead version of this package. LibraryVersion reports that of the linked
+// library.
 const Version = "0.3.0-dev"

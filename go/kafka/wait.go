@@ -13,11 +13,11 @@ import (
 	"github.com/wellhead-io/wellhead/go/internal/cabi"
 )
 
-// waiter waits for a client's event descriptor with Go's poller, so that a waiting goroutine costs no thread. It has a duplicate
-// of the descriptor; closing it wakes whoever waits. One goroutine waits at a time.
+// waiter waits for a client's event descriptor in Go's network poller, without blocking a thread.
+// It owns a duplicate of the descriptor, and closing that wakes the single waiting goroutine.
 //
-// The poller reports edges, and the library raises the descriptor anew with everything that arrives. So a call must look first
-// and wait only when there was nothing: waitFor does.
+// The poller is edge-triggered and the library signals on every arrival, so callers must check for
+// events before they wait. waitFor does this.
 type waiter struct {
 	file *os.File
 	conn syscall.RawConn
@@ -35,13 +35,13 @@ func newWaiter(handle uint64) (*waiter, error) {
 	}
 	syscall.ForkLock.RUnlock()
 	if err != nil {
-		return nil, errorf(ErrCritSysResource, "no descriptor is left: %v", err)
+		return nil, errorf(ErrCritSysResource, "cannot duplicate the event descriptor: %v", err)
 	}
 	file := os.NewFile(uintptr(dup), "wellhead-events")
 	conn, err := file.SyscallConn()
 	if err != nil {
 		file.Close()
-		return nil, errorf(ErrCritSysResource, "the event descriptor cannot be waited for: %v", err)
+		return nil, errorf(ErrCritSysResource, "cannot poll the event descriptor: %v", err)
 	}
 	return &waiter{file: file, conn: conn}, nil
 }
@@ -62,7 +62,7 @@ func (w *waiter) waitFor(ctx context.Context, deadline time.Time, try func() boo
 		if !errors.Is(err, os.ErrDeadlineExceeded) {
 			return err
 		}
-		// The deadline may also be what an ended context set, this one or that of the wait before.
+		// A cancelled context, of this wait or the previous one, also sets the read deadline.
 		if err := ctx.Err(); err != nil {
 			return err
 		}
@@ -99,7 +99,7 @@ func deadlineOf(timeoutMs int) time.Time {
 	return time.Now().Add(time.Duration(timeoutMs) * time.Millisecond)
 }
 
-// millisOf is what remains of a context's time, at most limit.
+// millisOf returns the context's remaining time in milliseconds, at most limit.
 func millisOf(ctx context.Context, limit time.Duration) int {
 	if deadline, ok := ctx.Deadline(); ok {
 		limit = min(limit, time.Until(deadline))
@@ -107,8 +107,8 @@ func millisOf(ctx context.Context, limit time.Duration) int {
 	return int(max(limit, 0) / time.Millisecond)
 }
 
-// orContext is the error of a call that began with this much time. Where that was the context's, running out of it is the context's error,
-// whichever of the two noticed first: the library also ends a call when another try would not fit in.
+// orContext converts a timeout to the context's error if the context set the limit. The library may
+// time out slightly early, when another retry would not fit.
 func orContext(ctx context.Context, limit time.Duration, began time.Time, err error) error {
 	deadline, has := ctx.Deadline()
 	if e, ok := err.(Error); has && ok && e.code == ErrTimedOut && deadline.Before(began.Add(limit)) {
@@ -144,18 +144,18 @@ func blocking[T any](ctx context.Context, call func() (T, error)) (T, error) {
 	}
 }
 
-// turn lets one goroutine at a time do something. Who finds it taken waits for freed and tries again.
+// tryLock is a mutex that can be awaited in a select: wait on freed, then try again.
 type turn struct {
 	taken   atomic.Bool
 	waiting atomic.Int32
-	freed   chan struct{} // room for one
+	freed   chan struct{} // capacity 1
 }
 
 func newTurn() turn { return turn{freed: make(chan struct{}, 1)} }
 
 func (t *turn) try() bool { return t.taken.CompareAndSwap(false, true) }
 
-// release wakes one of those who wait. One who registers after it was looked finds it free.
+// release wakes one waiter. A waiter that registers after the check finds the lock free.
 func (t *turn) release() {
 	t.taken.Store(false)
 	if t.waiting.Load() > 0 {

@@ -8,29 +8,29 @@ import (
 	"github.com/wellhead-io/wellhead/go/schemaregistry/cache"
 )
 
-// answers remembers what a registry said. Who asks the same while an answer is under way waits for
-// it, so that a program that starts with many goroutines asks once.
+// responseCache caches registry responses and coalesces concurrent requests for the same key
+// (single flight).
 type answers[K comparable, V any] struct {
 	mu    sync.Mutex
-	known cache.Cache // Of answer[V].
+	known cache.Cache // Holds cacheEntry[V].
 	life  time.Duration
 	under map[K]*question[V]
 }
 
 type answer[V any] struct {
 	value V
-	ends  time.Time // Zero is never.
+	ends  time.Time // Zero means never.
 }
 
 type question[V any] struct {
 	done  chan struct{}
 	value V
 	err   error
-	// Its asker's context ended, which says nothing to the others who wait for it.
+	// abandoned means that the fetching caller's context ended, so waiters must retry.
 	abandoned bool
 }
 
-// newAnswers remembers `capacity` of them, each for `life`; 0 is all, and for good.
+// newResponseCache creates a cache. A capacity or ttl of 0 means unlimited.
 func newAnswers[K comparable, V any](capacity int, life time.Duration) (*answers[K, V], error) {
 	a := &answers[K, V]{known: cache.NewMapCache(), life: life, under: map[K]*question[V]{}}
 	if capacity != 0 {
@@ -60,8 +60,8 @@ func (a *answers[K, V]) put(key K, value V) {
 	a.known.Put(key, kept)
 }
 
-// ask returns what is known, and else what `fetch` says, which is remembered unless it failed.
-// The context is the one that ends `fetch`; it ends the wait for another's answer, too.
+// getOrFetch returns the cached value, or calls fetch and caches a successful result. ctx must be
+// the context that fetch uses. It also limits the wait for another goroutine's request.
 func (a *answers[K, V]) ask(ctx context.Context, key K, fetch func() (V, error)) (V, error) {
 	for {
 		if value, ok := a.get(key); ok {
@@ -86,7 +86,7 @@ func (a *answers[K, V]) ask(ctx context.Context, key K, fetch func() (V, error))
 	}
 }
 
-// join gives the question that is under way, or a new one, which is the caller's own to settle.
+// join returns the in-flight request for key, or a new one that the caller must complete.
 func (a *answers[K, V]) join(key K) (q *question[V], own bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -106,7 +106,7 @@ func (a *answers[K, V]) join(key K) (q *question[V], own bool) {
 
 func (a *answers[K, V]) settle(key K, q *question[V]) {
 	a.mu.Lock()
-	if a.under[key] == q { // Else it was dropped while it was asked for.
+	if a.under[key] == q { // Otherwise the key was invalidated during the request.
 		delete(a.under, key)
 		if q.err == nil {
 			a.put(key, q.value)
@@ -116,7 +116,7 @@ func (a *answers[K, V]) settle(key K, q *question[V]) {
 	close(q.done)
 }
 
-// drop forgets the answers that `match`, also those under way.
+// invalidate removes matching entries, and prevents all in-flight requests from being cached.
 func (a *answers[K, V]) drop(match func(K, V) bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

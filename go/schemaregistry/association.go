@@ -1,16 +1,16 @@
 package schemaregistry
 
-// LifecyclePolicy is what becomes of a subject when a resource that it belongs to goes.
+// LifecyclePolicy determines what happens to a subject when its resource is deleted.
 type LifecyclePolicy string
 
 const (
-	// STRONG: the subject belongs to one resource, and goes with it.
+	// STRONG subjects belong to one resource and are deleted with it.
 	STRONG LifecyclePolicy = "STRONG"
-	// WEAK: the subject stays, and other resources may use it.
+	// WEAK subjects outlive the resource and can be shared.
 	WEAK LifecyclePolicy = "WEAK"
 )
 
-// IsValid tells whether the policy is one that there is.
+// IsValid reports whether the policy is STRONG or WEAK.
 func (lifecycle LifecyclePolicy) IsValid() bool { return lifecycle == STRONG || lifecycle == WEAK }
 
 // Association binds a subject to a resource: to the keys or values of a topic.
@@ -26,7 +26,7 @@ type Association struct {
 	Frozen            bool            `json:"frozen,omitempty"`
 }
 
-// AssociationCreateOrUpdateRequest asks for associations of one resource.
+// AssociationCreateOrUpdateRequest creates or updates the associations of one resource.
 type AssociationCreateOrUpdateRequest struct {
 	ResourceName      string                          `json:"resourceName,omitempty"`
 	ResourceNamespace string                          `json:"resourceNamespace,omitempty"`
@@ -35,7 +35,7 @@ type AssociationCreateOrUpdateRequest struct {
 	Associations      []AssociationCreateOrUpdateInfo `json:"associations,omitempty"`
 }
 
-// AssociationCreateOrUpdateInfo asks for one association. A Schema is registered with it.
+// AssociationCreateOrUpdateInfo is one requested association. Schema, if set, is registered too.
 type AssociationCreateOrUpdateInfo struct {
 	Subject         string          `json:"subject,omitempty"`
 	AssociationType string          `json:"associationType,omitempty"`
@@ -45,7 +45,7 @@ type AssociationCreateOrUpdateInfo struct {
 	Normalize       bool            `json:"normalize,omitempty"`
 }
 
-// AssociationResponse tells the associations of one resource.
+// AssociationResponse lists the associations of one resource.
 type AssociationResponse struct {
 	ResourceName      string            `json:"resourceName,omitempty"`
 	ResourceNamespace string            `json:"resourceNamespace,omitempty"`
@@ -54,7 +54,7 @@ type AssociationResponse struct {
 	Associations      []AssociationInfo `json:"associations,omitempty"`
 }
 
-// AssociationInfo tells one association.
+// AssociationInfo describes one association.
 type AssociationInfo struct {
 	Subject         string          `json:"subject,omitempty"`
 	AssociationType string          `json:"associationType,omitempty"`

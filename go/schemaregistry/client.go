@@ -12,18 +12,18 @@ import (
 	"github.com/wellhead-io/wellhead/go/schemaregistry/internal"
 )
 
-// Client talks to a schema registry. It may be used by many goroutines, and remembers what does not
-// change: ids, versions, and for CacheLatestTTLSecs also which version is the latest.
+// Client is a schema registry client. It is safe for concurrent use. It caches IDs and versions,
+// and caches each subject's latest version for CacheLatestTTLSecs.
 type Client interface {
-	// Config returns what the client was made with.
+	// Config returns the client's configuration.
 	Config() *Config
 	GetAllContexts() ([]string, error)
-	// Register returns the id of a schema, which a subject gets as a new version if it has it not.
+	// Register returns a schema's ID, adding it to the subject as a new version if needed.
 	Register(subject string, schema SchemaInfo, normalize bool) (id int, err error)
 	RegisterFullResponse(
 		subject string, schema SchemaInfo, normalize bool,
 	) (result SchemaMetadata, err error)
-	// GetBySubjectAndID takes an empty subject too.
+	// GetBySubjectAndID returns the schema with an ID. subject may be empty.
 	GetBySubjectAndID(subject string, id int) (schema SchemaInfo, err error)
 	GetByGUID(guid string) (schema SchemaInfo, err error)
 	GetSubjectsAndVersionsByID(id int) (subjectAndVersion []SubjectAndVersion, err error)
@@ -46,12 +46,13 @@ type Client interface {
 		subject string, schema SchemaInfo, normalize bool, deleted bool,
 	) (version int, err error)
 	GetAllSubjects() ([]string, error)
-	// DeleteSubject returns the versions that it deleted. permanent wants them deleted before.
+	// DeleteSubject returns the deleted versions. A permanent deletion requires a soft deletion
+	// first.
 	DeleteSubject(subject string, permanent bool) ([]int, error)
 	DeleteSubjectVersion(subject string, version int, permanent bool) (deletes int, err error)
-	// TestSubjectCompatibility asks whether a schema may be the next version of a subject.
+	// TestSubjectCompatibility reports whether a schema can be the subject's next version.
 	TestSubjectCompatibility(subject string, schema SchemaInfo) (compatible bool, err error)
-	// TestCompatibility asks whether a schema may come after one version.
+	// TestCompatibility reports whether a schema is compatible with one version.
 	TestCompatibility(subject string, version int, schema SchemaInfo) (compatible bool, err error)
 	GetCompatibility(subject string) (compatibility Compatibility, err error)
 	UpdateCompatibility(subject string, update Compatibility) (compatibility Compatibility, err error)
@@ -82,14 +83,14 @@ type Client interface {
 	DeleteAssociations(
 		resourceID string, resourceType string, associationTypes []string, cascadeLifecycle bool,
 	) error
-	// ClearLatestCaches forgets which versions are the latest.
+	// ClearLatestCaches clears the cached latest versions.
 	ClearLatestCaches() error
 	ClearCaches() error
 	Close() error
 }
 
-// NewClient makes a client; nobody is asked yet. An address that begins with mock:// is a registry
-// of the client's own, in memory.
+// NewClient creates a client without sending a request. A mock:// URL gives the client a private
+// in-memory registry.
 func NewClient(conf *Config) (Client, error) {
 	if conf == nil {
 		return nil, errors.New("NewClient needs a configuration: NewConfig(\"http://...\")")
@@ -113,18 +114,17 @@ func NewClient(conf *Config) (Client, error) {
 	return c, errors.Join(errs[:]...)
 }
 
-// WithContext returns a client whose calls end when the context does: requests, the pauses between
-// their attempts and the wait for an OAuth token. errors.Is then finds the context's error; a
-// change that was asked for may have been made all the same.
+// WithContext returns a client whose requests, retry backoff and OAuth token fetches stop when ctx
+// is done. The returned error then wraps ctx.Err(), but a requested change may still take effect.
 //
 //	id, err := schemaregistry.WithContext(ctx, client).Register("orders-value", schema, false)
 //
-// It is cheap, and the same client in all else: both share connections and what they remember,
-// which is told also after the context's end, and Close of one is Close of both. A serializer that
-// is made with it has that context for good.
+// The call is cheap. Both clients share connections and caches, cached results remain available
+// after ctx is done, and closing one closes both. A serializer created with the result always uses
+// ctx.
 //
-// A program's own AuthenticationHeaderProvider is not interrupted. A mock:// client, which never
-// waits, and a Client that NewClient did not make are returned as they are.
+// A custom AuthenticationHeaderProvider is not interrupted. A mock:// client and a Client that does
+// not come from NewClient are returned unchanged.
 func WithContext(ctx context.Context, c Client) Client {
 	ours, ok := c.(*client)
 	if !ok {
@@ -136,7 +136,7 @@ func WithContext(ctx context.Context, c Client) Client {
 }
 
 type (
-	// schemaPlace is a schema by id, within a subject or without, or by guid.
+	// schemaIDKey identifies a schema by ID and optional subject, or by GUID.
 	schemaPlace struct {
 		subject, guid string
 		id            int
@@ -156,7 +156,7 @@ type (
 	}
 )
 
-// client asks a registry over HTTP. WithContext copies it, so what changes is behind pointers.
+// client is the HTTP client. WithContext copies it, so mutable state must be behind pointers.
 type client struct {
 	ctx        context.Context
 	config     *Config
@@ -175,7 +175,7 @@ func (c *client) do(method, path string, query url.Values, body, answer any) err
 	return c.service.Do(c.ctx, method, path, query, body, answer)
 }
 
-// read asks for something that a path has.
+// read sends a GET request and decodes the response.
 func read[V any](c *client, query url.Values, path ...any) (value V, err error) {
 	err = c.do("GET", internal.Path(path...), query, nil, &value)
 	return value, err
@@ -207,7 +207,7 @@ func (c *client) RegisterFullResponse(
 	}))
 }
 
-// orNone gives the id -1 with an error, as programs know it.
+// orInvalidID returns ID -1 with an error, as confluent-kafka-go does.
 func orNone(said SchemaMetadata, err error) (SchemaMetadata, error) {
 	if err != nil {
 		return SchemaMetadata{ID: -1}, err
@@ -215,7 +215,7 @@ func orNone(said SchemaMetadata, err error) (SchemaMetadata, error) {
 	return said, nil
 }
 
-// whole fills in what was asked for: registries answer with a part of it, older ones with the id.
+// withRequestFields completes a partial response. Older registries return only the ID.
 func whole(said SchemaMetadata, subject string, schema SchemaInfo) SchemaMetadata {
 	if said.Schema == "" {
 		said.SchemaInfo = schema
@@ -236,7 +236,7 @@ func (c *client) GetIDFullResponse(
 ) (SchemaMetadata, error) {
 	key := keyOf(subject, &schema)
 	if known, ok := c.ids.get(key); ok && known.Version == 0 {
-		// Registered at an older registry, which did not say the version.
+		// An older registry omitted the version from its registration response.
 		c.ids.known.Delete(key)
 	}
 	return orNone(c.ids.ask(c.ctx, key, func() (SchemaMetadata, error) {
@@ -244,7 +244,7 @@ func (c *client) GetIDFullResponse(
 	}))
 }
 
-// find asks where a subject has a schema.
+// find looks up a schema under a subject.
 func (c *client) find(
 	subject string, schema *SchemaInfo, normalize, deleted bool,
 ) (said SchemaMetadata, err error) {
@@ -293,7 +293,7 @@ func (c *client) GetSchemaMetadataIncludeDeleted(
 	fetch := func() (SchemaMetadata, error) {
 		return read[SchemaMetadata](c, flag("deleted", deleted), "subjects", subject, "versions", version)
 	}
-	if version < 0 { // The latest, which changes.
+	if version < 0 { // The latest version can change, so it is not cached here.
 		return fetch()
 	}
 	return c.versions.ask(c.ctx, versionPlace{subject, version, deleted}, fetch)
@@ -339,13 +339,13 @@ func (c *client) GetVersionIncludeDeleted(
 	return version, nil
 }
 
-// changed forgets what was the latest version of a subject.
+// invalidateLatest removes a subject's cached latest version.
 func (c *client) changed(subject string) {
 	c.latest.drop(func(key string, _ SchemaMetadata) bool { return key == subject })
 	c.latestWith.drop(func(key metadataKey, _ SchemaMetadata) bool { return key.subject == subject })
 }
 
-// deleted forgets a version of a subject; 0 is all of them.
+// invalidateVersion removes a cached version, or all of the subject's versions if it is 0.
 func (c *client) deleted(subject string, version int) {
 	c.changed(subject)
 	hit := func(of string, number int) bool {
@@ -442,7 +442,7 @@ func (c *client) CreateOrUpdateAssociation(
 	return said, err
 }
 
-// filter is which associations are wanted; what is empty does not count.
+// filter builds the query for associations, omitting empty arguments.
 func filter(resourceType string, types []string, lifecycle string, offset, limit int) url.Values {
 	query := url.Values{}
 	for name, value := range map[string]string{"resourceType": resourceType, "lifecycle": lifecycle} {

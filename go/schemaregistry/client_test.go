@@ -291,7 +291,7 @@ func TestAttempts(t *testing.T) {
 	equal(t, attempts.Load(), int64(3))
 
 	_, err = clientOf(t, NewConfig(nobody.URL)).GetAllSubjects()
-	if err == nil || !strings.Contains(err.Error(), "does not answer") {
+	if err == nil || !strings.Contains(err.Error(), "cannot reach the schema registry") {
 		t.Fatal(err)
 	}
 }
@@ -383,19 +383,19 @@ func TestWrongProperties(t *testing.T) {
 		return conf
 	}
 	for says, conf := range map[string]*Config{
-		"NewConfig":        nil,
-		"is missing":       NewConfig(""),
-		"begins with http": NewConfig("127.0.0.1:8081/x"),
-		"name:password":    with(func(c *Config) { c.BasicAuthUserInfo = "name" }),
+		"NewConfig":       nil,
+		"is missing":      NewConfig(""),
+		"start with http": NewConfig("127.0.0.1:8081/x"),
+		"name:password":   with(func(c *Config) { c.BasicAuthUserInfo = "name" }),
 		"only one of": with(func(c *Config) {
 			c.BasicAuthCredentialsSource, c.BearerAuthCredentialsSource = "URL", "CUSTOM"
 		}),
-		"the address has no":    with(func(c *Config) { c.BasicAuthCredentialsSource = "URL" }),
+		"the URL has no":        with(func(c *Config) { c.BasicAuthCredentialsSource = "URL" }),
 		"USER_INFO or SASL":     with(func(c *Config) { c.BasicAuthCredentialsSource = "FILE" }),
 		"bearer.auth.token":     with(func(c *Config) { c.BearerAuthCredentialsSource = "STATIC_TOKEN" }),
 		"bearer.auth.issuer":    with(func(c *Config) { c.BearerAuthCredentialsSource = "OAUTHBEARER" }),
 		"there is no Authentic": with(func(c *Config) { c.BearerAuthCredentialsSource = "CUSTOM" }),
-		"UAMI is not there":     NewConfigWithUAMIAuthentication(at, "", "", "api://x", "", ""),
+		"UAMI is not supported": NewConfigWithUAMIAuthentication(at, "", "", "api://x", "", ""),
 		"SslKeyLocation":        with(func(c *Config) { c.SslCertificateLocation = "x.pem" }),
 		"SslCaLocation":         with(func(c *Config) { c.SslCaLocation = "/nowhere" }),
 		"capacity must be":      with(func(c *Config) { c.CacheCapacity = -1 }),

@@ -6,21 +6,21 @@ import (
 	"slices"
 )
 
-// Compatibility is what a new version of a subject has to fit.
+// Compatibility is a subject's compatibility level.
 type Compatibility int
 
-// The levels. They are numbers without a type, as programs know them.
+// Compatibility levels. The constants are untyped, as in confluent-kafka-go.
 const (
 	_ = iota
-	// None: anything may come.
+	// None disables compatibility checks.
 	None
-	// Backward: it reads what the last version wrote.
+	// Backward requires that the new schema can read data written with the latest version.
 	Backward
-	// Forward: what it writes the last version reads.
+	// Forward requires that the latest version can read data written with the new schema.
 	Forward
-	// Full is both.
+	// Full requires both Backward and Forward.
 	Full
-	// BackwardTransitive asks about all versions, as the next two do.
+	// The transitive levels check all versions, not only the latest.
 	BackwardTransitive
 	ForwardTransitive
 	FullTransitive
@@ -31,7 +31,7 @@ var levels = []string{
 	"BACKWARD_TRANSITIVE", "FORWARD_TRANSITIVE", "FULL_TRANSITIVE",
 }
 
-// String is the level as a registry spells it.
+// String returns the level's name, such as "BACKWARD".
 func (c Compatibility) String() string {
 	if c < 0 || int(c) >= len(levels) {
 		return fmt.Sprintf("Compatibility(%d)", int(c))
@@ -39,25 +39,25 @@ func (c Compatibility) String() string {
 	return levels[c]
 }
 
-// ParseString reads a level as a registry spells it.
+// ParseString parses a level's name.
 func (c *Compatibility) ParseString(val string) error {
 	at := slices.Index(levels, val)
 	if at < 0 {
-		return fmt.Errorf("unknown compatibility level %q: it is one of %v", val, levels[1:])
+		return fmt.Errorf("unknown compatibility level %q: expected one of %v", val, levels[1:])
 	}
 	*c = Compatibility(at)
 	return nil
 }
 
-// MarshalJSON writes the level as a registry spells it.
+// MarshalJSON encodes the level as its name.
 func (c Compatibility) MarshalJSON() ([]byte, error) {
 	if c <= 0 || int(c) >= len(levels) {
-		return nil, fmt.Errorf("there is no compatibility level %d", int(c))
+		return nil, fmt.Errorf("invalid compatibility level %d", int(c))
 	}
 	return json.Marshal(levels[c])
 }
 
-// UnmarshalJSON reads the level as a registry spells it.
+// UnmarshalJSON decodes a level from its name.
 func (c *Compatibility) UnmarshalJSON(b []byte) error {
 	var text string
 	if err := json.Unmarshal(b, &text); err != nil {
@@ -66,8 +66,8 @@ func (c *Compatibility) UnmarshalJSON(b []byte) error {
 	return c.ParseString(text)
 }
 
-// ServerConfig is the configuration of a subject, or that of the registry. The registry takes the
-// level as CompatibilityUpdate, and tells it as CompatibilityLevel.
+// ServerConfig is a subject's or the registry's configuration. Updates use CompatibilityUpdate, and
+// reads return CompatibilityLevel.
 type ServerConfig struct {
 	Alias               string        `json:"alias,omitempty"`
 	Normalize           bool          `json:"normalize,omitempty"`

@@ -6,12 +6,12 @@ import (
 	"github.com/wellhead-io/wellhead/go/schemaregistry/internal"
 )
 
-// Config has the properties of a client. NewConfig fills in the defaults.
+// Config holds the settings of a client. NewConfig fills in the defaults.
 type Config struct {
 	internal.ClientConfig
 }
 
-// NewConfig is for a registry at an address, or at several with commas that hold the same.
+// NewConfig returns the defaults for a registry URL, or for comma-separated URLs of one registry.
 func NewConfig(url string) *Config {
 	return &Config{internal.ClientConfig{
 		SchemaRegistryURL:   url,
@@ -30,7 +30,7 @@ func NewConfigWithAuthentication(url string, username string, password string) *
 	return NewConfigWithBasicAuthentication(url, username, password)
 }
 
-// NewConfigWithBasicAuthentication logs in with a name and a password.
+// NewConfigWithBasicAuthentication returns a configuration for HTTP basic authentication.
 func NewConfigWithBasicAuthentication(url string, username string, password string) *Config {
 	c := NewConfig(url)
 	c.BasicAuthUserInfo = username + ":" + password
@@ -38,7 +38,8 @@ func NewConfigWithBasicAuthentication(url string, username string, password stri
 	return c
 }
 
-// NewConfigWithBearerAuthentication logs in with a token. The cluster and the pool may be empty.
+// NewConfigWithBearerAuthentication returns a configuration for a static bearer token. targetSr and
+// identityPoolID may be empty.
 func NewConfigWithBearerAuthentication(url, token, targetSr, identityPoolID string) *Config {
 	c := NewConfig(url)
 	c.BearerAuthToken = token
@@ -48,8 +49,8 @@ func NewConfigWithBearerAuthentication(url, token, targetSr, identityPoolID stri
 	return c
 }
 
-// NewConfigWithUAMIAuthentication is for the identity that Azure gives a machine. NewClient refuses
-// it, and says what to take instead.
+// NewConfigWithUAMIAuthentication returns a configuration for an Azure managed identity. It is not
+// supported: NewClient returns an error that names the alternative.
 func NewConfigWithUAMIAuthentication(
 	url, endpointURL, endpointQuery, resource, targetSr, identityPoolID string,
 ) *Config {
@@ -63,7 +64,7 @@ func NewConfigWithUAMIAuthentication(
 	return c
 }
 
-// ConfigsEqual tells whether two clients would ask the same registry as the same user.
+// ConfigsEqual reports whether two configurations have the same registry and credentials.
 func ConfigsEqual(c1 *Config, c2 *Config) bool {
 	return internal.ConfigsEqual(&c1.ClientConfig, &c2.ClientConfig)
 }

@@ -1,13 +1,12 @@
-// Package schemaregistry is a client of a schema registry: the names, fields and bytes are those of
-// confluent-kafka-go, so that a program changes its import line.
+// Package schemaregistry is a schema registry client with the API and wire format of
+// confluent-kafka-go.
 //
 //	client, err := schemaregistry.NewClient(schemaregistry.NewConfig("http://127.0.0.1:8081"))
 //
-// The packages under serde write and read messages with it: avrov2, avro, jsonschema and protobuf.
-// Each needs libraries of its own, which only a program that imports the package has. mock:// is a
-// registry in memory, for tests.
+// The serializers are in the packages under serde: avrov2, avro, jsonschema and protobuf. A program
+// depends only on the libraries of those that it imports. The URL mock:// selects an in-memory
+// registry for tests, and WithContext adds cancellation.
 //
-// WithContext gives a client whose calls end when a context does.
-//
-// A refusal of the registry is a *rest.Error. docs/guides/schemas.md has the differences.
+// Error responses have the type *rest.Error. docs/guides/schemas.md lists the differences from
+// confluent-kafka-go.
 package schemaregistry

@@ -10,15 +10,15 @@ import (
 	"github.com/wellhead-io/wellhead/go/schemaregistry/rest"
 )
 
-// mock is a registry in memory, and its only client: for tests of programs. It answers as a real
-// one does, but that it checks no compatibility, and says so when it is asked.
+// mock is an in-memory registry for tests. It does not check compatibility, and its compatibility
+// tests return an error.
 type mock struct {
 	config *Config
 
 	mu sync.Mutex
-	// schemas has the one with the id n at n-1.
+	// schemas is indexed by ID - 1.
 	schemas      []SchemaMetadata
-	versions     []mockVersion // In the order in which they came.
+	versions     []mockVersion // In registration order.
 	configs      map[string]ServerConfig
 	associations []*Association
 }
@@ -44,7 +44,7 @@ func (m *mock) Config() *Config { return m.config }
 
 func (m *mock) GetAllContexts() ([]string, error) { return []string{"."}, nil }
 
-// of returns the versions of a subject, the newest last.
+// versionsOf returns a subject's versions, oldest first.
 func (m *mock) of(subject string, deleted bool) (found []mockVersion) {
 	for _, v := range m.versions {
 		if v.subject == subject && (deleted || !v.deleted) {
@@ -60,7 +60,7 @@ func (m *mock) shown(v mockVersion) SchemaMetadata {
 	return shown
 }
 
-// same finds the version of a subject that has a schema.
+// findVersion returns the version of a subject that has a schema.
 func (m *mock) same(subject string, schema *SchemaInfo, deleted bool) (v mockVersion, ok bool) {
 	wanted := keyOf("", schema)
 	for _, v := range m.of(subject, deleted) {
@@ -297,7 +297,7 @@ func (m *mock) TestSubjectCompatibility(subject string, schema SchemaInfo) (bool
 }
 
 func (m *mock) TestCompatibility(subject string, version int, schema SchemaInfo) (bool, error) {
-	return false, refused(50101, "the registry in memory (mock://) checks no compatibility")
+	return false, refused(50101, "the mock:// registry does not check compatibility")
 }
 
 func (m *mock) GetCompatibility(subject string) (Compatibility, error) {

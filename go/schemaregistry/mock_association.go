@@ -9,7 +9,7 @@ import (
 	"github.com/google/uuid"
 )
 
-// What a topic's associations are of; the second is meant where none is said.
+// associationTypes are the valid types. The default is "value".
 var associationTypes = []string{"key", "value"}
 
 func (m *mock) CreateAssociation(
@@ -26,7 +26,7 @@ func (m *mock) CreateOrUpdateAssociation(
 	return said, asked("PUT", "/associations/resources/"+request.ResourceID, err)
 }
 
-// asked tells what was asked for, as programs know it of this registry's refusals.
+// asURLError wraps err in a *url.Error, as confluent-kafka-go's mock does.
 func asked(method, path string, err error) error {
 	if err == nil {
 		return nil
@@ -34,11 +34,11 @@ func asked(method, path string, err error) error {
 	return &url.Error{Op: method, URL: "mock:/" + path, Err: err}
 }
 
-// associate does all that a request asks for, or nothing. `create`: what is there stays as it is.
+// associate applies a request atomically. With create, it does not update existing associations.
 func (m *mock) associate(
 	request AssociationCreateOrUpdateRequest, create bool,
 ) (said AssociationResponse, err error) {
-	request.Associations = slices.Clone(request.Associations) // It is the caller's.
+	request.Associations = slices.Clone(request.Associations) // Do not modify the caller's slice.
 	if err := complete(&request); err != nil {
 		return said, err
 	}
@@ -78,7 +78,7 @@ func (m *mock) associate(
 	return said, nil
 }
 
-// complete fills in what a request may leave out, and refuses what makes no sense in itself.
+// validateRequest fills in defaults and rejects inconsistent requests.
 func complete(request *AssociationCreateOrUpdateRequest) error {
 	if request.ResourceName == "" || request.ResourceNamespace == "" || request.ResourceID == "" ||
 		len(request.Associations) == 0 {
@@ -88,7 +88,7 @@ func complete(request *AssociationCreateOrUpdateRequest) error {
 		request.ResourceType = "topic"
 	}
 	if request.ResourceType != "topic" {
-		return fmt.Errorf("resources of the type %s have no associations: topic", request.ResourceType)
+		return fmt.Errorf("unsupported resource type %s: expected topic", request.ResourceType)
 	}
 	seen := map[string]bool{}
 	for i := range request.Associations {
@@ -100,12 +100,12 @@ func complete(request *AssociationCreateOrUpdateRequest) error {
 		case wanted.Subject == "":
 			return errors.New("an association needs a subject")
 		case !slices.Contains(associationTypes, wanted.AssociationType):
-			return fmt.Errorf("a topic has no associations of the type %s: %v",
+			return fmt.Errorf("unsupported association type %s: expected one of %v",
 				wanted.AssociationType, associationTypes)
 		case wanted.Lifecycle != "" && !wanted.Lifecycle.IsValid():
-			return fmt.Errorf("the lifecycle %s is none: STRONG or WEAK", wanted.Lifecycle)
+			return fmt.Errorf("invalid lifecycle %s: expected STRONG or WEAK", wanted.Lifecycle)
 		case wanted.Lifecycle == WEAK && wanted.Frozen:
-			return errors.New("a frozen association is a strong one")
+			return errors.New("a frozen association must be STRONG")
 		case seen[wanted.AssociationType]:
 			return fmt.Errorf("there are two associations for the topic's %s", wanted.AssociationType)
 		}
@@ -124,7 +124,7 @@ func (m *mock) associated(request *AssociationCreateOrUpdateRequest, kind string
 	return nil
 }
 
-// allows tells why an association cannot be made, or changed.
+// checkAssociation returns an error if an association cannot be created or updated.
 func (m *mock) allows(
 	request *AssociationCreateOrUpdateRequest, wanted *AssociationCreateOrUpdateInfo, create bool,
 ) error {
@@ -135,7 +135,7 @@ func (m *mock) allows(
 	}
 	known := m.associated(request, kind)
 	if known == nil && wanted.Frozen && (wanted.Schema == nil || len(versions) != 0) {
-		return errors.New("a frozen association needs a schema, and a subject that has none")
+		return errors.New("a frozen association requires a schema and an empty subject")
 	}
 	if known != nil {
 		same := known.Subject == subject && known.Frozen == wanted.Frozen &&
@@ -155,20 +155,20 @@ func (m *mock) allows(
 	}
 	for _, a := range m.associations {
 		if a.Subject == subject && a != known && (wanted.Lifecycle == STRONG || a.Lifecycle == STRONG) {
-			return fmt.Errorf("the subject '%s' belongs to '%s' already, and a strong association is "+
-				"the only one", subject, a.ResourceID)
+			return fmt.Errorf("the subject '%s' already belongs to '%s', and a strong association "+
+				"must be exclusive", subject, a.ResourceID)
 		}
 	}
 	return nil
 }
 
-// pick returns the associations that match all that is asked for.
+// pick returns the associations that match all filters.
 func (m *mock) pick(
 	match func(*Association) bool, resourceType string, types []string, lifecycle string,
 	offset, limit int,
 ) ([]Association, error) {
 	if lifecycle != "" && !LifecyclePolicy(lifecycle).IsValid() {
-		return nil, asked("GET", "/associations", fmt.Errorf("the lifecycle %s is none", lifecycle))
+		return nil, asked("GET", "/associations", fmt.Errorf("invalid lifecycle %s", lifecycle))
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// SchemaInfo is a schema with what travels with it. SchemaType is AVRO where it is empty.
+// SchemaInfo is a schema with its references, metadata and rules. An empty SchemaType means AVRO.
 type SchemaInfo struct {
 	Schema     string      `json:"schema,omitempty"`
 	SchemaType string      `json:"schemaType,omitempty"`
@@ -15,7 +15,7 @@ type SchemaInfo struct {
 	RuleSet    *RuleSet    `json:"ruleSet,omitempty"`
 }
 
-// SchemaMetadata is a schema and where a registry has it.
+// SchemaMetadata is a registered schema with its ID, subject and version.
 type SchemaMetadata struct {
 	SchemaInfo
 	ID      int    `json:"id,omitempty"`
@@ -31,37 +31,38 @@ type Reference struct {
 	Version int    `json:"version"`
 }
 
-// SubjectAndVersion is one place of a schema.
+// SubjectAndVersion identifies one registration of a schema.
 type SubjectAndVersion struct {
 	Subject string `json:"subject,omitempty"`
 	Version int    `json:"version,omitempty"`
 }
 
-// Metadata is what people say about a schema. The keys of Tags are members, with * and ** for many.
+// Metadata annotates a schema. The keys of Tags are field paths, with the wildcards * and **.
 type Metadata struct {
 	Tags       map[string][]string `json:"tags,omitempty"`
 	Properties map[string]string   `json:"properties,omitempty"`
 	Sensitive  []string            `json:"sensitive,omitempty"`
 }
 
-// Rule is one rule of a schema. Kind is CONDITION or TRANSFORM; Type names who runs it.
+// Rule is a data contract rule. Kind is CONDITION or TRANSFORM, and Type selects the executor.
 type Rule struct {
 	Name string `json:"name,omitempty"`
 	Doc  string `json:"doc,omitempty"`
 	Kind string `json:"kind,omitempty"`
 	Mode string `json:"mode,omitempty"`
 	Type string `json:"type,omitempty"`
-	// Tags are those of the members that the rule is for.
+	// Tags select the fields that the rule applies to.
 	Tags   []string          `json:"tags,omitempty"`
 	Params map[string]string `json:"params,omitempty"`
 	Expr   string            `json:"expr,omitempty"`
-	// OnSuccess and OnFailure name an action; of a rule for two ways it may be two, with a comma.
+	// OnSuccess and OnFailure name an action, or two comma-separated actions for a bidirectional
+	// rule.
 	OnSuccess string `json:"onSuccess,omitempty"`
 	OnFailure string `json:"onFailure,omitempty"`
 	Disabled  bool   `json:"disabled,omitempty"`
 }
 
-// RuleSet has the rules of a schema: between versions, on messages, and on their bytes.
+// RuleSet holds a schema's migration, domain and encoding rules.
 type RuleSet struct {
 	MigrationRules []Rule `json:"migrationRules,omitempty"`
 	DomainRules    []Rule `json:"domainRules,omitempty"`
@@ -69,20 +70,20 @@ type RuleSet struct {
 	EnableAt       string `json:"enableAt,omitempty"`
 }
 
-// RulePhase is one of the lists of a RuleSet.
+// RulePhase selects a list of a RuleSet.
 type RulePhase = int
 
-// The lists of a RuleSet.
+// Rule phases.
 const (
 	MigrationPhase = 1
 	DomainPhase    = 2
 	EncodingPhase  = 3
 )
 
-// RuleMode is when a rule is run.
+// RuleMode determines when a rule runs.
 type RuleMode = int
 
-// When a rule is run: UpDown and WriteRead are for both ways.
+// Rule modes. UpDown and WriteRead are bidirectional.
 const (
 	Upgrade   = 1
 	Downgrade = 2
@@ -97,13 +98,13 @@ var modes = map[string]RuleMode{
 	"WRITE": Write, "READ": Read, "WRITEREAD": WriteRead,
 }
 
-// ParseMode reads the mode of a Rule.
+// ParseMode parses the mode of a Rule.
 func ParseMode(mode string) (RuleMode, bool) {
 	known, ok := modes[strings.ToUpper(mode)]
 	return known, ok
 }
 
-// HasRules tells whether any rule of a list is run in a mode.
+// HasRules reports whether any rule of the phase runs in the mode.
 func (r *RuleSet) HasRules(phase RulePhase, mode RuleMode) bool {
 	both := map[RuleMode]RuleMode{
 		Upgrade: UpDown, Downgrade: UpDown, Write: WriteRead, Read: WriteRead,
@@ -117,8 +118,8 @@ func (r *RuleSet) HasRules(phase RulePhase, mode RuleMode) bool {
 	})
 }
 
-// schemaKey is a schema within a subject, to compare and to look up. A schema that is text alone,
-// as most are, costs no allocation.
+// schemaKey is a comparable key for a schema in a subject. Building it does not allocate unless the
+// schema has references, metadata or rules.
 type schemaKey struct {
 	subject, kind, schema, more string
 }
@@ -132,14 +133,14 @@ func keyOf(subject string, s *SchemaInfo) schemaKey {
 		more := SchemaInfo{References: s.References, Metadata: s.Metadata, RuleSet: s.RuleSet}
 		text, err := json.Marshal(more)
 		if err != nil {
-			panic(err) // It is text, numbers, lists and maps of text.
+			panic(err) // These types always marshal.
 		}
 		key.more = string(text)
 	}
 	return key
 }
 
-// has tells whether a schema's metadata has these properties.
+// has reports whether a schema's metadata has these properties.
 func (m *Metadata) has(wanted map[string]string) bool {
 	if m == nil {
 		return len(wanted) == 0

@@ -15,19 +15,19 @@ import (
 	"github.com/wellhead-io/wellhead/go/kafka"
 )
 
-// State is what a program is doing.
+// State is the lifecycle state of an application.
 type State int
 
 const (
-	// Starting: topics are made and the group is joined.
+	// Starting means creating topics and joining the consumer group.
 	Starting = State(cabi.StreamsStarting)
-	// Restoring: state comes back.
+	// Restoring means restoring state stores.
 	Restoring = State(cabi.StreamsRestoring)
-	// Running: it runs.
+	// Running means processing records.
 	Running = State(cabi.StreamsRunning)
-	// Stopped: it was stopped.
+	// Stopped means that the application ended without an error.
 	Stopped = State(cabi.StreamsStopped)
-	// Failed: it ended by an error, which Wait and Stop return.
+	// Failed means that the application ended with an error, which Wait and Stop return.
 	Failed = State(cabi.StreamsFailed)
 )
 
@@ -39,20 +39,20 @@ func (s State) String() string {
 	return names[s]
 }
 
-// Metrics are a program's figures since it began.
+// Metrics holds an application's counters since it started.
 type Metrics struct {
 	RecordsIn  uint64 `json:"records_in"`
 	RecordsOut uint64 `json:"records_out"`
-	// Dead are records that could not be read.
+	// Dead counts records that could not be decoded.
 	Dead uint64 `json:"dead"`
-	// Late are rows that came after their window was closed.
+	// Late counts rows that arrived after their window closed.
 	Late uint64 `json:"late"`
-	// Skipped are rows without a key or value where one is needed.
+	// Skipped counts rows that lack a required key or value.
 	Skipped uint64 `json:"skipped"`
-	// Tasks of this process.
+	// Tasks is the number of tasks in this process.
 	Tasks   int    `json:"tasks"`
 	Commits uint64 `json:"commits"`
-	// StateBytes is about how much memory state takes.
+	// StateBytes estimates the memory used by state stores.
 	StateBytes uint64 `json:"state_bytes"`
 	// RestoreMs is how long the last restore took.
 	RestoreMs         int64  `json:"restore_ms"`
@@ -60,14 +60,13 @@ type Metrics struct {
 	RestoredChangelog uint64 `json:"restored_changelog"`
 }
 
-// App is a program that runs. Its methods may be called by several goroutines, but not by the
-// program's own functions, which are refused: each would wait for the other. Stop it when it is not
-// needed any more.
+// App is a running streams application. Call Stop to release it. It is safe for concurrent use, but
+// calls from its own user-defined functions fail, because they would deadlock.
 type App struct {
 	b      *Builder
 	calls  *calls
 	handle atomic.Uint64
-	// How it ended, once Stop saw it.
+	// final is set by Stop.
 	end atomic.Pointer[end]
 }
 
@@ -77,16 +76,16 @@ type end struct {
 	told  Told
 }
 
-// How long a call may block a thread before it looks at its context again.
+// contextCheckInterval limits how long a C call blocks between checks of the context.
 const slice = 200 * time.Millisecond
 
-// Start checks the program and starts it. conf has the program's properties (application.id, which
-// is the builder's name without it; commit.interval.ms, state.dir, snapshot.interval.ms,
-// repartition.purge.interval.ms, replication.factor, create.sources) and those of its clients, as
-// bootstrap.servers. A ConfigMap that a service has for all its clients will do: what a program
-// decides by itself, as enable.auto.commit, has no effect then, and a log line says so. A wrong
-// property is an error here. Start does not wait for a broker: WaitRunning does. The builder may be
-// used again.
+// Start validates the topology and conf, and starts the application. It does not wait for a broker;
+// see WaitRunning. The builder can be reused.
+//
+// conf holds client properties such as bootstrap.servers, and streams properties: application.id
+// (by default the builder's name), commit.interval.ms, state.dir, snapshot.interval.ms,
+// repartition.purge.interval.ms, replication.factor and create.sources. Properties that the engine
+// controls, such as enable.auto.commit, are logged and ignored, so a shared ConfigMap works.
 func (b *Builder) Start(conf kafka.ConfigMap) (*App, error) {
 	plan, err := b.plan()
 	if err != nil {
@@ -159,7 +158,7 @@ func propertiesOf(conf kafka.ConfigMap, name string) ([]cabi.Property, error) {
 	return out, nil
 }
 
-// State is what the program is doing, or how it ended.
+// State returns the application's current or final state.
 func (a *App) State() State {
 	s, e := cabi.StreamsState(a.handle.Load())
 	if e == nil {
@@ -171,28 +170,28 @@ func (a *App) State() State {
 	return Stopped
 }
 
-// WaitRunning waits until the program runs. It returns the error by which it failed, or the
-// context's.
+// WaitRunning waits until the application is running. It returns the application's failure, or the
+// context's error.
 func (a *App) WaitRunning(ctx context.Context) error {
 	return a.wait(ctx, cabi.StreamsWaitRunning, func(end *end) error {
 		if end.err != nil {
 			return end.err
 		}
-		return kafka.NewError(kafka.ErrState, "the program is stopped", false)
+		return kafka.NewError(kafka.ErrState, "the application is stopped", false)
 	})
 }
 
-// Wait waits until the program ends: nil when it was stopped, the error by which it failed, or the
-// context's. errors.Is finds what a function of the program returned.
+// Wait waits until the application ends. It returns nil after Stop, the application's failure, or
+// the context's error. A failure wraps the error that a user-defined function returned.
 func (a *App) Wait(ctx context.Context) error { return a.wait(ctx, cabi.StreamsWaitEnded, ended) }
 
 func ended(end *end) error { return end.err }
 
-// wait runs a call that blocks, a slice of time after the other. Once Stop has closed the handle,
-// after tells the answer.
+// wait repeats a blocking call until it completes or ctx is done. Once Stop has closed the handle,
+// after supplies the result.
 func (a *App) wait(ctx context.Context, call func(h uint64, timeoutMs int) *cabi.Error,
 	after func(*end) error) error {
-	if err := a.calls.outside("program"); err != nil {
+	if err := a.calls.outside("application"); err != nil {
 		return err
 	}
 	for {
@@ -207,7 +206,7 @@ func (a *App) wait(ctx context.Context, call func(h uint64, timeoutMs int) *cabi
 			d = max(min(d, time.Until(deadline)), 0)
 		}
 		e := call(a.handle.Load(), int(d/time.Millisecond)+1)
-		// A program may have failed by a time-out of its own.
+		// A program may have failed by a timeout of its own.
 		if e == nil || kafka.ErrorCode(e.Code) != kafka.ErrTimedOut || a.State() == Failed {
 			if end := a.end.Load(); end != nil {
 				return after(end)
@@ -217,26 +216,27 @@ func (a *App) wait(ctx context.Context, call func(h uint64, timeoutMs int) *cabi
 	}
 }
 
-// open is the handle of a program that was not stopped; its error where it failed.
+// open returns the handle, or an error if the application has been stopped.
 func (a *App) open() (uint64, error) {
-	if err := a.calls.outside("program"); err != nil {
+	if err := a.calls.outside("application"); err != nil {
 		return 0, err
 	}
 	if end := a.end.Load(); end != nil {
 		if end.err != nil {
 			return 0, end.err
 		}
-		return 0, errClosed("program")
+		return 0, errClosed("application")
 	}
 	return a.handle.Load(), nil
 }
 
-// Table is what a table holds in this process, sorted by key: key and value columns, and last
-// _timestamp. Of a windowed table that is open windows, and closed ones until the next is whole:
-// t.ToStream().ToTable() keeps them for ever. Sessions and sliding windows go when they are closed.
+// Table returns this process's rows of a table, sorted by key, with _timestamp as the last column.
+//
+// A closed window is retained until the next window is complete; sessions and sliding windows are
+// removed when they close. Use t.ToStream().ToTable() to retain all windows.
 func (a *App) Table(t *Table) (*Batch, error) { return a.TableContext(context.Background(), t) }
 
-// TableContext is Table until the context ends.
+// TableContext is like Table, but returns ctx.Err() when ctx is done.
 func (a *App) TableContext(ctx context.Context, t *Table) (*Batch, error) {
 	if err := a.b.mine(t); err != nil {
 		return nil, err
@@ -254,7 +254,7 @@ func (a *App) TableContext(ctx context.Context, t *Table) (*Batch, error) {
 	return a.b.batchOf(t, columns, rows)
 }
 
-// ask is bounded for a call that gives rows.
+// queryRows is callContext for a call that returns rows.
 func (a *App) ask(ctx context.Context,
 	call func(timeoutMs int) ([]*cabi.Column, int, *cabi.Error)) ([]*cabi.Column, int, error) {
 	type answer struct {
@@ -270,15 +270,15 @@ func (a *App) ask(ctx context.Context,
 
 func (b *Builder) mine(t *Table) error {
 	if t == nil || t.at.b != b {
-		return kafka.NewError(kafka.ErrInvalidArg, "the table is of another builder", false)
+		return kafka.NewError(kafka.ErrInvalidArg, "the table belongs to another builder", false)
 	}
 	return nil
 }
 
-// Metrics are the program's figures.
+// Metrics returns the application's metrics.
 func (a *App) Metrics() (Metrics, error) { return a.MetricsContext(context.Background()) }
 
-// MetricsContext is Metrics until the context ends.
+// MetricsContext is like Metrics, but returns ctx.Err() when ctx is done.
 func (a *App) MetricsContext(ctx context.Context) (Metrics, error) {
 	h, err := a.open()
 	if err != nil {
@@ -325,8 +325,8 @@ func metricsOf(text []byte, e *cabi.Error) (Metrics, error) {
 	return m, nil
 }
 
-// Commit commits now, and waits for it. It returns an error when the group refuses it, as it does
-// while it rebalances: the program goes on, and does again what was not committed.
+// Commit commits synchronously. It fails if the group rejects the commit, as during a rebalance.
+// The application then continues, and reprocesses the uncommitted records.
 func (a *App) Commit(ctx context.Context) error {
 	h, err := a.open()
 	if err != nil {
@@ -339,30 +339,29 @@ func (a *App) Commit(ctx context.Context) error {
 		return nil, a.calls.errorOf(cabi.StreamsCommit(h, timeoutMs))
 	})
 	if err == context.DeadlineExceeded {
-		// Programs look for either.
-		return kafka.NewError(kafka.ErrTimedOut, "the commit did not end in time", false).Because(err)
+		// Callers test for either error.
+		return kafka.NewError(kafka.ErrTimedOut, "the commit timed out", false).Because(err)
 	}
 	return err
 }
 
-// Stop commits, leaves the group and ends the program. It returns the error by which the program
-// failed. When the context ends first, or was over before, the program goes on stopping, and Stop
-// may be called again to wait for it. Once it has ended Stop does nothing, and Wait tells how it
-// ended.
+// Stop commits, leaves the group and ends the application. It returns the application's failure, if
+// any. If ctx is done, shutdown continues in the background, and Stop can be called again to wait
+// for it. After shutdown, Stop returns nil and Wait returns the final result.
 func (a *App) Stop(ctx context.Context) error {
-	if err := a.calls.outside("program"); err != nil {
+	if err := a.calls.outside("application"); err != nil {
 		return err
 	}
 	if a.end.Load() != nil {
 		return nil
 	}
-	// Before the context is looked at: it bounds the wait and not the wish.
+	// Request the stop even if ctx is already done.
 	cabi.StreamsStop(a.handle.Load(), 0)
 	err := a.wait(ctx, cabi.StreamsStop, ended)
 	if ctx.Err() != nil && err == ctx.Err() {
 		return err
 	}
-	// Whoever cannot tell has nothing to tell.
+	// An unavailable report is treated as empty.
 	told, _ := toldOf(cabi.StreamsTold(a.handle.Load(), 0))
 	a.end.CompareAndSwap(nil, &end{a.State(), err, told})
 	if h := a.handle.Swap(0); h != 0 {

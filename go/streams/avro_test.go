@@ -77,7 +77,7 @@ func TestALengthOfTimeIsKeptOrRefused(t *testing.T) {
 	for _, w := range []Window{Tumble(1500 * time.Microsecond), Session(time.Nanosecond)} {
 		b := New("odd")
 		b.Stream("in", Fields{{"a", Int}}).GroupBy("a").Window(w).Agg(Count("n")).To("out")
-		if _, err := b.Plan(); err == nil || !strings.Contains(err.Error(), "no whole number of milliseconds") {
+		if _, err := b.Plan(); err == nil || !strings.Contains(err.Error(), "not a whole number of milliseconds") {
 			t.Error(err)
 		}
 	}
@@ -86,7 +86,7 @@ func TestALengthOfTimeIsKeptOrRefused(t *testing.T) {
 func TestABoundIsRoundedDownToMilliseconds(t *testing.T) {
 	for d, want := range map[time.Duration]string{
 		time.Second / 3: `"before_ms":333`,
-		5:               "no whole number of milliseconds",
+		5:               "not a whole number of milliseconds",
 	} {
 		b := New("odd")
 		fields := Fields{{"k", String}, {"a", Int}}

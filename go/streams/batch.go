@@ -13,32 +13,31 @@ import (
 	"github.com/wellhead-io/wellhead/go/internal/spelling"
 )
 
-// Batch is rows as columns: what functions get and give, and what Table returns.
+// Batch holds rows in columnar form. It is the input and output of user-defined functions, and the
+// result of table queries.
 //
-// A column's values are one slice, in which a null is zero; Valid tells nulls apart. The slices
-// belong to the batch: they are not shared with the engine, and the ones that the program adds are
-// read when the function returns.
+// Each column is a slice with zero values for nulls; Valid identifies them. The slices are not
+// shared with the engine. Slices that a function adds are read when it returns.
 //
-// Getters panic when there is no such column or it has another type, as a wrong index does. In a
-// function of MapBatch, Foreach or Process the process lives on: the App fails, and Wait returns
-// the text as an error, as the TestDriver's call does. Elsewhere, for a name that is not sure, Type
-// tells beforehand; Row, Rows and RowsAs take no names and do not panic over one.
+// Getters panic on a missing column or a wrong type; use Type to check first. Inside MapBatch,
+// Foreach or Process, the panic is recovered and returned by App.Wait or the TestDriver call. Row,
+// Rows and RowsAs take no column names.
 type Batch struct {
 	columns []*cabi.Column
 	rows    int
-	// Which columns of a table are JSON.
+	// json marks the table's JSON columns.
 	json map[string]bool
-	// The first mistake in adding; whoever takes the batch finds it.
+	// err is the first error from adding a column.
 	err error
 }
 
-// NewBatch is an empty batch, to add columns to.
+// NewBatch returns an empty batch.
 func NewBatch() *Batch { return &Batch{rows: -1} }
 
-// Len is the number of rows.
+// Len returns the number of rows.
 func (b *Batch) Len() int { return max(b.rows, 0) }
 
-// Names are the columns' names in their order.
+// Names returns the columns' names in their order.
 func (b *Batch) Names() []string {
 	out := make([]string, len(b.columns))
 	for i, c := range b.columns {
@@ -56,7 +55,7 @@ func (b *Batch) find(name string) *cabi.Column {
 	return nil
 }
 
-// Type is a column's type; empty when there is no such column.
+// Type returns a column's type; empty when there is no such column.
 func (b *Batch) Type(name string) Type {
 	if c := b.find(name); c != nil {
 		return Type(c.Type)
@@ -76,22 +75,22 @@ func (b *Batch) column(name string, want ...Type) *cabi.Column {
 	return c
 }
 
-// Int64s are the values of an Int or a Timestamp column (milliseconds since the Unix epoch).
+// Int64s returns the values of an Int or a Timestamp column (milliseconds since the Unix epoch).
 func (b *Batch) Int64s(name string) []int64 { return b.column(name, Int, Timestamp).Ints }
 
-// Floats are the values of a Float column.
+// Floats returns the values of a Float column.
 func (b *Batch) Floats(name string) []float64 { return b.column(name, Float).Floats }
 
-// Bools are the values of a Bool column.
+// Bools returns the values of a Bool column.
 func (b *Batch) Bools(name string) []bool { return b.column(name, Bool).Bools }
 
-// Strings are the values of a String or JSON column.
+// Strings returns the values of a String or JSON column.
 func (b *Batch) Strings(name string) []string { return b.column(name, String).Strings }
 
-// Bytes are the values of a Bytes column.
+// Bytes returns the values of a Bytes column.
 func (b *Batch) Bytes(name string) [][]byte { return b.column(name, Bytes).Bytes }
 
-// Decimals are the values of a Decimal column as text, with all their digits.
+// Decimals returns the values of a Decimal column as text, with all their digits.
 func (b *Batch) Decimals(name string) []string {
 	if c := b.find(name); c != nil && cabi.IsDecimal(c.Type) {
 		return c.Strings
@@ -99,7 +98,7 @@ func (b *Batch) Decimals(name string) []string {
 	return b.column(name, Decimal(38, 10)).Strings
 }
 
-// Valid tells which rows of a column are not null; nil: all of them.
+// Valid returns false for each null row of a column. It returns nil if there are no nulls.
 func (b *Batch) Valid(name string) []bool {
 	c := b.find(name)
 	if c == nil {
@@ -108,7 +107,7 @@ func (b *Batch) Valid(name string) []bool {
 	return c.Valid
 }
 
-// Value is one value: nil, bool, int64, float64, json.Number (a decimal), string, []byte,
+// Value returns one value: nil, bool, int64, float64, json.Number (a decimal), string, []byte,
 // time.Time, []any, or map[string]any (a struct, or a map with its keys as text).
 func (b *Batch) Value(name string, row int) any {
 	c := b.find(name)
@@ -149,7 +148,7 @@ func value(c *cabi.Column, row int) any {
 	return out
 }
 
-// Row is one row by column name; for tests and small tables.
+// Row returns one row by column name; for tests and small tables.
 func (b *Batch) Row(i int) map[string]any {
 	out := make(map[string]any, len(b.columns))
 	for _, c := range b.columns {
@@ -158,7 +157,7 @@ func (b *Batch) Row(i int) map[string]any {
 	return out
 }
 
-// Rows are all rows.
+// Rows returns all rows.
 func (b *Batch) Rows() []map[string]any {
 	out := make([]map[string]any, b.Len())
 	for i := range out {
@@ -167,7 +166,7 @@ func (b *Batch) Rows() []map[string]any {
 	return out
 }
 
-// Keep adds columns of another batch as they are.
+// Keep adds the named columns of another batch unchanged.
 func (b *Batch) Keep(from *Batch, names ...string) *Batch {
 	for _, name := range names {
 		c := from.find(name)
@@ -179,7 +178,7 @@ func (b *Batch) Keep(from *Batch, names ...string) *Batch {
 	return b
 }
 
-// AddInt64s adds an Int column. valid is false where a row is null; nil: none is.
+// AddInt64s adds an Int column. valid is false for null rows, and may be nil if there are none.
 func (b *Batch) AddInt64s(name string, values []int64, valid []bool) *Batch {
 	return b.add(&cabi.Column{Name: name, Type: string(Int), Ints: values, Valid: valid})
 }
@@ -194,8 +193,8 @@ func (b *Batch) AddFloats(name string, values []float64, valid []bool) *Batch {
 	return b.add(&cabi.Column{Name: name, Type: string(Float), Floats: values, Valid: valid})
 }
 
-// AddDecimals adds a column of that Decimal type, of texts as "12.50". A text that is no such
-// number, or has more digits, is an error of the function that gives the batch.
+// AddDecimals adds a Decimal column from strings such as "12.50". An invalid number, or one with
+// too many digits, fails the function that returns the batch.
 func (b *Batch) AddDecimals(name string, of Type, values []string, valid []bool) *Batch {
 	if err := cabi.CheckDecimals(string(of), values, valid); err != nil && b.err == nil {
 		b.err = fmt.Errorf("the column %q: %w", name, err)
@@ -262,9 +261,9 @@ func (b *Batch) add(c *cabi.Column) *Batch {
 	}
 	switch {
 	case b.rows >= 0 && n != b.rows:
-		mistake("the column %q has %d rows, and those before have %d", c.Name, n, b.rows)
+		mistake("the column %q has %d rows, but earlier columns have %d", c.Name, n, b.rows)
 	case c.Valid != nil && len(c.Valid) != n:
-		mistake("the column %q has %d rows, and its valid %d", c.Name, n, len(c.Valid))
+		mistake("the column %q has %d rows, but %d validity flags", c.Name, n, len(c.Valid))
 	case b.find(c.Name) != nil:
 		mistake("there are two columns %q", c.Name)
 	}
@@ -273,8 +272,7 @@ func (b *Batch) add(c *cabi.Column) *Batch {
 	return b
 }
 
-// sizeMax is the most bytes of text, or items of lists, in one column that Arrow's offsets of 32
-// bits reach.
+// sizeMax is the limit of Arrow's 32-bit offsets on the bytes or list items in a column.
 const sizeMax = 1<<31 - 1
 
 func sizeOf(c *cabi.Column) int {
@@ -294,14 +292,14 @@ func sizeOf(c *cabi.Column) int {
 	return size
 }
 
-// whole tells whether the batch can cross the border.
+// validate checks that the batch can be passed to the engine.
 func (b *Batch) whole() error {
 	if b.err != nil {
 		return b.err
 	}
 	for _, c := range b.columns {
 		if n := sizeOf(c); n > sizeMax {
-			return fmt.Errorf("the column %q has %d bytes or items, more than a batch can have", c.Name, n)
+			return fmt.Errorf("the column %q has %d bytes or items, which exceeds Arrow's 32-bit limit", c.Name, n)
 		}
 	}
 	if b.rows < 0 {
@@ -310,7 +308,7 @@ func (b *Batch) whole() error {
 	return nil
 }
 
-// didYouMean names what is near a misspelt name: at most a third of its letters differ.
+// didYouMean suggests a name that differs in at most a third of its letters.
 func didYouMean(name string, among []string) string {
 	best, bestAt := "", (len(name)+2)/3+1
 	for _, known := range among {

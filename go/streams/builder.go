@@ -20,23 +20,23 @@ import (
 // Type is a column's type.
 type Type string
 
-// The types there are, beside lists.
+// Scalar types. See also Decimal, List, Struct and Map.
 const (
 	Bool   Type = "bool"
 	Int    Type = "int"
 	Float  Type = "float"
 	String Type = "string"
 	Bytes  Type = "bytes"
-	// Timestamp is milliseconds since the Unix epoch; in JSON a number, or text as 2024-01-31T12:00:00Z.
+	// Timestamp is milliseconds since the Unix epoch. In JSON it is a number or an RFC 3339 string.
 	Timestamp Type = "timestamp"
 	// JSON is any JSON value, kept as its text.
 	JSON Type = "json"
 )
 
-// Decimal is the type of exact numbers, as money is: so many digits, scale of them behind the point.
+// Decimal returns an exact numeric type with precision digits, scale of them after the point.
 func Decimal(precision, scale int) Type { return Type(fmt.Sprintf("decimal(%d,%d)", precision, scale)) }
 
-// List is the type of lists.
+// List returns the type of lists.
 func List(of Type) Type { return "list<" + of + ">" }
 
 // Field is a named column.
@@ -45,15 +45,15 @@ type Field struct {
 	Type Type   `json:"type"`
 }
 
-// ColumnSet is what names columns: Fields, which keeps their order, or Schema.
+// ColumnSet declares columns. Fields and Schema implement it.
 type ColumnSet interface{ fields() []Field }
 
-// Fields are columns in an order, which matters for CSV.
+// Fields declares columns in order, which matters for CSV.
 type Fields []Field
 
 func (f Fields) fields() []Field { return f }
 
-// Schema are columns by name; their order is the alphabet's.
+// Schema declares columns by name. They are ordered alphabetically.
 type Schema map[string]Type
 
 func (s Schema) fields() []Field {
@@ -65,36 +65,38 @@ func (s Schema) fields() []Field {
 	return out
 }
 
-// Format is how bytes of keys or values are read and written.
+// Format is the serialization format of keys or values.
 type Format struct{ spec any }
 
-// The formats of one column: its bytes, its text, and Kafka's integers and doubles, big-endian.
+// The first five formats hold one column: raw bytes, text, or Kafka's big-endian numbers.
 var (
 	FormatRaw    = Format{"raw"}
 	FormatText   = Format{"text"}
 	FormatInt64  = Format{"int64"}
 	FormatInt32  = Format{"int32"}
 	FormatDouble = Format{"double"}
-	// FormatJSON is an object with a member for each column.
+	// FormatJSON is an object with a field for each column.
 	FormatJSON = Format{"json"}
-	// FormatConnectJSON is JSON as Kafka Connect's converter has it with schemas: the schema in every record, the columns in its payload.
+	// FormatConnectJSON is the schema and payload envelope of Kafka Connect's JsonConverter.
 	FormatConnectJSON = Format{object{"json": object{"connect": true}}}
 )
 
-// FormatCSV is one line of fields in the columns' order.
+// FormatCSV returns one line of fields in the columns' order.
 func FormatCSV(delimiter rune) Format {
 	return Format{map[string]any{"csv": map[string]any{"delimiter": string(delimiter)}}}
 }
 
-// FormatAvro is Avro's binary encoding under a schema (JSON text); framed: behind the five bytes of Confluent's wire format.
+// FormatAvro returns Avro's binary encoding for a JSON schema text. If framed is set, records start
+// with the five-byte header of Confluent's wire format.
 func FormatAvro(schema string, framed bool) Format {
 	return Format{map[string]any{"avro": map[string]any{"schema": schema, "framed": framed}}}
 }
 
-// FormatRegistry is Avro, Protobuf or JSON as Confluent's serializers write it, by the schemas that the registry at url has
-// (http://localhost:8081). A source reads the columns that it is given out of every version of its topic's subject; where nobody wants to
-// write them down, SQL finds them: CREATE STREAM orders WITH (format = 'registry', registry = 'http://localhost:8081'). A sink writes Avro,
-// and registers the schema of its columns with its first row.
+// FormatRegistry returns Confluent's Avro, Protobuf or JSON format, with schemas from the registry
+// at url. A source reads its declared columns from any version of the topic's subject. A sink
+// writes Avro, and registers its schema with the first row. To infer the columns, use SQL:
+//
+//	CREATE STREAM orders WITH (format = 'registry', registry = 'http://localhost:8081')
 func FormatRegistry(url string) Format {
 	return Format{object{"registered": object{"registry": url}}}
 }
@@ -103,14 +105,14 @@ func FormatRegistry(url string) Format {
 // connector's converter: FormatJSON (with or without schemas), FormatRegistry or FormatAvro.
 func FormatDebezium(of Format) Format { return Format{object{"debezium": of.spec}} }
 
-// FormatTimestampUnits is the format of, where the numbers in some Timestamp columns are not
+// FormatTimestampUnits returns the format of, where the numbers in some Timestamp columns are not
 // milliseconds. units maps a column to "d", "s", "ms", "us" or "ns".
 func FormatTimestampUnits(of Format, units map[string]string) Format {
 	return Format{object{"time_units": object{"of": of.spec, "units": units}}}
 }
 
-// WrittenUnder lets Avro be read that was written under other schemas, by Avro's rules: each by the id that it has in a registry, or under
-// 0 the one schema of records without a frame.
+// WithWriterSchemas adds Avro writer schemas for schema resolution, keyed by registry ID. Key 0 is
+// the writer schema of unframed records.
 func (f Format) WrittenUnder(schemas map[int]string) Format {
 	name, options := f.parts()
 	ids := make([]int, 0, len(schemas))
@@ -129,7 +131,7 @@ func (f Format) WrittenUnder(schemas map[int]string) Format {
 	return Format{object{name: options}}
 }
 
-// FormatProtobuf is a message of a serialised FileDescriptorSet.
+// FormatProtobuf returns the format of a message type in a serialized FileDescriptorSet.
 func FormatProtobuf(descriptors []byte, message string) Format {
 	numbers := make([]int, len(descriptors))
 	for i, b := range descriptors {
@@ -138,8 +140,8 @@ func FormatProtobuf(descriptors []byte, message string) Format {
 	return Format{map[string]any{"protobuf": map[string]any{"descriptors": numbers, "message": message}}}
 }
 
-// Framed is JSON, Avro or Protobuf as Confluent's serializers write them: behind the id that the schema has in a registry (JSON as their
-// serializer for JSON Schema does). A record under another schema is a bad row. With an id of 0 any is read, and nothing can be written.
+// Framed adds Confluent's wire format header to JSON, Avro or Protobuf. A record with another
+// schema ID is unreadable. With ID 0, a source accepts any ID and a sink cannot write.
 func (f Format) Framed(schemaID int) Format {
 	name, options := f.parts()
 	options["framed"] = true
@@ -149,7 +151,7 @@ func (f Format) Framed(schemaID int) Format {
 	return Format{object{name: options}}
 }
 
-// parts are the format's name and a copy of its options.
+// parts returns the format's name and a copy of its options.
 func (f Format) parts() (string, object) {
 	name, options := "json", object{}
 	if spec, ok := f.spec.(string); ok {
@@ -175,23 +177,24 @@ type node struct {
 
 type object = map[string]any
 
-// Builder collects a program. Streams and tables made from it belong to it. One goroutine builds.
+// Builder builds a topology. Streams and tables belong to the builder that created them. It is not
+// safe for concurrent use.
 type Builder struct {
 	name      string
 	nodes     []node
 	functions map[string]cabi.Function
-	// What SQL knows by name, as the library keeps it.
+	// catalog holds the SQL names, in the library's format.
 	catalog []json.RawMessage
-	// What is known of tables that were asked for rows, by their place in the plan.
+	// tables caches a *tableInfo by node ID.
 	tables sync.Map
 	err    error
 }
 
-// New begins a program. Its name is its application.id, unless Start's configuration has one: the consumer group, and the beginning of
-// the names of internal topics.
+// New returns an empty builder. name is the default application.id, which is the consumer group and
+// the prefix of internal topics.
 func New(name string) *Builder { return &Builder{name: name, functions: map[string]cabi.Function{}} }
 
-// Err is the first mistake so far that is seen without the whole plan.
+// Err returns the first build error so far. Describe also validates the topology as a whole.
 func (b *Builder) Err() error { return b.err }
 
 func (b *Builder) note(err error) {
@@ -204,7 +207,7 @@ func (b *Builder) mistake(format string, args ...any) {
 	b.note(kafka.NewError(kafka.ErrInvalidArg, fmt.Sprintf(format, args...), false))
 }
 
-// at is a place of the plan: a node of a builder.
+// nodeRef identifies a node of a builder's plan.
 type at struct {
 	b  *Builder
 	id int
@@ -214,7 +217,7 @@ func (b *Builder) push(op any, inputs ...at) at {
 	ids := make([]int, len(inputs))
 	for i, in := range inputs {
 		if in.b != b {
-			b.mistake("streams and tables of two builders cannot be put together")
+			b.mistake("cannot combine streams or tables of two builders")
 			continue
 		}
 		ids[i] = in.id
@@ -227,7 +230,7 @@ func (a at) then(op any) at { return a.b.push(op, a) }
 
 func (a at) named(name string) { a.b.nodes[a.id].Name = name }
 
-// expr is an expression as the plan has it; after a mistake null, which nobody reads.
+// expr parses an expression. On failure it records the error and returns a null placeholder.
 func (b *Builder) expr(text string) json.RawMessage {
 	out, e := cabi.ExprParse(text)
 	if e != nil {
@@ -258,7 +261,7 @@ func (b *Builder) columns(exprs []string) [][2]any {
 	return out
 }
 
-// cutAs cuts "expression AS name" in two; without a name it is empty. A name may be quoted as SQL has it.
+// cutAs splits "expression AS name". The name may be quoted, and is empty if there is no alias.
 func cutAs(text string) (name, expr string) {
 	text = strings.TrimSpace(text)
 	lower := strings.ToLower(text)
@@ -289,18 +292,18 @@ func cutAs(text string) (name, expr string) {
 	return name, strings.TrimSpace(text[:last])
 }
 
-// span is a length of time as a plan has it.
+// planDuration is a duration that is encoded as whole milliseconds.
 type span time.Duration
 
-// notWhole is a length of time that a plan cannot have.
+// fractionalMillisError reports a duration that a plan cannot represent.
 type notWhole time.Duration
 
 func (n notWhole) Error() string {
-	return fmt.Sprintf("%v is no whole number of milliseconds", time.Duration(n))
+	return fmt.Sprintf("%v is not a whole number of milliseconds", time.Duration(n))
 }
 
-// bound is a grace period, a join's bound or an idle time. As in release 0.1.0, a fraction of a
-// millisecond is cut off. Less than a millisecond is still refused: its unit was forgotten.
+// truncateToMillis rounds down a grace period, join bound or idle time, as release 0.1.0 did. A
+// value below one millisecond is still rejected, because its unit was probably forgotten.
 func bound(d time.Duration) span {
 	whole := d.Truncate(time.Millisecond)
 	if whole == d || whole == 0 {
@@ -322,7 +325,7 @@ func (s span) MarshalJSON() ([]byte, error) {
 	return strconv.AppendInt(nil, ms, 10), err
 }
 
-// Plan is the program as JSON, the form in which Diff compares it, or the first mistake in it.
+// Plan validates the topology and returns it as JSON, for use with Diff.
 func (b *Builder) Plan() ([]byte, error) {
 	if _, err := b.Describe(); err != nil {
 		return nil, err
@@ -349,7 +352,8 @@ func (b *Builder) plan() ([]byte, error) {
 	return out, nil
 }
 
-// Describe checks the program and tells what would run: subtopologies, steps with their columns, stores, topics.
+// Describe validates the topology and lists its subtopologies, operators, columns, stores and
+// topics.
 func (b *Builder) Describe() (string, error) {
 	plan, err := b.plan()
 	if err != nil {
@@ -359,19 +363,19 @@ func (b *Builder) Describe() (string, error) {
 	return text, check(e)
 }
 
-// Diff is what becomes of stores and internal topics when a program goes on under another plan.
+// Diff describes how a topology change affects state stores and internal topics.
 type Diff struct {
-	// Kept: the new plan goes on with their state.
+	// Kept are reused with their state.
 	Kept []string
 	// Added are migrated from an orphaned store, or rebuilt from the sources, at the start.
 	Added []string
-	// Orphaned: nobody reads them any more.
+	// Orphaned are no longer used.
 	Orphaned []string
-	// Changed have other columns now, and are migrated or rebuilt at the start.
+	// Changed have different columns, and are migrated or rebuilt at the start.
 	Changed []string
 }
 
-// Diff tells what this program finds that one with the plan old (of Plan) has left.
+// Diff compares this topology with an earlier result of Plan.
 func (b *Builder) Diff(old []byte) (*Diff, error) {
 	plan, err := b.plan()
 	if err != nil {
@@ -394,7 +398,7 @@ func (b *Builder) function(name string, call func([]*cabi.Column, int) ([]*cabi.
 
 func (b *Builder) named(name string, f cabi.Function) {
 	if _, taken := b.functions[name]; taken {
-		b.mistake("there are two functions %q: each needs a name of its own", name)
+		b.mistake("there are two functions %q: names must be unique", name)
 		return
 	}
 	b.functions[name] = f

@@ -17,17 +17,17 @@ import (
 	"github.com/wellhead-io/wellhead/go/kafka"
 )
 
-// calls are the calls of a program's functions. Each runs on a goroutine of its own, as net/http's handlers do, since the library's
-// thread is none of Go's: one that ends its goroutine (testing.T's FailNow) would end the process there.
+// callbackRunner runs each user-defined function call on a new goroutine. Calling runtime.Goexit,
+// as testing.T.FailNow does, on the library's C thread would crash the process.
 type calls struct {
-	// The goroutine of the function that is at work; 0: none is.
+	// running is the goroutine ID of the current call, or 0.
 	at atomic.Uint64
 	mu sync.Mutex
-	// What a function returned, of which the library knows the text alone.
+	// err is the function's original error. The library keeps only its text.
 	err error
 }
 
-// thrown is a panic on its way from a function's goroutine to the library's thread.
+// forwardedPanic carries a panic from a function's goroutine to the library's thread.
 type thrown struct {
 	value any
 	stack []byte
@@ -35,7 +35,7 @@ type thrown struct {
 
 func (t thrown) String() string { return fmt.Sprint(t.value) }
 
-// Stack is where it happened.
+// Stack returns the stack trace of the original panic.
 func (t thrown) Stack() []byte { return t.stack }
 
 var errGoexit = errors.New("it ended its goroutine, as testing.T's FailNow and runtime.Goexit do")
@@ -76,7 +76,7 @@ func (c *calls) keep(err error) {
 	c.err = err
 }
 
-// outside refuses a call from one of the program's functions: each would wait for the other.
+// checkNotInCallback rejects a call from a user-defined function, which would deadlock.
 func (c *calls) outside(what string) error {
 	if at := c.at.Load(); at == 0 || at != goroutine() {
 		return nil
@@ -85,7 +85,7 @@ func (c *calls) outside(what string) error {
 	return kafka.NewError(kafka.ErrState, text, false)
 }
 
-// errorOf is an error of the library, with what a function returned where that is why.
+// errorOf converts a library error, and wraps the function's error if that caused it.
 func (c *calls) errorOf(e *cabi.Error) error {
 	if e == nil {
 		return nil
@@ -99,7 +99,7 @@ func (c *calls) errorOf(e *cabi.Error) error {
 	return out
 }
 
-// goroutine is the number of this one. Go keeps it to itself but for the first line of a stack: "goroutine 18 [running]:".
+// goroutineID parses the first line of the stack trace: "goroutine 18 [running]:".
 func goroutine() uint64 {
 	var line [40]byte
 	text := line[:runtime.Stack(line[:], false)]
@@ -111,7 +111,7 @@ func goroutine() uint64 {
 	return n
 }
 
-// functions are those of the builder, for one program or test driver.
+// functionList wraps the builder's functions for one application or test driver.
 func (b *Builder) functionList(c *calls) []cabi.Function {
 	out := make([]cabi.Function, 0, len(b.functions))
 	for _, f := range b.functions {

@@ -7,12 +7,12 @@ import (
 	"time"
 )
 
-// callTimeout is how long a program is waited for to answer, where no context ends before.
+// callTimeout limits a query unless its context ends sooner.
 const callTimeout = 30 * time.Second
 
-// bounded runs a call that blocks in the library, with the time that a context leaves. The library
-// knows no cancelling: when the context ends, the call is left to end by itself, and so it must
-// read nothing that its caller may change.
+// callContext runs a blocking C call with the context's remaining time. The library has no
+// cancellation, so the call may outlive its caller and must not read memory that the caller
+// changes.
 func bounded[T any](ctx context.Context, call func(timeoutMs int) (T, error)) (T, error) {
 	var none T
 	if err := ctx.Err(); err != nil {
@@ -24,7 +24,7 @@ func bounded[T any](ctx context.Context, call func(timeoutMs int) (T, error)) (T
 	timeout := callTimeout
 	deadline, has := ctx.Deadline()
 	if has {
-		// Rounded up, so that the library does not give up before the context.
+		// Round up, so that the library does not time out before the context.
 		timeout = min(timeout, max(time.Until(deadline), 0)+time.Millisecond)
 	}
 	type outcome struct {

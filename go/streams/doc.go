@@ -1,8 +1,8 @@
 //go:build cgo
 
-// Package streams transforms, aggregates, windows and joins the records of Kafka topics, in this
-// process. A program is built by method calls, with expressions as SQL text, and runs over any
-// Kafka cluster or the embedded broker of package kafka:
+// Package streams transforms, aggregates, windows and joins Kafka records inside your process.
+// Build a topology with method calls and SQL expressions, and run it on any Kafka cluster or on the
+// embedded broker of package kafka:
 //
 //	b := streams.New("fraud")
 //	bids := b.Stream("bids",
@@ -14,21 +14,15 @@
 //	hot.To("hot-items")
 //	app, err := b.Start(kafka.ConfigMap{"bootstrap.servers": "localhost:9092"})
 //
-// A mistake does not stop the chain: Describe, Start and NewTestDriver return the first one, and
-// nothing has run by then.
+// Build errors are deferred: Describe, Start and NewTestDriver return the first one before anything
+// runs. TestDriver runs a topology without a broker, on a clock that the test controls.
 //
-// TestDriver runs the same program without a broker: records in with their times, records out, and
-// time goes on when the test says so.
+// User-defined functions (MapBatch, Foreach, Process) receive columnar batches. An application
+// calls them one at a time, each call on a new goroutine. An error, a panic or runtime.Goexit fails
+// the application, and the result of App.Wait wraps the returned error. Functions cannot call their
+// own App or TestDriver.
 //
-// Functions of the program (MapBatch, Foreach, Process) get whole batches as columns. They are
-// called one at a time for one program, each on a goroutine of its own. An error that they return,
-// a panic, and the end of their goroutine (as by testing.T's FailNow) end the program;
-// errors.Is(app.Wait(ctx), err) finds what was returned. They cannot call their own App or
-// TestDriver.
-//
-// A call that waits takes a context.Context, or has a form that does, with Context at the end of
-// its name. A question to a program that runs ends with kafka.ErrTimedOut after 30 seconds, unless
-// the context ends before.
-//
-// Errors are of type kafka.Error, but for those of a context.
+// Every blocking call takes a context.Context or has a variant with the suffix Context. Queries
+// fail with kafka.ErrTimedOut after 30 seconds. Errors other than context errors are kafka.Error
+// values.
 package streams

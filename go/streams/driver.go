@@ -10,29 +10,30 @@ import (
 	"github.com/wellhead-io/wellhead/go/kafka"
 )
 
-// Record is a record that a program wrote. A null key or value is nil; an empty one is not.
+// Record is an output record. A null key or value is nil; an empty one is not.
 type Record struct {
 	Key, Value []byte
 	Time       time.Time
 }
 
-// TestDriver runs a program without a broker. Every record is worked off to its end before Pipe returns, and time is what the test says.
-// Calls are one at a time; a second goroutine waits. A function of the program cannot call it.
+// TestDriver runs a topology without a broker, like Kafka's TopologyTestDriver. Pipe processes each
+// record to completion, and the test controls time. Concurrent calls are serialized. User-defined
+// functions cannot call their own driver.
 type TestDriver struct {
 	b      *Builder
 	calls  *calls
 	handle atomic.Uint64
 }
 
-// DriverOption is how a test driver is made.
+// DriverOption configures a TestDriver.
 type DriverOption func(map[string]int32)
 
-// Partitions gives a source topic more than one partition.
+// Partitions sets the partition count of a source topic. The default is 1.
 func Partitions(topic string, n int) DriverOption {
 	return func(m map[string]int32) { m[topic] = int32(n) }
 }
 
-// NewTestDriver checks the program and makes a driver of it. The wall clock begins at 0.
+// NewTestDriver validates the topology and creates a driver. The wall clock starts at 0.
 func NewTestDriver(b *Builder, opts ...DriverOption) (*TestDriver, error) {
 	plan, err := b.plan()
 	if err != nil {
@@ -62,12 +63,12 @@ func (d *TestDriver) open() (uint64, error) {
 	return h, nil
 }
 
-// Pipe feeds one record to partition 0 of a topic that the program reads. A nil key or value is null.
+// Pipe sends one record to partition 0 of a source topic. A nil key or value is null.
 func (d *TestDriver) Pipe(topic string, key, value []byte, t time.Time) error {
 	return d.PipeTo(topic, 0, key, value, t)
 }
 
-// PipeString is Pipe for text; an empty key is null.
+// PipeString is like Pipe, for strings. An empty key is null.
 func (d *TestDriver) PipeString(topic, key, value string, t time.Time) error {
 	var k []byte
 	if key != "" {
@@ -76,7 +77,7 @@ func (d *TestDriver) PipeString(topic, key, value string, t time.Time) error {
 	return d.PipeTo(topic, 0, k, append([]byte{}, value...), t)
 }
 
-// PipeTo is Pipe to a partition.
+// PipeTo is like Pipe, for the given partition.
 func (d *TestDriver) PipeTo(topic string, partition int32, key, value []byte, t time.Time) error {
 	h, err := d.open()
 	if err != nil {
@@ -85,7 +86,7 @@ func (d *TestDriver) PipeTo(topic string, partition int32, key, value []byte, t 
 	return d.calls.errorOf(cabi.DriverPipe(h, topic, partition, key, value, t.UnixMilli()))
 }
 
-// AdvanceTime sets the least event time, as if a later record had come: windows that are closed by then go out.
+// AdvanceTime advances event time to at least t, and emits the windows that close.
 func (d *TestDriver) AdvanceTime(t time.Time) error {
 	h, err := d.open()
 	if err != nil {
@@ -94,7 +95,7 @@ func (d *TestDriver) AdvanceTime(t time.Time) error {
 	return d.calls.errorOf(cabi.DriverAdvanceTime(h, t.UnixMilli()))
 }
 
-// AdvanceWall moves the wall clock on: for inputs that count as idle.
+// AdvanceWall advances the wall clock, which fires wall-clock timers and marks inputs as idle.
 func (d *TestDriver) AdvanceWall(by time.Duration) error {
 	h, err := d.open()
 	if err != nil {
@@ -107,8 +108,8 @@ func (d *TestDriver) AdvanceWall(by time.Duration) error {
 	return d.calls.errorOf(cabi.DriverAdvanceWall(h, ms))
 }
 
-// Read is the next record that was written to a topic; nil when there is none. A misspelling of a
-// topic that the program writes is an error; other topics that it does not write are empty.
+// Read returns the next output record of a topic, or nil. A likely misspelling of an output topic
+// is an error; any other topic that the topology does not write is empty.
 func (d *TestDriver) Read(topic string) (*Record, error) {
 	all, err := d.read(topic, 1)
 	if len(all) == 0 {
@@ -117,7 +118,7 @@ func (d *TestDriver) Read(topic string) (*Record, error) {
 	return &all[0], err
 }
 
-// ReadAll are the records that were written to a topic since the last read; an error as Read's.
+// ReadAll is like Read, but returns all unread records.
 func (d *TestDriver) ReadAll(topic string) ([]Record, error) { return d.read(topic, 1<<30) }
 
 func (d *TestDriver) read(topic string, limit int) ([]Record, error) {
@@ -148,7 +149,7 @@ func (d *TestDriver) read(topic string, limit int) ([]Record, error) {
 	return out, nil
 }
 
-// Table is what a table holds, sorted by key: key and value columns, and last _timestamp.
+// Table returns all rows of a table, sorted by key, with _timestamp as the last column.
 func (d *TestDriver) Table(t *Table) (*Batch, error) {
 	h, err := d.open()
 	if err != nil {
@@ -164,7 +165,7 @@ func (d *TestDriver) Table(t *Table) (*Batch, error) {
 	return d.b.batchOf(t, columns, rows)
 }
 
-// Metrics are the figures so far; those of a broker and of time are 0.
+// Metrics returns the counters so far. Broker and timing metrics are 0.
 func (d *TestDriver) Metrics() (Metrics, error) {
 	h, err := d.open()
 	if err != nil {
@@ -173,7 +174,7 @@ func (d *TestDriver) Metrics() (Metrics, error) {
 	return metricsOf(cabi.DriverMetrics(h))
 }
 
-// Restart ends the program and starts it again from what its changelogs would hold.
+// Restart restarts the topology and restores its state as if from its changelogs.
 func (d *TestDriver) Restart() error {
 	h, err := d.open()
 	if err != nil {
@@ -182,7 +183,7 @@ func (d *TestDriver) Restart() error {
 	return check(cabi.DriverRestart(h))
 }
 
-// Close ends the program. A second Close does nothing.
+// Close releases the driver. Further calls do nothing.
 func (d *TestDriver) Close() {
 	if h := d.handle.Swap(0); h != 0 {
 		cabi.DriverClose(h)

@@ -9,7 +9,7 @@ import (
 	"github.com/wellhead-io/wellhead/go/kafka"
 )
 
-// Each of these waited for the function that called it, for 30 seconds or for ever.
+// Each of these waited for the function that called it, for 30 seconds or forever.
 func TestAFunctionCannotCallItsOwnProgram(t *testing.T) {
 	broker := testBroker(t)
 	b := New("own")
@@ -34,7 +34,7 @@ func TestAFunctionCannotCallItsOwnProgram(t *testing.T) {
 	for name, err := range <-errs {
 		t.Run(name, func(t *testing.T) {
 			wantCode(t, err, kafka.ErrState)
-			wantText(t, err, "cannot call the program that is running it")
+			wantText(t, err, "cannot call the application that is running it")
 		})
 	}
 	eventually(t, app, seen, []string{"user", "n"}, "ann,1")

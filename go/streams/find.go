@@ -16,7 +16,7 @@ import (
 	"github.com/wellhead-io/wellhead/go/kafka"
 )
 
-// Queryable is what keyed queries can be asked of: a *Table or a *GlobalTable.
+// Queryable is the target of an interactive query: a *Table or a *GlobalTable.
 type Queryable interface {
 	Joinable
 	queryable()
@@ -25,9 +25,9 @@ type Queryable interface {
 func (t *Table) queryable()       {}
 func (g *GlobalTable) queryable() {}
 
-// KeyOf is a key's values in the order of its columns, or those of its first columns: string, int64
-// and int, float64, bool, []byte, time.Time for a timestamp, nil for null. A windowed table's key
-// ends with the window's start and end.
+// KeyOf lists the values of a table's key columns, or of a prefix of them. Values are string, int,
+// int64, float64, bool, []byte, time.Time or nil. A windowed key ends with the window's start and
+// end.
 type KeyOf []any
 
 type keys struct {
@@ -37,7 +37,7 @@ type keys struct {
 	Limit int   `json:"limit,omitempty"`
 }
 
-// plain is a value as the library reads it.
+// encodeKey converts key values to the library's JSON form.
 func plain(key KeyOf) []any {
 	if len(key) == 0 {
 		return nil
@@ -48,7 +48,7 @@ func plain(key KeyOf) []any {
 		case time.Time:
 			out[i] = x.UnixMilli()
 		case json.Number:
-			// A decimal's digits: as a number they would be read as a double.
+			// Send a decimal as a string, because a JSON number would be read as a double.
 			out[i] = v
 			if strings.Contains(x.String(), ".") {
 				out[i] = x.String()
@@ -60,14 +60,14 @@ func plain(key KeyOf) []any {
 	return out
 }
 
-// finder asks for some rows.
+// finder queries a key range.
 type finder func(t Queryable, k []byte) ([]*cabi.Column, int, error)
 
 func (f finder) rows(t Queryable, k keys) (*Batch, error) {
 	text, err := json.Marshal(k)
 	if err != nil {
 		return nil, kafka.NewError(kafka.ErrInvalidArg,
-			fmt.Sprintf("the key cannot be written: %v", err), false)
+			fmt.Sprintf("cannot encode the key: %v", err), false)
 	}
 	columns, rows, err := f(t, text)
 	if err != nil {
@@ -76,7 +76,7 @@ func (f finder) rows(t Queryable, k keys) (*Batch, error) {
 	return t.place().b.batchOf(t, columns, rows)
 }
 
-// one is the row of a key as a batch, empty when there is none.
+// one returns the row of a key as a batch, empty when there is none.
 func (f finder) one(t Queryable, key KeyOf) (*Batch, error) {
 	if t == nil {
 		return nil, kafka.NewError(kafka.ErrInvalidArg, "the table is nil", false)
@@ -94,12 +94,12 @@ func (f finder) one(t Queryable, key KeyOf) (*Batch, error) {
 		return f.rows(t, keys{From: plain(key), To: plain(key), Limit: 1})
 	}
 	problem := fmt.Sprintf("the key has the columns %s, and %d value(s) were given: "+
-		"Range gives all rows whose key begins with some",
+		"use Range to query by key prefix",
 		strings.Join(names[:least], ", "), len(key))
 	if len(key) == 0 || len(key) > len(names) {
 		return nil, kafka.NewError(kafka.ErrInvalidArg, problem, false)
 	}
-	// Release 0.1.0 answered a partial key that matches at most one row.
+	// Release 0.1.0 accepted a partial key that matches at most one row.
 	b, err := f.rows(t, keys{From: plain(key), To: plain(key), Limit: 2})
 	if err == nil && b.Len() > 1 {
 		return nil, kafka.NewError(kafka.ErrInvalidArg, problem, false)
@@ -153,11 +153,11 @@ func (f finder) scan(b *Builder, t Queryable, pageRows int) iter.Seq2[*Batch, er
 	}
 }
 
-// described is what DESCRIBE tells of a table.
+// tableInfo is the parsed output of DESCRIBE.
 type described struct {
 	// The names of the key's columns, in their order.
 	key []string
-	// Columns of JSON or lists of it, which come as text.
+	// json marks columns of JSON or JSON lists, which arrive as strings.
 	json map[string]bool
 }
 
@@ -187,7 +187,7 @@ func (b *Builder) columnsOf(t Queryable) (*described, error) {
 	return of, nil
 }
 
-// batchOf are rows of a table.
+// batchOf wraps the rows of a table.
 func (b *Builder) batchOf(t Queryable, columns []*cabi.Column, rows int) (*Batch, error) {
 	of, err := b.columnsOf(t)
 	if err != nil {
@@ -211,7 +211,7 @@ func (a *App) finder(ctx context.Context) finder {
 	}
 }
 
-// A driver waits for nothing, and so needs no context.
+// A driver never blocks, so it ignores the context.
 func (d *TestDriver) finder(context.Context) finder {
 	return func(t Queryable, k []byte) ([]*cabi.Column, int, error) {
 		h, err := d.open()
@@ -228,57 +228,56 @@ func (d *TestDriver) finder(context.Context) finder {
 
 func (b *Builder) owns(t Queryable) error {
 	if t == nil || t.place().b != b {
-		return kafka.NewError(kafka.ErrInvalidArg, "the table is of another builder", false)
+		return kafka.NewError(kafka.ErrInvalidArg, "the table belongs to another builder", false)
 	}
 	return nil
 }
 
-// Get is the row of a key, nil when there is none; a windowed table's window is its start: Get(t,
-// "ann", start). What is read is what the program has processed so far, committed or not. Table
-// tells how long a closed window can be asked for; GetAs gives a struct.
+// Get returns the row for a key, or nil. Identify a window by its start: Get(t, "ann", start). The
+// result includes uncommitted updates. See Table for window retention, and GetAs for structs.
 func (a *App) Get(t Queryable, key ...any) (map[string]any, error) {
 	return a.GetContext(context.Background(), t, key...)
 }
 
-// GetContext is Get until the context ends.
+// GetContext is like Get, but returns ctx.Err() when ctx is done.
 func (a *App) GetContext(ctx context.Context, t Queryable, key ...any) (map[string]any, error) {
 	return a.finder(ctx).get(t, key)
 }
 
-// Range are the rows from one key to another, both included, sorted by key. Keys may name the first
-// columns alone, and nil is no bound: Range(t, KeyOf{"ann", from}, KeyOf{"ann", to}) are windows of
-// a key by their starts.
+// Range returns the rows between two inclusive bounds, sorted by key. A bound may be a key prefix,
+// or nil for none. Range(t, KeyOf{"ann", from}, KeyOf{"ann", to}) selects a key's windows by start
+// time.
 func (a *App) Range(t Queryable, from, to KeyOf) (*Batch, error) {
 	return a.RangeContext(context.Background(), t, from, to)
 }
 
-// RangeContext is Range until the context ends.
+// RangeContext is like Range, but returns ctx.Err() when ctx is done.
 func (a *App) RangeContext(ctx context.Context, t Queryable, from, to KeyOf) (*Batch, error) {
 	return a.finder(ctx).rows(t, keys{From: plain(from), To: plain(to)})
 }
 
-// Scan are all rows sorted by key, in pages of so many (10,000 with 0). Each page is of its own
-// moment, and the program goes on between them.
+// Scan iterates over all rows by key, in pages of pageRows (10,000 if 0). Each page is a separate
+// snapshot; processing continues between pages.
 func (a *App) Scan(t Queryable, pageRows int) iter.Seq2[*Batch, error] {
 	return a.ScanContext(context.Background(), t, pageRows)
 }
 
-// ScanContext is Scan until the context ends, whose error then comes in place of a page.
+// ScanContext is like Scan, but yields ctx.Err() when ctx is done.
 func (a *App) ScanContext(ctx context.Context, t Queryable, pageRows int) iter.Seq2[*Batch, error] {
 	return a.finder(ctx).scan(a.b, t, pageRows)
 }
 
-// Get is as App.Get.
+// Get is like App.Get.
 func (d *TestDriver) Get(t Queryable, key ...any) (map[string]any, error) {
 	return d.finder(context.Background()).get(t, key)
 }
 
-// Range is as App.Range.
+// Range is like App.Range.
 func (d *TestDriver) Range(t Queryable, from, to KeyOf) (*Batch, error) {
 	return d.finder(context.Background()).rows(t, keys{From: plain(from), To: plain(to)})
 }
 
-// Scan is as App.Scan.
+// Scan is like App.Scan.
 func (d *TestDriver) Scan(t Queryable, pageRows int) iter.Seq2[*Batch, error] {
 	return d.finder(context.Background()).scan(d.b, t, pageRows)
 }

@@ -143,7 +143,7 @@ func TestFunctionsThatFail(t *testing.T) {
 		{"other lengths", func(_ *TestDriver, in *Batch) (*Batch, error) { return one(in).AddInt64s("y", nil, nil), nil }, []string{`"y" has 0 rows`}},
 		{"a wrong validity", func(_ *TestDriver, in *Batch) (*Batch, error) {
 			return NewBatch().AddInt64s("x", []int64{1}, []bool{true, false}), nil
-		}, []string{"its valid 2"}},
+		}, []string{"2 validity flags"}},
 		{"two of a name", func(_ *TestDriver, in *Batch) (*Batch, error) { return one(in).Keep(one(in), "x"), nil }, []string{`two columns "x"`}},
 		{"text that is none", func(_ *TestDriver, in *Batch) (*Batch, error) {
 			return one(in).AddStrings("z", []string{"\xff"}, nil), nil

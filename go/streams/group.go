@@ -8,42 +8,42 @@ import (
 	"time"
 )
 
-// Window is how an aggregate cuts time.
+// Window defines the time windows of an aggregation.
 type Window struct{ spec object }
 
-// Tumble is windows of a size, one behind the other.
+// Tumble returns tumbling windows: fixed-size and non-overlapping.
 func Tumble(size time.Duration) Window {
 	return Window{object{"tumbling": object{"size_ms": span(size)}}}
 }
 
-// Hop is windows of a size that begin every so often.
+// Hop returns hopping windows of the given size, with a new one starting at each interval.
 func Hop(size, every time.Duration) Window {
 	return Window{object{"hopping": object{"size_ms": span(size), "advance_ms": span(every)}}}
 }
 
-// Slide is a window that ends, or begins right behind, at every row.
+// Slide returns sliding windows: for each row, one ends at it and one starts just after it.
 func Slide(size time.Duration) Window {
 	return Window{object{"sliding": object{"size_ms": span(size)}}}
 }
 
-// Session is a window that ends when no row comes for so long.
+// Session returns session windows, which close after a gap of inactivity.
 func Session(gap time.Duration) Window {
 	return Window{object{"session": object{"gap_ms": span(gap)}}}
 }
 
-// Emit is when an aggregate gives a result.
+// Emit determines when an aggregation emits results.
 type Emit string
 
 const (
-	// EmitEvery: for every row.
+	// EmitEvery emits an update forevery input row.
 	EmitEvery Emit = "every"
-	// EmitChanges: for every key that changed in a round of input. It is what you get without a word.
+	// EmitChanges emits one update per changed key for each batch of input. It is the default.
 	EmitChanges Emit = "changes"
-	// EmitFinal: once, when the window is closed.
+	// EmitFinal emits once, when the window closes.
 	EmitFinal Emit = "final"
 )
 
-// Agg is one column of an aggregate.
+// Agg is an aggregate function with its output column name.
 type Agg struct {
 	name, function string
 	arg, reduce    *string
@@ -52,19 +52,19 @@ type Agg struct {
 
 func agg(name, function, of string) Agg { return Agg{name: name, function: function, arg: &of} }
 
-// Count is the number of rows.
+// Count counts rows.
 func Count(name string) Agg { return Agg{name: name, function: "count"} }
 
 // Sum adds an expression's values.
 func Sum(name, of string) Agg { return agg(name, "sum", of) }
 
-// Min is the least value.
+// Min computes the minimum.
 func Min(name, of string) Agg { return agg(name, "min", of) }
 
-// Max is the greatest value.
+// Max computes the maximum.
 func Max(name, of string) Agg { return agg(name, "max", of) }
 
-// Mean is the mean of the values.
+// Mean computes the arithmetic mean.
 func Mean(name, of string) Agg { return agg(name, "mean", of) }
 
 // First is the value with the earliest time.
@@ -110,13 +110,13 @@ func StdDev(name, of string) Agg { return agg(name, "stddev", of) }
 // Variance is the variance of a sample.
 func Variance(name, of string) Agg { return agg(name, "variance", of) }
 
-// BoolAnd tells whether a condition holds for all rows.
+// BoolAnd is true if a condition holds for all rows.
 func BoolAnd(name, of string) Agg { return agg(name, "bool_and", of) }
 
-// BoolOr tells whether a condition holds for some row.
+// BoolOr is true if a condition holds for any row.
 func BoolOr(name, of string) Agg { return agg(name, "bool_or", of) }
 
-// StringAgg joins texts with another one between them.
+// StringAgg concatenates strings with a separator.
 func StringAgg(name, of, between string) Agg {
 	a := agg(name, "string_agg", of)
 	text := "'" + strings.ReplaceAll(between, "'", "''") + "'"
@@ -131,7 +131,7 @@ func Reduce(name, of, by string) Agg {
 	return a
 }
 
-// Grouped is rows by group, before Agg says what becomes of them.
+// Grouped is the result of GroupBy. Call Agg to aggregate it.
 type Grouped struct {
 	at     at
 	by     []string
@@ -147,25 +147,25 @@ func group(a at, by []string) *Grouped {
 	return &Grouped{at: a, by: by, emit: EmitChanges}
 }
 
-// Window cuts time; results have the columns window_start and window_end in their key.
+// Window makes the aggregation windowed, and adds window_start and window_end to its key.
 func (g *Grouped) Window(w Window) *Grouped {
 	g.window = &w
 	return g
 }
 
-// Grace is how late a row may be.
+// Grace sets how long a window accepts out-of-order rows after its end.
 func (g *Grouped) Grace(d time.Duration) *Grouped {
 	g.grace = d
 	return g
 }
 
-// Emit is when results go out.
+// Emit sets when results are emitted.
 func (g *Grouped) Emit(e Emit) *Grouped {
 	g.emit = e
 	return g
 }
 
-// Agg is the table of the groups with these columns.
+// Agg returns a table with one row per group and the given aggregate columns.
 func (g *Grouped) Agg(columns ...Agg) *Table {
 	b := g.at.b
 	list := make([][2]any, 0, len(columns))

@@ -31,7 +31,7 @@ func wantCode(t testing.TB, err error, code kafka.ErrorCode) {
 	}
 }
 
-// wantText is an error of a wrong argument that says all of this.
+// wantText returns an error of a wrong argument that says all of this.
 func wantText(t testing.TB, err error, texts ...string) {
 	t.Helper()
 	if err == nil {
@@ -73,7 +73,7 @@ func feed(t testing.TB, d *TestDriver, topic string, records ...string) {
 	}
 }
 
-// written are a topic's records in the same form.
+// written returns a topic's records in the same form.
 func written(t testing.TB, d *TestDriver, topic string) []string {
 	t.Helper()
 	all, err := d.ReadAll(topic)
@@ -99,7 +99,7 @@ func wantWritten(t testing.TB, d *TestDriver, topic string, want ...string) {
 	}
 }
 
-// rows are a table's rows as text, a column's values with commas between.
+// rows returns a table's rows as text, a column's values with commas between.
 func rows(t testing.TB, b *Batch, columns ...string) []string {
 	t.Helper()
 	out := make([]string, b.Len())

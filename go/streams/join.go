@@ -4,7 +4,7 @@ package streams
 
 import "time"
 
-// JoinOption is how two sides meet.
+// JoinOption configures a join.
 type JoinOption func(*joinSpec)
 
 type joinSpec struct {
@@ -12,35 +12,36 @@ type joinSpec struct {
 	on []string
 }
 
-// Within, of two streams, which need it, or Before or After: the right row is at most so much earlier or later than the left one.
+// Within matches right rows up to d before or after the left row. A stream-stream join requires
+// Within, Before or After.
 func Within(d time.Duration) JoinOption {
 	return func(j *joinSpec) { j.op["before_ms"], j.op["after_ms"] = bound(d), bound(d) }
 }
 
-// Before, of two streams: the right row may be so much earlier.
+// Before matches right rows up to d before the left row, in a stream-stream join.
 func Before(d time.Duration) JoinOption {
 	return func(j *joinSpec) { j.op["before_ms"] = bound(d) }
 }
 
-// After, of two streams: the right row may be so much later.
+// After matches right rows up to d after the left row, in a stream-stream join.
 func After(d time.Duration) JoinOption {
 	return func(j *joinSpec) { j.op["after_ms"] = bound(d) }
 }
 
-// Grace, of two streams: how late a row may be. Of a stream and a table: how long (event time) rows wait, so that they see the table as it
-// was at their time.
+// Grace sets the grace period of a stream-stream join. In a stream-table join, it buffers rows for
+// d of event time, so that they see the table as of their timestamp.
 func Grace(d time.Duration) JoinOption {
 	return func(j *joinSpec) { j.op["grace_ms"] = bound(d) }
 }
 
-// On are the left side's expressions that are looked up in the right side's key: for a global table, and for two tables by a foreign key.
-// A stream joins another and a table by its own key, which SelectKey changes.
+// On sets the left-side expressions that are matched with the right side's key, in a global table
+// join or a foreign-key table join. Other joins use the stream's key; see SelectKey.
 func On(exprs ...string) JoinOption { return func(j *joinSpec) { j.on = exprs } }
 
-// Prefix stands before the right side's columns whose names the left side has, too; right_ without it.
+// Prefix sets the prefix for right-side columns whose names conflict. The default is "right_".
 func Prefix(text string) JoinOption { return func(j *joinSpec) { j.op["prefix"] = text } }
 
-// Joinable is what a stream is joined with: a *Stream, a *Table or a *GlobalTable.
+// Joinable is the right side of a stream join: a *Stream, a *Table or a *GlobalTable.
 type Joinable interface{ place() at }
 
 func (s *Stream) place() at      { return s.at }
@@ -56,7 +57,7 @@ func (a at) join(how string, right Joinable, opts []JoinOption) at {
 		o(&j)
 	}
 	if _, two := right.(*Stream); two && j.op["before_ms"] == nil && j.op["after_ms"] == nil {
-		a.b.mistake("two streams are joined by time: say how far apart their rows may be by Within, or by Before and After")
+		a.b.mistake("a stream-stream join needs a time window: use Within, or Before and After")
 	}
 	if j.on != nil {
 		list := make([]any, len(j.on))
@@ -68,32 +69,33 @@ func (a at) join(how string, right Joinable, opts []JoinOption) at {
 	return a.b.push(object{"join": j.op}, a, right.place())
 }
 
-// Join is a row for every pair: with a stream by key Within a time, with a table by key, with a global table On expressions.
+// Join returns an inner join: with a stream by key and time (Within), with a table by key, or with a
+// global table by expressions (On).
 func (s *Stream) Join(right Joinable, opts ...JoinOption) *Stream {
 	return &Stream{s.at.join("inner", right, opts)}
 }
 
-// LeftJoin gives the left row, too, where there is no right one.
+// LeftJoin is like Join, but also keeps unmatched left rows.
 func (s *Stream) LeftJoin(right Joinable, opts ...JoinOption) *Stream {
 	return &Stream{s.at.join("left", right, opts)}
 }
 
-// OuterJoin, of two streams, gives the rows of either side that meet none.
+// OuterJoin is like Join, but also keeps unmatched rows of both sides.
 func (s *Stream) OuterJoin(right *Stream, opts ...JoinOption) *Stream {
 	return &Stream{s.at.join("outer", right, opts)}
 }
 
-// Join is the table of the rows with the same key, or with On by a foreign key.
+// Join returns an inner join of two tables by key, or by foreign key with On.
 func (t *Table) Join(right *Table, opts ...JoinOption) *Table {
 	return &Table{t.at.join("inner", right, opts)}
 }
 
-// LeftJoin has the left rows, too, that meet none.
+// LeftJoin is like Join, but also keeps unmatched left rows.
 func (t *Table) LeftJoin(right *Table, opts ...JoinOption) *Table {
 	return &Table{t.at.join("left", right, opts)}
 }
 
-// OuterJoin has the rows of either side that meet none.
+// OuterJoin is like Join, but also keeps unmatched rows of both sides.
 func (t *Table) OuterJoin(right *Table, opts ...JoinOption) *Table {
 	return &Table{t.at.join("outer", right, opts)}
 }

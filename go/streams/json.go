@@ -16,9 +16,8 @@ import (
 	"github.com/wellhead-io/wellhead/go/kafka"
 )
 
-// MarshalJSON gives the rows as a list of objects, whose members are in the columns' order. Times
-// are as RFC 3339 has them, bytes are base64, JSON columns are the values that they hold, and what
-// JSON has no number for is null.
+// MarshalJSON encodes the rows as an array of objects, with fields in column order. Timestamps are
+// RFC 3339, bytes are base64, JSON columns are embedded, and NaN and infinities are null.
 func (b *Batch) MarshalJSON() ([]byte, error) {
 	var out bytes.Buffer
 	out.WriteByte('[')
@@ -49,7 +48,7 @@ func (b *Batch) MarshalJSON() ([]byte, error) {
 	return out.Bytes(), nil
 }
 
-// plainJSON is a value for package json; that of a JSON column is its text.
+// jsonValue converts a value for encoding/json.
 func plainJSON(c *cabi.Column, row int, isJSON bool) any {
 	if c.Valid != nil && !c.Valid[row] {
 		return nil
@@ -72,7 +71,7 @@ func plainJSON(c *cabi.Column, row int, isJSON bool) any {
 // How many rows String shows.
 const shownRows = 20
 
-// String is for people: a line for each of the first rows.
+// String formats the first 20 rows as a table.
 func (b *Batch) String() string {
 	if b == nil {
 		return "<nil>"
@@ -103,10 +102,9 @@ func (b *Batch) String() string {
 	return strings.TrimSuffix(out.String(), "\n")
 }
 
-// RowsAs are a batch's rows as structs, whose fields are found by name as package json finds them:
-// `json:"window_start"` is the column of that name. Timestamps go into a time.Time, JSON columns
-// into a json.RawMessage or into what their text holds. Columns without a field are left out; a
-// value that does not fit its field is an error.
+// RowsAs decodes rows into structs, matching columns to fields as encoding/json does. Timestamps
+// decode into time.Time, and JSON columns into json.RawMessage or any matching type. Columns
+// without a field are ignored; a type mismatch is an error.
 func RowsAs[T any](b *Batch) ([]T, error) {
 	text, err := json.Marshal(b)
 	if err != nil {
@@ -121,15 +119,15 @@ func RowsAs[T any](b *Batch) ([]T, error) {
 	return out, nil
 }
 
-// Source is what can be asked for a row: an *App or a *TestDriver.
+// Source serves interactive queries: an *App or a *TestDriver.
 type Source interface{ finder(context.Context) finder }
 
-// GetAs is Get with the row as a struct, as RowsAs makes it; nil when there is none.
+// GetAs is like Get, but decodes the row as RowsAs does. It returns nil if the key is absent.
 func GetAs[T any](from Source, t Queryable, key ...any) (*T, error) {
 	return GetAsContext[T](context.Background(), from, t, key...)
 }
 
-// GetAsContext is GetAs until the context ends.
+// GetAsContext is like GetAs, but returns ctx.Err() when ctx is done.
 func GetAsContext[T any](ctx context.Context, from Source, t Queryable, key ...any) (*T, error) {
 	b, err := from.finder(ctx).one(t, key)
 	if err != nil || b.Len() == 0 {

@@ -10,7 +10,7 @@ import (
 	"github.com/wellhead-io/wellhead/go/internal/cabi"
 )
 
-// Struct is the type of structs with these members.
+// Struct returns the type of structs with the given fields.
 func Struct(members ColumnSet) Type {
 	fields := members.fields()
 	texts := make([]string, len(fields))
@@ -20,7 +20,7 @@ func Struct(members ColumnSet) Type {
 	return Type("struct<" + strings.Join(texts, ", ") + ">")
 }
 
-// Map is the type of maps. Keys are String, Int or Bool.
+// Map returns the type of maps. Keys are String, Int or Bool.
 func Map(key, value Type) Type { return "map<" + key + ", " + value + ">" }
 
 // AddNested adds a column that the function declared as a Struct, Map or List. The values are
@@ -37,7 +37,7 @@ func (b *Batch) AddNested(name string, values []any) *Batch {
 	return b.AddStrings(name, texts, nil)
 }
 
-// objectAt is one row of a struct or map column.
+// objectAt returns one row of a struct or map column.
 func objectAt(c *cabi.Column, row int) map[string]any {
 	out := map[string]any{}
 	for _, member := range c.Members {

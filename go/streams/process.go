@@ -9,17 +9,17 @@ import (
 	"github.com/wellhead-io/wellhead/go/internal/cabi"
 )
 
-// Clock is what a timer goes by.
+// Clock is the time domain of a timer.
 type Clock int
 
 const (
-	// EventTimeClock is the greatest time of a row so far.
+	// EventTimeClock follows the highest row timestamp so far.
 	EventTimeClock Clock = iota
-	// WallClock is the machine's.
+	// WallClock follows the system time.
 	WallClock
 )
 
-// What a change of state does, by its number at the border.
+// State change codes, as in WH_CHANGE_*.
 const (
 	changePut = iota
 	changeDelete
@@ -28,16 +28,19 @@ const (
 	changeCancel
 )
 
-// Processor is a function with bytes for each key, and timers. Process gets the rows as MapBatch does and gives rows as there, or nil for
-// none. Timers gets the keys whose timers are due, and in _timestamp the times that they were set for; it gives rows with the key's
-// columns and _timestamp, or nil. A batch comes before the timers that it makes due. Timers may be nil where none is set.
+// Processor is a user-defined function with per-key state and timers.
+//
+// Process receives and returns rows like a MapBatch function. Timers receives the keys whose timers
+// are due, with the scheduled times in _timestamp, and its output must include the key columns and
+// _timestamp. Both may return nil for no output. A batch is processed before the timers that it
+// triggers. Timers may be nil if no timer is set.
 type Processor struct {
 	Process func(in *Batch, state *KeyState) (*Batch, error)
 	Timers  func(due *Batch, clock Clock, state *KeyState) (*Batch, error)
 }
 
-// KeyState is what is kept for the keys of a batch, and their timers. Rows are named by their number; rows of one key share what it has. Both
-// come back after a stop, as they were at the last commit.
+// KeyState accesses the state and timers of a batch's keys by row index. Rows with the same key
+// share their state. A restart restores state and timers as of the last commit.
 type KeyState struct {
 	keys   []int64
 	now    map[int64][]byte
@@ -50,10 +53,10 @@ type KeyState struct {
 	timing []bool
 }
 
-// Get is what the key of this row has; nil where it has nothing.
+// Get returns the state of the row's key, or nil.
 func (s *KeyState) Get(row int) []byte { return s.now[s.keys[row]] }
 
-// Put keeps bytes for the key of this row; nil is nothing, as Delete.
+// Put stores a copy of value for the row's key. A nil value deletes the state.
 func (s *KeyState) Put(row int, value []byte) {
 	if value == nil {
 		s.Delete(row)
@@ -64,23 +67,23 @@ func (s *KeyState) Put(row int, value []byte) {
 	s.change(row, changePut, kept, true, 0, false)
 }
 
-// Delete forgets what the key of this row has. Its timers stay.
+// Delete removes the state of the row's key, but not its timers.
 func (s *KeyState) Delete(row int) {
 	delete(s.now, s.keys[row])
 	s.change(row, changeDelete, nil, false, 0, false)
 }
 
-// SetTimer calls Timers for the key of this row at a time. The same time twice is one call.
+// SetTimer schedules a Timers call for the row's key. Duplicate timers fire once.
 func (s *KeyState) SetTimer(row int, clock Clock, at time.Time) {
 	s.change(row, changeSet+int64(clock), nil, false, at.UnixMilli(), true)
 }
 
-// CancelTimer takes back a timer that was set for this time.
+// CancelTimer cancels the timer set for the given time.
 func (s *KeyState) CancelTimer(row int, clock Clock, at time.Time) {
 	s.change(row, changeCancel+int64(clock), nil, false, at.UnixMilli(), true)
 }
 
-// EventTime is the greatest time of a row so far; false before the first.
+// EventTime returns the highest row timestamp so far, and false before the first row.
 func (s *KeyState) EventTime() (time.Time, bool) {
 	return time.UnixMilli(s.event), s.event != math.MinInt64
 }
@@ -115,8 +118,8 @@ func stateOf(in *Batch, eventTime int64) *KeyState {
 	return s
 }
 
-// Process runs a function with state for each key and timers; it gives value columns of these fields. The rows move to the partition of
-// their key first. State and timers are in a changelog.
+// Process repartitions the stream by key and runs a Processor that outputs the given value columns.
+// State and timers are backed by a changelog.
 func (s *Stream) Process(name string, columns ColumnSet, p Processor) *Stream {
 	s.at.b.named(name, cabi.Function{Name: name, Process: func(why int, eventTime int64, in []*cabi.Column, rows int) ([]*cabi.Column, int, []*cabi.Column, int, error) {
 		batch := &Batch{columns: in, rows: rows}

@@ -11,35 +11,37 @@ import (
 	"github.com/wellhead-io/wellhead/go/kafka"
 )
 
-// Rows is what SQL can name: a *Stream, a *Table or a *GlobalTable.
+// Rows is a relation that SQL can refer to: a *Stream, a *Table or a *GlobalTable.
 type Rows interface{ place() at }
 
-// Result is what statements gave.
+// Result is the result of SQL statements.
 type Result struct {
-	// Rows is what the last SELECT or CREATE ... AS made; nil where there was none.
+	// Rows is the relation of the last SELECT or CREATE ... AS, or nil.
 	Rows Rows
-	// Told are the lines of the last SHOW or DESCRIBE: a name and what it is.
+	// Told holds the output of the last SHOW or DESCRIBE.
+	//
+	// Deprecated: Use [Result.Listing].
 	Told [][2]string
-	// Text is the last EXPLAIN's.
+	// Text is the output of the last EXPLAIN.
 	Text string
 }
 
-// Stream is the stream that was made; an error when it is none.
+// Stream returns Rows, or an error if it is not a stream.
 func (r *Result) Stream() (*Stream, error) {
 	if s, ok := r.Rows.(*Stream); ok {
 		return s, nil
 	}
 	return nil, kafka.NewError(kafka.ErrInvalidArg,
-		fmt.Sprintf("the statements made %s, and no stream", made(r.Rows)), false)
+		fmt.Sprintf("the statements produced %s, not a stream", made(r.Rows)), false)
 }
 
-// Table is the table that was made; an error when it is none.
+// Table returns Rows, or an error if it is not a table.
 func (r *Result) Table() (*Table, error) {
 	if t, ok := r.Rows.(*Table); ok {
 		return t, nil
 	}
 	return nil, kafka.NewError(kafka.ErrInvalidArg,
-		fmt.Sprintf("the statements made %s, and no table", made(r.Rows)), false)
+		fmt.Sprintf("the statements produced %s, not a table", made(r.Rows)), false)
 }
 
 func made(r Rows) string {
@@ -59,11 +61,10 @@ type entry struct {
 	Node int    `json:"node"`
 }
 
-// Name gives rows a name for SQL, for all statements from here on. Topics that the builder reads
-// are known by their own names without it.
+// Name registers a relation for later SQL statements. Source topics are registered automatically.
 func (b *Builder) Name(name string, rows Rows) error {
 	if rows == nil || rows.place().b != b {
-		return kafka.NewError(kafka.ErrInvalidArg, name+" is of another builder", false)
+		return kafka.NewError(kafka.ErrInvalidArg, name+" belongs to another builder", false)
 	}
 	text, err := json.Marshal(entry{name, rows.place().id})
 	if err != nil {
@@ -78,8 +79,7 @@ func (b *Builder) Name(name string, rows Rows) error {
 	return nil
 }
 
-// Named is what SQL knows by this name: a topic of CREATE STREAM or CREATE TABLE, or what a query
-// made.
+// Named returns the stream or table with the given SQL name.
 func (b *Builder) Named(name string) (Rows, error) {
 	quoted := ""
 	for _, c := range name {
@@ -95,17 +95,16 @@ func (b *Builder) Named(name string) (Rows, error) {
 	return r.Rows, nil
 }
 
-// SQL runs statements over the streams and tables that there are: those that Name named, topics
-// that are read already, and what earlier statements made: CREATE STREAM or TABLE [AS], SELECT,
-// INSERT INTO, SHOW, DESCRIBE, EXPLAIN and DROP. It returns what the last SELECT or CREATE ... AS
-// made, for the builder to go on with. A mistake tells its line and column and leaves the builder
-// as it was.
+// SQL adds statements to the topology: CREATE STREAM or TABLE [AS], SELECT, INSERT INTO, SHOW,
+// DESCRIBE, EXPLAIN and DROP. They can refer to source topics, to relations registered with Name,
+// and to the results of earlier statements. An error includes the line and column, and leaves the
+// builder unchanged.
 func (b *Builder) SQL(statements string) (*Result, error) {
 	return b.SQLContext(context.Background(), statements)
 }
 
-// SQLContext is SQL until the context ends, which leaves the builder as it was. Statements wait
-// where they ask a schema registry for the columns of a topic.
+// SQLContext is like SQL, but returns when ctx is done and leaves the builder unchanged. Statements
+// block only to fetch columns from a schema registry.
 func (b *Builder) SQLContext(ctx context.Context, statements string) (*Result, error) {
 	plan, err := b.plan()
 	if err != nil {
@@ -144,7 +143,7 @@ func (b *Builder) SQLContext(ctx context.Context, statements string) (*Result, e
 	}
 	if err := json.Unmarshal(text, &ran); err != nil {
 		return nil, kafka.NewError(kafka.ErrBadMsg,
-			fmt.Sprintf("the answer cannot be read: %v", err), false)
+			fmt.Sprintf("cannot decode the SQL result: %v", err), false)
 	}
 	for _, n := range ran.Plan.Nodes[len(b.nodes):] {
 		inputs := n.Inputs

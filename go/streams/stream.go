@@ -9,16 +9,16 @@ import (
 	"github.com/wellhead-io/wellhead/go/internal/cabi"
 )
 
-// Stream is rows, each for itself.
+// Stream is a sequence of independent rows, like a KStream.
 type Stream struct{ at at }
 
-// Table is a row per key that changes.
+// Table holds the latest row for each key, like a KTable.
 type Table struct{ at at }
 
-// GlobalTable is a table that every process has whole.
+// GlobalTable is a table that is fully replicated to every process, like a GlobalKTable.
 type GlobalTable struct{ at at }
 
-// Named names what the step keeps (its store and topics), so that they stay when the step changes.
+// Named gives the operator's state store and internal topics a name that survives topology changes.
 func (s *Stream) Named(name string) *Stream {
 	s.at.named(name)
 	return s
@@ -27,25 +27,26 @@ func (s *Stream) Named(name string) *Stream {
 // Filter keeps the rows for which a condition is true: Filter("price > 100 AND side = 'buy'").
 func (s *Stream) Filter(when string) *Stream { return &Stream{s.at.filter(when)} }
 
-// Select gives these columns alone, beside the key: Select("price", "price * 2 AS twice").
+// Select keeps only the key and the given columns: Select("price", "price * 2 AS twice").
 func (s *Stream) Select(columns ...string) *Stream { return &Stream{s.at.sel(columns, false)} }
 
-// With gives these columns beside those that are there; one of the same name is replaced.
+// With adds columns, replacing any of the same name.
 func (s *Stream) With(columns ...string) *Stream { return &Stream{s.at.sel(columns, true)} }
 
-// SelectKey makes another key: SelectKey("user"), SelectKey("lower(name) AS name").
+// SelectKey changes the key: SelectKey("user"), SelectKey("lower(name) AS name").
 func (s *Stream) SelectKey(columns ...string) *Stream {
 	return &Stream{s.at.then(object{"select_key": object{"columns": s.at.b.columns(columns)}})}
 }
 
-// Explode gives a row for each item of a list column, which becomes the item.
+// Explode emits one row per item of a list column, replacing the list with the item.
 func (s *Stream) Explode(column string) *Stream {
 	return &Stream{s.at.then(object{"explode": object{"column": column}})}
 }
 
-// MapBatch runs a function over whole batches. It gets the key and value columns and _timestamp, and gives value columns of these fields,
-// in any order. Where it gives another number of rows it must give the key columns and _timestamp, too. The package's comment tells how
-// it is called.
+// MapBatch transforms batches with a function. Its input has the key columns, the value columns and
+// _timestamp. It must return the declared columns, in any order. If it changes the row count, it
+// must also return the key columns and _timestamp. See the package documentation for error
+// handling.
 func (s *Stream) MapBatch(name string, columns ColumnSet, f func(in *Batch) (*Batch, error)) *Stream {
 	s.at.b.function(name, func(in []*cabi.Column, rows int) ([]*cabi.Column, int, error) {
 		out, err := f(&Batch{columns: in, rows: rows})
@@ -53,7 +54,7 @@ func (s *Stream) MapBatch(name string, columns ColumnSet, f func(in *Batch) (*Ba
 			return nil, 0, err
 		}
 		if out == nil {
-			return nil, 0, fmt.Errorf("it gave no batch")
+			return nil, 0, fmt.Errorf("it returned no batch")
 		}
 		if err := out.whole(); err != nil {
 			return nil, 0, err
@@ -67,7 +68,7 @@ func (s *Stream) MapBatch(name string, columns ColumnSet, f func(in *Batch) (*Ba
 	return &Stream{s.at.then(object{"map": object{"function": name, "fields": fields}})}
 }
 
-// Foreach tells a function of every batch; the rows go on as they are.
+// Foreach calls a function forevery batch, and passes the rows on unchanged.
 func (s *Stream) Foreach(name string, f func(in *Batch) error) *Stream {
 	s.at.b.function(name, func(in []*cabi.Column, rows int) ([]*cabi.Column, int, error) {
 		return nil, 0, f(&Batch{columns: in, rows: rows})
@@ -75,7 +76,7 @@ func (s *Stream) Foreach(name string, f func(in *Batch) error) *Stream {
 	return &Stream{s.at.then(object{"foreach": object{"function": name}})}
 }
 
-// Merge is the rows of all, which have the same columns.
+// Merge combines streams that have the same columns.
 func (s *Stream) Merge(others ...*Stream) *Stream {
 	all := []at{s.at}
 	for _, o := range others {
@@ -84,7 +85,8 @@ func (s *Stream) Merge(others ...*Stream) *Stream {
 	return &Stream{s.at.b.push("merge", all...)}
 }
 
-// Branch gives a stream per condition. A row goes to the first that is true, and to none where none is; add "true" for the rest.
+// Branch returns one stream per condition. Each row goes to the first condition that is true, or is
+// discarded. Add "true" for a default branch.
 func (s *Stream) Branch(conditions ...string) []*Stream {
 	b := s.at.b
 	call := func(name string, args ...any) any { return object{"call": object{"name": name, "args": args}} }
@@ -107,10 +109,11 @@ func (s *Stream) Branch(conditions ...string) []*Stream {
 // GroupBy groups rows by columns, for Agg.
 func (s *Stream) GroupBy(columns ...string) *Grouped { return group(s.at, columns) }
 
-// ToTable is the latest row per key.
+// ToTable returns the latest row per key.
 func (s *Stream) ToTable() *Table { return &Table{s.at.then("to_table")} }
 
-// Repartition moves rows to the partition of their key among n, or as many as there are with 0. The engine does it where it is needed.
+// Repartition redistributes rows by key over n partitions; 0 keeps the current count. The engine
+// also repartitions automatically where needed.
 func (s *Stream) Repartition(n int) *Stream {
 	spec := object{}
 	if n != 0 {
@@ -122,13 +125,14 @@ func (s *Stream) Repartition(n int) *Stream {
 // To writes the rows to a topic.
 func (s *Stream) To(topic string, opts ...SinkOption) { s.at.to(topic, opts) }
 
-// DeadLetters are the records of this source that cannot be read: key (the record's key bytes) and reason, value, topic, partition, offset.
+// DeadLetters returns this source's undecodable records, with the columns key (raw bytes), reason,
+// value, topic, partition and offset.
 func (s *Stream) DeadLetters() *Stream { return &Stream{s.at.then("dead_letters")} }
 
-// Late are the rows of this windowed join that came after their window was closed.
+// Late returns the rows that reached this windowed join after their window closed.
 func (s *Stream) Late() *Stream { return &Stream{s.at.then("late")} }
 
-// Named names what the step keeps.
+// Named gives the operator's state store and internal topics a name that survives topology changes.
 func (t *Table) Named(name string) *Table {
 	t.at.named(name)
 	return t
@@ -137,25 +141,26 @@ func (t *Table) Named(name string) *Table {
 // Filter keeps the rows for which a condition is true.
 func (t *Table) Filter(when string) *Table { return &Table{t.at.filter(when)} }
 
-// Select gives these columns alone, beside the key.
+// Select keeps only the key and the given columns.
 func (t *Table) Select(columns ...string) *Table { return &Table{t.at.sel(columns, false)} }
 
-// With gives these columns beside those that are there.
+// With adds columns, replacing any of the same name.
 func (t *Table) With(columns ...string) *Table { return &Table{t.at.sel(columns, true)} }
 
 // GroupBy groups the table's rows by columns; its results follow the table's changes.
 func (t *Table) GroupBy(columns ...string) *Grouped { return group(t.at, columns) }
 
-// ToStream is the table's changes: a row for each new value, a row without values where a key goes.
+// ToStream returns the table's changes: a row for each update, and a tombstone for each deletion.
 func (t *Table) ToStream() *Stream { return &Stream{t.at.then("to_stream")} }
 
 // To writes the table's changes to a topic.
 func (t *Table) To(topic string, opts ...SinkOption) { t.at.to(topic, opts) }
 
-// Late are the rows of this windowed aggregate that came after their window was closed.
+// Late returns the rows that reached this aggregation after their window closed.
 func (t *Table) Late() *Stream { return &Stream{t.at.then("late")} }
 
-// DeadLetters are the records of this source that cannot be read.
+// DeadLetters returns this source's undecodable records, with the columns key (raw bytes), reason,
+// value, topic, partition and offset.
 func (t *Table) DeadLetters() *Stream { return &Stream{t.at.then("dead_letters")} }
 
 func (a at) filter(when string) at { return a.then(object{"filter": object{"when": a.b.expr(when)}}) }

@@ -107,9 +107,9 @@ func toldOf(text []byte, e *cabi.Error) (Told, error) {
 // after Stop.
 func (a *App) Told() (Told, error) { return a.ToldContext(context.Background()) }
 
-// ToldContext is Told until the context ends.
+// ToldContext is like Told, but returns ctx.Err() when ctx is done.
 func (a *App) ToldContext(ctx context.Context) (Told, error) {
-	if err := a.calls.outside("program"); err != nil {
+	if err := a.calls.outside("application"); err != nil {
 		return nil, err
 	}
 	if end := a.end.Load(); end != nil {

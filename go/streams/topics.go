@@ -7,13 +7,13 @@ import (
 	"time"
 )
 
-// SourceOption is how a topic is read.
+// SourceOption configures how a topic is read.
 type SourceOption interface{ source(*sourceSpec) }
 
-// SinkOption is how a topic is written.
+// SinkOption configures how a topic is written.
 type SinkOption interface{ sink(*sinkSpec) }
 
-// Option is one of both.
+// Option applies to both sources and sinks.
 type Option interface {
 	SourceOption
 	SinkOption
@@ -39,8 +39,9 @@ type keyOption []string
 func (k keyOption) source(s *sourceSpec) { s.key = k }
 func (k keyOption) sink(s *sinkSpec)     { s.op["key"] = append([]string{}, k...) }
 
-// Key names the columns of the record's key. Of a source they are among the columns that it was given, and the others are the value's;
-// without it the key is not read. Of a sink any columns do; without it the key is the rows'.
+// Key selects the columns of the record key. A source reads these declared columns from the key and
+// the others from the value; by default it ignores the key. A sink can use any columns; by default
+// it uses the row's key.
 func Key(columns ...string) Option { return keyOption(columns) }
 
 type formatOption struct {
@@ -51,7 +52,7 @@ type formatOption struct {
 func (f formatOption) source(s *sourceSpec) { s.op[f.member] = f.of(s.op["topic"]) }
 func (f formatOption) sink(s *sinkSpec)     { s.op[f.member] = f.of(s.op["topic"]) }
 
-// of is the format of a topic: a registry has schemas by the topic's name.
+// forTopic fills in the registry subject, which depends on the topic.
 func (f formatOption) of(topic any) any {
 	all, _ := f.format.spec.(object)
 	inner := func(spec any) any { return formatOption{f.member, Format{spec}}.of(topic) }
@@ -69,36 +70,38 @@ func (f formatOption) of(topic any) any {
 	return object{"registered": object{"registry": at["registry"], "subject": fmt.Sprintf("%v-%s", topic, part)}}
 }
 
-// KeyFormat is the key's format. A source's key is text without it; a sink's is text for one column, else JSON.
+// KeyFormat sets the key format. The default is text, or JSON for a sink with several key columns.
 func KeyFormat(f Format) Option { return formatOption{"key_format", f} }
 
-// ValueFormat is the value's format; JSON without it.
+// ValueFormat sets the value format. The default is JSON.
 func ValueFormat(f Format) Option { return formatOption{"format", f} }
 
-// EventTime names the column that is the rows' time: a Timestamp, or an Int in milliseconds. Without it the time is the record's own.
+// EventTime selects the event-time column: a Timestamp, or an Int in milliseconds. The default is
+// the record timestamp.
 func EventTime(column string) SourceOption {
 	return sourceOption(func(s *sourceSpec) { s.op["time"] = column })
 }
 
-// IdleAfter lets event time go on by itself when no record came for so long.
+// IdleAfter lets event time advance with the wall clock once no record has arrived for d.
 func IdleAfter(d time.Duration) SourceOption {
 	return sourceOption(func(s *sourceSpec) { s.op["idle_after_ms"] = bound(d) })
 }
 
-// FromLatest begins with new records where nothing was committed yet, not with the first.
+// FromLatest starts at the end of partitions that have no committed offset.
 func FromLatest() SourceOption {
 	return sourceOption(func(s *sourceSpec) { s.op["from_latest"] = true })
 }
 
-// Strict makes a record that cannot be read the program's end; without it such a record is counted and goes to the dead letters.
+// Strict fails the application on an undecodable record. By default, such a record is counted and
+// sent to DeadLetters.
 func Strict() SourceOption { return sourceOption(func(s *sourceSpec) { s.op["strict"] = true }) }
 
-// Columns are what a sink writes; without it all but those whose name begins with _.
+// Columns selects the columns that a sink writes. The default is all that do not start with "_".
 func Columns(names ...string) SinkOption {
 	return sinkOption(func(s *sinkSpec) { s.op["columns"] = names })
 }
 
-// SinkPartitions is how many partitions the topic gets when it is not there; without it as many as the input has.
+// SinkPartitions sets the partition count if the topic must be created. The default is the input's.
 func SinkPartitions(n int) SinkOption {
 	return sinkOption(func(s *sinkSpec) { s.op["partitions"] = n })
 }
@@ -149,17 +152,17 @@ func names(all []Field) []string {
 	return out
 }
 
-// Stream is the records of a topic.
+// Stream reads a topic as a stream.
 func (b *Builder) Stream(topic string, columns ColumnSet, opts ...SourceOption) *Stream {
 	return &Stream{b.source("stream", topic, columns, opts)}
 }
 
-// Table is the latest record per key of a topic; one without a value deletes. It needs a Key.
+// Table reads a topic as a table, in which a tombstone deletes its key. It requires the Key option.
 func (b *Builder) Table(topic string, columns ColumnSet, opts ...SourceOption) *Table {
 	return &Table{b.source("table", topic, columns, opts)}
 }
 
-// GlobalTable is the same with all partitions in every process, so that a stream of any key can look it up.
+// GlobalTable is like Table, but every process reads all partitions, so joins need no repartition.
 func (b *Builder) GlobalTable(topic string, columns ColumnSet, opts ...SourceOption) *GlobalTable {
 	return &GlobalTable{b.source("global", topic, columns, opts)}
 }

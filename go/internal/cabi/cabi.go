@@ -1,7 +1,7 @@
 //go:build cgo
 
-// Package cabi is the one place where Go meets the C library. It turns handles, lists and batches into Go values, copies every
-// batch once, and knows nothing of Kafka's API. Every function is one crossing; none calls back.
+// Package cabi is the only cgo binding to the C library. It converts handles, lists and batches to
+// Go values and copies each batch once. It has no Kafka logic.
 package cabi
 
 /*
@@ -50,21 +50,21 @@ const (
 	AssignNone    = C.WH_ASSIGN_NONE
 )
 
-// What ConsumerOffsets asks for.
+// Offset kinds of ConsumerOffsets.
 const (
 	OffsetsCommitted = C.WH_OFFSETS_COMMITTED
 	OffsetsPosition  = C.WH_OFFSETS_POSITION
 	OffsetsForTimes  = C.WH_OFFSETS_FOR_TIMES
 )
 
-// How much the library writes to standard error.
+// Log levels.
 const (
 	LogOff      = C.WH_LOG_OFF
 	LogErrors   = C.WH_LOG_ERRORS
 	LogWarnings = C.WH_LOG_WARNINGS
 )
 
-// Error is what the library said.
+// Error is an error from the C library.
 type Error struct {
 	Code    int
 	Flags   uint32
@@ -156,7 +156,7 @@ type Batch struct {
 	Arena      []byte
 }
 
-// Text is a range of the arena as a string.
+// Text returns a range of the arena as a string.
 func (b *Batch) Text(offset uint64, length uint32) string {
 	return string(b.Arena[offset : offset+uint64(length)])
 }
@@ -164,7 +164,7 @@ func (b *Batch) Text(offset uint64, length uint32) string {
 // Property is one configuration property.
 type Property struct{ Name, Value string }
 
-// List is a list of partitions with the arena its texts lie in.
+// List is a partition list with the arena that holds its strings.
 type List struct {
 	Rows  []Partition
 	Arena []byte
@@ -245,8 +245,8 @@ func properties(props []Property) (*C.wh_property, C.size_t) {
 		size += len(p.Name) + len(p.Value)
 	}
 	base := C.malloc(C.size_t(size))
-	// While the collector runs, a pointer that Go writes makes it follow the one that stood there before. In fresh C memory that may
-	// be an old Go pointer, which ends the process.
+	// The write barrier follows the old value of a pointer slot. Uninitialized C memory may hold a
+	// stale Go pointer, which would crash the garbage collector.
 	clear(unsafe.Slice((*byte)(base), head))
 	rows := unsafe.Slice((*C.wh_property)(base), len(props))
 	text := unsafe.Slice((*byte)(unsafe.Add(base, head)), size-head)
@@ -262,10 +262,10 @@ func properties(props []Property) (*C.wh_property, C.size_t) {
 	return (*C.wh_property)(base), C.size_t(len(props))
 }
 
-// Version is the library's.
+// Version returns the library's version.
 func Version() string { return C.GoString(C.wh_version()) }
 
-// Commit is the git commit of the library.
+// Commit returns the git commit of the library.
 func Commit() string { return C.GoString(C.wh_commit()) }
 
 // SetLogLevel sets how much the library writes to standard error.
@@ -278,7 +278,7 @@ func SetLogLevel(level uint32) *Error {
 	return failure(code, &e)
 }
 
-// silent: nothing is written to standard error, by this package either.
+// silent mirrors LogOff for this package's own output.
 var silent atomic.Bool
 
 // BrokerOpen opens and starts the broker of a directory.
@@ -291,7 +291,7 @@ func BrokerOpen(dir string, props []Property) (uint64, *Error) {
 	return uint64(h), failure(code, &e)
 }
 
-// BrokerBootstrap is what bootstrap.servers takes.
+// BrokerBootstrap returns the broker's bootstrap.servers value.
 func BrokerBootstrap(h uint64) (string, *Error) {
 	b, err := answer(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
 		return C.wh_broker_bootstrap_servers(C.uint64_t(h), bh, v, e)
@@ -302,7 +302,7 @@ func BrokerBootstrap(h uint64) (string, *Error) {
 	return string(b.Arena), nil
 }
 
-// BrokerRegistry is where its schema registry answers; empty where it has none.
+// BrokerRegistry returns the URL of the broker's schema registry, or "".
 func BrokerRegistry(h uint64) (string, *Error) {
 	b, err := answer(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
 		return C.wh_broker_registry_url(C.uint64_t(h), bh, v, e)
@@ -313,13 +313,13 @@ func BrokerRegistry(h uint64) (string, *Error) {
 	return string(b.Arena), nil
 }
 
-// BrokerClose stops it.
+// BrokerClose stops a broker.
 func BrokerClose(h uint64) *Error {
 	var e C.wh_error
 	return failure(C.wh_broker_close(C.uint64_t(h), &e), &e)
 }
 
-// answer runs a call that answers with a batch.
+// callBatch runs a C function that returns a batch.
 func answer(call func(*C.uint64_t, *C.wh_view, *C.wh_error) C.int32_t) (*Batch, *Error) {
 	var e C.wh_error
 	var h C.uint64_t
@@ -343,7 +343,8 @@ func ProducerNew(props []Property) (uint64, *Error) {
 	return uint64(h), failure(code, &e)
 }
 
-// ProducerSendBatch queues records; results has one code each. The error is nil also when some were refused.
+// ProducerSendBatch queues records and writes one code per record to results. Rejected records do
+// not make it return an error.
 func ProducerSendBatch(h uint64, arena []byte, records []Send, results []int16) *Error {
 	var e C.wh_error
 	code := C.wh_producer_send_batch(C.uint64_t(h), bytesPtr(arena), C.size_t(len(arena)),
@@ -355,7 +356,7 @@ func ProducerSendBatch(h uint64, arena []byte, records []Send, results []int16) 
 	return failure(code, &e)
 }
 
-// ProducerReports returns reports that wait, nil when there are none. It does not block.
+// ProducerReports returns pending delivery reports, or nil. It does not block.
 func ProducerReports(h uint64, maxReports int) (*Batch, *Error) {
 	var e C.wh_error
 	var bh C.uint64_t
@@ -372,7 +373,7 @@ func ProducerSetReports(h uint64, wanted bool) *Error {
 	return failure(C.wh_producer_set_reports(C.uint64_t(h), flag(wanted), &e), &e)
 }
 
-// ProducerFlush sends what lingers and waits; it returns what is still under way.
+// ProducerFlush flushes the producer and returns the number of outstanding records.
 func ProducerFlush(h uint64, timeoutMs int) (int, *Error) {
 	var e C.wh_error
 	var n C.uint64_t
@@ -380,7 +381,7 @@ func ProducerFlush(h uint64, timeoutMs int) (int, *Error) {
 	return int(n), failure(code, &e)
 }
 
-// ProducerOutstanding is the number of records queued or in flight.
+// ProducerOutstanding returns the number of records queued or in flight.
 func ProducerOutstanding(h uint64) (int, *Error) {
 	var e C.wh_error
 	var n C.uint64_t
@@ -400,7 +401,7 @@ func ProducerClose(h uint64, timeoutMs int) *Error {
 	return failure(C.wh_producer_close(C.uint64_t(h), millis(timeoutMs), &e), &e)
 }
 
-// SetLogin is what a client logs in with from its next connection on.
+// SetCredentials sets a client's SASL credentials for new connections.
 func SetLogin(h uint64, login []Property) *Error {
 	var e C.wh_error
 	rows, n := properties(login)
@@ -408,13 +409,13 @@ func SetLogin(h uint64, login []Property) *Error {
 	return failure(C.wh_set_login(C.uint64_t(h), rows, n, &e), &e)
 }
 
-// FatalError is what stopped a producer or a consumer, nil while it runs.
+// FatalError returns the error that stopped a producer or consumer, or nil.
 func FatalError(h uint64) *Error {
 	var e C.wh_error
 	return failure(C.wh_fatal_error(C.uint64_t(h), &e), &e)
 }
 
-// Stats is what a producer or a consumer tells of itself, as JSON.
+// Stats returns a producer's or consumer's statistics as JSON.
 func Stats(h uint64) (string, *Error) {
 	b, err := answer(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
 		return C.wh_stats(C.uint64_t(h), bh, v, e)
@@ -425,7 +426,7 @@ func Stats(h uint64) (string, *Error) {
 	return string(b.Arena), nil
 }
 
-// EventFd is the descriptor of a producer or a consumer that is readable while something waits.
+// EventFd returns a descriptor that is readable while the client has events.
 func EventFd(h uint64) (int, *Error) {
 	var e C.wh_error
 	var fd C.int32_t
@@ -443,14 +444,14 @@ func ConsumerNew(props []Property) (uint64, *Error) {
 	return uint64(h), failure(code, &e)
 }
 
-// ConsumerSubscribe joins for the topics of the list; an empty list leaves.
+// ConsumerSubscribe subscribes to the listed topics. An empty list unsubscribes.
 func ConsumerSubscribe(h uint64, l *List) *Error {
 	var e C.wh_error
 	arena, arenaLen, count := arenaOf(l)
 	return failure(C.wh_consumer_subscribe(C.uint64_t(h), rowsPtr(l), count, arena, arenaLen, &e), &e)
 }
 
-// ConsumerSubscription is the list of topics.
+// ConsumerSubscription returns the list of topics.
 func ConsumerSubscription(h uint64) (*Batch, *Error) {
 	return answer(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
 		return C.wh_consumer_subscription(C.uint64_t(h), bh, v, e)
@@ -464,14 +465,14 @@ func ConsumerAssign(h uint64, how uint32, l *List) *Error {
 	return failure(C.wh_consumer_assign(C.uint64_t(h), C.uint32_t(how), rowsPtr(l), count, arena, arenaLen, &e), &e)
 }
 
-// ConsumerAssignment is the assignment.
+// ConsumerAssignment returns the assignment.
 func ConsumerAssignment(h uint64) (*Batch, *Error) {
 	return answer(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
 		return C.wh_consumer_assignment(C.uint64_t(h), bh, v, e)
 	})
 }
 
-// ConsumerMembership tells whether the assignment was lost, and the protocol: 0 none, 1 eager, 2 cooperative.
+// ConsumerMembership reports whether the assignment was lost, and the protocol: 0 none, 1 eager, 2 cooperative.
 func ConsumerMembership(h uint64) (lost bool, protocol int, err *Error) {
 	var e C.wh_error
 	var l, p C.int32_t
@@ -485,11 +486,12 @@ func ConsumerSetRebalanceEvents(h uint64, wanted bool) *Error {
 	return failure(C.wh_consumer_set_rebalance_events(C.uint64_t(h), flag(wanted), &e), &e)
 }
 
-// Counter is where it is counted how many records of an event were taken, one that ConsumerLend returned. The memory is the library's.
+// Counter returns the consumed-record counter of a borrowed event. It points into C memory.
 func (e *Event) Counter() *uint32 { return *(**uint32)(unsafe.Pointer(&e.MessageOffset)) }
 
-// ConsumerLend lends records that are there, or returns the next other event; nil when there is neither. It does not block. Counters may be
-// used until the handle that comes with them is given back, by the next call that lends (back) or by BatchFree; 0 has none.
+// ConsumerBorrow returns fetched records, another event, or nil, without blocking. The counters are
+// valid until the returned handle is passed to BatchFree, or as back to the next call. The handle
+// is 0 if there are no records.
 func ConsumerLend(h uint64, maxRecords, maxBytes int, back uint64) (*Batch, uint64, *Error) {
 	var e C.wh_error
 	var bh C.uint64_t
@@ -503,10 +505,11 @@ func ConsumerLend(h uint64, maxRecords, maxBytes int, back uint64) (*Batch, uint
 	return copyOf(&v), uint64(bh), nil
 }
 
-// BatchFree gives back what ConsumerLend lent.
+// BatchFree frees a batch from ConsumerBorrow.
 func BatchFree(handle uint64) { C.wh_batch_free(C.uint64_t(handle), nil) }
 
-// ConsumerCommit commits the list (nil: what is stored) and waits; it fails when the commit of any partition is refused.
+// ConsumerCommit synchronously commits the list, or the stored offsets if it is nil. It fails if
+// any partition fails.
 func ConsumerCommit(h uint64, l *List, timeoutMs int) (*Batch, *Error) {
 	const allOrFail = 2
 	arena, arenaLen, count := arenaOf(l)
@@ -522,7 +525,7 @@ func ConsumerStoreOffsets(h uint64, l *List) *Error {
 	return failure(C.wh_consumer_store_offsets(C.uint64_t(h), rowsPtr(l), count, arena, arenaLen, &e), &e)
 }
 
-// ConsumerOffsets asks for one of Offsets...
+// ConsumerOffsets returns the offsets selected by an Offsets constant.
 func ConsumerOffsets(h uint64, which uint32, l *List, timeoutMs int) (*Batch, *Error) {
 	arena, arenaLen, count := arenaOf(l)
 	return answer(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
@@ -530,7 +533,7 @@ func ConsumerOffsets(h uint64, which uint32, l *List, timeoutMs int) (*Batch, *E
 	})
 }
 
-// ConsumerSeek moves to each entry's offset; outcomes are in the batch.
+// ConsumerSeek moves to each entry's offset; results are in the batch.
 func ConsumerSeek(h uint64, l *List, timeoutMs int) (*Batch, *Error) {
 	arena, arenaLen, count := arenaOf(l)
 	return answer(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
@@ -545,7 +548,7 @@ func ConsumerPause(h uint64, paused bool, l *List) *Error {
 	return failure(C.wh_consumer_pause(C.uint64_t(h), flag(paused), rowsPtr(l), count, arena, arenaLen, &e), &e)
 }
 
-// ConsumerWatermarks is the first and the next offset of the list's one partition.
+// ConsumerWatermarks returns the low and high watermarks of the list's only partition.
 func ConsumerWatermarks(h uint64, cached bool, l *List, timeoutMs int) (low, high int64, err *Error) {
 	var e C.wh_error
 	var lo, hi C.int64_t
@@ -554,7 +557,7 @@ func ConsumerWatermarks(h uint64, cached bool, l *List, timeoutMs int) (low, hig
 	return int64(lo), int64(hi), failure(code, &e)
 }
 
-// ConsumerGroupMetadata is the membership as JSON.
+// ConsumerGroupMetadata returns the membership as JSON.
 func ConsumerGroupMetadata(h uint64) ([]byte, *Error) {
 	b, err := answer(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
 		return C.wh_consumer_group_metadata(C.uint64_t(h), bh, v, e)
@@ -600,7 +603,7 @@ func AdminCall(h uint64, op string, request []byte, timeoutMs int) ([]byte, *Err
 	return b.Arena, nil
 }
 
-// Metadata asks any client's cluster about one topic, or all (nil), as JSON.
+// Metadata returns the metadata of one topic, or of all if topic is nil, as JSON.
 func Metadata(client uint64, topic *string, timeoutMs int) ([]byte, *Error) {
 	b, err := answer(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
 		if topic == nil {

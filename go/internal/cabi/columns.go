@@ -14,8 +14,9 @@ import (
 	"unsafe"
 )
 
-// Column is one column in Go's memory. Which slice has its values follows from Type, spelt as in a plan: bool, int, float, string, bytes,
-// timestamp (in Ints, milliseconds), decimal(...) (in Strings, all digits), list<...> (row i is Items from Offsets[i] to Offsets[i+1]).
+// Column is a column in Go memory. Type, spelled as in a plan, selects the slice that holds the
+// values. Timestamps are milliseconds in Ints, and decimals are in Strings. Row i of a list is
+// Items from Offsets[i] to Offsets[i+1].
 type Column struct {
 	Name    string
 	Type    string
@@ -28,11 +29,11 @@ type Column struct {
 	Items   *Column
 	// Members are the columns of a struct. The Items of a map are structs of key and value.
 	Members []*Column
-	// Valid is false where the row is null; nil: none is.
+	// Valid is false for null rows. It is nil if there are none.
 	Valid []bool
 }
 
-// Len is the number of rows.
+// Len returns the number of rows.
 func (c *Column) Len() int {
 	switch {
 	case c.Type == "bool":
@@ -65,7 +66,7 @@ func MemberType(name, of string) string {
 // readRows copies a struct array's columns.
 func readRows(a *C.struct_ArrowArray, s *C.struct_ArrowSchema) ([]*Column, int, error) {
 	if C.GoString(s.format) != "+s" {
-		return nil, 0, fmt.Errorf("rows come as %q, not as a struct", C.GoString(s.format))
+		return nil, 0, fmt.Errorf("expected an Arrow struct array, got format %q", C.GoString(s.format))
 	}
 	n := int(a.length)
 	arrays, schemas := unsafe.Slice(a.children, int(a.n_children)), unsafe.Slice(s.children, int(s.n_children))
@@ -132,7 +133,7 @@ func readColumn(a *C.struct_ArrowArray, s *C.struct_ArrowSchema, from, n int) (*
 	case strings.HasPrefix(format, "d:"):
 		var precision, scale, bits int
 		if n, _ := fmt.Sscanf(format, "d:%d,%d,%d", &precision, &scale, &bits); n == 3 && bits != 128 {
-			return nil, fmt.Errorf("column %q has decimals of %d bits, and 128 are known here", c.Name, bits)
+			return nil, fmt.Errorf("column %q has %d-bit decimals; only 128 bits are supported", c.Name, bits)
 		}
 		c.Type, c.Strings = fmt.Sprintf("decimal(%d,%d)", precision, scale), make([]string, n)
 		for i, units := range buffer[[16]byte](a, 1, from, n) {
@@ -184,7 +185,7 @@ func readColumn(a *C.struct_ArrowArray, s *C.struct_ArrowSchema, from, n int) (*
 			}
 		}
 	default:
-		return nil, fmt.Errorf("column %q comes as %q, which this package does not know", c.Name, format)
+		return nil, fmt.Errorf("column %q has the unsupported Arrow format %q", c.Name, format)
 	}
 	return c, nil
 }
@@ -231,7 +232,7 @@ func writeColumn(c *Column, rows int, a *C.struct_ArrowArray, s *C.struct_ArrowS
 		precision, scale := decimalDigits(c.Type)
 		format, units = fmt.Sprintf("d:%d,%d", precision, scale), make([][16]byte, len(c.Strings))
 		for i, text := range c.Strings {
-			// AddDecimals has said what is wrong with a text.
+			// AddDecimals has already validated the values.
 			units[i], _ = decimalUnits(text, precision, scale)
 		}
 	case c.Items != nil:

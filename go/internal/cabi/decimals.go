@@ -8,9 +8,9 @@ import (
 	"strings"
 )
 
-// Decimals cross the border as numbers of 128 bits, lowest byte first, and are text in Go, so that no digit is lost.
+// Decimals are 128-bit little-endian integers in Arrow, and strings in Go to preserve every digit.
 
-// IsDecimal tells the types of decimals from the others.
+// IsDecimal reports whether ty is a decimal type.
 func IsDecimal(ty string) bool { return strings.HasPrefix(ty, "decimal(") }
 
 func decimalDigits(ty string) (precision, scale int) {
@@ -51,7 +51,7 @@ func decimalUnits(text string, precision, scale int) (units [16]byte, err error)
 	}
 	r.Mul(r, new(big.Rat).SetInt(new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(scale)), nil)))
 	if !r.IsInt() || len(new(big.Int).Abs(r.Num()).String()) > precision {
-		return units, fmt.Errorf("%s is no decimal(%d,%d)", text, precision, scale)
+		return units, fmt.Errorf("%s does not fit decimal(%d,%d)", text, precision, scale)
 	}
 	n := new(big.Int).Set(r.Num())
 	if n.Sign() < 0 {
@@ -64,11 +64,11 @@ func decimalUnits(text string, precision, scale int) (units [16]byte, err error)
 	return units, nil
 }
 
-// CheckDecimals says what is wrong with the first text that is none of the type; null rows are not looked at.
+// CheckDecimals returns an error for the first non-null value that does not fit the type.
 func CheckDecimals(ty string, values []string, valid []bool) error {
 	precision, scale := decimalDigits(ty)
 	if precision == 0 {
-		return fmt.Errorf("%s is no type of decimals", ty)
+		return fmt.Errorf("%s is not a decimal type", ty)
 	}
 	for i, text := range values {
 		if valid != nil && !valid[i] {

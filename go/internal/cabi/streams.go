@@ -15,7 +15,7 @@ import (
 	"unsafe"
 )
 
-// What StreamsState tells.
+// Results of StreamsState.
 const (
 	StreamsStarting  = C.WH_STREAMS_STARTING
 	StreamsRestoring = C.WH_STREAMS_RESTORING
@@ -24,20 +24,20 @@ const (
 	StreamsFailed    = C.WH_STREAMS_FAILED
 )
 
-// Function is a user's function over the columns of a batch, by the name that the plan has for it. The library calls it on a thread of its
-// own, one call at a time for one program: this is the one place where C calls Go.
+// Function is a user-defined function and its name in the plan. The library calls an application's
+// functions one at a time on its own thread. These are the only calls from C to Go.
 type Function struct {
 	Name string
-	// Call gets the columns and the number of rows. What it gives is not used for a foreach.
+	// Call receives the columns and the row count. A foreach ignores its output.
 	Call func(in []*Column, rows int) (out []*Column, outRows int, err error)
-	// Process is there instead of Call for a function with state; nil columns are nothing.
+	// Process replaces Call for a stateful function. Nil columns mean no output.
 	Process func(why int, eventTime int64, in []*Column, rows int) (out []*Column, outRows int, changes []*Column, changeRows int, err error)
 }
 
 //export wellheadGoCall
 func wellheadGoCall(function C.uintptr_t, inArray *C.struct_ArrowArray, inSchema *C.struct_ArrowSchema, outArray *C.struct_ArrowArray,
 	outSchema *C.struct_ArrowSchema, e *C.wh_error) (code C.int32_t) {
-	// A panic must not unwind through C. The program ends with its text; the stack is for the person who looks.
+	// A panic must not unwind through C. It fails the application, and its stack is logged.
 	defer func() {
 		if r := recover(); r != nil {
 			code = panicked(e, r)
@@ -98,16 +98,16 @@ func failed(e *C.wh_error, text string) C.int32_t {
 func panicked(e *C.wh_error, r any) C.int32_t {
 	if !silent.Load() {
 		stack := debug.Stack()
-		// It may come from another goroutine, which alone knew where it was.
+		// A panic forwarded from another goroutine carries its original stack.
 		if s, ok := r.(interface{ Stack() []byte }); ok {
 			stack = s.Stack()
 		}
-		fmt.Fprintf(os.Stderr, "wellhead: a function of a stream program panicked: %v\n%s", r, stack)
+		fmt.Fprintf(os.Stderr, "wellhead: a streams function panicked: %v\n%s", r, stack)
 	}
 	return failed(e, fmt.Sprintf("panic: %v", r))
 }
 
-// cut shortens a text to at most n bytes, between characters.
+// truncateUTF8 shortens text to at most n bytes, at a character boundary.
 func cut(text string, n int) string {
 	if len(text) <= n {
 		return text
@@ -121,7 +121,8 @@ func cut(text string, n int) string {
 //export wellheadGoRelease
 func wellheadGoRelease(function C.uintptr_t) { cgo.Handle(function).Delete() }
 
-// functionList is the border's form of functions. The caller frees it, and forgets the functions when the call failed.
+// functionList converts functions for C. The caller frees ptr, and calls forget if registration
+// fails.
 func functionList(list []Function) (ptr *C.wh_function, n C.size_t, forget func()) {
 	if len(list) == 0 {
 		return nil, 0, func() {}
@@ -152,7 +153,7 @@ func functionList(list []Function) (ptr *C.wh_function, n C.size_t, forget func(
 	}
 }
 
-// text is the arena of an answer.
+// callBytes runs a C function and returns its batch's arena.
 func text(call func(*C.uint64_t, *C.wh_view, *C.wh_error) C.int32_t) ([]byte, *Error) {
 	b, err := answer(call)
 	if err != nil {
@@ -190,7 +191,7 @@ func StreamsSQL(plan, catalog []byte, sql string) ([]byte, *Error) {
 	})
 }
 
-// StreamsStart starts a program.
+// StreamsStart starts an application.
 func StreamsStart(plan []byte, props []Property, functions []Function) (uint64, *Error) {
 	var e C.wh_error
 	var h C.uint64_t
@@ -223,7 +224,7 @@ func StreamsReset(props []Property, timeoutMs int) ([]byte, *Error) {
 	})
 }
 
-// StreamsState is one of the constants.
+// StreamsState returns one of the constants.
 func StreamsState(h uint64) (int, *Error) {
 	var e C.wh_error
 	var state C.int32_t
@@ -231,26 +232,26 @@ func StreamsState(h uint64) (int, *Error) {
 	return int(state), failure(code, &e)
 }
 
-// StreamsWaitRunning waits until the program runs.
+// StreamsWaitRunning waits until the application runs.
 func StreamsWaitRunning(h uint64, timeoutMs int) *Error {
 	var e C.wh_error
 	return failure(C.wh_streams_wait_running(C.uint64_t(h), millis(timeoutMs), &e), &e)
 }
 
-// StreamsWaitEnded waits until the program ended; nil when it was stopped.
+// StreamsWaitEnded waits until the application ended; nil when it was stopped.
 func StreamsWaitEnded(h uint64, timeoutMs int) *Error {
 	var e C.wh_error
 	return failure(C.wh_streams_wait_ended(C.uint64_t(h), millis(timeoutMs), &e), &e)
 }
 
-// StreamsMetrics is JSON.
+// StreamsMetrics returns the metrics as JSON.
 func StreamsMetrics(h uint64, timeoutMs int) ([]byte, *Error) {
 	return text(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
 		return C.wh_streams_metrics(C.uint64_t(h), millis(timeoutMs), bh, v, e)
 	})
 }
 
-// StreamsTold is JSON.
+// StreamsDroppedRecords returns the dropped-record report as JSON.
 func StreamsTold(h uint64, timeoutMs int) ([]byte, *Error) {
 	return text(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
 		return C.wh_streams_told(C.uint64_t(h), millis(timeoutMs), bh, v, e)
@@ -278,7 +279,7 @@ func StreamsClose(h uint64, timeoutMs int) *Error {
 // rowsOf copies the rows of a stream of the library, and releases it.
 func rowsOf(call func(*C.struct_ArrowArrayStream, *C.wh_error) C.int32_t) ([]*Column, int, *Error) {
 	var e C.wh_error
-	// In C's memory: the library writes pointers of its own into it.
+	// Allocated in C memory, because the library stores its own pointers there.
 	s := (*C.struct_ArrowArrayStream)(C.wellhead_room(C.sizeof_struct_ArrowArrayStream))
 	defer C.free(unsafe.Pointer(s))
 	if code := call(s, &e); code != 0 {
@@ -305,21 +306,21 @@ func rowsOf(call func(*C.struct_ArrowArrayStream, *C.wh_error) C.int32_t) ([]*Co
 	return columns, rows, nil
 }
 
-// StreamsTable is what a table holds.
+// StreamsTable returns all rows of a table.
 func StreamsTable(h uint64, node, timeoutMs int) ([]*Column, int, *Error) {
 	return rowsOf(func(s *C.struct_ArrowArrayStream, e *C.wh_error) C.int32_t {
 		return C.wh_streams_table(C.uint64_t(h), C.size_t(node), millis(timeoutMs), s, e)
 	})
 }
 
-// StreamsFind is some rows of a table; keys is JSON.
+// StreamsFind returns the rows in a key range, given as JSON.
 func StreamsFind(h uint64, node int, keys []byte, timeoutMs int) ([]*Column, int, *Error) {
 	return rowsOf(func(s *C.struct_ArrowArrayStream, e *C.wh_error) C.int32_t {
 		return C.wh_streams_find(C.uint64_t(h), C.size_t(node), bytesPtr(keys), C.size_t(len(keys)), millis(timeoutMs), s, e)
 	})
 }
 
-// DriverFind is some rows of a table; keys is JSON.
+// DriverFind returns the rows in a key range, given as JSON.
 func DriverFind(h uint64, node int, keys []byte) ([]*Column, int, *Error) {
 	return rowsOf(func(s *C.struct_ArrowArrayStream, e *C.wh_error) C.int32_t {
 		return C.wh_driver_find(C.uint64_t(h), C.size_t(node), bytesPtr(keys), C.size_t(len(keys)), s, e)
@@ -366,7 +367,7 @@ func DriverPipe(h uint64, topic string, partition int32, key, value []byte, time
 		bytesPtr(value), length(value), C.int64_t(timestamp), &e), &e)
 }
 
-// DriverAdvanceTime sets the least event time.
+// DriverAdvanceTime advances event time to at least timestamp.
 func DriverAdvanceTime(h uint64, timestamp int64) *Error {
 	var e C.wh_error
 	return failure(C.wh_driver_advance_time(C.uint64_t(h), C.int64_t(timestamp), &e), &e)
@@ -389,21 +390,21 @@ func DriverRead(h uint64, topic string, maxRecords int) (*Batch, *Error) {
 	return take(bh, &v), nil
 }
 
-// DriverTable is what a table holds.
+// DriverTable returns all rows of a table.
 func DriverTable(h uint64, node int) ([]*Column, int, *Error) {
 	return rowsOf(func(s *C.struct_ArrowArrayStream, e *C.wh_error) C.int32_t {
 		return C.wh_driver_table(C.uint64_t(h), C.size_t(node), s, e)
 	})
 }
 
-// DriverMetrics is JSON.
+// DriverMetrics returns the metrics as JSON.
 func DriverMetrics(h uint64) ([]byte, *Error) {
 	return text(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
 		return C.wh_driver_metrics(C.uint64_t(h), bh, v, e)
 	})
 }
 
-// DriverTold is JSON.
+// DriverDroppedRecords returns the dropped-record report as JSON.
 func DriverTold(h uint64) ([]byte, *Error) {
 	return text(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
 		return C.wh_driver_told(C.uint64_t(h), bh, v, e)

@@ -1,8 +1,7 @@
-// Package spelling tells how near two names are, for messages that ask "did you mean". What is near
-// enough is for each caller to say.
+// Package spelling measures the similarity of names for "did you mean" suggestions.
 package spelling
 
-// Distance is the fewest bytes to put in, take out or replace so that a becomes b (Levenshtein).
+// Distance returns the Levenshtein distance between a and b, in bytes.
 func Distance(a, b string) int {
 	row := make([]int, len(b)+1)
 	for j := range row {

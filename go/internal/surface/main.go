@@ -1,8 +1,8 @@
-// Command surface writes docs/reference/confluent-kafka-go.md: the exported names of confluent-kafka-go that
-// ours lack, each with its reason.
+// Command surface generates docs/reference/confluent-kafka-go.md, which lists the exported names of
+// confluent-kafka-go that this module lacks.
 //
-// Both are read, not compiled: neither needs its library for that. `go run ./internal/surface` in
-// go/ writes the page, and with -print only shows it. The original comes from the module proxy.
+// It parses both modules without compiling them, and gets confluent-kafka-go from the module proxy.
+// Run `go run ./internal/surface` in go/ to write the page, or add -print to display it.
 package main
 
 import (
@@ -28,38 +28,39 @@ const (
 	page    = "../docs/reference/confluent-kafka-go.md"
 )
 
-// Packages that no program means to import: tests' own, C libraries, what makes the constants.
+// ignoredPackages matches test helpers, vendored C libraries and code generators.
 var leftOut = regexp.MustCompile(
 	`/(internal|test|integration|librdkafka_vendor|go_rdkafka_generr)(/|$)`)
 
-const head = `# What of confluent-kafka-go is not there
+const head = `# Missing confluent-kafka-go APIs
 
-Exported names of confluent-kafka-go %s that Wellhead lacks, and why. All others are there
-under the same name, with ` + "`github.com/wellhead-io/wellhead/go`" + ` in place of
-` + "`%s`" + `. ` + "`go run ./internal/surface`" + ` in
-` + "`go/`" + ` writes this page, and a test keeps it true. Methods that only encoding/json calls
-do not count. [schemas.md](schemas.md) has what behaves differently, and [interop.md](interop.md)
-the calls that are there and refuse, which are those of transactions.
+These exported names of confluent-kafka-go %s are missing from Wellhead. All others exist under
+the same name, with ` + "`github.com/wellhead-io/wellhead/go`" + ` in place of
+` + "`%s`" + `. JSON marshaling methods are not compared.
+The transaction methods exist but return an error ([interoperability](../internals/interop.md)).
+The [schemas guide](../guides/schemas.md#go) lists differences in behaviour.
+
+` + "`go run ./internal/surface` in `go/`" + ` generates this page, and a test checks it.
 
 | Package | Missing | Why |
 |---|---|---|
 `
 
-// whole stands for all names of a package, and for the packages below it.
+// wholePackage stands for all names of a package and its subpackages.
 const whole = "the whole package"
 
 // gap is a name of a package that we lack.
 type gap struct{ folder, name string }
 
-// reasons has one for each gap, and no other: the page is not written otherwise.
+// reasons must have exactly one entry per gap.
 var reasons = map[gap]string{
-	{"kafka", "WriteErrorCodes"}: "it serves the original's build: it writes its file of error codes",
-	{"schemaregistry/rules/encryption", whole}: "not written yet, nor are the key services below " +
-		"it; a message whose schema asks for encryption is refused",
+	{"kafka", "WriteErrorCodes"}: "a build tool that generates confluent-kafka-go's error constants",
+	{"schemaregistry/rules/encryption", whole}: "not implemented, including its KMS subpackages; " +
+		"a message whose schema requires encryption is rejected",
 }
 
 func main() {
-	show := flag.Bool("print", false, "show the page, and write nothing")
+	show := flag.Bool("print", false, "print the page instead of writing it")
 	flag.Parse()
 	theirs, err := download()
 	if err != nil {
@@ -78,10 +79,10 @@ func main() {
 	}
 }
 
-// download returns the folder in which the module cache has the original.
+// download returns the directory of confluent-kafka-go in the module cache.
 func download() (string, error) {
 	get := exec.Command("go", "mod", "download", "-json", module+"@"+version)
-	get.Dir = os.TempDir() // In no module: what the original needs of Go is not what ours does.
+	get.Dir = os.TempDir() // Outside this module, which requires a different Go version.
 	out, err := get.Output()
 	if err != nil {
 		return "", fmt.Errorf("%s could not be fetched: %w", module, err)
@@ -114,7 +115,7 @@ func compare(theirs, ours string) (string, error) {
 				gaps = append(gaps, gap{filepath.ToSlash(folder), name})
 			}
 			if len(have) == 0 {
-				return filepath.SkipDir // Nor is there any below it.
+				return filepath.SkipDir // Its subpackages are missing too.
 			}
 			return nil
 		}
@@ -126,7 +127,7 @@ func compare(theirs, ours string) (string, error) {
 	return fmt.Sprintf(head, version, module) + text, err
 }
 
-// rows returns those of the table. It fails for a gap without a reason, and the other way round.
+// rows formats the table. It fails if gaps and reasons do not match.
 func rows(gaps []gap, reasons map[gap]string) (string, error) {
 	var text strings.Builder
 	var wrong []error
@@ -142,7 +143,7 @@ func rows(gaps []gap, reasons map[gap]string) (string, error) {
 	}
 	for g := range reasons {
 		if !slices.Contains(gaps, g) {
-			wrong = append(wrong, fmt.Errorf("%s does not lack %s: its reason goes", g.folder, g.name))
+			wrong = append(wrong, fmt.Errorf("%s does not lack %s: remove its reason", g.folder, g.name))
 		}
 	}
 	return text.String(), errors.Join(wrong...)
@@ -164,8 +165,7 @@ func missing(want, have map[string]bool) (lacks []string) {
 	return lacks
 }
 
-// exported returns the names that a package in a folder gives to others: `Name` and `Type.Member`.
-// A folder without one has none.
+// exported returns the exported names of the package in folder, as `Name` and `Type.Member`.
 func exported(folder string) (map[string]bool, error) {
 	names := map[string]bool{}
 	paths, err := filepath.Glob(filepath.Join(folder, "*.go"))
@@ -241,7 +241,7 @@ func members(made ast.Expr) (names []string) {
 	return names
 }
 
-// called returns the last name in a type, without pointers, packages and parameters.
+// baseTypeName returns a type's name without pointer, package or type parameters.
 func called(made ast.Expr) string {
 	switch made := made.(type) {
 	case *ast.Ident:

@@ -1,5 +1,5 @@
-// Package cache has the caches of the schema registry's clients. All of them may be used by many
-// goroutines.
+// Package cache provides the caches of the schema registry client. They are safe for concurrent
+// use.
 package cache
 
 import (
@@ -9,23 +9,23 @@ import (
 	"sync"
 )
 
-// Cache keeps values by a key that can be compared.
+// Cache stores values by comparable keys.
 type Cache interface {
 	Get(key interface{}) (interface{}, bool)
 	Put(key interface{}, value interface{})
 	Delete(key interface{})
 	Clear()
-	// ToMap is a copy of what is there.
+	// ToMap returns a copy of all entries.
 	ToMap() map[interface{}]interface{}
 }
 
-// MapCache keeps everything.
+// MapCache is an unbounded cache.
 type MapCache struct {
 	mu      sync.RWMutex
 	entries map[interface{}]interface{}
 }
 
-// NewMapCache makes an empty one.
+// NewMapCache creates an empty cache.
 func NewMapCache() *MapCache { return &MapCache{entries: map[interface{}]interface{}{}} }
 
 // Get returns a value, and whether there is one.
@@ -36,45 +36,45 @@ func (c *MapCache) Get(key interface{}) (value interface{}, ok bool) {
 	return value, ok
 }
 
-// Put keeps a value in place of the one before.
+// Put adds or replaces an entry.
 func (c *MapCache) Put(key interface{}, value interface{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.entries[key] = value
 }
 
-// Delete forgets a value.
+// Delete removes an entry.
 func (c *MapCache) Delete(key interface{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.entries, key)
 }
 
-// Clear forgets everything.
+// Clear removes all entries.
 func (c *MapCache) Clear() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	clear(c.entries)
 }
 
-// ToMap returns a copy of what is there.
+// ToMap returns a copy of all entries.
 func (c *MapCache) ToMap() map[interface{}]interface{} {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	return maps.Clone(c.entries)
 }
 
-// LRUCache keeps a number of values: those that were asked for or put last.
+// LRUCache is a bounded cache that evicts the least recently used entry.
 type LRUCache struct {
 	mu       sync.Mutex
 	capacity int
-	recent   *list.List // Of *entry, the newest first.
+	recent   *list.List // Holds *entry, newest first.
 	entries  map[interface{}]*list.Element
 }
 
 type entry struct{ key, value interface{} }
 
-// NewLRUCache makes an empty one for `capacity` values.
+// NewLRUCache creates an empty cache. capacity must be positive.
 func NewLRUCache(capacity int) (c *LRUCache, err error) {
 	if capacity <= 0 {
 		return nil, errors.New("capacity must be a positive integer")
@@ -95,7 +95,7 @@ func (c *LRUCache) Get(key interface{}) (value interface{}, ok bool) {
 	return at.Value.(*entry).value, true
 }
 
-// Put keeps a value in place of the one before, and of the oldest where the cache is full.
+// Put adds or replaces an entry, and evicts one if the cache is full.
 func (c *LRUCache) Put(key interface{}, value interface{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -111,7 +111,7 @@ func (c *LRUCache) Put(key interface{}, value interface{}) {
 	}
 }
 
-// Delete forgets a value.
+// Delete removes an entry.
 func (c *LRUCache) Delete(key interface{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -121,7 +121,7 @@ func (c *LRUCache) Delete(key interface{}) {
 	}
 }
 
-// Clear forgets everything.
+// Clear removes all entries.
 func (c *LRUCache) Clear() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -129,7 +129,7 @@ func (c *LRUCache) Clear() {
 	clear(c.entries)
 }
 
-// ToMap returns a copy of what is there.
+// ToMap returns a copy of all entries.
 func (c *LRUCache) ToMap() map[interface{}]interface{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()

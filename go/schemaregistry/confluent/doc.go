@@ -1,5 +1,4 @@
-// Package confluent has the options of Protobuf files with which schemas say more about themselves:
-// import "confluent/meta.proto".
+// Package confluent defines the Protobuf metadata options of "confluent/meta.proto".
 package confluent
 
 //go:generate go run ./generate

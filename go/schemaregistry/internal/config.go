@@ -1,5 +1,5 @@
-// Package internal has what the clients of a schema registry hold in common: their properties, how
-// they log in, and how a request travels.
+// Package internal implements the schema registry client's configuration, authentication and HTTP
+// transport.
 package internal
 
 import (
@@ -8,18 +8,18 @@ import (
 	"slices"
 )
 
-// ClientConfig has the properties of a client. schemaregistry.NewConfig fills in the defaults.
+// ClientConfig holds the settings of a client. schemaregistry.NewConfig fills in the defaults.
 type ClientConfig struct {
-	// SchemaRegistryURL is the address; several with commas hold the same.
+	// SchemaRegistryURL is one URL, or comma-separated URLs of the same registry.
 	SchemaRegistryURL string
 
 	// BasicAuthUserInfo is name:password.
 	BasicAuthUserInfo string
-	// BasicAuthCredentialsSource is URL, USER_INFO or SASL_INHERIT. Where it is empty, what
-	// BasicAuthUserInfo or the address has is used.
+	// BasicAuthCredentialsSource is URL, USER_INFO or SASL_INHERIT. If it is empty, credentials
+	// come from BasicAuthUserInfo or else the URL.
 	BasicAuthCredentialsSource string
 
-	// SaslMechanism, SaslUsername and SaslPassword are for SASL_INHERIT: those of the Kafka client.
+	// SaslMechanism, SaslUsername and SaslPassword are the Kafka credentials for SASL_INHERIT.
 	SaslMechanism string
 	SaslUsername  string
 	SaslPassword  string
@@ -30,52 +30,52 @@ type ClientConfig struct {
 	BearerAuthCredentialsSource string
 	// BearerAuthLogicalCluster is the registry that a token is for.
 	BearerAuthLogicalCluster string
-	// BearerAuthIdentityPoolID is a pool, or several with commas.
+	// BearerAuthIdentityPoolID is a comma-separated list of identity pools.
 	BearerAuthIdentityPoolID string
-	// BearerAuthIssuerEndpointURL is where OAUTHBEARER gets tokens, with the next three.
+	// BearerAuthIssuerEndpointURL is the token endpoint. It and the next three are for OAUTHBEARER.
 	BearerAuthIssuerEndpointURL string
 	BearerAuthClientID          string
 	BearerAuthClientSecret      string
 	BearerAuthScopes            []string
-	// BearerAuthUAMIEndpointURL and BearerAuthUAMIEndpointQuery are accepted: see docs/guides/schemas.md.
+	// The UAMI fields exist for source compatibility only; see docs/guides/schemas.md.
 	BearerAuthUAMIEndpointURL   string
 	BearerAuthUAMIEndpointQuery string
-	// AuthenticationHeaderProvider is the program's own login, for CUSTOM.
+	// AuthenticationHeaderProvider supplies the credentials for CUSTOM.
 	AuthenticationHeaderProvider AuthenticationHeaderProvider
 
-	// SslCertificateLocation and SslKeyLocation are the client's own certificate, as PEM.
+	// SslCertificateLocation and SslKeyLocation are the PEM files of the client certificate (mTLS).
 	SslCertificateLocation string
 	SslKeyLocation         string
-	// SslCaLocation is a file of the authorities to trust in place of the machine's.
+	// SslCaLocation is a PEM file of CA certificates that replaces the system trust store.
 	SslCaLocation string
-	// SslDisableEndpointVerification trusts whoever answers.
+	// SslDisableEndpointVerification disables all verification of the server's certificate.
 	SslDisableEndpointVerification bool
 
-	// ConnectionTimeoutMs is for a connection, RequestTimeoutMs for one attempt; 0 is without end.
+	// ConnectionTimeoutMs limits connecting, and RequestTimeoutMs one attempt. 0 means no limit.
 	ConnectionTimeoutMs int
 	RequestTimeoutMs    int
-	// CacheCapacity is how many schemas of each kind are remembered; 0 is all.
+	// CacheCapacity is the number of entries in each cache. 0 means no limit.
 	CacheCapacity int
-	// CacheLatestTTLSecs is how long a latest version is believed to be one; 0 is for good.
+	// CacheLatestTTLSecs is how long a latest version is cached. 0 means no expiry.
 	CacheLatestTTLSecs int
 
-	// MaxRetries is how many attempts follow the first.
+	// MaxRetries is the number of retries after the first attempt.
 	MaxRetries int
-	// RetriesWaitMs is the longest wait before the first of them, RetriesMaxWaitMs before any.
+	// RetriesWaitMs is the maximum backoff before the first retry, and RetriesMaxWaitMs before any.
 	RetriesWaitMs    int
 	RetriesMaxWaitMs int
 
-	// HTTPClient is used in place of one that is made from the fields above.
+	// HTTPClient, if set, replaces the client built from the TLS and timeout fields.
 	HTTPClient *http.Client
 }
 
-// ConfigsEqual tells whether two clients would ask the same registry as the same user.
+// ConfigsEqual reports whether two configurations have the same registry and credentials.
 func ConfigsEqual(a, b *ClientConfig) bool {
 	return slices.Equal(a.BearerAuthScopes, b.BearerAuthScopes) && a.who() == b.who() &&
 		same(a.AuthenticationHeaderProvider, b.AuthenticationHeaderProvider)
 }
 
-// same compares two logins of the program's own, which may be of a type that cannot be compared.
+// sameProvider compares two providers, whose types may not be comparable.
 func same(a, b AuthenticationHeaderProvider) bool {
 	if a == nil || b == nil {
 		return a == b

@@ -14,15 +14,15 @@ import (
 	"golang.org/x/oauth2/clientcredentials"
 )
 
-// AuthenticationHeaderProvider is asked before each request for who the client is. The pool and the
-// cluster may be empty.
+// AuthenticationHeaderProvider supplies credentials before each request. The identity pool and
+// logical cluster may be empty.
 type AuthenticationHeaderProvider interface {
 	GetAuthenticationHeader() (string, error)
 	GetIdentityPoolID() (string, error)
 	GetLogicalCluster() (string, error)
 }
 
-// fixed is a login that never changes.
+// staticAuth provides constant credentials.
 type fixed struct{ header, pool, cluster string }
 
 func (f fixed) GetAuthenticationHeader() (string, error) { return f.header, nil }
@@ -34,13 +34,14 @@ func basic(name, password string) AuthenticationHeaderProvider {
 	return fixed{header: "Basic " + both}
 }
 
-// login reads the properties that say who the client is; nil is nobody. `at` is the first address.
+// newAuthProvider returns the configured provider, or nil for anonymous access. at is the first
+// URL.
 func login(
 	conf *ClientConfig, at *url.URL, http *http.Client,
 ) (AuthenticationHeaderProvider, error) {
 	if conf.BasicAuthCredentialsSource != "" && conf.BearerAuthCredentialsSource != "" {
 		return nil, errors.New("only one of basic.auth.credentials.source and " +
-			"bearer.auth.credentials.source can be there")
+			"bearer.auth.credentials.source can be set")
 	}
 	if source := conf.BearerAuthCredentialsSource; source != "" {
 		return bearer(conf, strings.ToUpper(source), http)
@@ -53,7 +54,7 @@ func login(
 		return inURL(at), nil
 	case "URL":
 		if at.User == nil {
-			return nil, errors.New("basic.auth.credentials.source is URL, and the address has no " +
+			return nil, errors.New("basic.auth.credentials.source is URL, but the URL has no " +
 				"name and password: http://name:password@host")
 		}
 		return inURL(at), nil
@@ -61,14 +62,14 @@ func login(
 		return userInfo(conf)
 	case "SASL_INHERIT":
 		if strings.EqualFold(conf.SaslMechanism, "GSSAPI") {
-			return nil, errors.New("SASL_INHERIT takes a name and a password, which GSSAPI has not")
+			return nil, errors.New("SASL_INHERIT needs a username and password, so it does not support GSSAPI")
 		}
 		if conf.SaslUsername == "" || conf.SaslPassword == "" {
 			return nil, errors.New("SASL_INHERIT needs sasl.username and sasl.password")
 		}
 		return basic(conf.SaslUsername, conf.SaslPassword), nil
 	default:
-		return nil, fmt.Errorf("unrecognized value for basic.auth.credentials.source %s: it is "+
+		return nil, fmt.Errorf("unrecognized value for basic.auth.credentials.source %s: expected "+
 			"URL, USER_INFO or SASL_INHERIT", conf.BasicAuthCredentialsSource)
 	}
 }
@@ -95,14 +96,14 @@ func bearer(
 	own := conf.AuthenticationHeaderProvider
 	if source == "CUSTOM" {
 		if own == nil {
-			return nil, errors.New("bearer.auth.credentials.source is CUSTOM, and there is no " +
+			return nil, errors.New("bearer.auth.credentials.source is CUSTOM, but there is no " +
 				"AuthenticationHeaderProvider")
 		}
 		return own, nil
 	}
 	if own != nil {
-		return nil, fmt.Errorf("an AuthenticationHeaderProvider is asked where "+
-			"bearer.auth.credentials.source is CUSTOM, and not with %s", source)
+		return nil, fmt.Errorf("an AuthenticationHeaderProvider requires "+
+			"bearer.auth.credentials.source CUSTOM, not %s", source)
 	}
 	who := fixed{pool: conf.BearerAuthIdentityPoolID, cluster: conf.BearerAuthLogicalCluster}
 	switch source {
@@ -132,10 +133,10 @@ func bearer(
 		turn := make(chan struct{}, 1)
 		return &provided{fixed: who, from: from, http: http, wait: waits(conf), turn: turn}, nil
 	case "UAMI":
-		return nil, errors.New("bearer.auth.credentials.source UAMI is not there: take CUSTOM with " +
-			"an AuthenticationHeaderProvider that asks azidentity.NewManagedIdentityCredential")
+		return nil, errors.New("bearer.auth.credentials.source UAMI is not supported: use CUSTOM with " +
+			"an AuthenticationHeaderProvider that calls azidentity.NewManagedIdentityCredential")
 	default:
-		return nil, fmt.Errorf("unrecognized value for bearer.auth.credentials.source %s: it is "+
+		return nil, fmt.Errorf("unrecognized value for bearer.auth.credentials.source %s: expected "+
 			"STATIC_TOKEN, OAUTHBEARER or CUSTOM", conf.BearerAuthCredentialsSource)
 	}
 }
@@ -144,17 +145,17 @@ func missing(source, name string) error {
 	return fmt.Errorf("bearer.auth.credentials.source %s needs %s", source, name)
 }
 
-// renewAt is how much of a token's life is over when the next one is fetched.
+// renewAt is the fraction of a token's lifetime after which it is refreshed.
 const renewAt = 0.8
 
-// provided is a login with the tokens of an OAuth provider, where the program itself is the client.
+// oauthProvider fetches tokens with the OAuth client credentials grant.
 type provided struct {
 	fixed
 	from clientcredentials.Config
 	http *http.Client
 	wait backoff
 
-	// turn is the lock of what follows: a channel, so that a context ends the wait for it.
+	// lock guards the fields below. It is a channel so that a context can cancel the wait.
 	turn  chan struct{}
 	token *oauth2.Token
 	renew time.Time
@@ -164,8 +165,8 @@ func (p *provided) GetAuthenticationHeader() (string, error) {
 	return p.authorization(context.Background())
 }
 
-// authorization fetches a token where there is none, or an old one. While the old one is valid a
-// provider that does not answer is no error.
+// authorization fetches or refreshes the token. A failed refresh is ignored while the old token is
+// valid.
 func (p *provided) authorization(ctx context.Context) (string, error) {
 	select {
 	case p.turn <- struct{}{}:

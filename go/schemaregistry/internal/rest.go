@@ -26,21 +26,21 @@ import (
 const (
 	contentType = "application/vnd.schemaregistry.v1+json"
 	accepted    = contentType + ", application/vnd.schemaregistry+json, application/json"
-	// answerBytesMax is the longest answer that is read.
+	// responseBytesMax limits the size of a response body.
 	answerBytesMax = 256 << 20
 )
 
-// Service sends requests to a registry, or to one of several that hold the same.
+// Service sends requests to a registry, with failover between its URLs.
 type Service struct {
 	addresses []*url.URL
 	http      *http.Client
 	login     AuthenticationHeaderProvider
 	wait      backoff
-	// first is the address that answered last, which is asked first.
+	// first is the index of the URL that responded last. It is tried first.
 	first atomic.Int64
 }
 
-// NewService checks the properties; nobody is asked yet.
+// NewService validates the configuration without sending a request.
 func NewService(conf *ClientConfig) (*Service, error) {
 	s := &Service{wait: waits(conf), http: conf.HTTPClient}
 	for text := range strings.SplitSeq(conf.SchemaRegistryURL, ",") {
@@ -50,13 +50,13 @@ func NewService(conf *ClientConfig) (*Service, error) {
 		at, err := url.Parse(text)
 		if err != nil || at.Scheme != "http" && at.Scheme != "https" || at.Host == "" {
 			shown := text[strings.LastIndexByte(text, '@')+1:] // Without a password.
-			return nil, fmt.Errorf("%q is no address of a schema registry: it begins with http:// or "+
+			return nil, fmt.Errorf("invalid schema registry URL %q: it must start with http:// or "+
 				"https://", shown)
 		}
 		s.addresses = append(s.addresses, at)
 	}
 	if len(s.addresses) == 0 {
-		return nil, errors.New("schema.registry.url is missing: NewConfig takes the address")
+		return nil, errors.New("schema.registry.url is missing: pass it to NewConfig")
 	}
 	if s.http == nil {
 		transport, err := transport(conf)
@@ -68,12 +68,12 @@ func NewService(conf *ClientConfig) (*Service, error) {
 	var err error
 	s.login, err = login(conf, s.addresses[0], s.http)
 	for _, at := range s.addresses {
-		at.User = nil // It goes into a header, and into no message.
+		at.User = nil // Keep credentials out of error messages.
 	}
 	return s, err
 }
 
-// Close ends the connections that nobody uses.
+// Close closes idle connections.
 func (s *Service) Close() { s.http.CloseIdleConnections() }
 
 func ms(n int) time.Duration { return time.Duration(n) * time.Millisecond }
@@ -111,7 +111,7 @@ func transport(conf *ClientConfig) (*http.Transport, error) {
 	}, nil
 }
 
-// backoff is how long to wait between attempts: any moment of a time that doubles up to a limit.
+// backoff is capped exponential backoff with full jitter.
 type backoff struct {
 	retries   int
 	base, max time.Duration
@@ -140,7 +140,7 @@ func (b backoff) sleep(ctx context.Context, attempt int) error {
 	return ctx.Err()
 }
 
-// Path joins the parts of an address below the registry's, each of them escaped.
+// Path escapes and joins URL path segments.
 func Path(parts ...any) string {
 	var path strings.Builder
 	for _, part := range parts {
@@ -149,9 +149,9 @@ func Path(parts ...any) string {
 	return path.String()
 }
 
-// Do asks for `path`, which Path made, and reads the answer into `answer`. A refusal is a
-// *rest.Error. What may pass in a moment is tried again, at every address in turn, until the
-// context ends.
+// Do sends a request for a path from Path and decodes the response into out. An error response is a
+// *rest.Error. Transient failures are retried on each URL in turn, until the retries or ctx run
+// out.
 func (s *Service) Do(
 	ctx context.Context, method, path string, query url.Values, body, answer any,
 ) error {
@@ -179,7 +179,7 @@ func (s *Service) Do(
 				return err
 			}
 			if ctx.Err() != nil {
-				// Else calls with little time would never get past an address that keeps silent.
+				// Otherwise calls with short deadlines would never get past an unresponsive URL.
 				s.first.Store(int64((at + 1) % len(s.addresses)))
 				return ended(ctx, cmp.Or(failed, err))
 			}
@@ -194,13 +194,13 @@ func (s *Service) Do(
 	}
 }
 
-// ended is the context's error. What failed before is in its text alone: nobody is to take it for
-// the registry's last word.
+// contextError wraps ctx.Err(). It includes the last failure only as text, so that callers do not
+// mistake it for the registry's final response.
 func ended(ctx context.Context, failed error) error {
 	return fmt.Errorf("%w (%v)", ctx.Err(), failed)
 }
 
-// ask is one attempt at one address, and whether another one may do better.
+// attempt sends one request to one URL, and reports whether a failure is retriable.
 func (s *Service) ask(
 	ctx context.Context, at *url.URL, method, path string, text []byte, answer any,
 ) (bool, error) {
@@ -226,15 +226,15 @@ func (s *Service) ask(
 	}
 	response, err := s.http.Do(request)
 	if err != nil {
-		return true, fmt.Errorf("the schema registry does not answer: %w", err)
+		return true, fmt.Errorf("cannot reach the schema registry: %w", err)
 	}
 	defer response.Body.Close()
 	said, err := io.ReadAll(io.LimitReader(response.Body, answerBytesMax+1))
 	if err != nil {
-		return true, fmt.Errorf("the schema registry's answer broke off: %w", err)
+		return true, fmt.Errorf("cannot read the schema registry's response: %w", err)
 	}
 	if len(said) > answerBytesMax {
-		return false, fmt.Errorf("the schema registry's answer has more than %d bytes",
+		return false, fmt.Errorf("the schema registry's response exceeds %d bytes",
 			answerBytesMax)
 	}
 	if response.StatusCode < 200 || response.StatusCode > 299 {
@@ -244,7 +244,7 @@ func (s *Service) ask(
 		return false, nil
 	}
 	if err := json.Unmarshal(said, answer); err != nil {
-		return false, fmt.Errorf("%s %s: the answer cannot be read: %w (is there a schema registry "+
+		return false, fmt.Errorf("%s %s: cannot decode the response: %w (is there a schema registry "+
 			"at %s?)", method, path, err, at)
 	}
 	return false, nil
@@ -255,7 +255,7 @@ func (s *Service) signIn(ctx context.Context, header http.Header) error {
 		return nil
 	}
 	authorization := s.login.GetAuthenticationHeader
-	if tokens, ok := s.login.(*provided); ok { // The one login of ours that waits.
+	if tokens, ok := s.login.(*provided); ok { // The only built-in provider that blocks.
 		authorization = func() (string, error) { return tokens.authorization(ctx) }
 	}
 	for name, ask := range map[string]func() (string, error){
@@ -274,7 +274,7 @@ func (s *Service) signIn(ctx context.Context, header http.Header) error {
 	return nil
 }
 
-// passing tells whether an answer may be another one in a moment.
+// isRetriable reports whether an HTTP status is transient.
 func passing(status int) bool {
 	switch status {
 	case 408, 429, 500, 502, 503, 504:

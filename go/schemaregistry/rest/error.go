@@ -1,14 +1,14 @@
-// Package rest has the error that a schema registry answers with.
+// Package rest defines the schema registry's error response.
 package rest
 
 import "fmt"
 
-// Error is a refusal of a registry.
+// Error is an error response from a registry.
 type Error struct {
-	// Code is the registry's own, as 40401; 404 and its like where it has none.
+	// Code is the registry's error code, such as 40401, or else the HTTP status.
 	Code    int    `json:"error_code"`
 	Message string `json:"message"`
-	// Status is that of the HTTP answer.
+	// Status is the HTTP status.
 	Status int `json:"-"`
 }
 
@@ -16,7 +16,7 @@ func (err *Error) Error() string {
 	return fmt.Sprintf("schema registry request failed error code: %d: %s", err.Code, err.Message)
 }
 
-// HasStatus tells whether the answer had an HTTP status, as 404. Without an answer the code tells.
+// HasStatus reports whether the error has the given HTTP status. If Status is unset, it uses Code.
 func (err *Error) HasStatus(status int) bool {
 	if err.Status != 0 {
 		return err.Status == status

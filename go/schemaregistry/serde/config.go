@@ -1,42 +1,42 @@
 package serde
 
-// SerializerConfig has what all serializers know. NewSerializerConfig fills in the defaults.
+// SerializerConfig holds the settings of all serializers. NewSerializerConfig sets the defaults.
 type SerializerConfig struct {
-	// AutoRegisterSchemas registers the schema of a message; otherwise it has to be there. It does
-	// not count where one of the next three says which schema is meant.
+	// AutoRegisterSchemas registers a message's schema; otherwise it must already exist. The next
+	// three settings take precedence.
 	AutoRegisterSchemas bool
 	// UseSchemaID is the id of the schema to write with; -1 is none.
 	UseSchemaID int
 	// UseLatestVersion writes with the subject's newest schema.
 	UseLatestVersion bool
-	// UseLatestWithMetadata writes with the newest that has these properties in its metadata.
+	// UseLatestWithMetadata writes with the newest schema that has these metadata properties.
 	UseLatestWithMetadata map[string]string
-	// NormalizeSchemas has the registry compare what schemas mean, and not their text.
+	// NormalizeSchemas makes the registry normalize schemas before it compares them.
 	NormalizeSchemas bool
-	// RuleConfig goes to the executors of rules.
+	// RuleConfig is passed to rule executors.
 	RuleConfig map[string]string
-	// SubjectNameStrategyType says which subject a schema is of; see ConfigureSubjectNameStrategy.
+	// SubjectNameStrategyType selects the subject; see ConfigureSubjectNameStrategy.
 	SubjectNameStrategyType   SubjectNameStrategyType
 	SubjectNameStrategyConfig map[string]string
 }
 
-// NewSerializerConfig has the defaults: schemas are registered.
+// NewSerializerConfig returns the defaults, which register schemas automatically.
 func NewSerializerConfig() *SerializerConfig {
 	return &SerializerConfig{AutoRegisterSchemas: true, UseSchemaID: -1}
 }
 
-// DeserializerConfig has what all deserializers know.
+// DeserializerConfig holds the settings of all deserializers.
 type DeserializerConfig struct {
-	// UseLatestVersion reads a message as the subject's newest schema says.
+	// UseLatestVersion uses the subject's newest schema as the reader schema.
 	UseLatestVersion bool
-	// UseLatestWithMetadata is the same with the newest that has these properties in its metadata.
+	// UseLatestWithMetadata uses the newest schema that has these metadata properties.
 	UseLatestWithMetadata map[string]string
-	// RuleConfig goes to the executors of rules.
+	// RuleConfig is passed to rule executors.
 	RuleConfig map[string]string
-	// SubjectNameStrategyType says which subject a schema is of; see ConfigureSubjectNameStrategy.
+	// SubjectNameStrategyType selects the subject; see ConfigureSubjectNameStrategy.
 	SubjectNameStrategyType   SubjectNameStrategyType
 	SubjectNameStrategyConfig map[string]string
 }
 
-// NewDeserializerConfig has the defaults: a message is read with the schema that wrote it.
+// NewDeserializerConfig returns the defaults, which read with the writer schema.
 func NewDeserializerConfig() *DeserializerConfig { return &DeserializerConfig{} }

@@ -1,20 +1,19 @@
 package serde
 
-// Helpers that the tests of programs use.
+// Test helpers, exported for compatibility with confluent-kafka-go.
 
 import (
 	"fmt"
 	"reflect"
 )
 
-// FailFunc ends a test at the first of the errors that is not nil; the text says what was tried.
+// FailFunc fails a test at the first non-nil error. The string describes the operation.
 type FailFunc func(string, ...error)
 
-// MaybeFail is where a test keeps its FailFunc, and nil until one does. Tests that run in parallel
-// keep theirs in variables of their own.
+// MaybeFail holds a test's FailFunc, and is initially nil. Parallel tests need their own variables.
 var MaybeFail FailFunc
 
-// test is a *testing.T or a *testing.B. By their names every program would link package testing.
+// test is a *testing.T or *testing.B. The interface avoids linking package testing into programs.
 type test interface {
 	Helper()
 	Fatalf(format string, args ...any)

@@ -11,11 +11,11 @@ import (
 	"github.com/wellhead-io/wellhead/go/schemaregistry/cache"
 )
 
-// RuleBase is what a program registers: an executor or an action.
+// RuleBase is the interface shared by rule executors and actions.
 type RuleBase interface {
 	// Configure is called with the properties of each client and serializer that may need it.
 	Configure(clientConfig *schemaregistry.Config, config map[string]string) error
-	// Type is the name that rules call it by.
+	// Type returns the name by which rules refer to it.
 	Type() string
 	Close() error
 }
@@ -23,33 +23,33 @@ type RuleBase interface {
 // RuleExecutor runs the rules of one type.
 type RuleExecutor interface {
 	RuleBase
-	// Transform returns the new message; of a rule that checks, whether the message is right.
+	// Transform returns the new message or, for a condition, whether it holds.
 	Transform(ctx RuleContext, msg interface{}) (interface{}, error)
 }
 
-// FieldRuleExecutor runs rules that are for single members, such as those with a tag. A type of a
-// program's own embeds AbstractFieldRuleExecutor, whose FieldRuleExecutor it is.
+// FieldRuleExecutor runs rules on individual fields. To implement it, embed
+// AbstractFieldRuleExecutor and set its FieldRuleExecutor to your value.
 type FieldRuleExecutor interface {
 	RuleExecutor
 	NewTransform(ctx RuleContext) (FieldTransform, error)
 }
 
-// FieldTransform returns the new value of a member; of a rule that checks, whether it is right.
+// FieldTransform returns a field's new value or, for a condition, whether it holds.
 type FieldTransform interface {
 	Transform(ctx RuleContext, fieldCtx FieldContext, fieldValue interface{}) (interface{}, error)
 }
 
-// FieldTransformer goes through the members of a message. Each format has its own.
+// FieldTransformer visits the fields of a message. Each format has its own.
 type FieldTransformer func(ctx RuleContext, fieldTransform FieldTransform,
 	msg interface{}) (interface{}, error)
 
-// AbstractFieldRuleExecutor is the part that all executors for members share.
+// AbstractFieldRuleExecutor is the base of field rule executors.
 type AbstractFieldRuleExecutor struct {
 	FieldRuleExecutor
 }
 
-// Transform calls the executor's transform for each member that the rule is for. Of several rules
-// that change the same members the schema's first one does.
+// Transform applies the executor to each matching field. If several rules have the same type, mode
+// and tags, only the schema's first one transforms.
 func (a *AbstractFieldRuleExecutor) Transform(ctx RuleContext,
 	msg interface{}) (interface{}, error) {
 	others := ctx.Rules[:ctx.Index]
@@ -65,7 +65,7 @@ func (a *AbstractFieldRuleExecutor) Transform(ctx RuleContext,
 		return msg, nil
 	}
 	if ctx.FieldTransformer == nil {
-		return nil, errors.New("the rule is for the members of a message, and there are none")
+		return nil, errors.New("the rule applies to fields, but no FieldTransformer is set")
 	}
 	transform, err := a.NewTransform(ctx)
 	if err != nil {
@@ -80,7 +80,7 @@ const (
 	checks     = "CONDITION"
 )
 
-// RuleContext is what an executor is told about the message and its schemas.
+// RuleContext describes the rule being run, and the message's topic and schemas.
 type RuleContext struct {
 	EnabledEnv       string
 	Source           *schemaregistry.SchemaInfo
@@ -108,7 +108,7 @@ func (r *RuleContext) GetParameter(name string) *string {
 	return &value
 }
 
-// GetTags returns those that the schema's metadata gives a member.
+// GetTags returns the tags that the schema's metadata assigns to a field.
 func (r *RuleContext) GetTags(fullName string) map[string]bool {
 	tags := map[string]bool{}
 	if r.Target == nil || r.Target.Metadata == nil {
@@ -124,7 +124,7 @@ func (r *RuleContext) GetTags(fullName string) map[string]bool {
 	return tags
 }
 
-// CurrentField returns the member that the rule is at, or nil.
+// CurrentField returns the field being visited, or nil.
 func (r *RuleContext) CurrentField() *FieldContext {
 	if len(r.at) == 0 {
 		return nil
@@ -132,7 +132,7 @@ func (r *RuleContext) CurrentField() *FieldContext {
 	return &r.at[len(r.at)-1]
 }
 
-// EnterField says that the rule comes to a member; LeaveField ends that.
+// EnterField starts visiting a field. Pair it with LeaveField.
 func (r *RuleContext) EnterField(containingMessage interface{}, fullName string, name string,
 	fieldType FieldType, tags []string) (FieldContext, bool) {
 	all := r.GetTags(fullName)
@@ -146,10 +146,10 @@ func (r *RuleContext) EnterField(containingMessage interface{}, fullName string,
 	return *r.CurrentField(), true
 }
 
-// LeaveField goes back to the member around this one.
+// LeaveField returns to the enclosing field.
 func (r *RuleContext) LeaveField() { r.at = r.at[:len(r.at)-1] }
 
-// FieldContext is the member that a rule is at. FullName begins with its record's.
+// FieldContext describes the field being visited. FullName includes the record's name.
 type FieldContext struct {
 	ContainingMessage interface{}
 	FullName          string
@@ -158,10 +158,10 @@ type FieldContext struct {
 	Tags              map[string]bool
 }
 
-// FieldType is what a member is, in the words that rules have for all formats.
+// FieldType is the format-independent type of a field.
 type FieldType = int
 
-// What a member is.
+// Field types.
 const (
 	TypeRecord   = 1
 	TypeEnum     = 2
@@ -184,10 +184,10 @@ var typeNames = []string{
 	"FLOAT", "DOUBLE", "BOOLEAN", "NULL",
 }
 
-// IsPrimitive tells whether the member is one plain value.
+// IsPrimitive reports whether the field has a primitive type.
 func (f *FieldContext) IsPrimitive() bool { return f.Type >= TypeString && f.Type <= TypeNull }
 
-// TypeName is the type as rules spell it.
+// TypeName returns the type's name in rules, such as "STRING".
 func (f *FieldContext) TypeName() string {
 	if f.Type < 0 || f.Type >= len(typeNames) {
 		return ""
@@ -195,22 +195,22 @@ func (f *FieldContext) TypeName() string {
 	return typeNames[f.Type]
 }
 
-// RuleAction is what happens after a rule. err is why the rule failed, or nil.
+// RuleAction runs after a rule. err is the rule's failure, or nil.
 type RuleAction interface {
 	RuleBase
 	Run(ctx RuleContext, msg interface{}, err error) error
 }
 
-// ErrorAction refuses the message.
+// ErrorAction rejects the message.
 type ErrorAction struct{}
 
-// Configure has nothing to do.
+// Configure does nothing.
 func (a ErrorAction) Configure(*schemaregistry.Config, map[string]string) error { return nil }
 
-// Type is ERROR.
+// Type returns ERROR.
 func (a ErrorAction) Type() string { return "ERROR" }
 
-// Close has nothing to do.
+// Close does nothing.
 func (a ErrorAction) Close() error { return nil }
 
 // Run returns an error that names the rule.
@@ -221,28 +221,28 @@ func (a ErrorAction) Run(ctx RuleContext, _ interface{}, err error) error {
 	return fmt.Errorf("rule %s failed: %w", ctx.Rule.Name, err)
 }
 
-// NoneAction goes on.
+// NoneAction ignores the rule's result.
 type NoneAction struct{}
 
-// Configure has nothing to do.
+// Configure does nothing.
 func (a NoneAction) Configure(*schemaregistry.Config, map[string]string) error { return nil }
 
-// Type is NONE.
+// Type returns NONE.
 func (a NoneAction) Type() string { return "NONE" }
 
-// Close has nothing to do.
+// Close does nothing.
 func (a NoneAction) Close() error { return nil }
 
 // Run does nothing.
 func (a NoneAction) Run(RuleContext, interface{}, error) error { return nil }
 
-// RuleConditionErr says that a message does not fulfil a rule.
+// RuleConditionErr reports that a message violates a condition.
 type RuleConditionErr struct {
 	Rule *schemaregistry.Rule
 	Err  error
 }
 
-// Error is what the rule's doc says, or else its expression.
+// Error returns the rule's doc, or else its expression or name.
 func (re RuleConditionErr) Error() string {
 	switch {
 	case re.Rule.Doc != "":
@@ -253,13 +253,14 @@ func (re RuleConditionErr) Error() string {
 	return "Condition failed: '" + re.Rule.Name + "'"
 }
 
-// Unwrap is what the rule's action said.
+// Unwrap returns Err.
 func (re RuleConditionErr) Unwrap() error { return re.Err }
 
-// patterns has the matchers of metadata's tags, compiled.
+// patterns caches compiled field path patterns.
 var patterns, _ = cache.NewLRUCache(DefaultCacheCapacity)
 
-// match tells whether a name such as a.b.c fits: * is within one part, ** is any number of them.
+// match reports whether a dotted name matches. * matches within one segment, and ** across
+// segments.
 func match(name, matcher string) bool {
 	known, ok := patterns.Get(matcher)
 	if !ok {

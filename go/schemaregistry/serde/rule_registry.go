@@ -7,7 +7,7 @@ import (
 	"sync"
 )
 
-// RuleOverride changes what all rules of a type do in this program. What is nil stays.
+// RuleOverride overrides settings for all rules of a type. Nil fields keep the rule's own setting.
 type RuleOverride struct {
 	Type      string
 	OnSuccess *string
@@ -15,7 +15,7 @@ type RuleOverride struct {
 	Disabled  *bool
 }
 
-// RuleRegistry holds who runs rules, by type. Serializers look into the global one.
+// RuleRegistry holds executors, actions and overrides by type.
 type RuleRegistry struct {
 	mu        sync.RWMutex
 	executors map[string]RuleExecutor
@@ -23,7 +23,7 @@ type RuleRegistry struct {
 	overrides map[string]*RuleOverride
 }
 
-// NewRuleRegistry makes an empty one.
+// NewRuleRegistry creates an empty registry.
 func NewRuleRegistry() RuleRegistry {
 	return RuleRegistry{
 		executors: map[string]RuleExecutor{},
@@ -56,18 +56,18 @@ func all[V any](r *RuleRegistry, from *map[string]V) []V {
 	return slices.Collect(maps.Values(*from))
 }
 
-// RegisterExecutor adds an executor, in place of the one of the same type.
+// RegisterExecutor adds or replaces the executor for a type.
 func (r *RuleRegistry) RegisterExecutor(ruleExecutor RuleExecutor) {
 	put(r, &r.executors, ruleExecutor.Type(), ruleExecutor)
 }
 
-// GetExecutor returns who runs the rules of a type, or nil.
+// GetExecutor returns the executor for a type, or nil.
 func (r *RuleRegistry) GetExecutor(name string) RuleExecutor { return get(r, &r.executors, name) }
 
-// GetExecutors returns all of them.
+// GetExecutors returns all executors.
 func (r *RuleRegistry) GetExecutors() []RuleExecutor { return all(r, &r.executors) }
 
-// RegisterAction adds an action, in place of the one of the same type.
+// RegisterAction adds or replaces the action of a type.
 func (r *RuleRegistry) RegisterAction(ruleAction RuleAction) {
 	put(r, &r.actions, ruleAction.Type(), ruleAction)
 }
@@ -75,10 +75,10 @@ func (r *RuleRegistry) RegisterAction(ruleAction RuleAction) {
 // GetAction returns an action, or nil.
 func (r *RuleRegistry) GetAction(name string) RuleAction { return get(r, &r.actions, name) }
 
-// GetActions returns all of them.
+// GetActions returns all actions.
 func (r *RuleRegistry) GetActions() []RuleAction { return all(r, &r.actions) }
 
-// RegisterOverride adds an override, in place of the one for the same type.
+// RegisterOverride adds or replaces the override for a type.
 func (r *RuleRegistry) RegisterOverride(ruleOverride *RuleOverride) {
 	put(r, &r.overrides, ruleOverride.Type, ruleOverride)
 }
@@ -86,10 +86,10 @@ func (r *RuleRegistry) RegisterOverride(ruleOverride *RuleOverride) {
 // GetOverride returns the override for a type, or nil.
 func (r *RuleRegistry) GetOverride(name string) *RuleOverride { return get(r, &r.overrides, name) }
 
-// GetOverrides returns all of them.
+// GetOverrides returns all overrides.
 func (r *RuleRegistry) GetOverrides() []*RuleOverride { return all(r, &r.overrides) }
 
-// Clear closes and forgets everything.
+// Clear closes all executors and actions, and empties the registry.
 func (r *RuleRegistry) Clear() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -106,7 +106,7 @@ func (r *RuleRegistry) Clear() {
 
 var global = NewRuleRegistry()
 
-// GlobalRuleRegistry is the one that serializers look into.
+// GlobalRuleRegistry returns the registry that serializers use by default.
 func GlobalRuleRegistry() *RuleRegistry { return &global }
 
 // RegisterRuleExecutor adds an executor for the whole program.

@@ -8,7 +8,7 @@ import (
 	"github.com/wellhead-io/wellhead/go/schemaregistry"
 )
 
-// SetRuleRegistry sets who runs the rules, and configures them.
+// SetRuleRegistry sets the rule registry and configures its executors.
 func (s *Serde) SetRuleRegistry(registry *RuleRegistry, ruleConfig map[string]string) error {
 	s.RuleRegistry = registry
 	for _, executor := range registry.GetExecutors() {
@@ -26,7 +26,7 @@ func (s *Serde) registry() *RuleRegistry {
 	return s.RuleRegistry
 }
 
-// ExecuteRules runs the rules for messages.
+// ExecuteRules runs the domain rules.
 func (s *Serde) ExecuteRules(subject string, topic string, ruleMode schemaregistry.RuleMode,
 	source *schemaregistry.SchemaInfo, target *schemaregistry.SchemaInfo,
 	msg interface{}) (interface{}, error) {
@@ -34,8 +34,8 @@ func (s *Serde) ExecuteRules(subject string, topic string, ruleMode schemaregist
 		target, msg)
 }
 
-// ExecuteRulesWithPhase runs the rules of a phase, and returns the message after them. None is
-// passed over: a rule that nobody here can run refuses the message.
+// ExecuteRulesWithPhase runs the rules of a phase and returns the resulting message. A rule without
+// an executor is an error; it is never skipped.
 func (s *Serde) ExecuteRulesWithPhase(subject string, topic string,
 	rulePhase schemaregistry.RulePhase, ruleMode schemaregistry.RuleMode,
 	source *schemaregistry.SchemaInfo, target *schemaregistry.SchemaInfo,
@@ -78,8 +78,7 @@ func (s *Serde) ExecuteRulesWithPhase(subject string, topic string,
 	return msg, nil
 }
 
-// isBackwards tells whether a mode undoes what another did, and runs the rules from the last one
-// on.
+// isBackwards reports whether a mode runs the rules in reverse order.
 func isBackwards(mode schemaregistry.RuleMode) bool {
 	return mode == schemaregistry.Read || mode == schemaregistry.Downgrade
 }
@@ -107,7 +106,7 @@ func (s *Serde) executeRule(ctx RuleContext, msg interface{}) (interface{}, erro
 	switch {
 	case err != nil:
 	case result == nil:
-		err = fmt.Errorf("it gave no message")
+		err = fmt.Errorf("it returned no message")
 	case rule.Kind == transforms:
 		msg = result
 	case isCheck && !isRight:
@@ -131,7 +130,7 @@ func runsIn(mode, now schemaregistry.RuleMode) bool {
 	return mode == now
 }
 
-// choose returns the name of an action. There may be two with a comma, one for each way.
+// actionName selects an action. A comma separates the actions for the two directions.
 func choose(override *string, given string, mode schemaregistry.RuleMode, otherwise string) string {
 	if override != nil {
 		given = *override
@@ -157,7 +156,7 @@ func (s *Serde) act(ctx RuleContext, name string, msg interface{}, err error) er
 	}
 	action := s.registry().GetAction(name)
 	if action == nil {
-		return fmt.Errorf("could not find rule action of type %s, which the rule %s of %s asks for: "+
+		return fmt.Errorf("could not find rule action of type %s, required by the rule %s of %s: "+
 			"register one with serde.RegisterRuleAction", name, ctx.Rule.Name, ctx.Subject)
 	}
 	return action.Run(ctx, msg, err)
@@ -165,21 +164,20 @@ func (s *Serde) act(ctx RuleContext, name string, msg interface{}, err error) er
 
 func cannot(ctx *RuleContext) error {
 	return fmt.Errorf("the schema of %s has the rule %q of the type %s and the mode %s, which this "+
-		"client cannot run, and it leaves no rule out. Import the package that runs it "+
+		"client cannot run. Import the package that implements it "+
 		"(schemaregistry/rules), register an executor with serde.RegisterRuleExecutor, or disable the "+
 		"rule: in the schema, or here with serde.RegisterRuleOverride",
 		ctx.Subject, ctx.Rule.Name, ctx.Rule.Type, ctx.Rule.Mode)
 }
 
-// Migration is the step from one version of a schema to the next, where it has rules.
+// Migration is a step between adjacent schema versions that has migration rules.
 type Migration struct {
 	RuleMode schemaregistry.RuleMode
 	Source   *schemaregistry.SchemaMetadata
 	Target   *schemaregistry.SchemaMetadata
 }
 
-// GetMigrations returns the steps with rules from the version that wrote a message to that which
-// reads it.
+// GetMigrations returns the migrations from the writer's version to the reader's.
 func (s *Serde) GetMigrations(subject string, topic string, sourceInfo *schemaregistry.SchemaInfo,
 	target *schemaregistry.SchemaMetadata, msg interface{}) ([]Migration, error) {
 	version, err := s.Client.GetVersionIncludeDeleted(subject, *sourceInfo, false, true)

@@ -11,9 +11,8 @@ import (
 	"github.com/wellhead-io/wellhead/go/kafka"
 )
 
-// How a message says which schema it has. In front of it: MagicByteV0 and the id in four bytes; in
-// a header: MagicByteV1 and the guid in sixteen. Protobuf adds where in its file the message
-// stands.
+// Confluent's wire format. A payload prefix is MagicByteV0 and a four-byte ID. A header is
+// MagicByteV1 and a 16-byte GUID. Protobuf appends the message indexes.
 const (
 	MagicByte           byte = 0x0
 	MagicByteV0              = MagicByte
@@ -24,7 +23,7 @@ const (
 
 const protobufType = "PROTOBUF"
 
-// SchemaID is the schema of one message: ID in its registry, GUID in every one.
+// SchemaID identifies a message's schema. ID is specific to one registry, and GUID is global.
 type SchemaID struct {
 	SchemaType     string
 	ID             int
@@ -32,7 +31,7 @@ type SchemaID struct {
 	MessageIndexes []int
 }
 
-// NewSchemaID takes a guid as text, or none.
+// NewSchemaID creates a SchemaID. guid may be empty.
 func NewSchemaID(schemaType string, id int, guid string) (*SchemaID, error) {
 	s := &SchemaID{SchemaType: schemaType, ID: id}
 	if guid == "" {
@@ -40,17 +39,17 @@ func NewSchemaID(schemaType string, id int, guid string) (*SchemaID, error) {
 	}
 	var err error
 	if s.GUID, err = uuid.Parse(guid); err != nil {
-		return nil, fmt.Errorf("the guid %q of a schema: %w", guid, err)
+		return nil, fmt.Errorf("invalid schema GUID %q: %w", guid, err)
 	}
 	return s, nil
 }
 
-var errShort = errors.New("the message ends within the id of its schema")
+var errShort = errors.New("the message ends inside its schema ID")
 
-// FromBytes reads it, and returns how many bytes it takes.
+// FromBytes decodes a schema ID and returns the number of bytes read.
 func (s *SchemaID) FromBytes(payload []byte) (int, error) {
 	if len(payload) == 0 {
-		return 0, errors.New("the message is empty, and has no id of a schema")
+		return 0, errors.New("the message is empty and has no schema ID")
 	}
 	size := 0
 	switch payload[0] {
@@ -65,8 +64,8 @@ func (s *SchemaID) FromBytes(payload []byte) (int, error) {
 		}
 		s.GUID = uuid.UUID(payload[1:size])
 	default:
-		return 0, fmt.Errorf("unknown magic byte %d: the message does not begin with 0 and the id of "+
-			"a schema, so that it was not written with a serializer of a schema registry", payload[0])
+		return 0, fmt.Errorf("unknown magic byte %d: the message does not start with a schema ID, "+
+			"so it was not written by a schema registry serializer", payload[0])
 	}
 	if s.SchemaType != protobufType {
 		return size, nil
@@ -79,7 +78,7 @@ func (s *SchemaID) FromBytes(payload []byte) (int, error) {
 	return size + more, nil
 }
 
-// IDToBytes is what stands in front of a message.
+// IDToBytes encodes the ID as a payload prefix.
 func (s *SchemaID) IDToBytes() ([]byte, error) {
 	if s.ID <= 0 {
 		return nil, errors.New("schema ID is not set")
@@ -87,11 +86,11 @@ func (s *SchemaID) IDToBytes() ([]byte, error) {
 	return s.withIndexes(binary.BigEndian.AppendUint32([]byte{MagicByteV0}, uint32(s.ID))), nil
 }
 
-// GUIDToBytes is what a header holds.
+// GUIDToBytes encodes the GUID as a header value.
 func (s *SchemaID) GUIDToBytes() ([]byte, error) {
 	if s.GUID == uuid.Nil {
-		return nil, errors.New("schema GUID is not set: this registry gives none, so that the id of " +
-			"a schema goes in front of the message only (PrefixSchemaIDSerializer)")
+		return nil, errors.New("schema GUID is not set: this registry returns no GUIDs, " +
+			"so use PrefixSchemaIDSerializer")
 	}
 	return s.withIndexes(append([]byte{MagicByteV1}, s.GUID[:]...)), nil
 }
@@ -100,7 +99,7 @@ func (s *SchemaID) withIndexes(bytes []byte) []byte {
 	if len(s.MessageIndexes) == 0 {
 		return bytes
 	}
-	if slices.Equal(s.MessageIndexes, []int{0}) { // The first message of a file, as most are.
+	if slices.Equal(s.MessageIndexes, []int{0}) { // The common case has a one-byte encoding.
 		return append(bytes, 0)
 	}
 	bytes = binary.AppendVarint(bytes, int64(len(s.MessageIndexes)))
@@ -114,7 +113,7 @@ func readIndexes(payload []byte) (indexes []int, size int, err error) {
 	next := func() int64 {
 		number, n := binary.Varint(payload[size:])
 		if n <= 0 {
-			err = errors.New("the message ends, or is damaged, where its type is told")
+			err = errors.New("the Protobuf message indexes are truncated or corrupt")
 			return 0
 		}
 		size += n
@@ -122,7 +121,7 @@ func readIndexes(payload []byte) (indexes []int, size int, err error) {
 	}
 	count := next()
 	if count < 0 || count > int64(len(payload)) { // Each takes a byte at least.
-		return nil, 0, fmt.Errorf("the message's type has %d parts, and the message %d bytes", count,
+		return nil, 0, fmt.Errorf("invalid count of %d Protobuf message indexes in %d bytes", count,
 			len(payload))
 	}
 	for range count {
@@ -170,7 +169,8 @@ func PrefixSchemaIDSerializer(topic string, serdeType Type, payload []byte,
 	return nil, append(front, payload...), nil
 }
 
-// DualSchemaIDDeserializer takes the header where there is one, and else the front of the message.
+// DualSchemaIDDeserializer reads the schema ID from the header if present, or else the payload
+// prefix.
 func DualSchemaIDDeserializer(topic string, serdeType Type, headers []kafka.Header, payload []byte,
 	schemaID *SchemaID) (int, error) {
 	if said := SchemaIDHeader(headers, serdeType); said != nil {
@@ -180,13 +180,13 @@ func DualSchemaIDDeserializer(topic string, serdeType Type, headers []kafka.Head
 	return schemaID.FromBytes(payload)
 }
 
-// PrefixSchemaIDDeserializer takes the front of the message.
+// PrefixSchemaIDDeserializer reads the schema ID from the payload prefix.
 func PrefixSchemaIDDeserializer(topic string, serdeType Type, headers []kafka.Header,
 	payload []byte, schemaID *SchemaID) (int, error) {
 	return schemaID.FromBytes(payload)
 }
 
-// SchemaIDHeader returns the header in which a message says its schema, or nil.
+// SchemaIDHeader returns the value of the schema ID header, or nil.
 func SchemaIDHeader(headers []kafka.Header, serdeType Type) []byte {
 	for _, header := range headers {
 		if header.Key == headerOf(serdeType) && len(header.Value) != 0 {

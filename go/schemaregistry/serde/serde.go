@@ -1,8 +1,5 @@
-// Package serde is what the serializers of all formats have in common. A program uses those of its
-// packages: avrov2, avro, jsonschema and protobuf.
-//
-// It owns how a message says its schema, which subject that is of, and in which order rules run. A
-// format owns how a message becomes bytes.
+// Package serde implements what all formats share: schema ID framing, subject name strategies and
+// rule execution. The serializers are in its subpackages avrov2, avro, jsonschema and protobuf.
 package serde
 
 import (
@@ -14,7 +11,7 @@ import (
 	"github.com/wellhead-io/wellhead/go/schemaregistry"
 )
 
-// Type says whether a serializer is for keys or for values.
+// Type selects whether a serializer handles keys or values.
 type Type = int
 
 const (
@@ -30,11 +27,11 @@ const (
 	DisableValidation = false
 )
 
-// MessageFactory returns a pointer to what a message is read into. name is that of the record; JSON
-// Schema has none.
+// MessageFactory returns a pointer to decode into. name is the record name, or empty for JSON
+// Schema.
 type MessageFactory func(subject string, name string) (interface{}, error)
 
-// Serializer writes messages. msg is a pointer; nil is a tombstone, and gives no bytes.
+// Serializer encodes messages. msg is a pointer, or nil for a tombstone.
 type Serializer interface {
 	ConfigureSerializer(client schemaregistry.Client, serdeType Type, conf *SerializerConfig) error
 	Serialize(topic string, msg interface{}) ([]byte, error)
@@ -44,7 +41,7 @@ type Serializer interface {
 	Close() error
 }
 
-// Deserializer reads messages: into what its MessageFactory makes, or into msg.
+// Deserializer decodes messages into msg, or into a value from its MessageFactory.
 type Deserializer interface {
 	ConfigureDeserializer(client schemaregistry.Client, serdeType Type, conf *DeserializerConfig) error
 	Deserialize(topic string, payload []byte) (interface{}, error)
@@ -55,7 +52,7 @@ type Deserializer interface {
 	Close() error
 }
 
-// Serde is what serializers and deserializers hold.
+// Serde holds the state common to serializers and deserializers.
 type Serde struct {
 	Client              schemaregistry.Client
 	SerdeType           Type
@@ -65,17 +62,17 @@ type Serde struct {
 	RuleRegistry        *RuleRegistry
 }
 
-// Close has nothing to do: the client is the program's.
+// Close does nothing. The caller owns the client.
 func (s *Serde) Close() error { return nil }
 
-// BaseSerializer is what the serializers of all formats are made of.
+// BaseSerializer is embedded in the serializers of all formats.
 type BaseSerializer struct {
 	Serde
 	SchemaIDSerializer SchemaIDSerializerFunc
 	Conf               *SerializerConfig
 }
 
-// BaseDeserializer is what the deserializers of all formats are made of.
+// BaseDeserializer is embedded in the deserializers of all formats.
 type BaseDeserializer struct {
 	Serde
 	SchemaIDDeserializer SchemaIDDeserializerFunc
@@ -84,7 +81,7 @@ type BaseDeserializer struct {
 
 var errNoClient = errors.New("schema registry client missing")
 
-// ConfigureSerializer is called by the formats.
+// ConfigureSerializer initializes the serializer. Each format's constructor calls it.
 func (s *BaseSerializer) ConfigureSerializer(client schemaregistry.Client, serdeType Type,
 	conf *SerializerConfig) error {
 	if client == nil {
@@ -95,7 +92,7 @@ func (s *BaseSerializer) ConfigureSerializer(client schemaregistry.Client, serde
 	return nil
 }
 
-// ConfigureDeserializer is called by the formats.
+// ConfigureDeserializer initializes the deserializer. Each format's constructor calls it.
 func (s *BaseDeserializer) ConfigureDeserializer(client schemaregistry.Client, serdeType Type,
 	conf *DeserializerConfig) error {
 	if client == nil {
@@ -106,22 +103,22 @@ func (s *BaseDeserializer) ConfigureDeserializer(client schemaregistry.Client, s
 	return nil
 }
 
-// IsChosen tells whether the configuration says which schema messages are written with, so that
-// theirs does not count.
+// UsesRegisteredSchema reports whether the configuration selects a registered schema instead of
+// deriving one from the message.
 func (c *SerializerConfig) IsChosen() bool {
 	return c.UseSchemaID > 0 || c.UseLatestVersion || len(c.UseLatestWithMetadata) != 0
 }
 
-// GetID returns the id of a message's schema.
+// GetID returns the ID of a message's schema.
 //
-// Deprecated: GetSchemaID has its guid too.
+// Deprecated: Use GetSchemaID, which also returns the GUID.
 func (s *BaseSerializer) GetID(topic string, msg interface{},
 	info *schemaregistry.SchemaInfo) (int, error) {
 	id, err := s.GetSchemaID("", topic, msg, info)
 	return id.ID, err
 }
 
-// GetSchemaID returns the schema that a message is written with, which info is set to.
+// GetSchemaID returns the ID of the writer schema, and stores that schema in info.
 func (s *BaseSerializer) GetSchemaID(schemaType string, topic string, msg interface{},
 	info *schemaregistry.SchemaInfo) (SchemaID, error) {
 	found, err := s.find(topic, info)
@@ -162,24 +159,24 @@ func (s *BaseSerializer) find(topic string,
 	return found, err
 }
 
-// WriteBytes puts an id in front of a message.
+// WriteBytes prefixes a message with a schema ID.
 //
-// Deprecated: PrefixSchemaIDSerializer does it.
+// Deprecated: Use PrefixSchemaIDSerializer.
 func (s *BaseSerializer) WriteBytes(id int, msgBytes []byte) ([]byte, error) {
 	_, payload, err := PrefixSchemaIDSerializer("", s.SerdeType, msgBytes, SchemaID{ID: id})
 	return payload, err
 }
 
-// GetSchema returns the schema that wrote a message.
+// GetSchema returns a message's writer schema.
 //
-// Deprecated: GetWriterSchema also looks into the headers.
+// Deprecated: Use GetWriterSchema, which also reads headers.
 func (s *BaseDeserializer) GetSchema(topic string,
 	payload []byte) (schemaregistry.SchemaInfo, error) {
 	info, _, err := s.GetWriterSchema(topic, nil, payload, &SchemaID{})
 	return info, err
 }
 
-// GetWriterSchema returns the schema that wrote a message, and how many bytes its id takes.
+// GetWriterSchema returns a message's writer schema and the length of its schema ID prefix.
 func (s *BaseDeserializer) GetWriterSchema(topic string, headers []kafka.Header, payload []byte,
 	schemaID *SchemaID) (info schemaregistry.SchemaInfo, bytesRead int, err error) {
 	bytesRead, err = s.SchemaIDDeserializer(topic, s.SerdeType, headers, payload, schemaID)
@@ -195,12 +192,12 @@ func (s *BaseDeserializer) GetWriterSchema(topic string, headers []kafka.Header,
 	case schemaID.GUID != uuid.Nil:
 		info, err = s.Client.GetByGUID(schemaID.GUID.String())
 	default:
-		err = errors.New("the message has 0 for the id of its schema, which none has")
+		err = errors.New("the message has the invalid schema ID 0")
 	}
 	return info, bytesRead, err
 }
 
-// GetReaderSchema returns the schema that a message is read as; nil is that which wrote it.
+// GetReaderSchema returns the configured reader schema, or nil to use the writer schema.
 func (s *BaseDeserializer) GetReaderSchema(subject string) (*schemaregistry.SchemaMetadata, error) {
 	var found schemaregistry.SchemaMetadata
 	var err error
@@ -217,7 +214,7 @@ func (s *BaseDeserializer) GetReaderSchema(subject string) (*schemaregistry.Sche
 	return &found, nil
 }
 
-// ResolveReferences fills deps with the texts of all that a schema imports, by the names it uses.
+// ResolveReferences fills deps with a schema's transitive references, keyed by reference name.
 func ResolveReferences(c schemaregistry.Client, schema schemaregistry.SchemaInfo,
 	deps map[string]string) error {
 	for _, ref := range schema.References {

@@ -11,7 +11,7 @@ import (
 	"github.com/wellhead-io/wellhead/go/schemaregistry/rest"
 )
 
-// SubjectNameStrategyType says which subject a schema is of.
+// SubjectNameStrategyType selects how subjects are named.
 type SubjectNameStrategyType int
 
 const (
@@ -23,23 +23,22 @@ const (
 	RecordNameStrategyType
 	// TopicRecordNameStrategyType is the topic, a hyphen, and the name of the record.
 	TopicRecordNameStrategyType
-	// AssociatedNameStrategyType is what the registry binds to the topic, or else the topic's.
+	// AssociatedNameStrategyType is the topic's associated subject, or else TopicNameStrategyType.
 	AssociatedNameStrategyType
 )
 
 const (
-	// KafkaClusterIDConfig says which cluster a topic is of, where a registry knows several.
+	// KafkaClusterIDConfig names the topic's cluster, if the registry serves several.
 	KafkaClusterIDConfig = "subject.name.strategy.kafka.cluster.id"
-	// NamespaceWildcard is asked for where nobody says the cluster.
+	// NamespaceWildcard matches any cluster. It is the default.
 	NamespaceWildcard = "-"
-	// FallbackTypeConfig is the strategy for topics that the registry binds to nothing.
+	// FallbackTypeConfig is the strategy for topics without an association.
 	FallbackTypeConfig = "subject.name.strategy.fallback.type"
-	// DefaultCacheCapacity is how many subjects AssociatedNameStrategy remembers.
+	// DefaultCacheCapacity is the number of subjects that AssociatedNameStrategy caches.
 	DefaultCacheCapacity = 1000
 )
 
-// SubjectNameStrategyFunc returns a subject; empty where the schema that would tell is not known
-// yet.
+// SubjectNameStrategyFunc returns a subject, or "" if it depends on a schema that is not known yet.
 type SubjectNameStrategyFunc func(topic string, serdeType Type,
 	schema schemaregistry.SchemaInfo) (string, error)
 
@@ -48,20 +47,20 @@ type RecordNameFunc func(schema schemaregistry.SchemaInfo) (string, error)
 
 var strategyNames = []string{"NONE", "TOPIC", "RECORD", "TOPIC_RECORD", "ASSOCIATED"}
 
-// ParseSubjectNameStrategyType reads a type as properties spell it. Nothing is TOPIC.
+// ParseSubjectNameStrategyType parses a strategy name. An empty string means TOPIC.
 func ParseSubjectNameStrategyType(s string) (SubjectNameStrategyType, error) {
 	if s == "" {
 		return TopicNameStrategyType, nil
 	}
 	at := slices.Index(strategyNames, strings.ToUpper(s))
 	if at < 0 {
-		return NoStrategyType, fmt.Errorf("unrecognized subject name strategy type: %q is none of %s",
+		return NoStrategyType, fmt.Errorf("unrecognized subject name strategy type: %q is not one of %s",
 			s, strings.Join(strategyNames, ", "))
 	}
 	return SubjectNameStrategyType(at), nil
 }
 
-// StrategyFunc returns the strategy of a type, but for the two that ask the registry.
+// StrategyFunc returns the strategy for a type. For associations, use AssociatedNameStrategy.
 func StrategyFunc(strategyType SubjectNameStrategyType,
 	getRecordName RecordNameFunc) (SubjectNameStrategyFunc, error) {
 	byRecord := map[SubjectNameStrategyType]func(RecordNameFunc) SubjectNameStrategyFunc{
@@ -76,13 +75,13 @@ func StrategyFunc(strategyType SubjectNameStrategyType,
 		return TopicNameStrategy, nil
 	}
 	if getRecordName == nil {
-		return nil, fmt.Errorf("the strategy %s needs a function that tells a record's name",
+		return nil, fmt.Errorf("the strategy %s requires a RecordNameFunc",
 			strategyNames[strategyType])
 	}
 	return strategy(getRecordName), nil
 }
 
-// ConfigureSubjectNameStrategy sets the strategy that the properties ask for.
+// ConfigureSubjectNameStrategy sets the subject name strategy.
 func (s *Serde) ConfigureSubjectNameStrategy(strategyType SubjectNameStrategyType,
 	config map[string]string, getRecordName RecordNameFunc) (err error) {
 	if strategyType == NoStrategyType || strategyType == AssociatedNameStrategyType {
@@ -93,7 +92,7 @@ func (s *Serde) ConfigureSubjectNameStrategy(strategyType SubjectNameStrategyTyp
 	return err
 }
 
-// TopicNameStrategy is the topic with -key or -value.
+// TopicNameStrategy returns the topic with -key or -value.
 func TopicNameStrategy(topic string, serdeType Type, _ schemaregistry.SchemaInfo) (string, error) {
 	if serdeType == KeySerde {
 		return topic + "-key", nil
@@ -101,7 +100,7 @@ func TopicNameStrategy(topic string, serdeType Type, _ schemaregistry.SchemaInfo
 	return topic + "-value", nil
 }
 
-// RecordNameStrategy is the name of the record.
+// RecordNameStrategy returns the name of the record.
 func RecordNameStrategy(getRecordName RecordNameFunc) SubjectNameStrategyFunc {
 	return func(_ string, _ Type, schema schemaregistry.SchemaInfo) (string, error) {
 		if schema.Schema == "" {
@@ -111,7 +110,7 @@ func RecordNameStrategy(getRecordName RecordNameFunc) SubjectNameStrategyFunc {
 	}
 }
 
-// TopicRecordNameStrategy is the topic, a hyphen, and the name of the record.
+// TopicRecordNameStrategy returns the topic, a hyphen, and the name of the record.
 func TopicRecordNameStrategy(getRecordName RecordNameFunc) SubjectNameStrategyFunc {
 	return func(topic string, _ Type, schema schemaregistry.SchemaInfo) (string, error) {
 		if schema.Schema == "" {
@@ -122,8 +121,8 @@ func TopicRecordNameStrategy(getRecordName RecordNameFunc) SubjectNameStrategyFu
 	}
 }
 
-// AssociatedNameStrategy is the subject that the registry binds to a topic, and without one what
-// FallbackTypeConfig says. It asks once for each topic.
+// AssociatedNameStrategy uses the subject associated with a topic, or else the FallbackTypeConfig
+// strategy. It caches the lookup for each topic.
 func AssociatedNameStrategy(client schemaregistry.Client, config map[string]string,
 	getRecordName RecordNameFunc) (SubjectNameStrategyFunc, error) {
 	cluster := config[KafkaClusterIDConfig]
@@ -170,7 +169,7 @@ func AssociatedNameStrategy(client schemaregistry.Client, config map[string]stri
 	}, nil
 }
 
-// bindingOf asks the registry for the subject of a topic; empty is none.
+// associatedSubject returns the subject associated with a topic, or "".
 func bindingOf(client schemaregistry.Client, topic, cluster string, kind Type) (string, error) {
 	of := "value"
 	if kind == KeySerde {
@@ -180,7 +179,7 @@ func bindingOf(client schemaregistry.Client, topic, cluster string, kind Type) (
 	found, err := client.GetAssociationsByResourceName(topic, cluster, "topic", types, "", 0, -1)
 	var refused *rest.Error
 	if errors.As(err, &refused) && (refused.HasStatus(404) || refused.HasStatus(405)) {
-		return "", nil // Most registries know nothing of this.
+		return "", nil // Most registries do not support associations.
 	}
 	if err != nil {
 		return "", fmt.Errorf("the subject of topic %s: %w", topic, err)
@@ -191,6 +190,6 @@ func bindingOf(client schemaregistry.Client, topic, cluster string, kind Type) (
 	case 1:
 		return found[0].Subject, nil
 	}
-	return "", fmt.Errorf("multiple associated subjects found for topic %s: %s and %s. %s can say "+
-		"which cluster is meant", topic, found[0].Subject, found[1].Subject, KafkaClusterIDConfig)
+	return "", fmt.Errorf("multiple associated subjects found for topic %s: %s and %s. Set %s "+
+		"to select the cluster", topic, found[0].Subject, found[1].Subject, KafkaClusterIDConfig)
 }

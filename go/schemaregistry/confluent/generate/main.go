@@ -1,6 +1,5 @@
-// Command generate writes the Go code of the .proto files beside it: `go generate ./...` in go/.
-//
-// It is protoc and protoc-gen-go in one, so that nobody installs either.
+// Command generate compiles the .proto files of package confluent without protoc or protoc-gen-go.
+// Run `go generate ./...` in go/.
 package main
 
 import (
@@ -35,8 +34,8 @@ func main() {
 	}
 }
 
-// generate returns the Go code of a file, and where it belongs. It works in
-// schemaregistry/confluent, from where the names of files begin one folder up.
+// generate returns the output path and Go code for a file. It runs in schemaregistry/confluent, and
+// names are relative to the parent directory.
 func generate(name string) (path, text string, err error) {
 	sources := &protocompile.SourceResolver{ImportPaths: []string{".."}}
 	compiler := protocompile.Compiler{

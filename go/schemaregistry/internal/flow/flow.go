@@ -1,7 +1,7 @@
-// Package flow is the way of a message through its serializer, which is the same for all formats.
+// Package flow is the serialization pipeline that all formats share.
 //
-// It owns the order: schema, rules, bytes, rules on the bytes, id; and back. A format owns how a
-// message becomes bytes, and which members it has.
+// Writing selects the schema, runs domain rules, encodes, runs encoding rules and adds the schema
+// ID. Reading does the reverse. Each format supplies its codec and its view of a message's fields.
 package flow
 
 import (
@@ -13,12 +13,12 @@ import (
 	"github.com/wellhead-io/wellhead/go/schemaregistry/serde"
 )
 
-// Encoder is a format's part of writing.
+// Encoder is the format-specific part of serialization.
 type Encoder struct {
 	Type string
-	// Derive returns the schema of a message, where the registry is not to say it.
+	// Derive infers a message's schema, unless the configuration selects one from the registry.
 	Derive func(msg any) (schemaregistry.SchemaInfo, error)
-	// Encode returns a message's bytes, and for Protobuf where its type stands in the schema.
+	// Encode returns a message's bytes and, for Protobuf, its message indexes.
 	Encode func(info *schemaregistry.SchemaInfo, msg any) (body []byte, indexes []int, err error)
 }
 
@@ -59,7 +59,7 @@ func Write(
 	return s.SchemaIDSerializer(topic, s.SerdeType, body, id)
 }
 
-// onBytes runs the rules that are for a message's bytes.
+// runEncodingRules runs the rules that apply to the encoded payload.
 func onBytes(
 	s *serde.Serde, subject, topic string, mode schemaregistry.RuleMode,
 	info *schemaregistry.SchemaInfo, body []byte,
@@ -71,26 +71,26 @@ func onBytes(
 	}
 	body, ok := changed.([]byte)
 	if !ok {
-		return nil, fmt.Errorf("the rules for the bytes of %s gave %T", subject, changed)
+		return nil, fmt.Errorf("the encoding rules of %s returned %T, not []byte", subject, changed)
 	}
 	return body, nil
 }
 
-// Message is one that is read: its bytes without the id, and the schemas that it has to do with.
+// Message is a message being deserialized: its payload without the schema ID, and its schemas.
 type Message struct {
 	Subject, Topic string
 	Body           []byte
 	Writer         schemaregistry.SchemaInfo
-	// Reader is the schema that the program wants; nil is the writer's.
+	// Reader is the reader schema, or nil to use the writer's.
 	Reader *schemaregistry.SchemaMetadata
-	// Steps are the rules between the two.
+	// Steps are the migrations from Writer to Reader.
 	Steps   []serde.Migration
 	Indexes []int
-	// Into is a pointer of the program's, or nil.
+	// Into is the caller's destination pointer, or nil.
 	Into any
 }
 
-// Target is the schema that the message has when it is read.
+// Target returns the schema of the deserialized message.
 func (m *Message) Target() *schemaregistry.SchemaInfo {
 	if m.Reader != nil {
 		return &m.Reader.SchemaInfo
@@ -98,28 +98,27 @@ func (m *Message) Target() *schemaregistry.SchemaInfo {
 	return &m.Writer
 }
 
-// Make returns what to read a message into: the program's own, or what its factory makes. Without a
-// factory it is nil.
+// Make returns the destination: Into, a value from the MessageFactory, or nil if neither is set.
 func (m *Message) Make(s *serde.Serde, name string) (any, error) {
 	if m.Into != nil || s.MessageFactory == nil {
 		return m.Into, nil
 	}
 	made, err := s.MessageFactory(m.Subject, name)
 	if v := reflect.ValueOf(made); err == nil && (v.Kind() != reflect.Pointer || v.IsNil()) {
-		return nil, fmt.Errorf("MessageFactory returns a pointer, and not %T", made)
+		return nil, fmt.Errorf("MessageFactory must return a non-nil pointer, got %T", made)
 	}
 	return made, err
 }
 
-// Decoder is a format's part of reading.
+// Decoder is the format-specific part of deserialization.
 type Decoder struct {
 	Type   string
 	Decode func(*Message) (any, error)
-	// Convert reads into a pointer what rules made of a message, as maps and the like.
+	// Convert stores a rule's generic result, such as a map, in a pointer.
 	Convert func(schema *schemaregistry.SchemaInfo, changed, into any) error
 }
 
-// Read returns a message: `into` if that is given.
+// Read deserializes a message, using into as the destination if it is not nil.
 func Read(
 	s *serde.BaseDeserializer, d *Decoder, topic string, headers []kafka.Header, payload []byte,
 	into any,
@@ -160,26 +159,26 @@ func Read(
 		return changed, err
 	}
 	if was.Kind() != reflect.Pointer {
-		return changed, nil // Of Go's own types, which the program takes as they come.
+		return changed, nil // The caller expects generic values.
 	}
 	made := reflect.New(was.Elem()).Interface()
 	return made, d.Convert(m.Target(), changed, made)
 }
 
-// Store puts a message that rules made anew where the program wants it.
+// Store copies msg, which rules may have replaced, into the caller's destination.
 func Store(into, msg any) error {
 	if msg == nil || into == msg {
 		return nil
 	}
 	to, from := reflect.ValueOf(into), reflect.ValueOf(msg)
 	if to.Kind() != reflect.Pointer || to.IsNil() {
-		return fmt.Errorf("a message is read into a pointer, and not into %T", into)
+		return fmt.Errorf("the destination must be a non-nil pointer, got %T", into)
 	}
 	if from.Type() == to.Type() {
 		from = from.Elem()
 	}
 	if !from.Type().AssignableTo(to.Type().Elem()) {
-		return fmt.Errorf("a %s does not fit into %T", from.Type(), into)
+		return fmt.Errorf("cannot store a %s in %T", from.Type(), into)
 	}
 	to.Elem().Set(from)
 	return nil

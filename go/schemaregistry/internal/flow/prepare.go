@@ -4,24 +4,24 @@ import (
 	"github.com/wellhead-io/wellhead/go/schemaregistry/serde"
 )
 
-// Properties are those that serializers and deserializers share.
+// Properties holds the settings that serializers and deserializers share.
 type Properties struct {
 	Rules        map[string]string
 	Strategy     serde.SubjectNameStrategyType
 	StrategyConf map[string]string
 }
 
-// Writing returns those of a serializer.
+// Writing returns a serializer's properties.
 func Writing(c *serde.SerializerConfig) Properties {
 	return Properties{c.RuleConfig, c.SubjectNameStrategyType, c.SubjectNameStrategyConfig}
 }
 
-// Reading returns those of a deserializer.
+// Reading returns a deserializer's properties.
 func Reading(c *serde.DeserializerConfig) Properties {
 	return Properties{c.RuleConfig, c.SubjectNameStrategyType, c.SubjectNameStrategyConfig}
 }
 
-// Prepare sets what runs the rules, and what names the subjects.
+// Prepare configures the rule registry and the subject name strategy.
 func (p Properties) Prepare(
 	s *serde.Serde, fields serde.FieldTransformer, recordName serde.RecordNameFunc,
 ) error {

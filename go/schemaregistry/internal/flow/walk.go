@@ -10,34 +10,33 @@ import (
 	"github.com/wellhead-io/wellhead/go/schemaregistry/serde"
 )
 
-// Schema is what the walk through a message's members asks of a format's schema.
+// Schema is a format's schema, as field rules traverse it.
 type Schema interface {
-	// Parts are the schemas that a value has in place of this one: the branch of a union, or what
-	// a reference leads to.
+	// Parts returns the schemas that apply to value instead: union branches or reference targets.
 	Parts(value reflect.Value) ([]Part, error)
-	// Type is what a value is; false is one that no rule is for.
+	// Type returns the value's field type, or false if rules do not apply to it.
 	Type(value reflect.Value) (serde.FieldType, bool)
-	// Members are those of a record.
+	// Fields returns a record's fields.
 	Members() []Member
-	// Items is the schema of what a list or a map holds, or nil.
+	// Items returns the element schema of a list or map, or nil.
 	Items() Schema
 }
 
-// Part is a schema for a value, or for what a value of one entry has under Key.
+// Part is the schema of a value or, if Key is set, of that entry of a single-entry map.
 type Part struct {
 	Schema Schema
 	Key    string
 }
 
-// Member is one of a record. FullName begins with its record's.
+// Field is a record field. FullName includes the record's name.
 type Member struct {
 	Name, FullName string
 	Tags           []string
 	Schema         Schema
 }
 
-// Transform calls a rule for each member that it is for, and returns the new message. The message
-// itself stays as it is. tag is that of struct fields with the names of members.
+// Transform applies a rule to each matching field and returns a modified copy of the message. tag
+// is the struct tag that holds schema field names.
 func Transform(
 	ctx serde.RuleContext, rule serde.FieldTransform, tag string, schema Schema, msg any,
 ) (any, error) {
@@ -107,7 +106,7 @@ func (w *walk) value(s Schema, v reflect.Value) (reflect.Value, error) {
 	return v, nil
 }
 
-// leaf is one plain value, if it is within a member that the rule means.
+// leaf applies the rule to a scalar value, if the enclosing field matches.
 func (w *walk) leaf(kind serde.FieldType, v reflect.Value) (reflect.Value, error) {
 	at := w.ctx.CurrentField()
 	if at == nil || !means(w.ctx.Rule.Tags, at.Tags) {
@@ -131,7 +130,7 @@ func (w *walk) leaf(kind serde.FieldType, v reflect.Value) (reflect.Value, error
 	return made, nil
 }
 
-// means tells whether a rule with these tags is for a member with those.
+// tagsMatch reports whether a rule's tags select a field. A rule without tags selects all.
 func means(wanted []string, has map[string]bool) bool {
 	for _, tag := range wanted {
 		if has[tag] {
@@ -147,7 +146,7 @@ func (w *walk) member(of any, m Member, v reflect.Value) (reflect.Value, error) 
 	return w.value(m.Schema, v)
 }
 
-// record goes through the fields of a struct.
+// record visits the fields of a struct.
 func (w *walk) record(members []Member, v reflect.Value) (reflect.Value, error) {
 	made := reflect.New(v.Type()).Elem()
 	made.Set(v)
@@ -175,12 +174,12 @@ func (w *walk) record(members []Member, v reflect.Value) (reflect.Value, error) 
 	return made, nil
 }
 
-// own returns a field of a copied struct, and copies what embedded pointers lead through to it.
+// writableField returns a field of a copied struct, and copies any embedded pointers on its path.
 func own(made reflect.Value, index []int) reflect.Value {
 	for i, at := range index {
 		if i > 0 && made.Kind() == reflect.Pointer {
 			if !made.CanSet() {
-				return made // Nor can the field be set, then, which is told.
+				return made // The field is not settable either, which set reports.
 			}
 			copied := reflect.New(made.Type().Elem())
 			copied.Elem().Set(made.Elem())
@@ -192,7 +191,7 @@ func own(made reflect.Value, index []int) reflect.Value {
 	return made
 }
 
-// entry changes one value of a map, where there is one.
+// entry transforms one map value, if the key exists.
 func (w *walk) entry(
 	v reflect.Value, name string, change func(reflect.Value,
 	) (reflect.Value, error),
@@ -219,7 +218,7 @@ func copyOf(v reflect.Value) reflect.Value {
 	return made
 }
 
-// dict goes through the members of a record that is a map.
+// dict visits the fields of a record that is represented as a map.
 func (w *walk) dict(members []Member, v reflect.Value) (reflect.Value, error) {
 	if v.Type().Key().Kind() != reflect.String {
 		return v, nil
@@ -237,7 +236,7 @@ func (w *walk) dict(members []Member, v reflect.Value) (reflect.Value, error) {
 	return v, nil
 }
 
-// each goes through the values of a list or a map.
+// each visits the values of a list or map.
 func (w *walk) each(items Schema, v reflect.Value) (made reflect.Value, err error) {
 	if v.Kind() == reflect.Map {
 		made = copyOf(v)
@@ -269,10 +268,10 @@ func (w *walk) each(items Schema, v reflect.Value) (made reflect.Value, err erro
 	return made, nil
 }
 
-// set stores what a rule gave, also where numbers of rules are wider than a program's.
+// set stores a rule's result, narrowing numbers if they fit.
 func set(to, from reflect.Value) error {
 	if !to.CanSet() {
-		return fmt.Errorf("a rule changes it, and its type %s is not exported", to.Type())
+		return fmt.Errorf("a rule cannot modify a field of the unexported type %s", to.Type())
 	}
 	if from.Kind() == reflect.Interface {
 		from = from.Elem()
@@ -282,7 +281,7 @@ func set(to, from reflect.Value) error {
 			to.SetZero()
 			return nil
 		}
-		return fmt.Errorf("a rule gave nothing for a value of the type %s", to.Type())
+		return fmt.Errorf("a rule returned nil for a value of type %s", to.Type())
 	}
 	if from.Type().AssignableTo(to.Type()) {
 		to.Set(from)
@@ -294,13 +293,13 @@ func set(to, from reflect.Value) error {
 	}
 	text, ok := to.Addr().Interface().(encoding.TextUnmarshaler)
 	if ok && from.Kind() == reflect.String {
-		return text.UnmarshalText([]byte(from.String())) // As an uuid.UUID, which is a text elsewhere.
+		return text.UnmarshalText([]byte(from.String())) // For types such as uuid.UUID.
 	}
-	return fmt.Errorf("a rule gave %v, a %s, which does not fit into a %s",
+	return fmt.Errorf("a rule returned %v (%s), which cannot be converted to %s",
 		from, from.Type(), to.Type())
 }
 
-// fits tells whether a value keeps its meaning as another type of the same kind.
+// convertible reports whether from can be converted to the type of to without overflow.
 func fits(to, from reflect.Value) bool {
 	switch {
 	case to.CanInt() && from.CanInt():
@@ -324,7 +323,7 @@ type structTag struct {
 
 var knownFields sync.Map // From structTag to map[string][]int.
 
-// FieldsOf returns where the fields of a struct are, by the names that their tags give them.
+// FieldsOf returns the field indexes of a struct, keyed by the names in the given tag.
 func FieldsOf(t reflect.Type, tag string) map[string][]int {
 	if known, ok := knownFields.Load(structTag{t, tag}); ok {
 		return known.(map[string][]int)

@@ -1,9 +1,7 @@
-// Package scan goes through the bytes of an Avro message before they are decoded. The libraries
-// reserve what a length says before they look whether so much is there, and take some messages that
-// end early for whole ones.
+// Package scan validates the structure of an Avro message before it is decoded. The Avro libraries
+// allocate for a length without checking it against the input, and accept some truncated messages.
 //
-// It owns the bytes and the limits. Who calls it owns the schema, which each library has in a form
-// of its own.
+// The caller walks the schema, because each library has its own representation.
 package scan
 
 import (
@@ -13,31 +11,31 @@ import (
 )
 
 const (
-	// depthMax is how deep records may be nested in each other.
+	// depthMax limits the nesting of records.
 	depthMax = 10_000
-	// nothingsMax is how many items without a byte of their own, as nulls, a message may have.
+	// emptyItemsMax limits the number of zero-length items, such as nulls, in a message.
 	nothingsMax = 1 << 20
 )
 
-// ErrEnds is a message that is too short.
-var ErrEnds = errors.New("the message ends before its schema does: it is damaged, or was written " +
+// ErrTruncated reports a message that is too short.
+var ErrEnds = errors.New("the message ends before its schema does: it is corrupt, or was written " +
 	"with another schema")
 
-// Message is one that is gone through; Rest is what has not been looked at.
+// Message is a message being scanned. Rest holds the unread bytes.
 type Message struct {
 	Rest     []byte
 	nothings int
 }
 
-// Depth refuses a value that is too deep within others.
+// Depth returns an error if a value is nested too deeply.
 func Depth(depth int) error {
 	if depth > depthMax {
-		return fmt.Errorf("the message has more than %d records in each other", depthMax)
+		return fmt.Errorf("the message has more than %d nested records", depthMax)
 	}
 	return nil
 }
 
-// Skip passes so many bytes.
+// Skip skips size bytes.
 func (m *Message) Skip(size int64) error {
 	if size < 0 || size > int64(len(m.Rest)) {
 		return ErrEnds
@@ -56,7 +54,7 @@ func (m *Message) Long() (int64, error) {
 	return number, nil
 }
 
-// Branch reads which one of so many a union has.
+// Branch reads the index of a union with count branches.
 func (m *Message) Branch(count int) (int, error) {
 	branch, err := m.Long()
 	if err == nil && (branch < 0 || branch >= int64(count)) {
@@ -65,7 +63,7 @@ func (m *Message) Branch(count int) (int, error) {
 	return int(branch), err
 }
 
-// Text passes a string, or bytes.
+// Text skips a string or bytes value.
 func (m *Message) Text() error {
 	size, err := m.Long()
 	if err != nil {
@@ -74,7 +72,7 @@ func (m *Message) Text() error {
 	return m.Skip(size)
 }
 
-// Entries goes through those of a map.
+// Entries scans the entries of a map.
 func (m *Message) Entries(value func() error) error {
 	return m.Items(func() error {
 		if err := m.Text(); err != nil {
@@ -84,14 +82,14 @@ func (m *Message) Entries(value func() error) error {
 	})
 }
 
-// Items goes through those of a list, until a block has none.
+// Items scans the blocks of an array.
 func (m *Message) Items(item func() error) error {
 	for {
 		count, err := m.Long()
 		if err != nil || count == 0 {
 			return err
 		}
-		if count < 0 { // Then the size in bytes follows, for those who skip it.
+		if count < 0 { // A negative count is followed by the block's size in bytes.
 			count = -count
 			if _, err := m.Long(); err != nil {
 				return err

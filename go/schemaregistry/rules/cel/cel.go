@@ -1,11 +1,9 @@
-// Package cel runs rules that are expressions of CEL, the Common Expression Language. A program
-// imports it for that:
+// Package cel runs rules written in the Common Expression Language. Import it to enable them:
 //
 //	import _ "github.com/wellhead-io/wellhead/go/schemaregistry/rules/cel"
 //
-// A rule of the type CEL sees the whole message, as `message`, with members named as in the schema.
-// One of the type CEL_FIELD sees single members, as `value`. `guard ; expression` runs the
-// expression only where the guard is true.
+// A CEL rule sees the whole message as `message`, with the schema's field names. A CEL_FIELD rule
+// sees each field as `value`. `guard ; expression` runs the expression only if the guard is true.
 package cel
 
 import (
@@ -21,12 +19,12 @@ import (
 	"github.com/wellhead-io/wellhead/go/schemaregistry/serde"
 )
 
-// programsMax is how many expressions are remembered as they are compiled.
+// programsMax is the capacity of the cache of compiled expressions.
 const programsMax = 1000
 
 func init() { Register() }
 
-// Register has serializers run such rules from now on. Importing the package does it.
+// Register adds the executors to the global rule registry. Importing the package calls it.
 func Register() {
 	serde.RegisterRuleExecutor(NewExecutor())
 	serde.RegisterRuleExecutor(NewFieldExecutor())
@@ -38,41 +36,41 @@ type Executor struct {
 	programs *cache.LRUCache // From source to cel.Program.
 }
 
-// source is an expression, and the type of Protobuf's that it sees.
+// source is an expression and the Protobuf message type that it is compiled for.
 type source struct{ text, message string }
 
-// NewExecutor makes one.
+// NewExecutor creates an executor for CEL rules.
 func NewExecutor() serde.RuleExecutor { return newExecutor() }
 
 func newExecutor() *Executor {
-	programs, _ := cache.NewLRUCache(programsMax) // It fails for none.
+	programs, _ := cache.NewLRUCache(programsMax) // The capacity is positive.
 	return &Executor{programs: programs}
 }
 
-// Configure keeps the properties.
+// Configure stores the properties.
 func (c *Executor) Configure(_ *schemaregistry.Config, config map[string]string) error {
 	c.Config = config
 	return nil
 }
 
-// Type is CEL.
+// Type returns CEL.
 func (c *Executor) Type() string { return "CEL" }
 
-// Close has nothing to do.
+// Close does nothing.
 func (c *Executor) Close() error { return nil }
 
-// Transform returns what the rule's expression makes of a message, or says of it.
+// Transform evaluates the rule's expression on a message.
 func (c *Executor) Transform(ctx serde.RuleContext, msg interface{}) (interface{}, error) {
 	return c.execute(&ctx, msg, map[string]any{"message": msg})
 }
 
-// execute returns `otherwise` where the guard says that the rule is not for this value.
+// execute evaluates a rule. If its guard is false, a transform returns otherwise.
 func (c *Executor) execute(
 	ctx *serde.RuleContext, otherwise any, names map[string]any,
 ) (any, error) {
 	message, _ := names["message"].(proto.Message)
 	for name, value := range names {
-		// Only what the expression asks for is converted.
+		// Convert lazily, only the variables that the expression uses.
 		names[name] = func() any { return toCEL(value, tagOf(ctx.Target)) }
 	}
 	names["now"] = time.Now()
@@ -145,36 +143,36 @@ type FieldExecutor struct {
 	executor *Executor
 }
 
-// NewFieldExecutor makes one.
+// NewFieldExecutor creates an executor for CEL_FIELD rules.
 func NewFieldExecutor() serde.RuleExecutor {
 	f := &FieldExecutor{executor: newExecutor()}
 	f.FieldRuleExecutor = f
 	return f
 }
 
-// Configure keeps the properties.
+// Configure stores the properties.
 func (f *FieldExecutor) Configure(conf *schemaregistry.Config, config map[string]string) error {
 	return f.executor.Configure(conf, config)
 }
 
-// Type is CEL_FIELD.
+// Type returns CEL_FIELD.
 func (f *FieldExecutor) Type() string { return "CEL_FIELD" }
 
-// Close has nothing to do.
+// Close does nothing.
 func (f *FieldExecutor) Close() error { return nil }
 
-// NewTransform returns what is called for each member.
+// NewTransform returns the transform to apply to each field.
 func (f *FieldExecutor) NewTransform(serde.RuleContext) (serde.FieldTransform, error) {
 	return &FieldExecutorTransform{f.executor}, nil
 }
 
-// FieldExecutorTransform runs a rule on one member. Beside `value` the expression sees `name`,
-// `fullName`, `typeName`, `tags`, and the record around it as `message`.
+// FieldExecutorTransform runs a rule on one field. The expression sees `value`, `name`, `fullName`,
+// `typeName`, `tags`, and the enclosing record as `message`.
 type FieldExecutorTransform struct {
 	executor *Executor
 }
 
-// Transform returns the new value, or what the rule says of it.
+// Transform returns the field's new value, or the result of a condition.
 func (f *FieldExecutorTransform) Transform(ctx serde.RuleContext, at serde.FieldContext,
 	value interface{}) (interface{}, error) {
 	if value == nil || !at.IsPrimitive() {

@@ -15,7 +15,7 @@ import (
 	"github.com/google/uuid"
 )
 
-// What schemas may ask of a text, beside CEL's own functions.
+// checks are the string validators added to CEL.
 var checks = map[string]func(string) bool{
 	"isEmail":    isEmail,
 	"isHostname": isHostname,
@@ -56,6 +56,6 @@ var defaultEnv = sync.OnceValues(func() (*cel.Env, error) {
 	return cel.NewEnv(options...)
 })
 
-// DefaultEnv has what expressions of rules may call: CEL's own, its functions for texts, and
-// isEmail, isHostname, isIpv4, isIpv6, isUri, isUriRef and isUuid.
+// DefaultEnv returns the environment of rules: standard CEL, its string extensions, and isEmail,
+// isHostname, isIpv4, isIpv6, isUri, isUriRef and isUuid.
 func DefaultEnv() (*cel.Env, error) { return defaultEnv() }

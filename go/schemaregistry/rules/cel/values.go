@@ -16,7 +16,7 @@ import (
 	"github.com/wellhead-io/wellhead/go/schemaregistry/internal/flow"
 )
 
-// tagOf is the tag with which fields of structs name members of a schema.
+// tagOf returns the struct tag that holds field names for a schema's format.
 func tagOf(schema *schemaregistry.SchemaInfo) string {
 	if schema != nil && schema.SchemaType == "JSON" {
 		return "json"
@@ -24,7 +24,7 @@ func tagOf(schema *schemaregistry.SchemaInfo) string {
 	return "avro"
 }
 
-// toCEL returns a value as expressions have it: structs are maps of their members.
+// toCEL converts a Go value for CEL. Structs become maps.
 func toCEL(value any, tag string) any {
 	switch value := value.(type) {
 	case nil, proto.Message, bool, string, []byte, int64, float64, time.Duration:
@@ -33,7 +33,7 @@ func toCEL(value any, tag string) any {
 		if tag == "avro" {
 			return value
 		}
-		return value.Format(time.RFC3339Nano) // A text in JSON.
+		return value.Format(time.RFC3339Nano) // A time is a string in JSON.
 	case encoding.TextMarshaler:
 		if text, err := value.MarshalText(); err == nil {
 			return string(text)
@@ -87,7 +87,7 @@ func toCEL(value any, tag string) any {
 	return value
 }
 
-// fromCEL is the other way. Whole numbers are an int, which fits into any member for them.
+// fromCEL converts a CEL result. Integers become int, which converts to any integer field.
 func fromCEL(value ref.Val) (any, error) {
 	switch value := value.(type) {
 	case types.Int:

@@ -1,11 +1,10 @@
-// Package jsonata runs rules that are expressions of JSONata. Most take a message from one version
-// of its schema to another. A program imports it for that:
+// Package jsonata runs JSONata rules, typically for migrations between schema versions. Import it
+// to enable them:
 //
 //	import _ "github.com/wellhead-io/wellhead/go/schemaregistry/rules/jsonata"
 //
-// github.com/xiatechs/jsonata-go evaluates them: it has JSONata 1.5 and most later functions. A
-// rule between versions sees the members of a message by the schema's names. Any other sees the
-// message as the program has it, and so a struct's fields by their Go names.
+// It uses github.com/xiatechs/jsonata-go, which supports JSONata 1.5 and most later functions.
+// Migration rules see the schema's field names. Other rules see the Go value, with Go field names.
 package jsonata
 
 import (
@@ -19,21 +18,20 @@ import (
 	"github.com/wellhead-io/wellhead/go/schemaregistry/serde"
 )
 
-// expressionsMax is how many expressions are remembered as they are compiled.
+// expressionsMax is the capacity of the cache of compiled expressions.
 const expressionsMax = 1000
 
 var (
 	compiled, _ = cache.NewLRUCache(expressionsMax) // From a text to *jsonata.Expr.
 
-	// evaluating lets one expression run at a time. The library keeps what a function is called on
-	// in the function, and all expressions share its functions: with two at once, `name.$length()`
-	// could measure a member of the other message.
+	// evaluating serializes evaluation. The library stores a function's context argument in a
+	// global function object, so a concurrent `name.$length()` could read another message's field.
 	evaluating sync.Mutex
 )
 
 func init() { Register() }
 
-// Register has serializers run such rules from now on. Importing the package does it.
+// Register adds the executor to the global rule registry. Importing the package calls it.
 func Register() { serde.RegisterRuleExecutor(NewExecutor()) }
 
 // Executor runs the rules of the type JSONATA.
@@ -41,22 +39,22 @@ type Executor struct {
 	Config map[string]string
 }
 
-// NewExecutor makes one.
+// NewExecutor creates an executor for JSONATA rules.
 func NewExecutor() serde.RuleExecutor { return &Executor{} }
 
-// Configure keeps the properties.
+// Configure stores the properties.
 func (e *Executor) Configure(_ *schemaregistry.Config, config map[string]string) error {
 	e.Config = config
 	return nil
 }
 
-// Type is JSONATA.
+// Type returns JSONATA.
 func (e *Executor) Type() string { return "JSONATA" }
 
-// Close has nothing to do.
+// Close does nothing.
 func (e *Executor) Close() error { return nil }
 
-// Transform returns what the rule's expression makes of a message, or says of it.
+// Transform evaluates the rule's expression on a message.
 func (e *Executor) Transform(ctx serde.RuleContext, msg interface{}) (interface{}, error) {
 	result, err := evaluate(ctx.Rule.Expr, msg)
 	if err != nil {
@@ -66,7 +64,7 @@ func (e *Executor) Transform(ctx serde.RuleContext, msg interface{}) (interface{
 }
 
 func evaluate(text string, msg any) (result any, err error) {
-	// The library has panics for values that it does not expect, as maps with numbers for keys.
+	// The library panics on unexpected values, such as maps with integer keys.
 	defer func() {
 		if said := recover(); said != nil {
 			err = fmt.Errorf("%v", said)

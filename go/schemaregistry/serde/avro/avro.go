@@ -1,11 +1,9 @@
-// Package avro writes and reads Avro messages whose schemas a registry has, in two ways. The
-// specific serializers take the types that github.com/actgardner/gogen-avro generates. The generic
-// ones take plain structs, with fields named by the tag json, of which github.com/heetch/avro makes
-// schemas and bytes.
+// Package avro serializes Avro with a schema registry. The specific serializers use types generated
+// by github.com/actgardner/gogen-avro. The generic ones use plain structs with json tags, through
+// github.com/heetch/avro.
 //
-// Here a message's Go type decides its bytes, and what a message of another version is read as.
-// Rules are not run, and a message that has some is refused. Package avrov2 goes by the registry's
-// schema and runs rules: it is the one for new programs.
+// The Go type determines both the encoding and the reader schema. This package does not run rules,
+// and rejects messages whose schemas have any. New programs should use package avrov2.
 package avro
 
 import (
@@ -42,8 +40,8 @@ func configureDeserializer(s *serde.BaseDeserializer, client schemaregistry.Clie
 	return nameSubjects(&s.Serde, conf.SubjectNameStrategyType, conf.SubjectNameStrategyConfig)
 }
 
-// nameSubjects sets the strategy that the properties ask for. Where they ask for none it stays the
-// topic's name, and the registry is not asked what it binds to the topic: this package never has.
+// configureSubjects sets the subject name strategy. The default here is TopicNameStrategy, without
+// a lookup of associations.
 func nameSubjects(s *serde.Serde, kind serde.SubjectNameStrategyType,
 	conf map[string]string) error {
 	if kind == serde.NoStrategyType {
@@ -60,13 +58,13 @@ func nameSubjects(s *serde.Serde, kind serde.SubjectNameStrategyType,
 		})
 }
 
-// isNil tells whether a message is a tombstone.
+// isNil reports whether a message is a tombstone.
 func isNil(msg any) bool {
 	v := reflect.ValueOf(msg)
 	return !v.IsValid() || v.Kind() == reflect.Pointer && v.IsNil()
 }
 
-// write returns the headers and the payload of a message that is `body` by the schema `own`.
+// write adds the schema ID to body, which is encoded with the schema own.
 func write(s *serde.BaseSerializer, known *schemas, topic string, msg any, own string,
 	body []byte) ([]kafka.Header, []byte, error) {
 	info := schemaregistry.SchemaInfo{Schema: own}
@@ -78,24 +76,24 @@ func write(s *serde.BaseSerializer, known *schemas, topic string, msg any, own s
 		return nil, nil, err
 	}
 	if info.Schema != own {
-		// The properties chose a schema, which readers will take these bytes for.
+		// The configuration selected another schema, with which readers will decode these bytes.
 		chosen, err := known.parse(s.Client, info)
 		if err != nil {
 			return nil, nil, err
 		}
 		if left, err := chosen.check(body); err != nil || left != 0 {
 			return nil, nil, fmt.Errorf("the bytes of this %T do not fit the schema %d, which the "+
-				"serializer is told to write %s with: the Go type needs the same members in the "+
+				"serializer is configured to use for %s: the Go type needs the same fields in the "+
 				"same order", msg, id.ID, topic)
 		}
 	}
 	return s.SchemaIDSerializer(topic, s.SerdeType, body, id)
 }
 
-// decoder reads the bytes of a message, which are whole, into a pointer that is not nil.
+// decoder decodes a validated payload into a non-nil pointer.
 type decoder func(writer *schema, body []byte, into any) error
 
-// readNew returns a message in what the program's factory makes.
+// readNew decodes into a value from the MessageFactory.
 func readNew(s *serde.BaseDeserializer, known *schemas, decode decoder, topic string,
 	headers []kafka.Header, payload []byte) (any, error) {
 	m, err := open(s, known, topic, headers, payload)
@@ -116,7 +114,7 @@ func readNew(s *serde.BaseDeserializer, known *schemas, decode decoder, topic st
 	return msg, nil
 }
 
-// readInto reads a message into what msg points to.
+// readInto decodes a message into the pointer msg.
 func readInto(s *serde.BaseDeserializer, known *schemas, decode decoder, topic string,
 	headers []kafka.Header, payload []byte, msg any) error {
 	m, err := open(s, known, topic, headers, payload)
@@ -126,7 +124,7 @@ func readInto(s *serde.BaseDeserializer, known *schemas, decode decoder, topic s
 	return m.into(decode, msg)
 }
 
-// message is one whose schema was found, and whose bytes have all that it says.
+// message is a payload that has been validated against its writer schema.
 type message struct {
 	subject string
 	writer  *schema
@@ -165,21 +163,20 @@ func open(s *serde.BaseDeserializer, known *schemas, topic string, headers []kaf
 
 func (m *message) into(decode decoder, msg any) (err error) {
 	if v := reflect.ValueOf(msg); v.Kind() != reflect.Pointer || v.IsNil() {
-		return fmt.Errorf("a message is read into a pointer that is not nil, and not into %T", msg)
+		return fmt.Errorf("the destination must be a non-nil pointer, got %T", msg)
 	}
 	defer caught(&err)
 	return decode(m.writer, m.body, msg)
 }
 
-// caught makes an error of a panic: the libraries have some for types that do not fit.
+// recoverAsError converts a panic to an error. The libraries panic on mismatched types.
 func caught(err *error) {
 	if said := recover(); said != nil {
 		*err = fmt.Errorf("avro: %v", said)
 	}
 }
 
-// refuseMigrations is for a program that wants messages as another version has them. The Go type
-// does that, but for the rules that the versions between have.
+// rejectMigrations fails if reading as the configured version would require rules.
 func refuseMigrations(s *serde.BaseDeserializer, subject, topic string,
 	writer *schemaregistry.SchemaInfo) error {
 	reader, err := s.GetReaderSchema(subject)
@@ -205,8 +202,8 @@ func refuseMigrations(s *serde.BaseDeserializer, subject, topic string,
 	return nil
 }
 
-// refuseRules fails where a rule would have to run now: to pass over one could send in the clear
-// what was to be hidden.
+// rejectRules fails if a rule applies, because skipping it could expose data that should be
+// encrypted.
 func refuseRules(s *serde.Serde, topic string, info *schemaregistry.SchemaInfo,
 	now schemaregistry.RuleMode) error {
 	set := info.RuleSet

@@ -179,7 +179,7 @@ func TestTombstonesAndWrongTypes(t *testing.T) {
 		_, err = back.Deserialize("t", payload)
 		f.refused(err, "MessageFactory")
 		for _, into := range []any{nil, item{}, (*shop.Order_line)(nil)} {
-			f.refused(back.DeserializeInto("t", payload, into), "a pointer that is not nil")
+			f.refused(back.DeserializeInto("t", payload, into), "a non-nil pointer")
 		}
 	}
 	f.refused(f.fromSpecific.DeserializeInto("t", payload, &item{}), "gogen-avro")

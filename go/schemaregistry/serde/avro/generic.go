@@ -28,7 +28,7 @@ var (
 	_ serde.Deserializer = (*GenericDeserializer)(nil)
 )
 
-// NewGenericSerializer makes a serializer for keys or for values. conf may be nil.
+// NewGenericSerializer creates a key or value serializer. conf may be nil.
 func NewGenericSerializer(client schemaregistry.Client, serdeType serde.Type,
 	conf *SerializerConfig) (*GenericSerializer, error) {
 	s := &GenericSerializer{}
@@ -38,7 +38,7 @@ func NewGenericSerializer(client schemaregistry.Client, serdeType serde.Type,
 	return s, nil
 }
 
-// NewGenericDeserializer makes a deserializer for keys or for values. conf may be nil.
+// NewGenericDeserializer creates a key or value deserializer. conf may be nil.
 func NewGenericDeserializer(client schemaregistry.Client, serdeType serde.Type,
 	conf *DeserializerConfig) (*GenericDeserializer, error) {
 	s := &GenericDeserializer{}
@@ -48,7 +48,7 @@ func NewGenericDeserializer(client schemaregistry.Client, serdeType serde.Type,
 	return s, nil
 }
 
-// Serialize returns a message with the id of its schema in front; a nil one gives no bytes.
+// Serialize encodes a message, prefixed with its schema ID. A nil message is a tombstone.
 func (s *GenericSerializer) Serialize(topic string, msg interface{}) ([]byte, error) {
 	_, payload, err := s.SerializeWithHeaders(topic, msg)
 	return payload, err
@@ -67,24 +67,24 @@ func (s *GenericSerializer) SerializeWithHeaders(topic string,
 	return write(&s.BaseSerializer, &s.known, topic, msg, own, body)
 }
 
-// Deserialize returns a message in what MessageFactory makes; nil is a tombstone. The factory is
-// given the record's name as a Go type has it: without its namespace, with a capital letter.
+// Deserialize returns a value from MessageFactory, or nil for a tombstone. The factory receives the
+// record's name as a Go type name: capitalized and without its namespace.
 func (s *GenericDeserializer) Deserialize(topic string, payload []byte) (interface{}, error) {
 	return s.DeserializeWithHeaders(topic, nil, payload)
 }
 
-// DeserializeWithHeaders finds the schema in the headers too.
+// DeserializeWithHeaders also accepts a schema ID in the headers.
 func (s *GenericDeserializer) DeserializeWithHeaders(topic string, headers []kafka.Header,
 	payload []byte) (interface{}, error) {
 	return readNew(&s.BaseDeserializer, &s.known, decodeGeneric, topic, headers, payload)
 }
 
-// DeserializeInto reads a message into what msg points to, which a tombstone leaves as it is.
+// DeserializeInto decodes into the pointer msg. A tombstone leaves it unchanged.
 func (s *GenericDeserializer) DeserializeInto(topic string, payload []byte, msg interface{}) error {
 	return s.DeserializeWithHeadersInto(topic, nil, payload, msg)
 }
 
-// DeserializeWithHeadersInto finds the schema in the headers too.
+// DeserializeWithHeadersInto also accepts a schema ID in the headers.
 func (s *GenericDeserializer) DeserializeWithHeadersInto(topic string, headers []kafka.Header,
 	payload []byte, msg interface{}) error {
 	return readInto(&s.BaseDeserializer, &s.known, decodeGeneric, topic, headers, payload, msg)
@@ -100,8 +100,8 @@ func encodeGeneric(msg any) (own string, body []byte, err error) {
 	return of.String(), body, nil
 }
 
-// decodeGeneric has a SingleDecoder, which keeps what it compiles while heetch.Unmarshal does not.
-// Each Go type has its own: after a type that does not fit the schema it refuses all new ones.
+// decodeGeneric uses a SingleDecoder, which caches its compiled program. Each Go type needs its
+// own, because a decoder rejects all new types after one mismatch.
 func decodeGeneric(writer *schema, body []byte, into any) error {
 	reader, err := readerOf(writer, reflect.TypeOf(into), func() (*heetch.SingleDecoder, error) {
 		text, err := writer.whole()
@@ -118,7 +118,7 @@ func decodeGeneric(writer *schema, body []byte, into any) error {
 	return err
 }
 
-// oneSchema is a registry for messages that all have the same schema, and no id in front.
+// oneSchema is a registry for messages with a fixed schema and no ID prefix.
 type oneSchema struct{ parsed *heetch.Type }
 
 func (oneSchema) DecodeSchemaID(body []byte) (int64, []byte) { return 1, body }

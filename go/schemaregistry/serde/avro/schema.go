@@ -14,11 +14,11 @@ import (
 	"github.com/wellhead-io/wellhead/go/schemaregistry/internal/scan"
 )
 
-// schemasMax is how many schemas a serializer remembers as they are parsed.
+// schemasMax is the capacity of the cache of parsed schemas.
 const schemasMax = 1000
 
-// schemas are those that were parsed. The zero value has none yet, since programs also make a
-// serializer as a struct and call its ConfigureSerializer.
+// schemaCache caches parsed schemas. The zero value must work, because programs may declare a
+// serializer struct and call ConfigureSerializer.
 type schemas struct {
 	first  sync.Once
 	parsed *cache.LRUCache // From schemaText to *schema.
@@ -26,22 +26,22 @@ type schemas struct {
 
 type schemaText struct{ schema, references string }
 
-// schema is one with all that it refers to.
+// schema is a parsed schema with its references resolved.
 type schema struct {
 	root gogen.AvroType
-	// text is empty where it would not stand alone.
+	// text is empty if the schema has references.
 	text string
-	// readers has what was compiled to read messages of this schema, by what they are read as.
+	// readers caches compiled decoders by reader type or schema.
 	readers sync.Map
 }
 
-// parse returns a schema with those that it refers to, which the registry has.
+// parse parses a schema, fetching its references from the registry.
 func (s *schemas) parse(client schemaregistry.Client,
 	info schemaregistry.SchemaInfo) (made *schema, err error) {
 	if info.SchemaType != "" && info.SchemaType != schemaType {
-		return nil, fmt.Errorf("the schema is of the type %s, and not Avro's", info.SchemaType)
+		return nil, fmt.Errorf("the schema has the type %s, not AVRO", info.SchemaType)
 	}
-	s.first.Do(func() { s.parsed, _ = cache.NewLRUCache(schemasMax) }) // It fails for none.
+	s.first.Do(func() { s.parsed, _ = cache.NewLRUCache(schemasMax) }) // The capacity is positive.
 	key, text := schemaText{schema: info.Schema}, info.Schema
 	if len(info.References) != 0 {
 		references, err := json.Marshal(info.References)
@@ -74,7 +74,7 @@ type version struct {
 	number  int
 }
 
-// parseInto parses what a schema refers to first: names is where the schema finds it.
+// parseInto parses a schema's references into names, and then the schema.
 func parseInto(names *parser.Namespace, seen map[version]bool, client schemaregistry.Client,
 	info schemaregistry.SchemaInfo) (gogen.AvroType, error) {
 	for _, ref := range info.References {
@@ -93,7 +93,7 @@ func parseInto(names *parser.Namespace, seen map[version]bool, client schemaregi
 	return names.TypeForSchema([]byte(info.Schema))
 }
 
-// readerOf returns what reads messages of a schema as something, and compiles it the first time.
+// readerOf returns the decoder for a reader type or schema, compiling it on first use.
 func readerOf[R any](writer *schema, as any, compile func() (R, error)) (R, error) {
 	if known, ok := writer.readers.Load(as); ok {
 		return known.(R), nil
@@ -108,20 +108,20 @@ func readerOf[R any](writer *schema, as any, compile func() (R, error)) (R, erro
 func (s *schema) fullName() (string, error) {
 	named, ok := s.root.(*gogen.Reference)
 	if !ok {
-		return "", fmt.Errorf("a schema of the type %s has no name that a subject could have",
+		return "", fmt.Errorf("a schema of type %s has no record name for the subject",
 			s.root.Name())
 	}
 	return named.Def.AvroName().String(), nil
 }
 
-// check tells whether a message has all that the schema says, and how many bytes beyond that.
+// check validates a payload and returns the number of trailing bytes.
 func (s *schema) check(body []byte) (left int, err error) {
 	m := &scan.Message{Rest: body}
 	err = pass(m, s.root, 0)
 	return len(m.Rest), err
 }
 
-// pass goes through the bytes of one value.
+// pass validates and skips one encoded value.
 func pass(m *scan.Message, of gogen.AvroType, depth int) error {
 	if err := scan.Depth(depth); err != nil {
 		return err
@@ -170,7 +170,7 @@ func passNamed(m *scan.Message, of gogen.Definition, depth int) error {
 	return err
 }
 
-// whole returns the schema as one text, with what it refers to in its place.
+// inlinedText returns the schema with its references inlined.
 func (s *schema) whole() (string, error) {
 	if s.text != "" {
 		return s.text, nil
@@ -183,9 +183,8 @@ func (s *schema) whole() (string, error) {
 	return string(text), err
 }
 
-// spell returns a type as JSON has it, with as much as it takes to read messages that were written
-// with it. The library's own Definition would do, but that it leaves names short: a type that moves
-// into a record of another namespace would then be another type.
+// definitionOf returns the JSON form of a type, with only what decoding needs. The library's
+// Definition uses short names, which change meaning when inlined into another namespace.
 func spell(of gogen.AvroType, seen map[gogen.QualifiedName]bool) (any, error) {
 	var inner []any
 	children := of.Children()
@@ -193,7 +192,7 @@ func spell(of gogen.AvroType, seen map[gogen.QualifiedName]bool) (any, error) {
 	name := ""
 	if isNamed {
 		full := named.Def.AvroName()
-		name = full.Namespace + "." + full.Name // The dot also says that there is no namespace.
+		name = full.Namespace + "." + full.Name // A leading dot means no namespace.
 		if seen[full] {
 			return name, nil
 		}
@@ -221,7 +220,7 @@ func spell(of gogen.AvroType, seen map[gogen.QualifiedName]bool) (any, error) {
 
 type object = map[string]any
 
-// spellNamed is given the types of a record's members.
+// namedDefinition defines a named type. members holds a record's field types.
 func spellNamed(of gogen.Definition, name string, members []any) object {
 	switch of := of.(type) {
 	case *gogen.EnumDefinition:

@@ -38,7 +38,7 @@ var (
 	_ serde.Deserializer = (*SpecificDeserializer)(nil)
 )
 
-// NewSpecificSerializer makes a serializer for keys or for values. conf may be nil.
+// NewSpecificSerializer creates a key or value serializer. conf may be nil.
 func NewSpecificSerializer(client schemaregistry.Client, serdeType serde.Type,
 	conf *SerializerConfig) (*SpecificSerializer, error) {
 	s := &SpecificSerializer{}
@@ -48,7 +48,7 @@ func NewSpecificSerializer(client schemaregistry.Client, serdeType serde.Type,
 	return s, nil
 }
 
-// NewSpecificDeserializer makes a deserializer for keys or for values. conf may be nil.
+// NewSpecificDeserializer creates a key or value deserializer. conf may be nil.
 func NewSpecificDeserializer(client schemaregistry.Client, serdeType serde.Type,
 	conf *DeserializerConfig) (*SpecificDeserializer, error) {
 	s := &SpecificDeserializer{}
@@ -58,7 +58,7 @@ func NewSpecificDeserializer(client schemaregistry.Client, serdeType serde.Type,
 	return s, nil
 }
 
-// Serialize returns a message with the id of its schema in front; a nil one gives no bytes.
+// Serialize encodes a message, prefixed with its schema ID. A nil message is a tombstone.
 func (s *SpecificSerializer) Serialize(topic string, msg interface{}) ([]byte, error) {
 	_, payload, err := s.SerializeWithHeaders(topic, msg)
 	return payload, err
@@ -77,25 +77,25 @@ func (s *SpecificSerializer) SerializeWithHeaders(topic string,
 	return write(&s.BaseSerializer, &s.known, topic, msg, own, body)
 }
 
-// Deserialize returns a message in what MessageFactory makes; nil is a tombstone. The factory is
-// given the record's name as a Go type has it: without its namespace, with a capital letter.
+// Deserialize returns a value from MessageFactory, or nil for a tombstone. The factory receives the
+// record's name as a Go type name: capitalized and without its namespace.
 func (s *SpecificDeserializer) Deserialize(topic string, payload []byte) (interface{}, error) {
 	return s.DeserializeWithHeaders(topic, nil, payload)
 }
 
-// DeserializeWithHeaders finds the schema in the headers too.
+// DeserializeWithHeaders also accepts a schema ID in the headers.
 func (s *SpecificDeserializer) DeserializeWithHeaders(topic string, headers []kafka.Header,
 	payload []byte) (interface{}, error) {
 	return readNew(&s.BaseDeserializer, &s.known, decodeSpecific, topic, headers, payload)
 }
 
-// DeserializeInto reads a message into what msg points to, which a tombstone leaves as it is.
+// DeserializeInto decodes into the pointer msg. A tombstone leaves it unchanged.
 func (s *SpecificDeserializer) DeserializeInto(topic string, payload []byte,
 	msg interface{}) error {
 	return s.DeserializeWithHeadersInto(topic, nil, payload, msg)
 }
 
-// DeserializeWithHeadersInto finds the schema in the headers too.
+// DeserializeWithHeadersInto also accepts a schema ID in the headers.
 func (s *SpecificDeserializer) DeserializeWithHeadersInto(topic string, headers []kafka.Header,
 	payload []byte, msg interface{}) error {
 	return readInto(&s.BaseDeserializer, &s.known, decodeSpecific, topic, headers, payload, msg)
@@ -105,7 +105,7 @@ func generated(msg any) (SpecificAvroMessage, error) {
 	record, ok := msg.(SpecificAvroMessage)
 	if !ok {
 		return nil, fmt.Errorf("the target must be an avro message, a pointer to a record that "+
-			"gogen-avro has generated, and not %T: the generic serializers take other types", msg)
+			"gogen-avro has generated, not %T: use the generic serializers for other types", msg)
 	}
 	return record, nil
 }
@@ -144,9 +144,9 @@ func decodeSpecific(writer *schema, body []byte, into any) error {
 	return vm.Eval(bytes.NewReader(body), program, record)
 }
 
-// dropHints takes out the steps that tell a list or a map how many items are to come. The library
-// also has them for one that the reader's type lacks, where the record around it is told, and
-// fails: nobody could read on after a writer has added a list.
+// dropHints removes the size hints for lists and maps. For a field that the reader lacks, the
+// library sends the hint to the enclosing record and fails, so adding a list would break old
+// readers.
 func dropHints(program *vm.Program) {
 	for i, step := range program.Instructions {
 		if step.Op == vm.HintSize {

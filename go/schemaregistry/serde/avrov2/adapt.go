@@ -7,9 +7,8 @@ import (
 	"github.com/hamba/avro/v2"
 )
 
-// adapt gives the numbers of a message that rules made the types which its schema wants:
-// expressions know one type for whole numbers, or one for all. What does not fit stays, and
-// avro.Marshal says so.
+// adapt converts the numbers in a rule's result to the schema's types, because expression languages
+// have only one or two numeric types. It leaves mismatches for avro.Marshal to report.
 func adapt(schema avro.Schema, value any) any {
 	schema = actual(schema)
 	if union, ok := schema.(*avro.UnionSchema); ok {
@@ -54,7 +53,7 @@ func adapt(schema avro.Schema, value any) any {
 	return value
 }
 
-// adaptBranch takes the branch that a value is of, and else the first that it can be made to fit.
+// adaptBranch uses the value's own branch, or else the first that it can be converted to.
 func adaptBranch(union *avro.UnionSchema, value any) any {
 	if value == nil {
 		return nil
@@ -75,7 +74,7 @@ func adaptBranch(union *avro.UnionSchema, value any) any {
 	return value
 }
 
-// typeIn is the schema of what a record or a map has under a name, or nil.
+// typeIn returns the schema of a record field or map value, or nil.
 func typeIn(schema avro.Schema, name string) avro.Schema {
 	switch schema := schema.(type) {
 	case *avro.MapSchema:

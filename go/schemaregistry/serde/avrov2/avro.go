@@ -1,5 +1,5 @@
-// Package avrov2 writes and reads Avro messages whose schemas a registry has. Messages are structs,
-// with fields named by the tag avro, or maps; github.com/hamba/avro makes bytes of them.
+// Package avrov2 serializes Avro with a schema registry, using github.com/hamba/avro. Messages are
+// maps, or structs with avro tags.
 package avrov2
 
 import (
@@ -38,7 +38,7 @@ var (
 	_ serde.Deserializer = (*Deserializer)(nil)
 )
 
-// NewSerializer makes a serializer for keys or for values. conf may be nil.
+// NewSerializer creates a key or value serializer. conf may be nil.
 func NewSerializer(client schemaregistry.Client, serdeType serde.Type,
 	conf *SerializerConfig) (*Serializer, error) {
 	if conf == nil {
@@ -53,8 +53,8 @@ func NewSerializer(client schemaregistry.Client, serdeType serde.Type,
 	return s, properties.Prepare(&s.BaseSerializer.Serde, s.fields, s.GetRecordName)
 }
 
-// NewDeserializer makes a deserializer for keys or for values. conf may be nil. Deserialize returns
-// what its MessageFactory makes, and without one a value of Go's own types.
+// NewDeserializer creates a key or value deserializer. conf may be nil. Without a MessageFactory,
+// Deserialize returns generic values such as maps.
 func NewDeserializer(client schemaregistry.Client, serdeType serde.Type,
 	conf *DeserializerConfig) (*Deserializer, error) {
 	if conf == nil {
@@ -89,8 +89,7 @@ func (s *Deserializer) fields(ctx serde.RuleContext, rule serde.FieldTransform,
 	return s.FieldTransform(s.Client, ctx, rule, msg)
 }
 
-// Serialize returns a message with the id of its schema in front. msg is a pointer to a struct or a
-// map; a nil one gives no bytes.
+// Serialize encodes a pointer to a struct or map, prefixed with its schema ID. Nil is a tombstone.
 func (s *Serializer) Serialize(topic string, msg interface{}) ([]byte, error) {
 	_, payload, err := s.SerializeWithHeaders(topic, msg)
 	return payload, err
@@ -102,7 +101,7 @@ func (s *Serializer) SerializeWithHeaders(topic string,
 	return flow.Write(&s.BaseSerializer, &s.encoder, topic, msg)
 }
 
-// derived has the schemas of Go types.
+// derived caches the schemas of Go types.
 var derived sync.Map // From reflect.Type to string.
 
 func (s *Serializer) derive(msg any) (info schemaregistry.SchemaInfo, err error) {
@@ -136,23 +135,23 @@ func (s *Serializer) encode(info *schemaregistry.SchemaInfo, msg any) ([]byte, [
 	return body, nil, err
 }
 
-// Deserialize returns a message; nil is a tombstone.
+// Deserialize decodes a message. It returns nil for a tombstone.
 func (s *Deserializer) Deserialize(topic string, payload []byte) (interface{}, error) {
 	return s.DeserializeWithHeaders(topic, nil, payload)
 }
 
-// DeserializeWithHeaders finds the schema in the headers too.
+// DeserializeWithHeaders also accepts a schema ID in the headers.
 func (s *Deserializer) DeserializeWithHeaders(topic string, headers []kafka.Header,
 	payload []byte) (interface{}, error) {
 	return flow.Read(&s.BaseDeserializer, &s.decoder, topic, headers, payload, nil)
 }
 
-// DeserializeInto reads a message into what msg points to.
+// DeserializeInto decodes a message into the pointer msg.
 func (s *Deserializer) DeserializeInto(topic string, payload []byte, msg interface{}) error {
 	return s.DeserializeWithHeadersInto(topic, nil, payload, msg)
 }
 
-// DeserializeWithHeadersInto finds the schema in the headers too.
+// DeserializeWithHeadersInto also accepts a schema ID in the headers.
 func (s *Deserializer) DeserializeWithHeadersInto(topic string, headers []kafka.Header,
 	payload []byte, msg interface{}) error {
 	read, err := flow.Read(&s.BaseDeserializer, &s.decoder, topic, headers, payload, msg)
@@ -207,7 +206,7 @@ func (s *Deserializer) convert(info *schemaregistry.SchemaInfo, changed, into an
 	return s.unmarshal(schema, schema, body, into)
 }
 
-// migrate takes a message through the rules between two versions of its schema.
+// migrate applies the migration rules from the writer schema to the reader schema.
 func (s *Deserializer) migrate(m *flow.Message, writer, reader avro.Schema) ([]byte, error) {
 	var msg any
 	if err := s.unmarshal(writer, writer, m.Body, &msg); err != nil {
@@ -220,10 +219,10 @@ func (s *Deserializer) migrate(m *flow.Message, writer, reader avro.Schema) ([]b
 	return s.marshal(reader, msg)
 }
 
-// RegisterType says which Go type a record of a union is: msgType is a value of it.
+// RegisterType maps a record name in a union to the Go type of msgType.
 func (s *Serde) RegisterType(name string, msgType interface{}) { s.api.Register(name, msgType) }
 
-// RegisterTypeFromMessageFactory does it with what a factory makes.
+// RegisterTypeFromMessageFactory is like RegisterType, with the type that a factory returns.
 func (s *Serde) RegisterTypeFromMessageFactory(name string,
 	messageFactory serde.MessageFactory) error {
 	if messageFactory == nil {
@@ -235,7 +234,7 @@ func (s *Serde) RegisterTypeFromMessageFactory(name string,
 	}
 	v := reflect.ValueOf(made)
 	if v.Kind() != reflect.Pointer || v.IsNil() {
-		return fmt.Errorf("MessageFactory returns a pointer, and not %T", made)
+		return fmt.Errorf("MessageFactory must return a non-nil pointer, got %T", made)
 	}
 	s.RegisterType(name, v.Elem().Interface())
 	return nil

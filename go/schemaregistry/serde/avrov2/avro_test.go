@@ -169,7 +169,7 @@ func TestARecordMayNotBeNestedForever(t *testing.T) {
 	for i := range deep {
 		deep[i] = 2
 	}
-	if err := check(schema, deep); err == nil || !strings.Contains(err.Error(), "in each other") {
+	if err := check(schema, deep); err == nil || !strings.Contains(err.Error(), "nested records") {
 		t.Fatal(err)
 	}
 }

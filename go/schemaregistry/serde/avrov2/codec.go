@@ -15,10 +15,10 @@ import (
 	"github.com/wellhead-io/wellhead/go/schemaregistry/serde"
 )
 
-// schemasMax is how many schemas a serializer remembers as they are parsed.
+// schemasMax is the capacity of the cache of parsed schemas.
 const schemasMax = 1000
 
-// Serde is what Serializer and Deserializer share: the Go types of unions, and parsed schemas.
+// Serde holds the state that Serializer and Deserializer share: union types and parsed schemas.
 type Serde struct {
 	api    avro.API
 	parsed *cache.LRUCache // From schemaText to avro.Schema.
@@ -32,14 +32,14 @@ type (
 )
 
 func newSerde() *Serde {
-	parsed, _ := cache.NewLRUCache(schemasMax) // It fails for none.
+	parsed, _ := cache.NewLRUCache(schemasMax) // The capacity is positive.
 	pairs, _ := cache.NewLRUCache(schemasMax)
-	// scan looks at the lengths before anything is reserved for them.
+	// Package scan validates lengths before anything is allocated.
 	config := avro.Config{MaxByteSliceSize: -1}
 	return &Serde{api: config.Freeze(), parsed: parsed, pairs: pairs}
 }
 
-// FieldTransform calls a rule for each member that it is for, and returns the new message.
+// FieldTransform applies a rule to each matching field and returns the new message.
 func (s *Serde) FieldTransform(client schemaregistry.Client, ctx serde.RuleContext,
 	fieldTransform serde.FieldTransform, msg interface{}) (interface{}, error) {
 	schema, err := s.parse(client, *ctx.Target)
@@ -58,7 +58,7 @@ func (s *Serde) recordName(client schemaregistry.Client,
 	if name := name(schema); name != "" {
 		return name, nil
 	}
-	return "", fmt.Errorf("a schema of the type %s has no name that a subject could have",
+	return "", fmt.Errorf("a schema of type %s has no record name for the subject",
 		schema.Type())
 }
 
@@ -69,7 +69,7 @@ func name(schema avro.Schema) string {
 	return ""
 }
 
-// parse returns a schema with those that it refers to, which the registry has.
+// parse parses a schema, fetching its references from the registry.
 func (s *Serde) parse(client schemaregistry.Client,
 	info schemaregistry.SchemaInfo) (avro.Schema, error) {
 	key := schemaText{schema: info.Schema}
@@ -91,7 +91,7 @@ func (s *Serde) parse(client schemaregistry.Client,
 	return schema, nil
 }
 
-// parseInto parses what a schema refers to first: names is where the schema finds it.
+// parseInto parses a schema's references into names, and then the schema.
 func parseInto(names *avro.SchemaCache, seen map[schemaregistry.Reference]bool,
 	client schemaregistry.Client, info schemaregistry.SchemaInfo) (avro.Schema, error) {
 	for _, ref := range info.References {
@@ -110,7 +110,7 @@ func parseInto(names *avro.SchemaCache, seen map[schemaregistry.Reference]bool,
 	return avro.ParseWithCache(info.Schema, "", names)
 }
 
-// between returns how bytes of one schema are read as another.
+// resolve returns the schema that reads the writer's data as the reader's type.
 func (s *Serde) between(reader, writer avro.Schema) (avro.Schema, error) {
 	if reader == writer || reader.Fingerprint() == writer.Fingerprint() {
 		return writer, nil
@@ -125,14 +125,14 @@ func (s *Serde) between(reader, writer avro.Schema) (avro.Schema, error) {
 	return resolved, err
 }
 
-// marshal returns the bytes of a message. Those of a schema that is bytes are the message itself,
-// as all serializers of registries have it.
+// marshal encodes a message. A top-level bytes value is written raw, as in all registry
+// serializers.
 func (s *Serde) marshal(schema avro.Schema, msg any) (body []byte, err error) {
 	defer caught(&err)
 	if schema.Type() == avro.Bytes {
 		body, ok := msg.([]byte)
 		if !ok {
-			return nil, fmt.Errorf("the schema is bytes, and the message a %T", msg)
+			return nil, fmt.Errorf("the schema is bytes, but the message is a %T", msg)
 		}
 		return body, nil
 	}
@@ -145,7 +145,7 @@ func (s *Serde) marshal(schema avro.Schema, msg any) (body []byte, err error) {
 	return s.api.Marshal(schema, msg)
 }
 
-// unmarshal reads a message as `schema`, which between made where another one wrote it.
+// unmarshal decodes with schema, which is either writer or the result of resolve.
 func (s *Serde) unmarshal(schema, writer avro.Schema, body []byte, into any) (err error) {
 	defer caught(&err)
 	if schema.Type() == avro.Bytes {
@@ -164,7 +164,7 @@ func (s *Serde) unmarshal(schema, writer avro.Schema, body []byte, into any) (er
 	return reader.Error
 }
 
-// caught makes an error of a panic: the codec has some for types that do not fit.
+// recoverAsError converts a panic to an error. The codec panics on mismatched types.
 func caught(err *error) {
 	if said := recover(); said != nil {
 		*err = fmt.Errorf("avro: %v", said)

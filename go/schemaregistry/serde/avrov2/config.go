@@ -2,22 +2,22 @@ package avrov2
 
 import "github.com/wellhead-io/wellhead/go/schemaregistry/serde"
 
-// SerializerConfig has the properties of a Serializer.
+// SerializerConfig holds the settings of a Serializer.
 type SerializerConfig struct {
 	serde.SerializerConfig
 }
 
-// NewSerializerConfig has the defaults.
+// NewSerializerConfig returns the defaults.
 func NewSerializerConfig() *SerializerConfig {
 	return &SerializerConfig{*serde.NewSerializerConfig()}
 }
 
-// DeserializerConfig has the properties of a Deserializer.
+// DeserializerConfig holds the settings of a Deserializer.
 type DeserializerConfig struct {
 	serde.DeserializerConfig
 }
 
-// NewDeserializerConfig has the defaults.
+// NewDeserializerConfig returns the defaults.
 func NewDeserializerConfig() *DeserializerConfig {
 	return &DeserializerConfig{*serde.NewDeserializerConfig()}
 }

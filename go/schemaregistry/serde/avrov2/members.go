@@ -10,7 +10,7 @@ import (
 	"github.com/wellhead-io/wellhead/go/schemaregistry/serde"
 )
 
-// actual is the schema that a name leads to.
+// deref follows a named reference.
 func actual(schema avro.Schema) avro.Schema {
 	if ref, ok := schema.(*avro.RefSchema); ok {
 		return ref.Schema()
@@ -18,7 +18,7 @@ func actual(schema avro.Schema) avro.Schema {
 	return schema
 }
 
-// members is a schema as the walk through a message's members knows it.
+// ruleSchema implements flow.Schema.
 type members struct{ avro.Schema }
 
 var types = map[avro.Type]serde.FieldType{
@@ -41,7 +41,7 @@ func (m members) Parts(v reflect.Value) ([]flow.Part, error) {
 	}
 	branch, key := branchOf(union, v)
 	if branch == nil {
-		return nil, fmt.Errorf("a %s is none of the union %s", v.Type(), union)
+		return nil, fmt.Errorf("a %s matches no branch of the union %s", v.Type(), union)
 	}
 	return []flow.Part{{Schema: members{branch}, Key: key}}, nil
 }
@@ -77,8 +77,8 @@ func (m members) Members() []flow.Member {
 	return all
 }
 
-// branchOf finds what a value is of a union. key is set where the value is a map that names the
-// branch, as {"string": "a"}.
+// branchOf returns the union branch of a value. key is set if the value names it, as in {"string":
+// "a"}.
 func branchOf(union *avro.UnionSchema, v reflect.Value) (branch avro.Schema, key string) {
 	if v.Kind() == reflect.Map && v.Len() == 1 && v.Type().Key().Kind() == reflect.String {
 		key := v.MapKeys()[0].String()
@@ -105,7 +105,7 @@ func branchOf(union *avro.UnionSchema, v reflect.Value) (branch avro.Schema, key
 	return found, ""
 }
 
-// branchName is how avro.Unmarshal names a branch: by its type, and a logical one.
+// branchName returns avro.Unmarshal's name for a branch: its type and any logical type.
 func branchName(schema avro.Schema) string {
 	schema = actual(schema)
 	if named, ok := schema.(avro.NamedSchema); ok {
@@ -118,7 +118,7 @@ func branchName(schema avro.Schema) string {
 	return name
 }
 
-// has tells whether a value has all members of a record.
+// hasAllFields reports whether a value has every field of a record.
 func has(record *avro.RecordSchema, v reflect.Value) bool {
 	for _, f := range record.Fields() {
 		if v.Kind() == reflect.Map {
@@ -132,8 +132,8 @@ func has(record *avro.RecordSchema, v reflect.Value) bool {
 	return true
 }
 
-// meets refuses a struct that has none of a record's members: the codec would leave it empty
-// without a word. Mostly its fields have tags for JSON alone.
+// requireCommonField rejects a struct with none of the record's fields, which the codec would
+// silently leave empty. Usually it has json tags instead of avro tags.
 func meets(schema avro.Schema, into any) error {
 	record, ok := actual(schema).(*avro.RecordSchema)
 	of := reflect.TypeOf(into)
@@ -157,11 +157,11 @@ func meets(schema avro.Schema, into any) error {
 			}
 		}
 	}
-	return fmt.Errorf("%s has none of the members of %s: its fields need tags such as `avro:%q`",
+	return fmt.Errorf("%s has none of the fields of %s: its fields need tags such as `avro:%q`",
 		of, record.FullName(), record.Fields()[0].Name())
 }
 
-// fits tells whether a value may be of a schema, by its Go type.
+// matchesType reports whether a value's Go type suits a schema.
 func fits(schema avro.Schema, v reflect.Value) bool {
 	kind := v.Kind()
 	if l, ok := schema.(avro.LogicalTypeSchema); ok && l.Logical() != nil && kind == reflect.Struct {

@@ -11,11 +11,10 @@ import (
 	"github.com/wellhead-io/wellhead/go/schemaregistry/internal/flow"
 )
 
-// narrow finds numbers of Go's type int that do not fit into the 32 bits of Avro's int:
-// avro.Marshal cuts them off without a word. Types without such members cost one look-up for a
-// message.
+// overflowChecker finds Go ints that exceed Avro's 32-bit int, which avro.Marshal silently
+// truncates. A type without such fields costs one map lookup per message.
 type narrow struct {
-	known sync.Map // From place to test.
+	known sync.Map // From checkKey to valueCheck.
 }
 
 type place struct {
@@ -23,7 +22,7 @@ type place struct {
 	of     reflect.Type
 }
 
-// test looks at a value; nil is one that has nothing to look at.
+// valueCheck validates a value. It is nil if the type cannot overflow.
 type test func(reflect.Value) error
 
 func (n *narrow) check(schema avro.Schema, msg any) error {
@@ -55,7 +54,7 @@ func (n *narrow) make(schema avro.Schema, of reflect.Type) test {
 			if branch, _ := branchOf(union, v); branch != nil {
 				return n.check(branch, v.Interface())
 			}
-			return nil // avro.Marshal says that there is no branch for it.
+			return nil // avro.Marshal reports the missing branch.
 		}
 	}
 	switch of.Kind() {
@@ -89,7 +88,7 @@ func (n *narrow) make(schema avro.Schema, of reflect.Type) test {
 
 func isNarrow(v reflect.Value) error {
 	if v.Int() > math.MaxInt32 || v.Int() < math.MinInt32 {
-		return fmt.Errorf("%d does not fit into an int of Avro, which ends at %d: an int64 is a long",
+		return fmt.Errorf("%d overflows Avro's int, whose maximum is %d: use int64 for a long",
 			v.Int(), math.MaxInt32)
 	}
 	return nil
@@ -142,7 +141,7 @@ func (n *narrow) list(list *avro.ArraySchema, of reflect.Type) test {
 	}
 }
 
-// dict is for maps, and for records that are maps.
+// dict checks maps, and records that are represented as maps.
 func (n *narrow) dict(schema avro.Schema, of reflect.Type) test {
 	types := map[string]avro.Schema{}
 	if record, ok := schema.(*avro.RecordSchema); ok {

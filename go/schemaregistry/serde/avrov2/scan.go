@@ -6,12 +6,12 @@ import (
 	"github.com/wellhead-io/wellhead/go/schemaregistry/internal/scan"
 )
 
-// check tells whether a message has all that its schema says.
+// check validates a payload against its schema.
 func check(schema avro.Schema, message []byte) error {
 	return pass(&scan.Message{Rest: message}, schema, 0)
 }
 
-// pass goes through the bytes of one value.
+// pass validates and skips one encoded value.
 func pass(m *scan.Message, schema avro.Schema, depth int) error {
 	if err := scan.Depth(depth); err != nil {
 		return err

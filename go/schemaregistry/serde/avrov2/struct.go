@@ -16,14 +16,14 @@ var (
 	textType     = reflect.TypeFor[encoding.TextMarshaler]()
 )
 
-// StructToSchema makes the schema of a Go type: a struct is a record with its exported fields,
-// which the tag avro names. A pointer may be null. Tags are accepted, and not needed.
+// StructToSchema derives a schema from a Go type. A struct becomes a record of its exported fields,
+// named by their avro tags, and a pointer becomes nullable. The tags argument is ignored.
 func StructToSchema(t reflect.Type, tags ...reflect.StructTag) (avro.Schema, error) {
 	d := &deriver{records: map[reflect.Type]*avro.RecordSchema{}, names: map[string]bool{}}
 	return d.schema(t)
 }
 
-// deriver remembers the records that a schema has defined: a second time they are their names.
+// deriver tracks defined records, so that later uses refer to them by name.
 type deriver struct {
 	records map[reflect.Type]*avro.RecordSchema
 	names   map[string]bool
@@ -82,8 +82,8 @@ func (d *deriver) schema(t reflect.Type) (avro.Schema, error) {
 	case reflect.String:
 		return plain(avro.String), nil
 	}
-	return nil, fmt.Errorf("there is no Avro type for a %s: a method Schema() avro.Schema can say "+
-		"it, or UseLatestVersion takes the registry's", t)
+	return nil, fmt.Errorf("no Avro type for %s: add a method Schema() avro.Schema, "+
+		"or set UseLatestVersion", t)
 }
 
 func (d *deriver) record(t reflect.Type) (avro.Schema, error) {
@@ -96,16 +96,16 @@ func (d *deriver) record(t reflect.Type) (avro.Schema, error) {
 		if of.Kind() == reflect.Pointer {
 			of = of.Elem()
 		}
-		// The fields of an embedded struct are the record's own.
+		// The fields of an embedded struct are flattened.
 		if f.IsExported() && !(f.Anonymous && of.Kind() == reflect.Struct) && nameOf(f) != "-" {
 			members = append(members, f)
 		}
 	}
-	// The record is there before its fields, as one of them may hold the record.
+	// Create the record before its fields, because it may be recursive.
 	fields := make([]*avro.Field, len(members))
 	made, err := avro.NewRecordSchema(d.free(t.Name()), "", fields)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w. A method Schema() avro.Schema can say its schema", t, err)
+		return nil, fmt.Errorf("%s: %w. Add a method Schema() avro.Schema to supply the schema", t, err)
 	}
 	d.records[t] = made
 	for i, f := range members {
@@ -127,7 +127,7 @@ func nameOf(f reflect.StructField) string {
 	return f.Name
 }
 
-// free returns a name for a record that no other of the schema has.
+// uniqueName returns a record name that the schema does not use yet.
 func (d *deriver) free(wanted string) string {
 	if wanted == "" {
 		wanted = "anonymous"
@@ -140,7 +140,7 @@ func (d *deriver) free(wanted string) string {
 	return name
 }
 
-// defaultOf is what a reader takes where a writer did not have the field.
+// defaultOf returns the default for a field that the writer lacks.
 func defaultOf(schema avro.Schema) []avro.SchemaOption {
 	value := map[avro.Type]any{
 		avro.String: "", avro.Bytes: "", avro.Boolean: false, avro.Int: 0, avro.Long: int64(0),

@@ -2,26 +2,26 @@ package jsonschema
 
 import "github.com/wellhead-io/wellhead/go/schemaregistry/serde"
 
-// SerializerConfig has the properties of a Serializer.
+// SerializerConfig holds the settings of a Serializer.
 type SerializerConfig struct {
 	serde.SerializerConfig
-	// EnableValidation refuses messages that do not fulfil their schema.
+	// EnableValidation rejects messages that do not conform to their schema.
 	EnableValidation bool
 }
 
-// NewSerializerConfig has the defaults.
+// NewSerializerConfig returns the defaults.
 func NewSerializerConfig() *SerializerConfig {
 	return &SerializerConfig{SerializerConfig: *serde.NewSerializerConfig()}
 }
 
-// DeserializerConfig has the properties of a Deserializer.
+// DeserializerConfig holds the settings of a Deserializer.
 type DeserializerConfig struct {
 	serde.DeserializerConfig
-	// EnableValidation refuses messages that do not fulfil their schema.
+	// EnableValidation rejects messages that do not conform to their schema.
 	EnableValidation bool
 }
 
-// NewDeserializerConfig has the defaults.
+// NewDeserializerConfig returns the defaults.
 func NewDeserializerConfig() *DeserializerConfig {
 	return &DeserializerConfig{DeserializerConfig: *serde.NewDeserializerConfig()}
 }

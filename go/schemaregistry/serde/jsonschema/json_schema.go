@@ -1,5 +1,5 @@
-// Package jsonschema writes and reads JSON whose JSON Schemas a registry has. Messages are what
-// encoding/json takes; the schema of a struct is made by github.com/invopop/jsonschema.
+// Package jsonschema serializes JSON with a schema registry. It encodes with encoding/json, and
+// derives schemas from structs with github.com/invopop/jsonschema.
 package jsonschema
 
 import (
@@ -40,7 +40,7 @@ var (
 	_ serde.Deserializer = (*Deserializer)(nil)
 )
 
-// NewSerializer makes a serializer for keys or for values. conf may be nil.
+// NewSerializer creates a key or value serializer. conf may be nil.
 func NewSerializer(client schemaregistry.Client, serdeType serde.Type,
 	conf *SerializerConfig) (*Serializer, error) {
 	if conf == nil {
@@ -55,8 +55,8 @@ func NewSerializer(client schemaregistry.Client, serdeType serde.Type,
 	return s, properties.Prepare(&s.BaseSerializer.Serde, s.fields, s.GetRecordName)
 }
 
-// NewDeserializer makes a deserializer for keys or for values. conf may be nil. Deserialize returns
-// what its MessageFactory makes, and without one a value of Go's own types.
+// NewDeserializer creates a key or value deserializer. conf may be nil. Without a MessageFactory,
+// Deserialize returns generic values such as maps.
 func NewDeserializer(client schemaregistry.Client, serdeType serde.Type,
 	conf *DeserializerConfig) (*Deserializer, error) {
 	if conf == nil {
@@ -91,7 +91,7 @@ func (s *Deserializer) fields(ctx serde.RuleContext, rule serde.FieldTransform,
 	return s.FieldTransform(s.Client, ctx, rule, msg)
 }
 
-// Serialize returns a message with the id of its schema in front; a nil one gives no bytes.
+// Serialize encodes a message, prefixed with its schema ID. A nil message is a tombstone.
 func (s *Serializer) Serialize(topic string, msg interface{}) ([]byte, error) {
 	_, payload, err := s.SerializeWithHeaders(topic, msg)
 	return payload, err
@@ -103,7 +103,7 @@ func (s *Serializer) SerializeWithHeaders(topic string,
 	return flow.Write(&s.BaseSerializer, &s.encoder, topic, msg)
 }
 
-// derived has the schemas of Go types.
+// derived caches the schemas of Go types.
 var derived sync.Map // From reflect.Type to string.
 
 func derive(msg any) (info schemaregistry.SchemaInfo, err error) {
@@ -126,23 +126,23 @@ func (s *Serializer) encode(info *schemaregistry.SchemaInfo, msg any) ([]byte, [
 	return body, nil, err
 }
 
-// Deserialize returns a message; nil is a tombstone.
+// Deserialize decodes a message. It returns nil for a tombstone.
 func (s *Deserializer) Deserialize(topic string, payload []byte) (interface{}, error) {
 	return s.DeserializeWithHeaders(topic, nil, payload)
 }
 
-// DeserializeWithHeaders finds the schema in the headers too.
+// DeserializeWithHeaders also accepts a schema ID in the headers.
 func (s *Deserializer) DeserializeWithHeaders(topic string, headers []kafka.Header,
 	payload []byte) (interface{}, error) {
 	return flow.Read(&s.BaseDeserializer, &s.decoder, topic, headers, payload, nil)
 }
 
-// DeserializeInto reads a message into what msg points to.
+// DeserializeInto decodes a message into the pointer msg.
 func (s *Deserializer) DeserializeInto(topic string, payload []byte, msg interface{}) error {
 	return s.DeserializeWithHeadersInto(topic, nil, payload, msg)
 }
 
-// DeserializeWithHeadersInto finds the schema in the headers too.
+// DeserializeWithHeadersInto also accepts a schema ID in the headers.
 func (s *Deserializer) DeserializeWithHeadersInto(topic string, headers []kafka.Header,
 	payload []byte, msg interface{}) error {
 	read, err := flow.Read(&s.BaseDeserializer, &s.decoder, topic, headers, payload, msg)
@@ -196,13 +196,13 @@ func convert(_ *schemaregistry.SchemaInfo, changed, into any) error {
 	return json.Unmarshal(text, into)
 }
 
-// unmarshal returns a value of Go's own types. Numbers are a float64, as they are elsewhere, but
-// for those that would not keep their value: a json.Number.
+// unmarshal returns generic values. Numbers are float64, or json.Number if that would lose
+// precision.
 func unmarshal(text []byte) (value any, err error) {
 	decoder := json.NewDecoder(bytes.NewReader(text))
 	decoder.UseNumber()
 	if err = decoder.Decode(&value); err != nil {
-		return nil, fmt.Errorf("the message is no JSON: %w", err)
+		return nil, fmt.Errorf("the message is not valid JSON: %w", err)
 	}
 	return floats(value), nil
 }

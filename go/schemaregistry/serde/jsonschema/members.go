@@ -11,7 +11,7 @@ import (
 	"github.com/wellhead-io/wellhead/go/schemaregistry/serde"
 )
 
-// members is a schema as the walk through a message's members knows it.
+// ruleSchema implements flow.Schema.
 type members struct {
 	*jsonschema.Schema
 	path string
@@ -57,8 +57,7 @@ var plain = map[string]serde.FieldType{
 	"boolean": serde.TypeBoolean,
 }
 
-// Type is what the schema says, also of a Go type that only encoding/json makes a text or a number
-// of: no rule passes over it.
+// Type follows the schema, so rules also apply to Go types that marshal to a string or number.
 func (m members) Type(v reflect.Value) (serde.FieldType, bool) {
 	if m.Enum != nil || m.Const != nil {
 		return serde.TypeEnum, true

@@ -15,13 +15,13 @@ import (
 )
 
 const (
-	// schemasMax is how many schemas a serializer remembers as they are compiled.
+	// schemasMax is the capacity of the cache of compiled schemas.
 	schemasMax = 1000
-	// root is the address of a schema that has no $id.
+	// root is the base URI of a schema without an $id.
 	root = "mem://input/"
 )
 
-// Serde is what Serializer and Deserializer share: compiled schemas.
+// Serde holds the compiled schemas of a Serializer or Deserializer.
 type Serde struct {
 	validate bool
 	compiled *cache.LRUCache // From schemaText to *jsonschema.Schema.
@@ -30,11 +30,11 @@ type Serde struct {
 type schemaText struct{ schema, references string }
 
 func newSerde(validate bool) *Serde {
-	compiled, _ := cache.NewLRUCache(schemasMax) // It fails for none.
+	compiled, _ := cache.NewLRUCache(schemasMax) // The capacity is positive.
 	return &Serde{validate: validate, compiled: compiled}
 }
 
-// compile returns a schema with those that it refers to, which the registry has.
+// compile compiles a schema, fetching its references from the registry.
 func (s *Serde) compile(client schemaregistry.Client,
 	info schemaregistry.SchemaInfo) (*jsonschema.Schema, error) {
 	key := schemaText{schema: info.Schema}
@@ -54,7 +54,7 @@ func (s *Serde) compile(client schemaregistry.Client,
 	}
 	document, err := jsonschema.UnmarshalJSON(strings.NewReader(info.Schema))
 	if err != nil {
-		return nil, fmt.Errorf("the schema is no JSON: %w", err)
+		return nil, fmt.Errorf("the schema is not valid JSON: %w", err)
 	}
 	compiler := jsonschema.NewCompiler()
 	compiler.UseLoader(loader)
@@ -71,11 +71,10 @@ func (s *Serde) compile(client schemaregistry.Client,
 	return schema, nil
 }
 
-// references has the texts of the schemas that one refers to, by name. Nobody else is asked for
-// one.
+// references holds referenced schemas by name. Nothing is loaded from files or the network.
 type references map[string]string
 
-// Load finds a schema by its address, which is a name and what stands before it.
+// Load returns the reference whose name is the URL or its suffix.
 func (r references) Load(url string) (any, error) {
 	text, ok := r[url]
 	if !ok {
@@ -87,16 +86,16 @@ func (r references) Load(url string) (any, error) {
 		}
 	}
 	if !ok {
-		return nil, errors.New("it is none of the schema's references: register that schema, and " +
-			"name it in the References of this one")
+		return nil, errors.New("it matches none of the schema's references: register that schema, and " +
+			"list it in References")
 	}
 	return jsonschema.UnmarshalJSON(strings.NewReader(text))
 }
 
-// tags are those of a member, which the schema has as confluent:tags.
+// tags holds a field's confluent:tags.
 type tags []string
 
-// Validate has nothing to do: tags are for rules.
+// Validate does nothing: tags are for rules.
 func (tags) Validate(*jsonschema.ValidatorContext, any) {}
 
 func compileTags(_ *jsonschema.CompilerContext, m map[string]any) (jsonschema.SchemaExt, error) {
@@ -111,7 +110,7 @@ func compileTags(_ *jsonschema.CompilerContext, m map[string]any) (jsonschema.Sc
 	return all, nil
 }
 
-// check tells which member of a message does not fulfil the schema.
+// check validates a message against its schema.
 func (s *Serde) check(client schemaregistry.Client, info schemaregistry.SchemaInfo,
 	message []byte) error {
 	schema, err := s.compile(client, info)
@@ -125,7 +124,7 @@ func (s *Serde) check(client schemaregistry.Client, info schemaregistry.SchemaIn
 	return schema.Validate(value)
 }
 
-// FieldTransform calls a rule for each member that it is for, and returns the new message.
+// FieldTransform applies a rule to each matching field and returns the new message.
 func (s *Serde) FieldTransform(client schemaregistry.Client, ctx serde.RuleContext,
 	fieldTransform serde.FieldTransform, msg interface{}) (interface{}, error) {
 	schema, err := s.compile(client, *ctx.Target)
@@ -135,7 +134,7 @@ func (s *Serde) FieldTransform(client schemaregistry.Client, ctx serde.RuleConte
 	return flow.Transform(ctx, fieldTransform, "json", members{schema, "$"}, msg)
 }
 
-// recordName is the schema's title.
+// recordName returns the schema's title.
 func (s *Serde) recordName(client schemaregistry.Client,
 	info schemaregistry.SchemaInfo) (string, error) {
 	schema, err := s.compile(client, info)

@@ -2,24 +2,24 @@ package protobuf
 
 import "github.com/wellhead-io/wellhead/go/schemaregistry/serde"
 
-// SerializerConfig has the properties of a Serializer.
+// SerializerConfig holds the settings of a Serializer.
 type SerializerConfig struct {
 	serde.SerializerConfig
-	// CacheSchemas is accepted: the schema of a file is always remembered.
+	// CacheSchemas is ignored: schemas are always cached.
 	CacheSchemas bool
 }
 
-// NewSerializerConfig has the defaults.
+// NewSerializerConfig returns the defaults.
 func NewSerializerConfig() *SerializerConfig {
 	return &SerializerConfig{SerializerConfig: *serde.NewSerializerConfig()}
 }
 
-// DeserializerConfig has the properties of a Deserializer.
+// DeserializerConfig holds the settings of a Deserializer.
 type DeserializerConfig struct {
 	serde.DeserializerConfig
 }
 
-// NewDeserializerConfig has the defaults.
+// NewDeserializerConfig returns the defaults.
 func NewDeserializerConfig() *DeserializerConfig {
 	return &DeserializerConfig{*serde.NewDeserializerConfig()}
 }

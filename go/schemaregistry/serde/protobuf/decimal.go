@@ -7,11 +7,10 @@ import (
 	"github.com/wellhead-io/wellhead/go/schemaregistry/confluent/types"
 )
 
-// scaleMax is how many digits a number may have after its point, or zeros before it.
+// scaleMax limits the absolute value of a scale.
 const scaleMax = 10_000
 
-// BigRatToDecimal returns a number with `scale` digits after the point; what is left is cut off
-// towards the smaller number.
+// BigRatToDecimal converts value to the given scale, rounding toward negative infinity.
 func BigRatToDecimal(value *big.Rat, scale int32) (*types.Decimal, error) {
 	if value == nil {
 		return nil, nil
@@ -29,7 +28,7 @@ func BigRatToDecimal(value *big.Rat, scale int32) (*types.Decimal, error) {
 	return &types.Decimal{Value: complement(whole), Scale: scale}, nil
 }
 
-// DecimalToBigRat is the other way.
+// DecimalToBigRat converts a decimal to a rational number.
 func DecimalToBigRat(value *types.Decimal) (*big.Rat, error) {
 	if value == nil {
 		return nil, nil
@@ -51,7 +50,7 @@ func DecimalToBigRat(value *types.Decimal) (*big.Rat, error) {
 // powerOf returns ten to the power of a scale, whatever its sign.
 func powerOf(scale int32) (*big.Int, error) {
 	if scale > scaleMax || scale < -scaleMax {
-		return nil, fmt.Errorf("a decimal number has the scale %d, and %d is the most", scale, scaleMax)
+		return nil, fmt.Errorf("the decimal scale %d exceeds the limit of %d", scale, scaleMax)
 	}
 	digits := big.NewInt(int64(max(scale, -scale)))
 	return digits.Exp(big.NewInt(10), digits, nil), nil

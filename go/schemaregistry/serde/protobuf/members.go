@@ -14,8 +14,8 @@ import (
 	"github.com/wellhead-io/wellhead/go/schemaregistry/serde"
 )
 
-// FieldTransform calls a rule for each member that it is for, and returns the new message. The tags
-// of members are those that the registry's schema gives them.
+// FieldTransform applies a rule to each matching field and returns the new message. Field tags come
+// from the registered schema.
 func (s *Serde) FieldTransform(client schemaregistry.Client, ctx serde.RuleContext,
 	fieldTransform serde.FieldTransform, msg interface{}) (interface{}, error) {
 	message, err := messageOf(msg)
@@ -41,13 +41,13 @@ type walk struct {
 	rule serde.FieldTransform
 }
 
-// message changes a message in its place. known is how the registry's schema has it.
+// message transforms m in place. known is its descriptor in the registered schema.
 func (w *walk) message(
 	known protoreflect.MessageDescriptor, m protoreflect.Message,
 ) (err error) {
 	of := m.Interface()
 	if m.IsValid() {
-		of = proto.Clone(of) // Rules see it as it was.
+		of = proto.Clone(of) // Rules see the original message.
 	}
 	fields := m.Descriptor().Fields()
 	for i := range fields.Len() {
@@ -103,7 +103,7 @@ func (w *walk) member(field, as protoreflect.FieldDescriptor, m protoreflect.Mes
 	return err
 }
 
-// value returns one value of a member. A message changes in its place.
+// value transforms one value of a field. Messages are modified in place.
 func (w *walk) value(
 	field protoreflect.FieldDescriptor, as protoreflect.MessageDescriptor, v protoreflect.Value,
 ) (protoreflect.Value, error) {
@@ -135,7 +135,7 @@ func (w *walk) value(
 	return v, nil
 }
 
-// valueOf makes a value of a member of what a rule gave.
+// valueOf converts a rule's result to a field value.
 func valueOf(field protoreflect.FieldDescriptor, result any) (protoreflect.Value, error) {
 	v := reflect.ValueOf(result)
 	whole, isWhole := int64(0), false
@@ -192,7 +192,7 @@ func valueOf(field protoreflect.FieldDescriptor, result any) (protoreflect.Value
 			return protoreflect.ValueOfBytes(value), nil
 		}
 	}
-	return protoreflect.Value{}, fmt.Errorf("a rule gave %v, a %T, which does not fit into a %s",
+	return protoreflect.Value{}, fmt.Errorf("a rule returned %v (%T), which cannot be converted to %s",
 		result, result, field.Kind())
 }
 
@@ -222,8 +222,8 @@ func typeOf(field protoreflect.FieldDescriptor) serde.FieldType {
 	return serde.TypeInt
 }
 
-// tagsOf reads the option (confluent.field_meta). That of a parsed schema is of a type of its own,
-// so that it goes through its bytes.
+// tagsOf reads the confluent.field_meta option. Parsed schemas hold it as a dynamic message, so it
+// is marshaled and parsed again.
 func tagsOf(field protoreflect.FieldDescriptor) []string {
 	text, err := proto.Marshal(field.Options())
 	if err != nil || len(text) == 0 {

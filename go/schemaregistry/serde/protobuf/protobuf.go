@@ -1,5 +1,4 @@
-// Package protobuf writes and reads messages of Protobuf whose files a registry has. Messages are
-// those that protoc-gen-go makes, or dynamic ones.
+// Package protobuf serializes generated or dynamic Protobuf messages with a schema registry.
 package protobuf
 
 import (
@@ -27,21 +26,21 @@ type Serializer struct {
 	serde.BaseSerializer
 	*Serde
 	Conf *SerializerConfig
-	// ReferenceSubjectNameStrategy says which subject a file is of that another one imports. Without
-	// one it is the file's name.
+	// ReferenceSubjectNameStrategy selects the subject of an imported file. The default is its
+	// name.
 	ReferenceSubjectNameStrategy ReferenceSubjectNameStrategyFunc
 
 	encoder flow.Encoder
-	// registered has the schemas of files, whose references the registry has.
+	// registered caches the schemas of files whose imports are already registered.
 	registered *cache.LRUCache // From protoreflect.FileDescriptor to schemaregistry.SchemaInfo.
 }
 
-// ReferenceSubjectNameStrategyFunc returns the subject of a file that another one imports.
+// ReferenceSubjectNameStrategyFunc returns the subject of an imported file.
 type ReferenceSubjectNameStrategyFunc func(fileName string,
 	schema schemaregistry.SchemaInfo) (string, error)
 
-// Deserializer reads messages. Without a MessageFactory a message is of the type that ProtoRegistry
-// has for it, or the program, or else a dynamic one.
+// Deserializer decodes messages. Without a MessageFactory, it looks up the type in ProtoRegistry,
+// then in the global registry, and otherwise returns a dynamic message.
 type Deserializer struct {
 	serde.BaseDeserializer
 	*Serde
@@ -54,13 +53,13 @@ var (
 	_ serde.Deserializer = (*Deserializer)(nil)
 )
 
-// NewSerializer makes a serializer for keys or for values. conf may be nil.
+// NewSerializer creates a key or value serializer. conf may be nil.
 func NewSerializer(client schemaregistry.Client, serdeType serde.Type,
 	conf *SerializerConfig) (*Serializer, error) {
 	if conf == nil {
 		conf = NewSerializerConfig()
 	}
-	registered, _ := cache.NewLRUCache(schemasMax) // It fails for none.
+	registered, _ := cache.NewLRUCache(schemasMax) // The capacity is positive.
 	s := &Serializer{Serde: newSerde(), Conf: conf, registered: registered}
 	s.encoder = flow.Encoder{Type: SchemaType, Derive: s.derive, Encode: encode}
 	if err := s.ConfigureSerializer(client, serdeType, &conf.SerializerConfig); err != nil {
@@ -70,7 +69,7 @@ func NewSerializer(client schemaregistry.Client, serdeType serde.Type,
 	return s, properties.Prepare(&s.BaseSerializer.Serde, s.fields, s.GetRecordName)
 }
 
-// NewDeserializer makes a deserializer for keys or for values. conf may be nil.
+// NewDeserializer creates a key or value deserializer. conf may be nil.
 func NewDeserializer(client schemaregistry.Client, serdeType serde.Type,
 	conf *DeserializerConfig) (*Deserializer, error) {
 	if conf == nil {
@@ -112,7 +111,7 @@ func (s *Deserializer) fields(ctx serde.RuleContext, rule serde.FieldTransform,
 	return s.FieldTransform(s.Client, ctx, rule, msg)
 }
 
-// Serialize returns a message with the id of its schema in front; a nil one gives no bytes.
+// Serialize encodes a message, prefixed with its schema ID. A nil message is a tombstone.
 func (s *Serializer) Serialize(topic string, msg interface{}) ([]byte, error) {
 	_, payload, err := s.SerializeWithHeaders(topic, msg)
 	return payload, err
@@ -128,7 +127,7 @@ func messageOf(msg any) (proto.Message, error) {
 	if message, ok := msg.(proto.Message); ok {
 		return message, nil
 	}
-	return nil, fmt.Errorf("a message of Protobuf is needed, and not a %T", msg)
+	return nil, fmt.Errorf("expected a proto.Message, got %T", msg)
 }
 
 func encode(_ *schemaregistry.SchemaInfo, msg any) ([]byte, []int, error) {
@@ -140,8 +139,7 @@ func encode(_ *schemaregistry.SchemaInfo, msg any) ([]byte, []int, error) {
 	return body, indexesOf(message.ProtoReflect().Descriptor()), err
 }
 
-// indexesOf is where a message stands in its file: the index of each message around it, and its
-// own.
+// indexesOf returns a message's index path within its file.
 func indexesOf(message protoreflect.Descriptor) []int {
 	if around, ok := message.Parent().(protoreflect.MessageDescriptor); ok {
 		return append(indexesOf(around), message.Index())
@@ -149,12 +147,12 @@ func indexesOf(message protoreflect.Descriptor) []int {
 	return []int{message.Index()}
 }
 
-// Deserialize returns a message; nil is a tombstone.
+// Deserialize decodes a message. It returns nil for a tombstone.
 func (s *Deserializer) Deserialize(topic string, payload []byte) (interface{}, error) {
 	return s.DeserializeWithHeaders(topic, nil, payload)
 }
 
-// DeserializeWithHeaders finds the schema in the headers too.
+// DeserializeWithHeaders also accepts a schema ID in the headers.
 func (s *Deserializer) DeserializeWithHeaders(topic string, headers []kafka.Header,
 	payload []byte) (interface{}, error) {
 	return flow.Read(&s.BaseDeserializer, &s.decoder, topic, headers, payload, nil)
@@ -165,7 +163,7 @@ func (s *Deserializer) DeserializeInto(topic string, payload []byte, msg interfa
 	return s.DeserializeWithHeadersInto(topic, nil, payload, msg)
 }
 
-// DeserializeWithHeadersInto finds the schema in the headers too.
+// DeserializeWithHeadersInto also accepts a schema ID in the headers.
 func (s *Deserializer) DeserializeWithHeadersInto(topic string, headers []kafka.Header,
 	payload []byte, msg interface{}) error {
 	into, err := messageOf(msg)
@@ -176,7 +174,7 @@ func (s *Deserializer) DeserializeWithHeadersInto(topic string, headers []kafka.
 	if err != nil || read == nil || read == msg {
 		return err
 	}
-	changed, err := messageOf(read) // By rules, which made it anew.
+	changed, err := messageOf(read) // A rule replaced the message.
 	if err != nil {
 		return err
 	}
@@ -223,10 +221,10 @@ func (s *Deserializer) decode(m *flow.Message) (any, error) {
 }
 
 func convert(_ *schemaregistry.SchemaInfo, changed, into any) error {
-	return fmt.Errorf("a rule made a %T of a message, which is a %T", changed, into)
+	return fmt.Errorf("a rule returned a %T for a message of type %T", changed, into)
 }
 
-// make returns a message to read into.
+// newMessage returns the destination for decoding.
 func (s *Deserializer) make(
 	m *flow.Message, wanted protoreflect.MessageDescriptor,
 ) (proto.Message, error) {
@@ -245,7 +243,7 @@ func (s *Deserializer) make(
 	return dynamicpb.NewMessage(wanted), nil
 }
 
-// migrate takes a message, as JSON, through the rules between two versions of its schema.
+// migrate applies migration rules to the JSON form of a message.
 func (s *Deserializer) migrate(
 	m *flow.Message, written protoreflect.MessageDescriptor,
 ) ([]byte, error) {
@@ -267,21 +265,20 @@ func (s *Deserializer) migrate(
 	return json.Marshal(msg)
 }
 
-// messageAt finds a message by where it stands in its file.
+// messageAt finds a message by its index path.
 func messageAt(
 	file protoreflect.FileDescriptor, indexes []int,
 ) (found protoreflect.MessageDescriptor, err error) {
 	within := file.Messages()
 	for _, index := range indexes {
 		if index < 0 || index >= within.Len() {
-			return nil, fmt.Errorf("it says that it is the message %v of its schema, which has not so "+
-				"many", indexes)
+			return nil, fmt.Errorf("its schema has no message at the indexes %v", indexes)
 		}
 		found = within.Get(index)
 		within = found.Messages()
 	}
 	if found == nil {
-		return nil, fmt.Errorf("it does not say which message of its schema it is")
+		return nil, fmt.Errorf("it has no message indexes")
 	}
 	return found, nil
 }

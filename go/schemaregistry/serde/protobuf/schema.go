@@ -10,7 +10,7 @@ import (
 	"github.com/bufbuild/protocompile"
 	"github.com/jhump/protoreflect/desc"
 	"github.com/jhump/protoreflect/desc/protoprint"
-	_ "google.golang.org/genproto/googleapis/type/calendarperiod" // What schemas may import.
+	_ "google.golang.org/genproto/googleapis/type/calendarperiod" // Well-known imports.
 	_ "google.golang.org/genproto/googleapis/type/color"
 	_ "google.golang.org/genproto/googleapis/type/date"
 	_ "google.golang.org/genproto/googleapis/type/datetime"
@@ -36,13 +36,13 @@ import (
 )
 
 const (
-	// schemasMax is how many schemas a serializer remembers as they are parsed.
+	// schemasMax is the capacity of the cache of parsed schemas.
 	schemasMax = 1000
-	// decimal is where Java's schemas have the decimal numbers that Go's have in types.
+	// decimal is the import path that Java uses for the decimal type.
 	decimal = "confluent/type/decimal.proto"
 )
 
-// Serde is what Serializer and Deserializer share: parsed schemas.
+// Serde holds the parsed schemas of a Serializer or Deserializer.
 type Serde struct {
 	parsed *cache.LRUCache // From schemaText to protoreflect.FileDescriptor.
 }
@@ -50,12 +50,11 @@ type Serde struct {
 type schemaText struct{ schema, references string }
 
 func newSerde() *Serde {
-	parsed, _ := cache.NewLRUCache(schemasMax) // It fails for none.
+	parsed, _ := cache.NewLRUCache(schemasMax) // The capacity is positive.
 	return &Serde{parsed: parsed}
 }
 
-// isKnown tells whether a file comes with the serializers of all languages, so that it is not
-// registered.
+// isWellKnown reports whether a file ships with all serializers, and so is not registered.
 func isKnown(name string) bool {
 	for _, folder := range []string{"confluent/", "google/protobuf/", "google/type/"} {
 		if strings.HasPrefix(name, folder) {
@@ -65,8 +64,7 @@ func isKnown(name string) bool {
 	return false
 }
 
-// derive returns the schema of a message: the text of its file, whose imports the registry has
-// then.
+// derive returns the text of a message's file, after registering or looking up its imports.
 func (s *Serializer) derive(msg any) (info schemaregistry.SchemaInfo, err error) {
 	message, err := messageOf(msg)
 	if err != nil {
@@ -110,7 +108,7 @@ func (s *Serializer) schemaOf(
 	return info, nil
 }
 
-// reference registers a file that another one imports, or finds it.
+// reference registers or looks up an imported file.
 func (s *Serializer) reference(
 	file protoreflect.FileDescriptor,
 ) (ref schemaregistry.Reference, err error) {
@@ -133,7 +131,7 @@ func (s *Serializer) reference(
 	return schemaregistry.Reference{Name: file.Path(), Subject: subject, Version: version}, err
 }
 
-// parse returns the file of a schema, with those that it imports, which the registry has.
+// parse compiles a schema, fetching its imports from the registry.
 func (s *Serde) parse(client schemaregistry.Client,
 	info schemaregistry.SchemaInfo) (protoreflect.FileDescriptor, error) {
 	key := schemaText{schema: info.Schema}
@@ -151,7 +149,7 @@ func (s *Serde) parse(client schemaregistry.Client,
 	if err := serde.ResolveReferences(client, info, files); err != nil {
 		return nil, err
 	}
-	const own = "." // No import is called so.
+	const own = "." // Cannot collide with an import name.
 	files[own] = info.Schema
 	compiler := protocompile.Compiler{Resolver: protocompile.ResolverFunc(func(name string) (
 		protocompile.SearchResult, error,
@@ -168,7 +166,7 @@ func (s *Serde) parse(client schemaregistry.Client,
 			file, err := protoregistry.GlobalFiles.FindFileByPath(name)
 			return protocompile.SearchResult{Desc: file}, err
 		}
-		return protocompile.SearchResult{}, fmt.Errorf("%s is none of the schema's references", name)
+		return protocompile.SearchResult{}, fmt.Errorf("%s is not among the schema's references", name)
 	})}
 	compiled, err := compiler.Compile(context.Background(), own)
 	if err != nil {
@@ -178,7 +176,7 @@ func (s *Serde) parse(client schemaregistry.Client,
 	return compiled[0], nil
 }
 
-// read takes a file as text, or as Python's serializers register it: its descriptor in base64.
+// read accepts .proto text, or the base64 descriptor that Python's serializers register.
 func read(name, text string) protocompile.SearchResult {
 	file := &descriptorpb.FileDescriptorProto{}
 	bytes, err := base64.StdEncoding.DecodeString(text)
@@ -190,7 +188,7 @@ func read(name, text string) protocompile.SearchResult {
 	return protocompile.SearchResult{Proto: file}
 }
 
-// nameJSON fills in the names that members have in JSON, which not all descriptors say.
+// nameJSON fills in the JSON field names that some descriptors omit.
 func nameJSON(messages []*descriptorpb.DescriptorProto) {
 	for _, message := range messages {
 		for _, field := range message.Field {
@@ -215,7 +213,7 @@ func (s *Serde) recordName(client schemaregistry.Client,
 		return "", err
 	}
 	if file.Messages().Len() == 0 {
-		return "", fmt.Errorf("the schema has no message, whose name a subject could have")
+		return "", fmt.Errorf("the schema has no message whose name can be the subject")
 	}
 	return string(file.Messages().Get(0).FullName()), nil
 }
