@@ -33,7 +33,7 @@ func NewAdminClient(conf *ConfigMap) (*AdminClient, error) {
 	if a.logs, err = s.logs(); err != nil {
 		return nil, err
 	}
-	if a.mock, err = mockOf(s); err != nil {
+	if a.mock, err = startMock(s); err != nil {
 		return nil, err
 	}
 	handle, e := cabi.AdminNew(s.list())
@@ -90,7 +90,7 @@ func (a *AdminClient) Close() {
 }
 
 // defaultRequestTimeout limits an operation unless an option or the context sets a limit.
-const requestDefault = 60 * time.Second
+const defaultRequestTimeout = 60 * time.Second
 
 // adminOptions holds every admin option. Each operation reads those that apply to it.
 type adminOptions struct {
@@ -101,25 +101,25 @@ type adminOptions struct {
 	includeOperations                bool
 	states                           []ConsumerGroupState
 	types                            []ConsumerGroupType
-	bad                              error // set by an invalid option
+	err                              error // set by an invalid option
 }
 
 func (o adminOptions) timeout() time.Duration {
 	if o.requestTimeout > 0 {
 		return o.requestTimeout
 	}
-	return max(requestDefault, o.operationTimeout)
+	return max(defaultRequestTimeout, o.operationTimeout)
 }
 
-// call runs one operation of the library.
-func call[T any](ctx context.Context, a *AdminClient, o adminOptions, op string,
+// adminCall runs one operation of the library.
+func adminCall[T any](ctx context.Context, a *AdminClient, o adminOptions, op string,
 	request any) (T, error) {
 	var none T
 	if a.closed.Load() {
 		return none, errClosed
 	}
-	if o.bad != nil {
-		return none, o.bad
+	if o.err != nil {
+		return none, o.err
 	}
 	if ctx == nil {
 		ctx = context.Background()
@@ -129,7 +129,7 @@ func call[T any](ctx context.Context, a *AdminClient, o adminOptions, op string,
 		return none, errorf(ErrInvalidArg, "%v", err)
 	}
 	began := time.Now()
-	answer, err := blocking(ctx, func() ([]byte, error) {
+	response, err := blocking(ctx, func() ([]byte, error) {
 		b, e := cabi.AdminCall(a.handle, op, text, millisOf(ctx, o.timeout()))
 		return b, check(e)
 	})
@@ -137,7 +137,7 @@ func call[T any](ctx context.Context, a *AdminClient, o adminOptions, op string,
 		return none, orContext(ctx, o.timeout(), began, err)
 	}
 	var out T
-	if err := json.Unmarshal(answer, &out); err != nil {
+	if err := json.Unmarshal(response, &out); err != nil {
 		return none, errorf(ErrBadMsg, "cannot decode the response to %s: %v", op, err)
 	}
 	return out, nil
@@ -206,12 +206,12 @@ func (t TopicResult) String() string {
 	return fmt.Sprintf("%s (%s)", t.Topic, t.Error.str)
 }
 
-type outcomeJSON struct {
+type resultJSON struct {
 	Name  string
 	Error *errorJSON
 }
 
-func topicResults(all []outcomeJSON) []TopicResult {
+func topicResults(all []resultJSON) []TopicResult {
 	if all == nil {
 		return nil // the call itself failed
 	}
@@ -251,7 +251,7 @@ func (a *AdminClient) createTopics(ctx context.Context, topics []TopicSpecificat
 			"assignment":  t.ReplicaAssignment, "configs": t.Config,
 		}
 	}
-	all, err := call[[]outcomeJSON](ctx, a, o, "create_topics",
+	all, err := adminCall[[]resultJSON](ctx, a, o, "create_topics",
 		object{"topics": list, "validate_only": o.validateOnly})
 	return topicResults(all), err
 }
@@ -259,25 +259,25 @@ func (a *AdminClient) createTopics(ctx context.Context, topics []TopicSpecificat
 // CreateTopics creates topics and returns a result for each.
 func (a *AdminClient) CreateTopics(ctx context.Context, topics []TopicSpecification,
 	options ...CreateTopicsAdminOption) ([]TopicResult, error) {
-	return a.createTopics(ctx, topics, gather(options))
+	return a.createTopics(ctx, topics, applyOptions(options))
 }
 
 // DeleteTopics deletes topics and returns a result for each.
 func (a *AdminClient) DeleteTopics(ctx context.Context, topics []string,
 	options ...DeleteTopicsAdminOption) ([]TopicResult, error) {
-	all, err := call[[]outcomeJSON](ctx, a, gather(options), "delete_topics", object{"topics": topics})
+	all, err := adminCall[[]resultJSON](ctx, a, applyOptions(options), "delete_topics", object{"topics": topics})
 	return topicResults(all), err
 }
 
 // CreatePartitions adds partitions to topics and returns a result for each topic.
 func (a *AdminClient) CreatePartitions(ctx context.Context, partitions []PartitionsSpecification,
 	options ...CreatePartitionsAdminOption) ([]TopicResult, error) {
-	o := gather(options)
+	o := applyOptions(options)
 	list := make([]object, len(partitions))
 	for i, p := range partitions {
 		list[i] = object{"name": p.Topic, "partitions": p.IncreaseTo, "assignment": p.ReplicaAssignment}
 	}
-	all, err := call[[]outcomeJSON](ctx, a, o, "create_partitions",
+	all, err := adminCall[[]resultJSON](ctx, a, o, "create_partitions",
 		object{"topics": list, "validate_only": o.validateOnly})
 	return topicResults(all), err
 }
@@ -311,7 +311,7 @@ func fromJSON(all []partitionJSON) []TopicPartition {
 	for i := range all {
 		p := &all[i]
 		out[i] = TopicPartition{Topic: &p.Topic, Partition: p.Partition, Offset: Offset(p.Offset),
-			Metadata: p.Metadata, Error: p.Error.plain()}
+			Metadata: p.Metadata, Error: p.Error.orNil()}
 		if p.LeaderEpoch >= 0 {
 			out[i].LeaderEpoch = &p.LeaderEpoch
 		}
@@ -346,7 +346,7 @@ func (a *AdminClient) DeleteRecords(ctx context.Context, before []TopicPartition
 	if err != nil {
 		return DeleteRecordsResults{}, err
 	}
-	all, err := call[[]partitionJSON](ctx, a, gather(options), "delete_records",
+	all, err := adminCall[[]partitionJSON](ctx, a, applyOptions(options), "delete_records",
 		object{"partitions": list})
 	if err != nil {
 		return DeleteRecordsResults{}, err
@@ -411,7 +411,7 @@ func (a *AdminClient) watermarks(topic string, partition int32,
 	ctx, cancel := contextOf(timeoutMs)
 	defer cancel()
 	tp := TopicPartition{Topic: &topic, Partition: partition}
-	ask := func(spec OffsetSpec) (int64, error) {
+	lookup := func(spec OffsetSpec) (int64, error) {
 		r, err := a.ListOffsets(ctx, map[TopicPartition]OffsetSpec{tp: spec})
 		if err != nil {
 			return 0, err
@@ -422,8 +422,8 @@ func (a *AdminClient) watermarks(topic string, partition int32,
 		}
 		return int64(info.Offset), nil
 	}
-	if low, err = ask(EarliestOffsetSpec); err == nil {
-		high, err = ask(LatestOffsetSpec)
+	if low, err = lookup(EarliestOffsetSpec); err == nil {
+		high, err = lookup(LatestOffsetSpec)
 	}
 	return low, high, err
 }
@@ -432,12 +432,12 @@ func (a *AdminClient) offsetsForTimes(times []TopicPartition,
 	timeoutMs int) ([]TopicPartition, error) {
 	ctx, cancel := contextOf(timeoutMs)
 	defer cancel()
-	asked := map[TopicPartition]OffsetSpec{}
+	specs := map[TopicPartition]OffsetSpec{}
 	for _, t := range times {
-		asked[TopicPartition{Topic: t.Topic, Partition: t.Partition}] =
+		specs[TopicPartition{Topic: t.Topic, Partition: t.Partition}] =
 			NewOffsetSpecForTimestamp(int64(t.Offset))
 	}
-	r, err := a.ListOffsets(ctx, asked)
+	r, err := a.ListOffsets(ctx, specs)
 	if err != nil {
 		return nil, err
 	}
@@ -493,11 +493,11 @@ type ListOffsetsResult struct {
 // ListOffsets looks up offsets.
 func (a *AdminClient) ListOffsets(ctx context.Context, partitions map[TopicPartition]OffsetSpec,
 	options ...ListOffsetsAdminOption) (ListOffsetsResult, error) {
-	o := gather(options)
+	o := applyOptions(options)
 	if partitions == nil {
 		return ListOffsetsResult{}, errorf(ErrInvalidArg, "no partitions specified")
 	}
-	if len(partitions) == 0 && o.bad == nil {
+	if len(partitions) == 0 && o.err == nil {
 		return ListOffsetsResult{ResultInfos: map[TopicPartition]ListOffsetsResultInfo{}}, nil
 	}
 	keys := make([]TopicPartition, 0, len(partitions))
@@ -527,7 +527,7 @@ func (a *AdminClient) ListOffsets(ctx context.Context, partitions map[TopicParti
 		partitionJSON
 		Timestamp int64
 	}
-	all, err := call[[]listed](ctx, a, o, "list_offsets",
+	all, err := adminCall[[]listed](ctx, a, o, "list_offsets",
 		object{"partitions": list, "read_committed": o.readCommitted})
 	if err != nil {
 		return ListOffsetsResult{}, err
@@ -659,7 +659,7 @@ func (a *AdminClient) DescribeConfigs(ctx context.Context, resources []ConfigRes
 	for i, r := range resources {
 		list[i] = object{"type": r.Type.wire(), "name": r.Name}
 	}
-	all, err := call[[]configJSON](ctx, a, gather(options), "describe_configs",
+	all, err := adminCall[[]configJSON](ctx, a, applyOptions(options), "describe_configs",
 		object{"resources": list})
 	return configResults(all), err
 }
@@ -667,7 +667,7 @@ func (a *AdminClient) DescribeConfigs(ctx context.Context, resources []ConfigRes
 // AlterConfigs replaces all entries of each resource. Prefer IncrementalAlterConfigs.
 func (a *AdminClient) AlterConfigs(ctx context.Context, resources []ConfigResource,
 	options ...AlterConfigsAdminOption) ([]ConfigResourceResult, error) {
-	o := gather(options)
+	o := applyOptions(options)
 	list := make([]object, len(resources))
 	for i, r := range resources {
 		configs := map[string]string{}
@@ -676,7 +676,7 @@ func (a *AdminClient) AlterConfigs(ctx context.Context, resources []ConfigResour
 		}
 		list[i] = object{"type": r.Type.wire(), "name": r.Name, "configs": configs}
 	}
-	all, err := call[[]configJSON](ctx, a, o, "alter_configs",
+	all, err := adminCall[[]configJSON](ctx, a, o, "alter_configs",
 		object{"resources": list, "validate_only": o.validateOnly})
 	return configResults(all), err
 }
@@ -684,7 +684,7 @@ func (a *AdminClient) AlterConfigs(ctx context.Context, resources []ConfigResour
 // IncrementalAlterConfigs changes only the given entries.
 func (a *AdminClient) IncrementalAlterConfigs(ctx context.Context, resources []ConfigResource,
 	options ...AlterConfigsAdminOption) ([]ConfigResourceResult, error) {
-	o := gather(options)
+	o := applyOptions(options)
 	list := make([]object, len(resources))
 	for i, r := range resources {
 		changes := make([]object, len(r.Config))
@@ -693,7 +693,7 @@ func (a *AdminClient) IncrementalAlterConfigs(ctx context.Context, resources []C
 		}
 		list[i] = object{"type": r.Type.wire(), "name": r.Name, "changes": changes}
 	}
-	all, err := call[[]configJSON](ctx, a, o, "incremental_alter_configs",
+	all, err := adminCall[[]configJSON](ctx, a, o, "incremental_alter_configs",
 		object{"resources": list, "validate_only": o.validateOnly})
 	return configResults(all), err
 }

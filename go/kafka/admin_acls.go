@@ -27,11 +27,11 @@ const (
 
 var patternTypes = []string{"UNKNOWN", "ANY", "MATCH", "LITERAL", "PREFIXED"}
 
-func (t ResourcePatternType) String() string { return wordOf(patternTypes, int(t)) }
+func (t ResourcePatternType) String() string { return enumName(patternTypes, int(t)) }
 
 // ResourcePatternTypeFromString parses a pattern type's name.
 func ResourcePatternTypeFromString(patternTypeString string) (ResourcePatternType, error) {
-	n, err := numberOf(patternTypes, "pattern type", patternTypeString)
+	n, err := parseEnum(patternTypes, "pattern type", patternTypeString)
 	return ResourcePatternType(n), err
 }
 
@@ -51,11 +51,11 @@ const (
 
 var permissionTypes = []string{"UNKNOWN", "ANY", "DENY", "ALLOW"}
 
-func (o ACLPermissionType) String() string { return wordOf(permissionTypes, int(o)) }
+func (o ACLPermissionType) String() string { return enumName(permissionTypes, int(o)) }
 
 // ACLPermissionTypeFromString parses a permission type's name.
 func ACLPermissionTypeFromString(aclPermissionTypeString string) (ACLPermissionType, error) {
-	n, err := numberOf(permissionTypes, "permission type", aclPermissionTypeString)
+	n, err := parseEnum(permissionTypes, "permission type", aclPermissionTypeString)
 	return ACLPermissionType(n), err
 }
 
@@ -121,8 +121,8 @@ type aclJSON struct {
 
 func (a aclJSON) value() ACLBinding {
 	return ACLBinding{
-		Type: a.ResourceType, Name: topicOf(a.Name), ResourcePatternType: ResourcePatternType(a.Pattern), Principal: topicOf(a.Principal),
-		Host: topicOf(a.Host), Operation: ACLOperation(a.Operation), PermissionType: ACLPermissionType(a.Permission),
+		Type: a.ResourceType, Name: stringOrEmpty(a.Name), ResourcePatternType: ResourcePatternType(a.Pattern), Principal: stringOrEmpty(a.Principal),
+		Host: stringOrEmpty(a.Host), Operation: ACLOperation(a.Operation), PermissionType: ACLPermissionType(a.Permission),
 	}
 }
 
@@ -196,7 +196,7 @@ func (a *AdminClient) CreateACLs(ctx context.Context, aclBindings ACLBindings, o
 		return nil, err
 	}
 	type row struct{ Error *errorJSON }
-	all, err := call[[]row](ctx, a, gather(options), "create_acls", object{"acls": list})
+	all, err := adminCall[[]row](ctx, a, applyOptions(options), "create_acls", object{"acls": list})
 	if err != nil {
 		return nil, err
 	}
@@ -213,7 +213,7 @@ func (a *AdminClient) DescribeACLs(ctx context.Context, aclBindingFilter ACLBind
 	if err != nil {
 		return nil, err
 	}
-	all, err := call[[]aclJSON](ctx, a, gather(options), "describe_acls", object{"filter": filter})
+	all, err := adminCall[[]aclJSON](ctx, a, applyOptions(options), "describe_acls", object{"filter": filter})
 	if err != nil {
 		return nil, err
 	}
@@ -230,7 +230,7 @@ func (a *AdminClient) DeleteACLs(ctx context.Context, aclBindingFilters ACLBindi
 		ACLs  []aclJSON
 		Error *errorJSON
 	}
-	all, err := call[[]row](ctx, a, gather(options), "delete_acls", object{"filters": list})
+	all, err := adminCall[[]row](ctx, a, applyOptions(options), "delete_acls", object{"filters": list})
 	if err != nil {
 		return nil, err
 	}

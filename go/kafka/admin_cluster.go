@@ -48,11 +48,11 @@ const (
 
 var scramMechanisms = []string{"UNKNOWN", "SCRAM-SHA-256", "SCRAM-SHA-512"}
 
-func (o ScramMechanism) String() string { return wordOf(scramMechanisms, int(o)) }
+func (o ScramMechanism) String() string { return enumName(scramMechanisms, int(o)) }
 
 // ScramMechanismFromString parses a mechanism's name.
 func ScramMechanismFromString(mechanism string) (ScramMechanism, error) {
-	n, err := numberOf(scramMechanisms, "SCRAM mechanism", mechanism)
+	n, err := parseEnum(scramMechanisms, "SCRAM mechanism", mechanism)
 	return ScramMechanism(n), err
 }
 
@@ -108,7 +108,7 @@ func (a *AdminClient) DescribeUserScramCredentials(
 		Error       *errorJSON
 		Credentials []ScramCredentialInfo
 	}
-	all, err := call[[]row](ctx, a, gather(options), "describe_scram", request)
+	all, err := adminCall[[]row](ctx, a, applyOptions(options), "describe_scram", request)
 	if err != nil {
 		return DescribeUserScramCredentialsResult{}, err
 	}
@@ -169,7 +169,7 @@ func (a *AdminClient) AlterUserScramCredentials(
 	if len(changes) == 0 {
 		return AlterUserScramCredentialsResult{}, errorf(ErrInvalidArg, "no credentials specified")
 	}
-	all, err := call[[]outcomeJSON](ctx, a, gather(options), "alter_scram", object{"changes": changes})
+	all, err := adminCall[[]resultJSON](ctx, a, applyOptions(options), "alter_scram", object{"changes": changes})
 	if err != nil {
 		return AlterUserScramCredentialsResult{}, err
 	}
@@ -234,13 +234,13 @@ func (a *AdminClient) ElectLeaders(ctx context.Context, electLeaderRequest Elect
 		Partition int32
 		Error     *errorJSON
 	}
-	all, err := call[[]row](ctx, a, gather(options), "elect_leaders", request)
+	all, err := adminCall[[]row](ctx, a, applyOptions(options), "elect_leaders", request)
 	if err != nil {
 		return ElectLeadersResult{}, err
 	}
 	out := make([]TopicPartition, len(all))
 	for i := range all {
-		out[i] = TopicPartition{Topic: &all[i].Topic, Partition: all[i].Partition, Offset: OffsetInvalid, Error: all[i].Error.plain()}
+		out[i] = TopicPartition{Topic: &all[i].Topic, Partition: all[i].Partition, Offset: OffsetInvalid, Error: all[i].Error.orNil()}
 	}
 	return ElectLeadersResult{TopicPartitions: out}, nil
 }

@@ -38,7 +38,7 @@ func (b brokerJSON) node() Node { return Node{ID: int(b.ID), Host: b.Host, Port:
 // DescribeTopics returns the partitions, leaders, replicas and ISRs of topics.
 func (a *AdminClient) DescribeTopics(ctx context.Context, topics TopicCollection, options ...DescribeTopicsAdminOption) (DescribeTopicsResult, error) {
 	var out DescribeTopicsResult
-	o := gather(options)
+	o := applyOptions(options)
 	if topics.topicNames == nil {
 		return out, errorf(ErrInvalidArg, "no topics specified")
 	}
@@ -47,9 +47,9 @@ func (a *AdminClient) DescribeTopics(ctx context.Context, topics TopicCollection
 	}
 	if len(topics.topicNames) == 0 {
 		out.TopicDescriptions = []TopicDescription{}
-		return out, o.bad
+		return out, o.err
 	}
-	all, err := call[[]topicJSON](ctx, a, o, "describe_topics", object{"topics": topics.topicNames})
+	all, err := adminCall[[]topicJSON](ctx, a, o, "describe_topics", object{"topics": topics.topicNames})
 	if err != nil {
 		return out, err
 	}
@@ -67,12 +67,12 @@ func (a *AdminClient) DescribeTopics(ctx context.Context, topics TopicCollection
 			Name string
 			operationsJSON
 		}
-		told, err := call[[]topicOperations](ctx, a, o, "topic_operations", object{"topics": topics.topicNames})
+		described, err := adminCall[[]topicOperations](ctx, a, o, "topic_operations", object{"topics": topics.topicNames})
 		if err != nil {
 			return out, err
 		}
-		for _, t := range told {
-			allowed[t.Name] = t.asked(o)
+		for _, t := range described {
+			allowed[t.Name] = t.authorized(o)
 		}
 	}
 	node := func(id int32) Node {
@@ -123,7 +123,7 @@ type operationsJSON struct {
 }
 
 // authorized returns the operations, if they were requested and the broker reported them.
-func (j operationsJSON) asked(o adminOptions) []ACLOperation {
+func (j operationsJSON) authorized(o adminOptions) []ACLOperation {
 	if !o.includeOperations || j.Bits == nil || *j.Bits == math.MinInt32 {
 		return nil
 	}
@@ -137,17 +137,17 @@ func (j operationsJSON) asked(o adminOptions) []ACLOperation {
 }
 
 func (a *AdminClient) describeCluster(ctx context.Context, o adminOptions) (clusterJSON, error) {
-	return call[clusterJSON](ctx, a, o, "describe_cluster", object{})
+	return adminCall[clusterJSON](ctx, a, o, "describe_cluster", object{})
 }
 
 // DescribeCluster returns the cluster's ID, controller and brokers.
 func (a *AdminClient) DescribeCluster(ctx context.Context, options ...DescribeClusterAdminOption) (DescribeClusterResult, error) {
-	o := gather(options)
+	o := applyOptions(options)
 	c, err := a.describeCluster(ctx, o)
 	if err != nil {
 		return DescribeClusterResult{}, err
 	}
-	out := DescribeClusterResult{ClusterID: &c.ClusterID, AuthorizedOperations: c.asked(o)}
+	out := DescribeClusterResult{ClusterID: &c.ClusterID, AuthorizedOperations: c.authorized(o)}
 	for _, b := range c.Brokers {
 		n := b.node()
 		out.Nodes = append(out.Nodes, n)

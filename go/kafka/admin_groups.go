@@ -24,7 +24,7 @@ type ListConsumerGroupsResult struct {
 // ListConsumerGroups lists the groups of all brokers.
 func (a *AdminClient) ListConsumerGroups(ctx context.Context,
 	options ...ListConsumerGroupsAdminOption) (ListConsumerGroupsResult, error) {
-	o := gather(options)
+	o := applyOptions(options)
 	states, types := []string{}, []string{}
 	for _, s := range o.states {
 		states = append(states, s.String())
@@ -44,7 +44,7 @@ func (a *AdminClient) ListConsumerGroups(ctx context.Context,
 		}
 		Errors []errorJSON
 	}
-	found, err := call[listing](ctx, a, o, "list_groups", object{"states": states, "types": types})
+	found, err := adminCall[listing](ctx, a, o, "list_groups", object{"states": states, "types": types})
 	if err != nil {
 		return ListConsumerGroupsResult{}, err
 	}
@@ -119,8 +119,8 @@ func (a *AdminClient) DescribeConsumerGroups(ctx context.Context, groups []strin
 	if len(groups) == 0 {
 		return DescribeConsumerGroupsResult{}, errorf(ErrInvalidArg, "no groups specified")
 	}
-	o := gather(options)
-	all, err := call[[]description](ctx, a, o, "describe_groups", object{"groups": groups})
+	o := applyOptions(options)
+	all, err := adminCall[[]description](ctx, a, o, "describe_groups", object{"groups": groups})
 	if err != nil {
 		return DescribeConsumerGroupsResult{}, err
 	}
@@ -130,11 +130,11 @@ func (a *AdminClient) DescribeConsumerGroups(ctx context.Context, groups []strin
 		d := ConsumerGroupDescription{
 			GroupID: g.Name, Error: g.Error.value(), IsSimpleConsumerGroup: g.ProtocolType == "",
 			PartitionAssignor: g.Protocol, State: state, Type: ConsumerGroupTypeClassic,
-			Coordinator: g.Coordinator.node(), AuthorizedOperations: g.asked(o),
+			Coordinator: g.Coordinator.node(), AuthorizedOperations: g.authorized(o),
 		}
 		for _, m := range g.Members {
 			member := MemberDescription{
-				ClientID: m.ClientID, GroupInstanceID: topicOf(m.GroupInstanceID),
+				ClientID: m.ClientID, GroupInstanceID: stringOrEmpty(m.GroupInstanceID),
 				ConsumerID: m.MemberID, Host: m.ClientHost,
 			}
 			for i := range m.Assignment {
@@ -171,7 +171,7 @@ type DeleteConsumerGroupsResult struct {
 // DeleteConsumerGroups deletes groups that have no members.
 func (a *AdminClient) DeleteConsumerGroups(ctx context.Context, groups []string,
 	options ...DeleteConsumerGroupsAdminOption) (DeleteConsumerGroupsResult, error) {
-	all, err := call[[]outcomeJSON](ctx, a, gather(options), "delete_groups", object{"groups": groups})
+	all, err := adminCall[[]resultJSON](ctx, a, applyOptions(options), "delete_groups", object{"groups": groups})
 	if err != nil {
 		return DeleteConsumerGroupsResult{}, err
 	}
@@ -222,7 +222,7 @@ func (a *AdminClient) ListConsumerGroupOffsets(ctx context.Context,
 	groups []ConsumerGroupTopicPartitions,
 	options ...ListConsumerGroupOffsetsAdminOption) (ListConsumerGroupOffsetsResult, error) {
 	var out ListConsumerGroupOffsetsResult
-	o := gather(options)
+	o := applyOptions(options)
 	g, err := oneGroup(groups)
 	if err != nil {
 		return out, err
@@ -236,7 +236,7 @@ func (a *AdminClient) ListConsumerGroupOffsets(ctx context.Context,
 			return out, err
 		}
 	}
-	all, err := call[[]partitionJSON](ctx, a, o, "list_group_offsets", request)
+	all, err := adminCall[[]partitionJSON](ctx, a, o, "list_group_offsets", request)
 	if err != nil {
 		return out, err
 	}
@@ -259,7 +259,7 @@ func (a *AdminClient) AlterConsumerGroupOffsets(ctx context.Context,
 	if err != nil {
 		return out, err
 	}
-	all, err := call[[]partitionJSON](ctx, a, gather(options), "alter_group_offsets",
+	all, err := adminCall[[]partitionJSON](ctx, a, applyOptions(options), "alter_group_offsets",
 		object{"group": g.Group, "partitions": list})
 	if err != nil {
 		return out, err

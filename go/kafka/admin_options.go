@@ -13,7 +13,7 @@ type AdminOption interface {
 	set(*adminOptions)
 }
 
-func gather[T AdminOption](options []T) adminOptions {
+func applyOptions[T AdminOption](options []T) adminOptions {
 	var o adminOptions
 	for _, option := range options {
 		// Programs pass nil for "no option".
@@ -120,7 +120,7 @@ func SetAdminRequestTimeout(t time.Duration) AdminOptionRequestTimeout {
 func (o AdminOptionRequestTimeout) set(all *adminOptions) {
 	all.requestTimeout = o.d
 	if o.d < 0 {
-		all.bad = errorf(ErrInvalidArg, "SetAdminRequestTimeout: the timeout cannot be negative: %v", o.d)
+		all.err = errorf(ErrInvalidArg, "SetAdminRequestTimeout: the timeout cannot be negative: %v", o.d)
 	}
 }
 func (AdminOptionRequestTimeout) createTopics()              {}
@@ -245,16 +245,16 @@ func (AdminOptionIncludeAuthorizedOperations) describeCluster()        {}
 func (AdminOptionIncludeAuthorizedOperations) describeConsumerGroups() {}
 
 // enumName returns the name at index n, or the first name if n is out of range.
-func wordOf(words []string, n int) string {
-	if n >= 0 && n < len(words) {
-		return words[n]
+func enumName(names []string, n int) string {
+	if n >= 0 && n < len(names) {
+		return names[n]
 	}
-	return words[0]
+	return names[0]
 }
 
-func placeOf(words []string, word string) int {
-	for i, w := range words {
-		if strings.EqualFold(w, word) {
+func enumIndex(names []string, name string) int {
+	for i, w := range names {
+		if strings.EqualFold(w, name) {
 			return i
 		}
 	}
@@ -262,14 +262,14 @@ func placeOf(words []string, word string) int {
 }
 
 // parseEnum ignores case and underscores, so Java's ClusterAction matches CLUSTER_ACTION.
-func numberOf(words []string, what, word string) (int, error) {
+func parseEnum(names []string, what, name string) (int, error) {
 	plain := func(w string) string { return strings.ReplaceAll(w, "_", "") }
-	for n, w := range words {
-		if n > 0 && strings.EqualFold(plain(w), plain(word)) {
+	for n, w := range names {
+		if n > 0 && strings.EqualFold(plain(w), plain(name)) {
 			return n, nil
 		}
 	}
-	return 0, errorf(ErrInvalidArg, "unknown %s %q: expected one of %s", what, word, strings.Join(words[1:], ", "))
+	return 0, errorf(ErrInvalidArg, "unknown %s %q: expected one of %s", what, name, strings.Join(names[1:], ", "))
 }
 
 // ConsumerGroupState is the state of a group.
@@ -286,11 +286,11 @@ const (
 
 var groupStates = []string{"Unknown", "PreparingRebalance", "CompletingRebalance", "Stable", "Dead", "Empty"}
 
-func (t ConsumerGroupState) String() string { return wordOf(groupStates, int(t)) }
+func (t ConsumerGroupState) String() string { return enumName(groupStates, int(t)) }
 
 // ConsumerGroupStateFromString parses a state's name; any other string gives Unknown.
 func ConsumerGroupStateFromString(stateString string) (ConsumerGroupState, error) {
-	return ConsumerGroupState(max(placeOf(groupStates, stateString), 0)), nil
+	return ConsumerGroupState(max(enumIndex(groupStates, stateString), 0)), nil
 }
 
 // ConsumerGroupType is the protocol of a group.
@@ -304,11 +304,11 @@ const (
 
 var groupTypes = []string{"Unknown", "Consumer", "Classic"}
 
-func (t ConsumerGroupType) String() string { return wordOf(groupTypes, int(t)) }
+func (t ConsumerGroupType) String() string { return enumName(groupTypes, int(t)) }
 
 // ConsumerGroupTypeFromString parses a type's name; any other string gives Unknown.
 func ConsumerGroupTypeFromString(typeString string) ConsumerGroupType {
-	return ConsumerGroupType(max(placeOf(groupTypes, typeString), 0))
+	return ConsumerGroupType(max(enumIndex(groupTypes, typeString), 0))
 }
 
 // ResourceType is the type of resource that a config or ACL applies to.
@@ -326,7 +326,7 @@ const (
 
 var resourceTypes = []string{"UNKNOWN", "ANY", "TOPIC", "GROUP", "BROKER", "TRANSACTIONAL_ID"}
 
-func (t ResourceType) String() string { return wordOf(resourceTypes, int(t)) }
+func (t ResourceType) String() string { return enumName(resourceTypes, int(t)) }
 
 // wire returns Kafka's config resource type, in which a group is 32.
 func (t ResourceType) wire() int {
@@ -351,7 +351,7 @@ func (t *ResourceType) UnmarshalJSON(text []byte) error {
 
 // ResourceTypeFromString parses a resource type's name.
 func ResourceTypeFromString(typeString string) (ResourceType, error) {
-	n, err := numberOf(resourceTypes, "resource type", typeString)
+	n, err := parseEnum(resourceTypes, "resource type", typeString)
 	return ResourceType(n), err
 }
 
@@ -375,7 +375,7 @@ var configSources = []string{
 	"DEFAULT_CONFIG", "DYNAMIC_BROKER_LOGGER_CONFIG", "CLIENT_METRICS_CONFIG", "GROUP_CONFIG",
 }
 
-func (t ConfigSource) String() string { return wordOf(configSources, int(t)) }
+func (t ConfigSource) String() string { return enumName(configSources, int(t)) }
 
 // AlterOperation is the operation of AlterConfigs.
 type AlterOperation int
@@ -400,7 +400,7 @@ const (
 )
 
 func (o AlterConfigOpType) String() string {
-	return wordOf([]string{"Set", "Delete", "Append", "Subtract"}, int(o))
+	return enumName([]string{"Set", "Delete", "Append", "Subtract"}, int(o))
 }
 
 // ACLOperation is an operation that can be allowed.
@@ -427,10 +427,10 @@ const (
 	ACLOperationIdempotentWrite
 )
 
-func (o ACLOperation) String() string { return wordOf(aclOperations, int(o)) }
+func (o ACLOperation) String() string { return enumName(aclOperations, int(o)) }
 
 // ACLOperationFromString parses an operation's name.
 func ACLOperationFromString(aclOperationString string) (ACLOperation, error) {
-	n, err := numberOf(aclOperations, "operation", aclOperationString)
+	n, err := parseEnum(aclOperations, "operation", aclOperationString)
 	return ACLOperation(n), err
 }

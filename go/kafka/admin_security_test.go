@@ -18,9 +18,9 @@ func testAdmin(t *testing.T, b *Broker) *AdminClient {
 }
 
 // A broker without an authorizer says so, forevery binding and filter.
-func TestACLsWhereThereAreNone(t *testing.T) {
+func TestACLsWithoutAuthorizer(t *testing.T) {
 	a := testAdmin(t, testBroker(t))
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
 	binding := ACLBinding{
 		Type: ResourceTopic, Name: "t", ResourcePatternType: ResourcePatternTypeLiteral, Principal: "User:ann", Host: "*",
@@ -64,11 +64,11 @@ func TestCredentialsAndElections(t *testing.T) {
 	b := testBroker(t)
 	a := testAdmin(t, b)
 	testTopic(t, b, "led", 2)
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
-	told, err := a.DescribeUserScramCredentials(ctx, []string{"ann"})
-	if ann := told.Descriptions["ann"]; err != nil || ann.User != "ann" || ann.Error.Code() != ErrResourceNotFound {
-		t.Errorf("%+v %v", told, err)
+	described, err := a.DescribeUserScramCredentials(ctx, []string{"ann"})
+	if ann := described.Descriptions["ann"]; err != nil || ann.User != "ann" || ann.Error.Code() != ErrResourceNotFound {
+		t.Errorf("%+v %v", described, err)
 	}
 	set := UserScramCredentialUpsertion{User: "ann", ScramCredentialInfo: ScramCredentialInfo{4096, ScramMechanismSHA256}, Password: []byte("secret")}
 	for _, gone := range [][]UserScramCredentialDeletion{nil, {{User: "ann", Mechanism: ScramMechanismSHA256}}} {
@@ -80,9 +80,9 @@ func TestCredentialsAndElections(t *testing.T) {
 		if err != nil || done.Errors["ann"].Code() != ErrNoError {
 			t.Errorf("%+v %v", done, err)
 		}
-		told, err := a.DescribeUserScramCredentials(ctx, nil)
-		if has := len(told.Descriptions["ann"].ScramCredentialInfos); err != nil || has != len(upserted) {
-			t.Errorf("%+v %v", told, err)
+		described, err := a.DescribeUserScramCredentials(ctx, nil)
+		if has := len(described.Descriptions["ann"].ScramCredentialInfos); err != nil || has != len(upserted) {
+			t.Errorf("%+v %v", described, err)
 		}
 	}
 	set.ScramCredentialInfo.Iterations = 0
@@ -112,7 +112,7 @@ func TestSaltedPassword(t *testing.T) {
 	}
 }
 
-func TestWordsOfSecurity(t *testing.T) {
+func TestParseSecurityEnums(t *testing.T) {
 	if op, err := ACLOperationFromString("CLUSTER_ACTION"); op != ACLOperationClusterAction || err != nil {
 		t.Error(op, err)
 	}
@@ -138,8 +138,8 @@ func TestWordsOfSecurity(t *testing.T) {
 		func(s string) error { _, err := ElectionTypeFromString(s); return err },
 		func(s string) error { _, err := ScramMechanismFromString(s); return err },
 	} {
-		for _, word := range []string{"", "unknown", "no such"} {
-			wantCode(t, f(word), ErrInvalidArg)
+		for _, name := range []string{"", "unknown", "no such"} {
+			wantCode(t, f(name), ErrInvalidArg)
 		}
 	}
 }

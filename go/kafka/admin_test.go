@@ -15,7 +15,7 @@ func TestAdminTopicsAndConfigs(t *testing.T) {
 	a, err := NewAdminClient(&ConfigMap{"bootstrap.servers": b.BootstrapServers()})
 	must(t, err)
 	defer a.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
 	results, err := a.CreateTopics(ctx, []TopicSpecification{
 		{Topic: "made", NumPartitions: 2, ReplicationFactor: 1, Config: map[string]string{"retention.ms": "-1"}},
@@ -106,7 +106,7 @@ func TestAdminGroups(t *testing.T) {
 	a, err := NewAdminClientFromConsumer(c)
 	must(t, err)
 	defer a.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
 	described, err := a.DescribeConsumerGroups(ctx, []string{"readers"})
 	must(t, err)

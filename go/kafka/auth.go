@@ -21,26 +21,26 @@ type OAuthBearerToken struct {
 }
 
 // setToken sets the token for new connections, and schedules its refresh.
-func setToken(closed bool, handle uint64, asked *tokens, t OAuthBearerToken) error {
+func setToken(closed bool, handle uint64, refresher *tokenRefresher, t OAuthBearerToken) error {
 	if closed {
 		return errClosed
 	}
-	login := []cabi.Property{{Name: "token", Value: t.TokenValue}, {Name: "expires.ms", Value: strconv.FormatInt(t.Expiration.UnixMilli(), 10)}}
+	props := []cabi.Property{{Name: "token", Value: t.TokenValue}, {Name: "expires.ms", Value: strconv.FormatInt(t.Expiration.UnixMilli(), 10)}}
 	for name, value := range t.Extensions {
-		login = append(login, cabi.Property{Name: "extension." + name, Value: value})
+		props = append(props, cabi.Property{Name: "extension." + name, Value: value})
 	}
-	err := check(cabi.SetLogin(handle, login))
+	err := check(cabi.SetCredentials(handle, props))
 	if err == nil {
-		asked.given(t.Expiration)
+		refresher.scheduleRefresh(t.Expiration)
 	}
 	return err
 }
 
 // setTokenFailure keeps the previous token and schedules another refresh event.
-func noToken(closed bool, handle uint64, asked *tokens) error {
-	err := setToken(closed, handle, asked, OAuthBearerToken{})
+func setTokenFailure(closed bool, handle uint64, refresher *tokenRefresher) error {
+	err := setToken(closed, handle, refresher, OAuthBearerToken{})
 	if err == nil {
-		asked.failed()
+		refresher.scheduleRetry()
 	}
 	return err
 }
@@ -49,7 +49,7 @@ func setCredentials(closed bool, handle uint64, username, password string) error
 	if closed {
 		return errClosed
 	}
-	return check(cabi.SetLogin(handle, []cabi.Property{{Name: "sasl.username", Value: username}, {Name: "sasl.password", Value: password}}))
+	return check(cabi.SetCredentials(handle, []cabi.Property{{Name: "sasl.username", Value: username}, {Name: "sasl.password", Value: password}}))
 }
 
 // SetOAuthBearerToken sets the token for new connections. It returns ErrState unless
@@ -61,7 +61,7 @@ func (p *Producer) SetOAuthBearerToken(oauthBearerToken OAuthBearerToken) error 
 // SetOAuthBearerTokenFailure reports that no token could be obtained. It returns ErrState unless
 // sasl.mechanisms is OAUTHBEARER.
 func (p *Producer) SetOAuthBearerTokenFailure(errstr string) error {
-	return noToken(p.IsClosed(), p.handle, &p.tokens)
+	return setTokenFailure(p.IsClosed(), p.handle, &p.tokens)
 }
 
 // SetSaslCredentials sets the PLAIN or SCRAM credentials for new connections. Other mechanisms
@@ -79,7 +79,7 @@ func (c *Consumer) SetOAuthBearerToken(oauthBearerToken OAuthBearerToken) error 
 // SetOAuthBearerTokenFailure reports that no token could be obtained. It returns ErrState unless
 // sasl.mechanisms is OAUTHBEARER.
 func (c *Consumer) SetOAuthBearerTokenFailure(errstr string) error {
-	return noToken(c.IsClosed(), c.handle, &c.tokens)
+	return setTokenFailure(c.IsClosed(), c.handle, &c.tokens)
 }
 
 // SetSaslCredentials sets the PLAIN or SCRAM credentials for new connections. Other mechanisms
@@ -91,13 +91,13 @@ func (c *Consumer) SetSaslCredentials(username, password string) error {
 // SetOAuthBearerToken sets the token for new connections. It returns ErrState unless
 // sasl.mechanisms is OAUTHBEARER.
 func (a *AdminClient) SetOAuthBearerToken(oauthBearerToken OAuthBearerToken) error {
-	return setToken(a.IsClosed(), a.handle, new(tokens), oauthBearerToken)
+	return setToken(a.IsClosed(), a.handle, new(tokenRefresher), oauthBearerToken)
 }
 
 // SetOAuthBearerTokenFailure reports that no token could be obtained. It returns ErrState unless
 // sasl.mechanisms is OAUTHBEARER.
 func (a *AdminClient) SetOAuthBearerTokenFailure(errstr string) error {
-	return noToken(a.IsClosed(), a.handle, new(tokens))
+	return setTokenFailure(a.IsClosed(), a.handle, new(tokenRefresher))
 }
 
 // SetSaslCredentials sets the PLAIN or SCRAM credentials for new connections. Other mechanisms

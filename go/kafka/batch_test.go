@@ -12,7 +12,7 @@ import (
 )
 
 // Many at a time, both ways: what was queued, what was refused, and what a group goes on from.
-func TestManyAtATime(t *testing.T) {
+func TestBatchProduceAndRead(t *testing.T) {
 	b := testBroker(t)
 	testTopic(t, b, "many", 3)
 	p := testProducer(t, b, ConfigMap{"queue.buffering.max.messages": 500, "linger.ms": 1000})
@@ -25,7 +25,7 @@ func TestManyAtATime(t *testing.T) {
 	if n != 500 || !errors.Is(err, ErrQueueFull) {
 		t.Fatal(n, err)
 	}
-	if left := p.Flush(int(patience / time.Millisecond)); left != 0 {
+	if left := p.Flush(int(testTimeout / time.Millisecond)); left != 0 {
 		t.Fatal(left)
 	}
 	rest, err := p.ProduceBatch(all[n:], reports)
@@ -40,18 +40,18 @@ func TestManyAtATime(t *testing.T) {
 	if n, err = p.ProduceBatch(nil, nil); n != 0 || err != nil {
 		t.Fatal(n, err)
 	}
-	if left := p.Flush(int(patience / time.Millisecond)); left != 0 { // nobody asked for Events(): its report goes
+	if left := p.Flush(int(testTimeout / time.Millisecond)); left != 0 { // nobody asked for Events(): its report goes
 		t.Fatal(left)
 	}
-	told := map[int]bool{}
+	reported := map[int]bool{}
 	for range all {
 		m := (<-reports).(*Message)
 		must(t, m.TopicPartition.Error)
 		i := m.Opaque.(int)
-		if told[i] || string(m.Value) != fmt.Sprint("v", i) || string(m.Key) != fmt.Sprint("k", i) || m.TopicPartition.Partition != int32(i%3) {
+		if reported[i] || string(m.Value) != fmt.Sprint("v", i) || string(m.Key) != fmt.Sprint("k", i) || m.TopicPartition.Partition != int32(i%3) {
 			t.Fatal(i, m, string(m.Value))
 		}
-		told[i] = true
+		reported[i] = true
 	}
 
 	c := testConsumer(t, b, "many", ConfigMap{"enable.auto.commit": false})
@@ -59,10 +59,10 @@ func TestManyAtATime(t *testing.T) {
 		t.Error(err)
 	}
 	must(t, c.Subscribe("many", nil))
-	seen, most := 0, 0
+	seen, maxCount := 0, 0
 	next := map[int32]Offset{}
 	for seen < 450 {
-		some, err := c.ReadMessages(50, patience)
+		some, err := c.ReadMessages(50, testTimeout)
 		must(t, err)
 		if len(some) == 0 || len(some) > 50 {
 			t.Fatal(len(some))
@@ -73,9 +73,9 @@ func TestManyAtATime(t *testing.T) {
 			}
 			next[m.TopicPartition.Partition]++
 		}
-		seen, most = seen+len(some), max(most, len(some))
+		seen, maxCount = seen+len(some), max(maxCount, len(some))
 	}
-	if most < 2 {
+	if maxCount < 2 {
 		t.Error("they came one by one")
 	}
 	// What was returned is what is committed, not what is in memory.
@@ -91,7 +91,7 @@ func TestManyAtATime(t *testing.T) {
 	// A paused partition's messages stay behind.
 	must(t, c.Pause([]TopicPartition{to("many", 0)}))
 	for seen := int(next[1] + next[2]); seen < 400; {
-		some, err := c.ReadMessages(1000, patience)
+		some, err := c.ReadMessages(1000, testTimeout)
 		must(t, err)
 		for _, m := range some {
 			if m.TopicPartition.Partition == 0 {
@@ -106,8 +106,8 @@ func TestManyAtATime(t *testing.T) {
 }
 
 // One at a time, and nobody waits forever, however the waiters and those who pass by meet.
-func TestTurn(t *testing.T) {
-	turn := newTurn()
+func TestTryLock(t *testing.T) {
+	turn := newTryLock()
 	var inside, done atomic.Int32
 	var all sync.WaitGroup
 	for range 8 {
@@ -138,7 +138,7 @@ func TestTurn(t *testing.T) {
 }
 
 // In one crossing some messages are refused by the goroutine that sends, while the reports of others come on theirs.
-func TestRefusedBesideDelivered(t *testing.T) {
+func TestRejectedAndDeliveredInOneBatch(t *testing.T) {
 	b := testBroker(t)
 	testTopic(t, b, "mixed", 1)
 	p := testProducer(t, b, ConfigMap{"linger.ms": 0, "queue.buffering.max.messages": 100_000})
@@ -154,42 +154,42 @@ func TestRefusedBesideDelivered(t *testing.T) {
 			}
 		}
 	}()
-	told := make([]bool, n)
+	reported := make([]bool, n)
 	for range n {
 		m := (<-p.Events()).(*Message)
 		i := m.Opaque.(int)
-		if told[i] || (m.TopicPartition.Error != nil) != (i%2 == 1) {
+		if reported[i] || (m.TopicPartition.Error != nil) != (i%2 == 1) {
 			t.Fatal(i, m)
 		}
-		told[i] = true
+		reported[i] = true
 	}
 }
 
 // Groups of rows that were reported are used again, and a token finds its own row alone.
 func TestTokensFindTheirRows(t *testing.T) {
-	var g groups
-	make := func(n int) (*group, []uint64) {
+	var g pendingBatches
+	make := func(n int) (*pendingBatch, []uint64) {
 		group := g.open()
 		var tokens []uint64
 		for range n {
-			tokens = append(tokens, group.add(row{keyLen: -1, valueLen: -1}))
+			tokens = append(tokens, group.add(pendingMessage{keyLen: -1, valueLen: -1}))
 		}
 		group.left.Store(int32(n))
 		return group, tokens
 	}
 	first, a := make(3)
 	second, b := make(2)
-	var before found
+	var before batchLookup
 	for i, token := range []uint64{a[2], b[0], a[0], a[1]} {
-		if of := g.of(token, &before); (of == first) == (i == 1) || of == nil {
+		if of := g.lookup(token, &before); (of == first) == (i == 1) || of == nil {
 			t.Fatal("another group's", i)
 		}
 	}
-	row := func(g *group, token uint64) *row {
+	row := func(g *pendingBatch, token uint64) *pendingMessage {
 		r, _ := g.at(token)
 		return r
 	}
-	if g.of(99<<32, &before) != nil || row(g.of(99<<32, &before), 99<<32) != nil || row(first, a[2]+1) != nil {
+	if g.lookup(99<<32, &before) != nil || row(g.lookup(99<<32, &before), 99<<32) != nil || row(first, a[2]+1) != nil {
 		t.Error("a token that was never given has a row")
 	}
 	for i, at := range []int{1, 0, 2} {
@@ -197,16 +197,16 @@ func TestTokensFindTheirRows(t *testing.T) {
 		if r == nil {
 			t.Fatal(at)
 		}
-		g.reported(first, r, e)
-		if i < 2 && (row(first, a[at]) != nil || g.of(a[2], &found{}) != first) {
+		g.release(first, r, e)
+		if i < 2 && (row(first, a[at]) != nil || g.lookup(a[2], &batchLookup{}) != first) {
 			t.Error("its report has come, and others' have not")
 		}
 	}
-	if g.of(a[0], &found{}) != nil {
+	if g.lookup(a[0], &batchLookup{}) != nil {
 		t.Error("a group without rows is still found")
 	}
 	third, c := make(1)
-	if third != first || c[0]>>32 == a[0]>>32 || len(third.rows) != 1 || g.of(a[0], &found{uint32(c[0] >> 32), third}) != nil {
+	if third != first || c[0]>>32 == a[0]>>32 || len(third.rows) != 1 || g.lookup(a[0], &batchLookup{uint32(c[0] >> 32), third}) != nil {
 		t.Error("the group is not used again, or under its old number")
 	}
 	if row(second, b[1]) == nil {

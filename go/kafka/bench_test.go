@@ -41,7 +41,7 @@ func BenchmarkConsume(b *testing.B) {
 	b.ReportAllocs()
 	b.ResetTimer()
 	for range b.N {
-		if _, err := c.ReadMessage(patience); err != nil {
+		if _, err := c.ReadMessage(testTimeout); err != nil {
 			b.Fatal(err)
 		}
 	}

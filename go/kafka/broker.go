@@ -79,4 +79,4 @@ func (b *Broker) Close() error {
 
 // CloseContext is like Close, but stops waiting when ctx is done. Shutdown continues in the
 // background, and Close returns its result.
-func (b *Broker) CloseContext(ctx context.Context) error { return closing(ctx, b.Close) }
+func (b *Broker) CloseContext(ctx context.Context) error { return closeContext(ctx, b.Close) }

@@ -133,7 +133,7 @@ func (e *errorJSON) value() Error {
 }
 
 // orNil returns the error, or nil if there is none.
-func (e *errorJSON) plain() error {
+func (e *errorJSON) orNil() error {
 	if e == nil {
 		return nil
 	}
@@ -240,7 +240,7 @@ func timeOf(ms int64) time.Time {
 
 // startMock starts a MockCluster if test.mock.num.brokers is set, and points bootstrap.servers at
 // it.
-func mockOf(s *settings) (*MockCluster, error) {
+func startMock(s *settings) (*MockCluster, error) {
 	text, set := s.props["test.mock.num.brokers"]
 	n, err := strconv.Atoi(text)
 	if !set || err == nil && n == 0 {

@@ -50,7 +50,7 @@ func TestConfigValues(t *testing.T) {
 }
 
 // What a constructor refuses, with words that help.
-func TestConfigMistakes(t *testing.T) {
+func TestInvalidConfig(t *testing.T) {
 	for _, c := range []struct {
 		conf ConfigMap
 		code ErrorCode

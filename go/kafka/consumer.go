@@ -34,16 +34,16 @@ type Consumer struct {
 	routines     sync.WaitGroup
 	inCallback   atomic.Pointer[callbackRun] // nil while no rebalance callback runs
 
-	events     chan Event // used only with go.events.channel.enable
-	turn       turn
-	byChannel  bool
-	answering  atomic.Bool // a rebalance waits for Assign or Unassign
-	unanswered Event       // the rebalance that Poll returned; guarded by pollLock
-	stats      statistics  // guarded by pollLock
-	tokens     tokens
-	inbox      inbox       // guarded by pollLock
-	control    *time.Timer // sets controlDue after controlInterval
-	controlDue atomic.Bool // check for a rebalance even if messages are buffered
+	events           chan Event // used only with go.events.channel.enable
+	pollLock         tryLock
+	byChannel        bool
+	rebalancePending atomic.Bool // a rebalance waits for Assign or Unassign
+	pendingRebalance Event       // the rebalance that Poll returned; guarded by pollLock
+	stats            statistics  // guarded by pollLock
+	tokens           tokenRefresher
+	borrowed         borrowedBatch // guarded by pollLock
+	control          *time.Timer   // sets controlDue after controlInterval
+	controlDue       atomic.Bool   // check for a rebalance even if messages are buffered
 
 	mu        sync.Mutex // guards rebalance; never held while application code runs
 	rebalance RebalanceCb
@@ -70,7 +70,7 @@ func NewConsumer(conf *ConfigMap) (*Consumer, error) {
 		cabi.ConsumerClose(handle, 0)
 		return nil, errorf(ErrInvalidArg, "Required property group.id not set")
 	}
-	c := &Consumer{done: make(chan struct{}), turn: newTurn()}
+	c := &Consumer{done: make(chan struct{}), pollLock: newTryLock()}
 	if c.appRebalance, err = goKey(s, "go.application.rebalance.enable", false); err != nil {
 		return nil, err
 	}
@@ -93,7 +93,7 @@ func NewConsumer(conf *ConfigMap) (*Consumer, error) {
 	if err = c.tokens.start(s); err != nil {
 		return nil, err
 	}
-	if c.mock, err = mockOf(s); err != nil {
+	if c.mock, err = startMock(s); err != nil {
 		return nil, err
 	}
 	if err := c.open(s); err != nil {
@@ -102,7 +102,7 @@ func NewConsumer(conf *ConfigMap) (*Consumer, error) {
 		}
 		return nil, err
 	}
-	c.control = time.AfterFunc(controlEvery, func() { c.controlDue.Store(true) })
+	c.control = time.AfterFunc(controlInterval, func() { c.controlDue.Store(true) })
 	c.stats.start(s, c.handle)
 	c.events = make(chan Event, size)
 	if c.byChannel {
@@ -144,7 +144,7 @@ func (c *Consumer) Logs() chan LogEvent { return c.logs }
 // Events returns the event channel. It is used only if go.events.channel.enable is set.
 func (c *Consumer) Events() chan Event { return c.events }
 
-func (c *Consumer) usable() error {
+func (c *Consumer) checkOpen() error {
 	if c.closed.Load() {
 		return errClosed
 	}
@@ -159,7 +159,7 @@ func (c *Consumer) Subscribe(topic string, rebalanceCb RebalanceCb) error {
 // SubscribeTopics replaces the subscription. A name that starts with ^ is a regular expression. The
 // topics need not exist yet, and rebalanceCb may be nil.
 func (c *Consumer) SubscribeTopics(topics []string, rebalanceCb RebalanceCb) error {
-	if err := c.usable(); err != nil {
+	if err := c.checkOpen(); err != nil {
 		return err
 	}
 	if len(topics) == 0 {
@@ -183,7 +183,7 @@ func (c *Consumer) SubscribeTopics(topics []string, rebalanceCb RebalanceCb) err
 
 // Unsubscribe clears the subscription.
 func (c *Consumer) Unsubscribe() error {
-	if err := c.usable(); err != nil {
+	if err := c.checkOpen(); err != nil {
 		return err
 	}
 	return check(cabi.ConsumerSubscribe(c.handle, &cabi.List{}))
@@ -191,7 +191,7 @@ func (c *Consumer) Unsubscribe() error {
 
 // Subscription returns the subscribed topics.
 func (c *Consumer) Subscription() ([]string, error) {
-	if err := c.usable(); err != nil {
+	if err := c.checkOpen(); err != nil {
 		return nil, err
 	}
 	b, e := cabi.ConsumerSubscription(c.handle)
@@ -206,7 +206,7 @@ func (c *Consumer) Subscription() ([]string, error) {
 }
 
 func (c *Consumer) assign(how uint32, partitions []TopicPartition) error {
-	if err := c.usable(); err != nil {
+	if err := c.checkOpen(); err != nil {
 		return err
 	}
 	l, err := listOf(partitions)
@@ -216,7 +216,7 @@ func (c *Consumer) assign(how uint32, partitions []TopicPartition) error {
 	if err := check(cabi.ConsumerAssign(c.handle, how, l)); err != nil {
 		return err
 	}
-	c.answering.Store(false)
+	c.rebalancePending.Store(false)
 	return nil
 }
 
@@ -241,7 +241,7 @@ func (c *Consumer) IncrementalUnassign(partitions []TopicPartition) error {
 
 // Assignment returns the assigned partitions with the start offsets that they were assigned with.
 func (c *Consumer) Assignment() ([]TopicPartition, error) {
-	if err := c.usable(); err != nil {
+	if err := c.checkOpen(); err != nil {
 		return nil, err
 	}
 	b, e := cabi.ConsumerAssignment(c.handle)
@@ -268,7 +268,7 @@ func (c *Consumer) GetRebalanceProtocol() string {
 }
 
 func (c *Consumer) commit(ctx context.Context, offsets []TopicPartition) ([]TopicPartition, error) {
-	if err := c.usable(); err != nil {
+	if err := c.checkOpen(); err != nil {
 		return nil, err
 	}
 	var l *cabi.List
@@ -278,7 +278,7 @@ func (c *Consumer) commit(ctx context.Context, offsets []TopicPartition) ([]Topi
 			return nil, err
 		}
 	}
-	return bounded(ctx, func(timeoutMs int) ([]TopicPartition, error) {
+	return callContext(ctx, func(timeoutMs int) ([]TopicPartition, error) {
 		b, e := cabi.ConsumerCommit(c.handle, l, timeoutMs)
 		if e != nil {
 			return nil, check(e)
@@ -303,7 +303,7 @@ func (c *Consumer) CommitMessage(m *Message) ([]TopicPartition, error) {
 
 // CommitMessageContext is like CommitMessage, but returns ctx.Err() when ctx is done.
 func (c *Consumer) CommitMessageContext(ctx context.Context, m *Message) ([]TopicPartition, error) {
-	tp, err := after(m)
+	tp, err := offsetAfter(m)
 	if err != nil {
 		return nil, err
 	}
@@ -324,7 +324,7 @@ func (c *Consumer) CommitOffsetsContext(ctx context.Context,
 	return c.commit(ctx, offsets)
 }
 
-func after(m *Message) ([]TopicPartition, error) {
+func offsetAfter(m *Message) ([]TopicPartition, error) {
 	if m == nil {
 		return nil, errorf(ErrInvalidArg, "the message is nil")
 	}
@@ -341,7 +341,7 @@ func after(m *Message) ([]TopicPartition, error) {
 // StoreOffsets stores offsets for the next commit. It requires enable.auto.offset.store=false. Each
 // partition's result is in its Error; the call fails only if every partition fails.
 func (c *Consumer) StoreOffsets(offsets []TopicPartition) ([]TopicPartition, error) {
-	if err := c.usable(); err != nil {
+	if err := c.checkOpen(); err != nil {
 		return nil, err
 	}
 	if c.autoStore {
@@ -369,7 +369,7 @@ func (c *Consumer) StoreOffsets(offsets []TopicPartition) ([]TopicPartition, err
 
 // StoreMessage stores the offset after this message.
 func (c *Consumer) StoreMessage(m *Message) ([]TopicPartition, error) {
-	tp, err := after(m)
+	tp, err := offsetAfter(m)
 	if err != nil {
 		return nil, err
 	}
@@ -390,7 +390,7 @@ func (c *Consumer) Seek(partition TopicPartition, timeoutMs int) error {
 
 // SeekPartitions seeks several partitions. Each partition's result is in its Error.
 func (c *Consumer) SeekPartitions(partitions []TopicPartition) ([]TopicPartition, error) {
-	if err := c.usable(); err != nil {
+	if err := c.checkOpen(); err != nil {
 		return nil, err
 	}
 	if len(partitions) == 0 {
@@ -400,7 +400,7 @@ func (c *Consumer) SeekPartitions(partitions []TopicPartition) ([]TopicPartition
 }
 
 func (c *Consumer) seek(partitions []TopicPartition, timeoutMs int) ([]TopicPartition, error) {
-	if err := c.usable(); err != nil {
+	if err := c.checkOpen(); err != nil {
 		return nil, err
 	}
 	l, err := listOf(partitions)
@@ -415,7 +415,7 @@ func (c *Consumer) seek(partitions []TopicPartition, timeoutMs int) ([]TopicPart
 }
 
 func (c *Consumer) pause(paused bool, partitions []TopicPartition) error {
-	if err := c.usable(); err != nil {
+	if err := c.checkOpen(); err != nil {
 		return err
 	}
 	l, err := listOf(partitions)
@@ -439,7 +439,7 @@ func (c *Consumer) Position(partitions []TopicPartition) ([]TopicPartition, erro
 
 func (c *Consumer) offsets(which uint32, partitions []TopicPartition,
 	timeoutMs int) ([]TopicPartition, error) {
-	if err := c.usable(); err != nil {
+	if err := c.checkOpen(); err != nil {
 		return nil, err
 	}
 	l, err := listOf(partitions)
@@ -467,7 +467,7 @@ func (c *Consumer) OffsetsForTimes(times []TopicPartition,
 
 func (c *Consumer) watermarks(cached bool, topic string, partition int32,
 	timeoutMs int) (low, high int64, err error) {
-	if err := c.usable(); err != nil {
+	if err := c.checkOpen(); err != nil {
 		return 0, 0, err
 	}
 	l, err := listOf([]TopicPartition{{Topic: &topic, Partition: partition, Offset: OffsetInvalid}})
@@ -492,7 +492,7 @@ func (c *Consumer) GetWatermarkOffsets(topic string, partition int32) (low, high
 
 // GetMetadata fetches metadata for one topic or for all topics.
 func (c *Consumer) GetMetadata(topic *string, allTopics bool, timeoutMs int) (*Metadata, error) {
-	if err := c.usable(); err != nil {
+	if err := c.checkOpen(); err != nil {
 		return nil, err
 	}
 	return getMetadata(c.handle, topic, allTopics, timeoutMs)
@@ -508,7 +508,7 @@ type ConsumerGroupMetadata struct {
 
 // GetConsumerGroupMetadata returns this consumer's membership.
 func (c *Consumer) GetConsumerGroupMetadata() (*ConsumerGroupMetadata, error) {
-	if err := c.usable(); err != nil {
+	if err := c.checkOpen(); err != nil {
 		return nil, err
 	}
 	text, e := cabi.ConsumerGroupMetadata(c.handle)
@@ -550,20 +550,20 @@ func (c *Consumer) CloseContext(ctx context.Context) (err error) {
 	// Also when the callback panics.
 	defer func() {
 		c.closed.Store(true)
-		err = closing(ctx, c.end)
+		err = closeContext(ctx, c.shutdown)
 	}()
-	c.giveBack()
+	c.revokeOnClose()
 	return nil
 }
 
 // revokeOnClose invokes the rebalance callback with the current assignment, unless Close was called
 // from that callback. It first waits for a callback on another goroutine, which may be assigning
 // partitions.
-func (c *Consumer) giveBack() {
+func (c *Consumer) revokeOnClose() {
 	c.mu.Lock()
 	callback := c.rebalance
 	c.mu.Unlock()
-	if callback == nil || !c.inCallback.Load().ends() {
+	if callback == nil || !c.inCallback.Load().wait() {
 		return
 	}
 	if assigned, err := c.Assignment(); err == nil && len(assigned) > 0 {
@@ -571,7 +571,7 @@ func (c *Consumer) giveBack() {
 	}
 }
 
-func (c *Consumer) end() error {
+func (c *Consumer) shutdown() error {
 	close(c.done)
 	c.control.Stop()
 	c.waiter.close()
@@ -582,8 +582,8 @@ func (c *Consumer) end() error {
 	if !c.byChannel {
 		close(c.events)
 	}
-	if c.turn.try() {
-		c.leave()
+	if c.pollLock.try() {
+		c.unlockPoll()
 	}
 	if c.mock != nil {
 		c.mock.Close()

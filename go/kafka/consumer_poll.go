@@ -15,15 +15,15 @@ import (
 
 // pollInterval is the longest wait between polls of the library, which enforces
 // max.poll.interval.ms.
-const pollEvery = time.Second
+const pollInterval = time.Second
 
 // lazyDeadline is a timeout that reads the clock only if the call has to wait.
-type limit struct {
+type lazyDeadline struct {
 	timeout time.Duration // negative: no limit
 	at      time.Time
 }
 
-func (l *limit) deadline() time.Time {
+func (l *lazyDeadline) deadline() time.Time {
 	if l.timeout >= 0 && l.at.IsZero() {
 		l.at = time.Now().Add(l.timeout)
 	}
@@ -35,25 +35,25 @@ func (l *limit) deadline() time.Time {
 // handles rebalances itself unless go.application.rebalance.enable is set, in which case it returns
 // AssignedPartitions and RevokedPartitions.
 func (c *Consumer) Poll(timeoutMs int) Event {
-	ev, _ := c.poll(context.Background(), &limit{timeout: time.Duration(timeoutMs) * time.Millisecond})
+	ev, _ := c.poll(context.Background(), &lazyDeadline{timeout: time.Duration(timeoutMs) * time.Millisecond})
 	return ev
 }
 
 // PollContext is like Poll, but returns ctx.Err() when ctx is done.
 func (c *Consumer) PollContext(ctx context.Context) (Event, error) {
-	return c.poll(ctx, &limit{timeout: -1})
+	return c.poll(ctx, &lazyDeadline{timeout: -1})
 }
 
 // ReadMessage waits up to timeout for a message, and returns ErrTimedOut if none arrives. A timeout
 // of -1 means no limit, and 0 does not wait. A message's error is returned with the message, and a
 // client error without one. Other events are discarded.
 func (c *Consumer) ReadMessage(timeout time.Duration) (*Message, error) {
-	return c.readMessage(context.Background(), &limit{timeout: timeout})
+	return c.readMessage(context.Background(), &lazyDeadline{timeout: timeout})
 }
 
 // ReadMessageContext is like ReadMessage, but returns ctx.Err() when ctx is done.
 func (c *Consumer) ReadMessageContext(ctx context.Context) (*Message, error) {
-	return c.readMessage(ctx, &limit{timeout: -1})
+	return c.readMessage(ctx, &lazyDeadline{timeout: -1})
 }
 
 // ReadMessages waits for a message like ReadMessage, and then adds buffered messages up to limit. A
@@ -67,22 +67,22 @@ func (c *Consumer) ReadMessagesContext(ctx context.Context, limit int) ([]*Messa
 	return c.readMessages(ctx, limit, -1)
 }
 
-func (c *Consumer) readMessages(ctx context.Context, most int,
+func (c *Consumer) readMessages(ctx context.Context, maxCount int,
 	timeout time.Duration) ([]*Message, error) {
-	if most < 1 {
-		return nil, errorf(ErrInvalidArg, "the message limit must be at least 1, got %d", most)
+	if maxCount < 1 {
+		return nil, errorf(ErrInvalidArg, "the message limit must be at least 1, got %d", maxCount)
 	}
-	first, err := c.readMessage(ctx, &limit{timeout: timeout})
+	first, err := c.readMessage(ctx, &lazyDeadline{timeout: timeout})
 	if err != nil {
 		return nil, err
 	}
-	out := append(make([]*Message, 0, min(most, recordsPerCrossing)), first)
-	if !c.turn.try() {
+	out := append(make([]*Message, 0, min(maxCount, borrowMaxRecords)), first)
+	if !c.pollLock.try() {
 		return out, nil // Another goroutine takes the next ones.
 	}
-	defer c.leave()
-	for len(out) < most && !c.closed.Load() {
-		m := c.inbox.message()
+	defer c.unlockPoll()
+	for len(out) < maxCount && !c.closed.Load() {
+		m := c.borrowed.message()
 		if m == nil {
 			break
 		}
@@ -91,7 +91,7 @@ func (c *Consumer) readMessages(ctx context.Context, most int,
 	return out, nil
 }
 
-func (c *Consumer) readMessage(ctx context.Context, l *limit) (*Message, error) {
+func (c *Consumer) readMessage(ctx context.Context, l *lazyDeadline) (*Message, error) {
 	for {
 		ev, err := c.poll(ctx, l)
 		if err != nil {
@@ -109,25 +109,25 @@ func (c *Consumer) readMessage(ctx context.Context, l *limit) (*Message, error) 
 }
 
 // poll returns the next event, or nil and no error on timeout.
-func (c *Consumer) poll(ctx context.Context, l *limit) (Event, error) {
-	if !c.turn.try() {
-		if done, err := c.waitTurn(ctx, l.deadline()); !done {
+func (c *Consumer) poll(ctx context.Context, l *lazyDeadline) (Event, error) {
+	if !c.pollLock.try() {
+		if done, err := c.waitPollLock(ctx, l.deadline()); !done {
 			return nil, err
 		}
 	}
-	defer c.leave()
-	if ev := c.unanswered; ev != nil {
+	defer c.unlockPoll()
+	if ev := c.pendingRebalance; ev != nil {
 		// The application polls again without having handled the rebalance, so apply it.
-		c.unanswered = nil
-		if c.answering.Load() {
-			c.answer(ev)
+		c.pendingRebalance = nil
+		if c.rebalancePending.Load() {
+			c.applyRebalance(ev)
 		}
 	}
 	for {
 		if ev := c.stats.due(); ev != nil {
 			return ev, nil
 		}
-		if ev, asks := c.tokens.due(); asks {
+		if ev, refreshDue := c.tokens.due(); refreshDue {
 			return ev, nil
 		}
 		m, it := c.take()
@@ -153,15 +153,15 @@ func (c *Consumer) poll(ctx context.Context, l *limit) (Event, error) {
 // wait blocks until take has a result, and returns nothing if the deadline passes. It sets early if
 // statistics or a token refresh become due first.
 func (c *Consumer) wait(ctx context.Context,
-	deadline time.Time) (m *Message, it *occurrence, early bool, err error) {
+	deadline time.Time) (m *Message, it *rawEvent, early bool, err error) {
 	for {
-		wake := time.Now().Add(pollEvery)
-		stats := c.stats.every > 0 && c.stats.next.Before(wake)
+		wake := time.Now().Add(pollInterval)
+		stats := c.stats.interval > 0 && c.stats.next.Before(wake)
 		if stats {
 			wake = c.stats.next
 		}
-		token, asks := c.tokens.before(wake)
-		if asks {
+		token, refreshDue := c.tokens.before(wake)
+		if refreshDue {
 			wake = token
 		}
 		if !deadline.IsZero() && deadline.Before(wake) {
@@ -182,7 +182,7 @@ func (c *Consumer) wait(ctx context.Context,
 			return nil, nil, false, err
 		case wake.Equal(deadline):
 			return nil, nil, false, nil
-		case stats || asks:
+		case stats || refreshDue:
 			return nil, nil, true, nil
 		}
 	}
@@ -190,17 +190,17 @@ func (c *Consumer) wait(ctx context.Context,
 
 // unlockPoll releases pollLock. The last holder frees a closed consumer's batch, because Close may
 // find the lock taken.
-func (c *Consumer) leave() {
-	c.turn.release()
-	if c.closed.Load() && c.turn.try() {
-		c.inbox.drop()
-		c.turn.release()
+func (c *Consumer) unlockPoll() {
+	c.pollLock.release()
+	if c.closed.Load() && c.pollLock.try() {
+		c.borrowed.drop()
+		c.pollLock.release()
 	}
 }
 
 // waitPollLock acquires pollLock. It fails at once during a rebalance callback: no event can arrive
 // then, and a callback that polls would deadlock.
-func (c *Consumer) waitTurn(ctx context.Context, deadline time.Time) (bool, error) {
+func (c *Consumer) waitPollLock(ctx context.Context, deadline time.Time) (bool, error) {
 	if c.inCallback.Load() != nil {
 		return false, errorf(ErrState,
 			"cannot poll while a rebalance callback is running")
@@ -211,11 +211,11 @@ func (c *Consumer) waitTurn(ctx context.Context, deadline time.Time) (bool, erro
 		defer timer.Stop()
 		end = timer.C
 	}
-	c.turn.waiting.Add(1)
-	defer c.turn.waiting.Add(-1)
-	for !c.turn.try() {
+	c.pollLock.waiting.Add(1)
+	defer c.pollLock.waiting.Add(-1)
+	for !c.pollLock.try() {
 		select {
-		case <-c.turn.freed:
+		case <-c.pollLock.freed:
 		case <-end:
 			return false, nil
 		case <-c.done:
@@ -228,62 +228,62 @@ func (c *Consumer) waitTurn(ctx context.Context, deadline time.Time) (bool, erro
 }
 
 // take returns a message or another event without blocking. The caller holds pollLock.
-func (c *Consumer) take() (*Message, *occurrence) {
+func (c *Consumer) take() (*Message, *rawEvent) {
 	if c.closed.Load() {
 		return nil, nil
 	}
-	if c.controlDue.Load() && c.inbox.batch != nil {
-		if ev := c.cross(0); ev != nil {
+	if c.controlDue.Load() && c.borrowed.batch != nil {
+		if ev := c.borrow(0); ev != nil {
 			return nil, ev
 		}
 	}
-	if m := c.inbox.message(); m != nil {
+	if m := c.borrowed.message(); m != nil {
 		return m, nil
 	}
-	if ev := c.cross(c.inbox.wanted()); ev != nil {
+	if ev := c.borrow(c.borrowed.nextSize()); ev != nil {
 		return nil, ev
 	}
-	return c.inbox.message(), nil
+	return c.borrowed.message(), nil
 }
 
 // rawEvent is a non-message event, with the batch that holds its strings.
-type occurrence struct {
+type rawEvent struct {
 	batch *cabi.Batch
 	event *cabi.Event
 }
 
 // borrow requests up to the given number of records from the library. It returns any event that
 // precedes them, including a failure of the call.
-func (c *Consumer) cross(records int) *occurrence {
-	back := c.inbox.lent
+func (c *Consumer) borrow(records int) *rawEvent {
+	back := c.borrowed.handle
 	if records == 0 {
 		back = 0 // The current batch is still in use.
 	}
-	b, lent, e := cabi.ConsumerLend(c.handle, records, bytesPerCrossing, back)
+	b, handle, e := cabi.ConsumerBorrow(c.handle, records, borrowMaxBytes, back)
 	c.controlDue.Store(false)
-	c.control.Reset(controlEvery)
+	c.control.Reset(controlInterval)
 	switch {
 	case e != nil:
 		text := []byte(e.Message)
 		ev := &cabi.Event{
 			Kind: cabi.EventError, Code: int32(e.Code), Flags: e.Flags, MessageLen: uint32(len(text)),
 		}
-		return &occurrence{&cabi.Batch{Arena: text}, ev}
+		return &rawEvent{&cabi.Batch{Arena: text}, ev}
 	case records > 0:
-		c.inbox.lent = lent
+		c.borrowed.handle = handle
 	}
 	if b == nil {
 		return nil
 	}
-	if lent == 0 {
-		return &occurrence{b, &b.Events[0]}
+	if handle == 0 {
+		return &rawEvent{b, &b.Events[0]}
 	}
-	c.inbox.start(b, lent)
+	c.borrowed.start(b, handle)
 	return nil
 }
 
 // eventOf converts an event for the application, or returns nil if it was handled here.
-func (c *Consumer) eventOf(it *occurrence) Event {
+func (c *Consumer) eventOf(it *rawEvent) Event {
 	b, e := it.batch, it.event
 	switch e.Kind {
 	case cabi.EventEOF:
@@ -314,18 +314,18 @@ func (c *Consumer) rebalanced(ev Event) Event {
 	c.mu.Lock()
 	callback := c.rebalance
 	c.mu.Unlock()
-	c.answering.Store(true)
+	c.rebalancePending.Store(true)
 	if callback != nil {
-		c.call(callback, ev)
+		c.runCallback(callback, ev)
 		return nil
 	}
 	if c.appRebalance {
 		if !c.byChannel {
-			c.unanswered = ev
+			c.pendingRebalance = ev
 		}
 		return ev
 	}
-	c.answerFor(ev)
+	c.applyIfPending(ev)
 	return nil
 }
 
@@ -337,11 +337,11 @@ type callbackRun struct {
 
 // wait reports whether the callback returned and its rebalance was applied within closeTimeoutMs.
 // Inside the callback it returns false at once, to avoid a deadlock.
-func (r *callbackRun) ends() bool {
+func (r *callbackRun) wait() bool {
 	if r == nil {
 		return true
 	}
-	if r.goroutine == goroutine() {
+	if r.goroutine == goroutineID() {
 		return false
 	}
 	select {
@@ -353,7 +353,7 @@ func (r *callbackRun) ends() bool {
 }
 
 // goroutineID parses the first line of the stack trace: "goroutine 7 [running]:".
-func goroutine() string {
+func goroutineID() string {
 	var line [40]byte
 	first := string(line[:runtime.Stack(line[:], false)])
 	number, _, _ := strings.Cut(strings.TrimPrefix(first, "goroutine "), " ")
@@ -362,11 +362,11 @@ func goroutine() string {
 
 // runCallback invokes the callback and applies the rebalance if the callback did not. It does so
 // even on a panic, so an application that recovers can keep polling.
-func (c *Consumer) call(callback RebalanceCb, ev Event) {
-	run := &callbackRun{goroutine: goroutine(), ended: make(chan struct{})}
+func (c *Consumer) runCallback(callback RebalanceCb, ev Event) {
+	run := &callbackRun{goroutine: goroutineID(), ended: make(chan struct{})}
 	c.inCallback.Store(run)
 	defer func() {
-		c.answerFor(ev)
+		c.applyIfPending(ev)
 		c.inCallback.Store(nil)
 		close(run.ended)
 	}()
@@ -376,14 +376,14 @@ func (c *Consumer) call(callback RebalanceCb, ev Event) {
 }
 
 // applyIfPending applies a rebalance that the application has not handled.
-func (c *Consumer) answerFor(ev Event) {
-	if c.answering.Load() && !c.closed.Load() {
-		c.answer(ev)
+func (c *Consumer) applyIfPending(ev Event) {
+	if c.rebalancePending.Load() && !c.closed.Load() {
+		c.applyRebalance(ev)
 	}
 }
 
 // applyRebalance assigns or revokes the event's partitions.
-func (c *Consumer) answer(ev Event) {
+func (c *Consumer) applyRebalance(ev Event) {
 	cooperative := c.GetRebalanceProtocol() == "COOPERATIVE"
 	var err error
 	switch e := ev.(type) {
@@ -410,7 +410,7 @@ func (c *Consumer) runEvents() {
 	defer c.routines.Done()
 	defer close(c.events)
 	for {
-		ev, err := c.poll(context.Background(), &limit{timeout: -1})
+		ev, err := c.poll(context.Background(), &lazyDeadline{timeout: -1})
 		if err != nil {
 			return
 		}

@@ -58,7 +58,7 @@ func TestConsumeInAGroup(t *testing.T) {
 		if string(m.Value) != "late" {
 			t.Error(m)
 		}
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		t.Fatal("not woken")
 	}
 }
@@ -79,9 +79,9 @@ func TestSubscribeBeforeTheTopicExists(t *testing.T) {
 			t.Error(err)
 		}
 	}()
-	end := time.Now().Add(patience)
+	end := time.Now().Add(testTimeout)
 	for time.Now().Before(end) {
-		m, err := c.ReadMessage(patience)
+		m, err := c.ReadMessage(testTimeout)
 		if err != nil {
 			t.Log(err) // an error about the missing topic is not the end
 			continue
@@ -219,7 +219,7 @@ func TestAssignSeekPause(t *testing.T) {
 	}
 }
 
-func TestConsumerAsksTheCluster(t *testing.T) {
+func TestConsumerMetadataAndOffsets(t *testing.T) {
 	b := testBroker(t)
 	fill(t, testProducer(t, b, nil), "known", 0, 0, 100)
 	c := testConsumer(t, b, "asks", nil)
@@ -254,7 +254,7 @@ func TestEventTypes(t *testing.T) {
 	c := testConsumer(t, b, "typed", ConfigMap{"enable.partition.eof": true, "go.application.rebalance.enable": true, "auto.commit.interval.ms": 50})
 	must(t, c.Subscribe("typed", nil))
 	var kinds []string
-	end := time.Now().Add(patience)
+	end := time.Now().Add(testTimeout)
 	for time.Now().Before(end) && !slices.Contains(kinds, "committed") {
 		switch e := c.Poll(100).(type) {
 		case *Message:
@@ -298,16 +298,16 @@ func TestRebalance(t *testing.T) {
 				fill(t, p, "shared", i, 0, 3000)
 			}
 			var mu sync.Mutex
-			told := map[string][]string{}
+			reported := map[string][]string{}
 			callback := func(name string) RebalanceCb {
 				return func(c *Consumer, ev Event) error {
 					mu.Lock()
 					defer mu.Unlock()
 					switch e := ev.(type) {
 					case AssignedPartitions:
-						told[name] = append(told[name], fmt.Sprint("+", len(e.Partitions)))
+						reported[name] = append(reported[name], fmt.Sprint("+", len(e.Partitions)))
 					case RevokedPartitions:
-						told[name] = append(told[name], fmt.Sprint("-", len(e.Partitions)))
+						reported[name] = append(reported[name], fmt.Sprint("-", len(e.Partitions)))
 					}
 					return nil
 				}
@@ -318,7 +318,7 @@ func TestRebalance(t *testing.T) {
 			next(t, one)
 			must(t, two.Subscribe("shared", callback("two")))
 			// Both poll until both have two; the first one is in the middle of a batch of thousands.
-			end := time.Now().Add(patience)
+			end := time.Now().Add(testTimeout)
 			for {
 				one.Poll(5)
 				two.Poll(5)
@@ -328,7 +328,7 @@ func TestRebalance(t *testing.T) {
 					break
 				}
 				if time.Now().After(end) {
-					t.Fatal(a, z, told)
+					t.Fatal(a, z, reported)
 				}
 				time.Sleep(time.Millisecond) // an application that takes its time
 			}
@@ -354,14 +354,14 @@ func TestRebalance(t *testing.T) {
 					break
 				}
 				if time.Now().After(end) {
-					t.Fatal(told)
+					t.Fatal(reported)
 				}
 			}
 			must(t, one.Close())
 			mu.Lock()
 			defer mu.Unlock()
-			if told["one"][0] != "+4" || told["one"][len(told["one"])-1] != "-4" || told["two"][len(told["two"])-1] != "-2" {
-				t.Error(told)
+			if reported["one"][0] != "+4" || reported["one"][len(reported["one"])-1] != "-4" || reported["two"][len(reported["two"])-1] != "-2" {
+				t.Error(reported)
 			}
 		})
 	}
@@ -418,7 +418,7 @@ func TestCloseWakesPoll(t *testing.T) {
 	for range 3 {
 		select {
 		case <-ended:
-		case <-time.After(patience):
+		case <-time.After(testTimeout):
 			t.Fatal("still waiting")
 		}
 	}
@@ -455,10 +455,10 @@ func TestEventsChannel(t *testing.T) {
 
 func TestWrongPort(t *testing.T) {
 	logs := make(chan LogEvent, 100)
-	c, err := NewConsumer(&ConfigMap{"bootstrap.servers": nowhere(t), "group.id": "g", "go.logs.channel.enable": true, "go.logs.channel": logs})
+	c, err := NewConsumer(&ConfigMap{"bootstrap.servers": refusingAddress(t), "group.id": "g", "go.logs.channel.enable": true, "go.logs.channel": logs})
 	must(t, err)
 	must(t, c.Subscribe("t", nil))
-	_, err = c.ReadMessage(patience)
+	_, err = c.ReadMessage(testTimeout)
 	e, ok := err.(Error)
 	if !ok || e.Code() != ErrTransport && e.Code() != ErrAllBrokersDown && e.Code() != ErrResolve {
 		t.Errorf("%v", err)

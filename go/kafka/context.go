@@ -15,28 +15,28 @@ import (
 )
 
 // callContext runs call with the context's remaining time, at most defaultRequestTimeout.
-func bounded[T any](ctx context.Context, call func(timeoutMs int) (T, error)) (T, error) {
+func callContext[T any](ctx context.Context, call func(timeoutMs int) (T, error)) (T, error) {
 	began := time.Now()
 	value, err := blocking(ctx, func() (T, error) {
 		// Round up, so that the library does not time out before the context.
-		return call(millisOf(ctx, requestDefault) + 1)
+		return call(millisOf(ctx, defaultRequestTimeout) + 1)
 	})
 	if deadline, has := ctx.Deadline(); has && err != nil && !time.Now().Before(deadline) {
 		// The library's code varies: without a broker, a metadata request fails with ErrTransport.
 		return value, context.DeadlineExceeded
 	}
-	return value, orContext(ctx, requestDefault, began, err)
+	return value, orContext(ctx, defaultRequestTimeout, began, err)
 }
 
 // partitionsContext is callContext with a deep copy of partitions.
-func boundedFor(ctx context.Context, partitions []TopicPartition,
+func partitionsContext(ctx context.Context, partitions []TopicPartition,
 	call func([]TopicPartition, int) ([]TopicPartition, error)) ([]TopicPartition, error) {
 	own := slices.Clone(partitions)
 	for i := range own {
 		p := &own[i]
 		p.Topic, p.Metadata, p.LeaderEpoch = copyOf(p.Topic), copyOf(p.Metadata), copyOf(p.LeaderEpoch)
 	}
-	return bounded(ctx, func(timeoutMs int) ([]TopicPartition, error) { return call(own, timeoutMs) })
+	return callContext(ctx, func(timeoutMs int) ([]TopicPartition, error) { return call(own, timeoutMs) })
 }
 
 func copyOf[T any](value *T) *T {
@@ -47,16 +47,16 @@ func copyOf[T any](value *T) *T {
 	return &copied
 }
 
-func boundedMetadata(ctx context.Context, h Handle, topic *string, all bool) (*Metadata, error) {
+func metadataContext(ctx context.Context, h Handle, topic *string, all bool) (*Metadata, error) {
 	topic = copyOf(topic)
-	return bounded(ctx, func(timeoutMs int) (*Metadata, error) {
+	return callContext(ctx, func(timeoutMs int) (*Metadata, error) {
 		return h.GetMetadata(topic, all, timeoutMs)
 	})
 }
 
-func boundedWatermarks(ctx context.Context, topic string, partition int32,
+func watermarksContext(ctx context.Context, topic string, partition int32,
 	query func(string, int32, int) (int64, int64, error)) (low, high int64, err error) {
-	both, err := bounded(ctx, func(timeoutMs int) ([2]int64, error) {
+	both, err := callContext(ctx, func(timeoutMs int) ([2]int64, error) {
 		low, high, err := query(topic, partition, timeoutMs)
 		return [2]int64{low, high}, err
 	})
@@ -66,49 +66,49 @@ func boundedWatermarks(ctx context.Context, topic string, partition int32,
 // GetMetadataContext is like GetMetadata, but returns ctx.Err() when ctx is done.
 func (a *AdminClient) GetMetadataContext(ctx context.Context, topic *string,
 	allTopics bool) (*Metadata, error) {
-	return boundedMetadata(ctx, a, topic, allTopics)
+	return metadataContext(ctx, a, topic, allTopics)
 }
 
 // GetMetadataContext is like GetMetadata, but returns ctx.Err() when ctx is done.
 func (p *Producer) GetMetadataContext(ctx context.Context, topic *string,
 	allTopics bool) (*Metadata, error) {
-	return boundedMetadata(ctx, p, topic, allTopics)
+	return metadataContext(ctx, p, topic, allTopics)
 }
 
 // QueryWatermarkOffsetsContext is like QueryWatermarkOffsets, but returns ctx.Err() when ctx is done.
 func (p *Producer) QueryWatermarkOffsetsContext(ctx context.Context, topic string,
 	partition int32) (low, high int64, err error) {
-	return boundedWatermarks(ctx, topic, partition, p.QueryWatermarkOffsets)
+	return watermarksContext(ctx, topic, partition, p.QueryWatermarkOffsets)
 }
 
 // OffsetsForTimesContext is like OffsetsForTimes, but returns ctx.Err() when ctx is done.
 func (p *Producer) OffsetsForTimesContext(ctx context.Context,
 	times []TopicPartition) ([]TopicPartition, error) {
-	return boundedFor(ctx, times, p.OffsetsForTimes)
+	return partitionsContext(ctx, times, p.OffsetsForTimes)
 }
 
 // GetMetadataContext is like GetMetadata, but returns ctx.Err() when ctx is done.
 func (c *Consumer) GetMetadataContext(ctx context.Context, topic *string,
 	allTopics bool) (*Metadata, error) {
-	return boundedMetadata(ctx, c, topic, allTopics)
+	return metadataContext(ctx, c, topic, allTopics)
 }
 
 // QueryWatermarkOffsetsContext is like QueryWatermarkOffsets, but returns ctx.Err() when ctx is done.
 func (c *Consumer) QueryWatermarkOffsetsContext(ctx context.Context, topic string,
 	partition int32) (low, high int64, err error) {
-	return boundedWatermarks(ctx, topic, partition, c.QueryWatermarkOffsets)
+	return watermarksContext(ctx, topic, partition, c.QueryWatermarkOffsets)
 }
 
 // OffsetsForTimesContext is like OffsetsForTimes, but returns ctx.Err() when ctx is done.
 func (c *Consumer) OffsetsForTimesContext(ctx context.Context,
 	times []TopicPartition) ([]TopicPartition, error) {
-	return boundedFor(ctx, times, c.OffsetsForTimes)
+	return partitionsContext(ctx, times, c.OffsetsForTimes)
 }
 
 // CommittedContext is like Committed, but returns ctx.Err() when ctx is done.
 func (c *Consumer) CommittedContext(ctx context.Context,
 	partitions []TopicPartition) ([]TopicPartition, error) {
-	return boundedFor(ctx, partitions, c.Committed)
+	return partitionsContext(ctx, partitions, c.Committed)
 }
 
 // NewBrokerContext is like NewBroker, but stops waiting when ctx is done. A broker that is still
@@ -116,7 +116,7 @@ func (c *Consumer) CommittedContext(ctx context.Context,
 // closed.
 func NewBrokerContext(ctx context.Context, dir string, conf *ConfigMap) (*Broker, error) {
 	own := configCopy(conf)
-	return opened(ctx, func() (*Broker, error) { return NewBroker(dir, own) })
+	return openContext(ctx, func() (*Broker, error) { return NewBroker(dir, own) })
 }
 
 // JoinBrokerContext is like JoinBroker, with the cancellation of NewBrokerContext. The node may
@@ -124,7 +124,7 @@ func NewBrokerContext(ctx context.Context, dir string, conf *ConfigMap) (*Broker
 func JoinBrokerContext(ctx context.Context, dir, join, token string,
 	conf *ConfigMap) (*Broker, error) {
 	own := configCopy(conf)
-	return opened(ctx, func() (*Broker, error) { return JoinBroker(dir, join, token, own) })
+	return openContext(ctx, func() (*Broker, error) { return JoinBroker(dir, join, token, own) })
 }
 
 func configCopy(conf *ConfigMap) *ConfigMap {
@@ -136,7 +136,7 @@ func configCopy(conf *ConfigMap) *ConfigMap {
 }
 
 // openContext returns the broker from open, or closes it if the caller has stopped waiting.
-func opened(ctx context.Context, open func() (*Broker, error)) (*Broker, error) {
+func openContext(ctx context.Context, open func() (*Broker, error)) (*Broker, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
@@ -164,7 +164,7 @@ func opened(ctx context.Context, open func() (*Broker, error)) (*Broker, error) 
 }
 
 // closeContext always runs end. The context limits only the wait.
-func closing(ctx context.Context, end func() error) error {
+func closeContext(ctx context.Context, end func() error) error {
 	if ctx.Done() == nil {
 		return end()
 	}

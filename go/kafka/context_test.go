@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-func TestCallsWithAContextAnswer(t *testing.T) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+func TestContextVariants(t *testing.T) {
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
 	b, err := NewBrokerContext(ctx, t.TempDir(), nil)
 	must(t, err)
@@ -67,8 +67,8 @@ type metadataClient interface {
 	GetMetadataContext(context.Context, *string, bool) (*Metadata, error)
 }
 
-// silent returns an address that takes connections, and never answers.
-func silent(t *testing.T) string {
+// unresponsiveAddress returns an address that takes connections, and never answers.
+func unresponsiveAddress(t *testing.T) string {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	t.Cleanup(func() { listener.Close() })
@@ -78,7 +78,7 @@ func silent(t *testing.T) string {
 // No call has an answer here: whenever its context ends, that is the only way out before the
 // library's own timeout, which has another error.
 func TestCallsEndWithTheirContext(t *testing.T) {
-	address := silent(t)
+	address := unresponsiveAddress(t)
 	p, err := NewProducer(&ConfigMap{"bootstrap.servers": address})
 	must(t, err)
 	defer p.Close()
@@ -115,7 +115,7 @@ func TestCallsEndWithTheirContext(t *testing.T) {
 		}
 		stop()
 		// The deadline only ends what is left behind, so that other tests do not meet it.
-		cancelled, cancel := context.WithTimeout(context.Background(), patience)
+		cancelled, cancel := context.WithTimeout(context.Background(), testTimeout)
 		time.AfterFunc(soon, cancel)
 		if err := call(cancelled); !errors.Is(err, context.Canceled) {
 			t.Errorf("call %d, cancelled: %v", i, err)
@@ -131,7 +131,7 @@ func TestCallsEndWithTheirContext(t *testing.T) {
 	}
 }
 
-func TestClosingGoesOnWithoutItsCaller(t *testing.T) {
+func TestCloseContinuesAfterCancel(t *testing.T) {
 	over, cancel := context.WithCancel(context.Background())
 	cancel()
 	dir := t.TempDir()
@@ -149,11 +149,11 @@ func TestClosingGoesOnWithoutItsCaller(t *testing.T) {
 	must(t, b.Close())
 }
 
-func TestABrokerThatNobodyWaitsForIsClosed(t *testing.T) {
+func TestCancelledOpenClosesTheBroker(t *testing.T) {
 	b := testBroker(t)
 	ctx, cancel := context.WithCancel(context.Background())
 	left := make(chan struct{})
-	got, err := opened(ctx, func() (*Broker, error) {
+	got, err := openContext(ctx, func() (*Broker, error) {
 		cancel()
 		<-left
 		return b, nil
@@ -167,7 +167,7 @@ func TestABrokerThatNobodyWaitsForIsClosed(t *testing.T) {
 
 func awaitClosed(t *testing.T, b *Broker) {
 	t.Helper()
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(testTimeout); time.Now().Before(end); time.Sleep(time.Millisecond) {
 		b.mu.Lock()
 		closed := b.handle == 0
 		b.mu.Unlock()
@@ -178,8 +178,8 @@ func awaitClosed(t *testing.T, b *Broker) {
 	t.Fatal("the broker is still open")
 }
 
-func TestATimeoutIsNoErrorOfAContext(t *testing.T) {
-	p, err := NewProducer(&ConfigMap{"bootstrap.servers": silent(t)})
+func TestTimeoutReturnsErrTimedOut(t *testing.T) {
+	p, err := NewProducer(&ConfigMap{"bootstrap.servers": unresponsiveAddress(t)})
 	must(t, err)
 	defer p.Close()
 	_, _, err = p.QueryWatermarkOffsets("t", 0, 20)

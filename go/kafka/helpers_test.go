@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// patience bounds what a test waits for; nothing is expected to take that long.
-const patience = 30 * time.Second
+// testTimeout bounds what a test waits for; nothing is expected to take that long.
+const testTimeout = 30 * time.Second
 
 // testBroker returns an embedded broker for one test.
 func testBroker(t testing.TB) *Broker {
@@ -87,7 +87,7 @@ func fill(t testing.TB, p *Producer, topic string, partition int32, from, n int)
 	for i := from; i < from+n; i++ {
 		must(t, p.Produce(&Message{TopicPartition: to(topic, partition), Value: fmt.Appendf(nil, "v%d", i)}, nil))
 	}
-	if left := p.Flush(int(patience / time.Millisecond)); left != 0 {
+	if left := p.Flush(int(testTimeout / time.Millisecond)); left != 0 {
 		t.Fatalf("%d messages are not delivered", left)
 	}
 }
@@ -95,7 +95,7 @@ func fill(t testing.TB, p *Producer, topic string, partition int32, from, n int)
 // next reads one message.
 func next(t testing.TB, c *Consumer) *Message {
 	t.Helper()
-	m, err := c.ReadMessage(patience)
+	m, err := c.ReadMessage(testTimeout)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -112,7 +112,7 @@ func returns(t testing.TB, call func()) {
 	}()
 	select {
 	case <-done:
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		t.Fatal("the call did not return")
 	}
 }
@@ -132,8 +132,8 @@ func wantCode(t testing.TB, err error, code ErrorCode) {
 	}
 }
 
-// nowhere returns an address that refuses connections: its port is taken by a socket that does not listen.
-func nowhere(t testing.TB) string {
+// refusingAddress returns an address that refuses connections: its port is taken by a socket that does not listen.
+func refusingAddress(t testing.TB) string {
 	t.Helper()
 	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
 	must(t, err)

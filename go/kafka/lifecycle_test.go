@@ -55,7 +55,7 @@ func TestOpenAndCloseLeavesNothing(t *testing.T) {
 	admin := func() {
 		a, err := NewAdminClient(&ConfigMap{"bootstrap.servers": b.BootstrapServers()})
 		must(t, err)
-		_, err = a.GetMetadata(nil, true, int(patience/time.Millisecond))
+		_, err = a.GetMetadata(nil, true, int(testTimeout/time.Millisecond))
 		must(t, err)
 		a.Close()
 	}
@@ -117,7 +117,7 @@ func leftBy(t *testing.T, round func(), rounds int) int64 {
 	}
 	settle()
 	// What the library stops in the background has a moment to end.
-	end := time.Now().Add(patience)
+	end := time.Now().Add(testTimeout)
 	for descriptors(t) > fds+20 || runtime.NumGoroutine() > goroutines {
 		if time.Now().After(end) {
 			t.Fatalf("%d goroutines, were %d; %d descriptors, were %d", runtime.NumGoroutine(), goroutines, descriptors(t), fds)
@@ -146,7 +146,7 @@ func TestMockCluster(t *testing.T) {
 		t.Error(n)
 	}
 	must(t, m.SetBrokerUp(1))
-	if n := p.Flush(int(patience / time.Millisecond)); n != 0 {
+	if n := p.Flush(int(testTimeout / time.Millisecond)); n != 0 {
 		t.Error(n)
 	}
 	if _, err := NewMockCluster(0); err == nil {
@@ -178,7 +178,7 @@ func TestBrokerDirectoryIsLocked(t *testing.T) {
 }
 
 // A producer that reaches nobody says so on standard error; not when it was told to be silent.
-func TestAnUnreachableClusterIsToldToAPerson(t *testing.T) {
+func TestUnreachableClusterIsLogged(t *testing.T) {
 	if address := os.Getenv("WELLHEAD_TEST_NOWHERE"); address != "" {
 		if os.Getenv("WELLHEAD_TEST_SILENT") != "" {
 			must(t, SetLogLevel(LogOff))
@@ -189,15 +189,15 @@ func TestAnUnreachableClusterIsToldToAPerson(t *testing.T) {
 		p.ProduceSync(context.Background(), &Message{TopicPartition: to("t", 0)})
 		return
 	}
-	address := nowhere(t)
+	address := refusingAddress(t)
 	for _, silent := range []string{"", "yes"} {
-		cmd := exec.Command(os.Args[0], "-test.run=^TestAnUnreachableClusterIsToldToAPerson$")
+		cmd := exec.Command(os.Args[0], "-test.run=^TestUnreachableClusterIsLogged$")
 		cmd.Env = append(os.Environ(), "WELLHEAD_TEST_NOWHERE="+address, "WELLHEAD_TEST_SILENT="+silent)
-		var said strings.Builder
-		cmd.Stderr = &said
+		var got strings.Builder
+		cmd.Stderr = &got
 		must(t, cmd.Run())
-		if told := strings.Contains(said.String(), "wellhead: warning: cannot reach the cluster"); told != (silent == "") {
-			t.Errorf("silent %q: %q", silent, said.String())
+		if reported := strings.Contains(got.String(), "wellhead: warning: cannot reach the cluster"); reported != (silent == "") {
+			t.Errorf("silent %q: %q", silent, got.String())
 		}
 	}
 	if err := SetLogLevel(99); err == nil {

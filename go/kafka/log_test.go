@@ -8,7 +8,7 @@ import (
 )
 
 // A program that asks for `debug` finds on its channel what runs, and another one finds nothing.
-func TestTheLogChannelSaysWhatRuns(t *testing.T) {
+func TestDebugLogsTheVersion(t *testing.T) {
 	b := testBroker(t)
 	for _, debug := range []string{"", "all"} {
 		logs := make(chan LogEvent, 10)

@@ -141,13 +141,13 @@ type TopicPartitions []TopicPartition
 func (l TopicPartitions) Len() int      { return len(l) }
 func (l TopicPartitions) Swap(i, j int) { l[i], l[j] = l[j], l[i] }
 func (l TopicPartitions) Less(i, j int) bool {
-	if a, b := topicOf(l[i].Topic), topicOf(l[j].Topic); a != b {
+	if a, b := stringOrEmpty(l[i].Topic), stringOrEmpty(l[j].Topic); a != b {
 		return a < b
 	}
 	return l[i].Partition < l[j].Partition
 }
 
-func topicOf(t *string) string {
+func stringOrEmpty(t *string) string {
 	if t == nil {
 		return ""
 	}
@@ -193,5 +193,5 @@ type Message struct {
 
 // String returns topic[partition]@offset.
 func (m *Message) String() string {
-	return fmt.Sprintf("%s[%d]@%s", topicOf(m.TopicPartition.Topic), m.TopicPartition.Partition, m.TopicPartition.Offset)
+	return fmt.Sprintf("%s[%d]@%s", stringOrEmpty(m.TopicPartition.Topic), m.TopicPartition.Partition, m.TopicPartition.Offset)
 }

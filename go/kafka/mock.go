@@ -18,7 +18,7 @@ type MockCluster struct {
 	broker  *Broker
 	address string
 	// proxy takes over the broker's address at the first SetRoundtripDuration.
-	slow *delayed
+	proxy *delayProxy
 }
 
 // NewMockCluster starts a cluster. It has one broker for any positive brokerCount.
@@ -41,7 +41,7 @@ func NewMockCluster(brokerCount int) (*MockCluster, error) {
 
 func (m *MockCluster) up(address string) error {
 	conf := &ConfigMap{"listeners": "PLAINTEXT://" + address}
-	if m.slow != nil {
+	if m.proxy != nil {
 		conf = &ConfigMap{
 			"listeners": "PLAINTEXT://127.0.0.1:0", "advertised.listeners": "PLAINTEXT://" + address,
 		}
@@ -50,8 +50,8 @@ func (m *MockCluster) up(address string) error {
 	if err != nil {
 		return err
 	}
-	if m.slow != nil {
-		m.slow.setBroker(b.BootstrapServers())
+	if m.proxy != nil {
+		m.proxy.setBroker(b.BootstrapServers())
 	}
 	m.broker = b
 	return nil
@@ -98,8 +98,8 @@ func (m *MockCluster) down() error {
 	if m.broker == nil {
 		return nil
 	}
-	if m.slow != nil {
-		m.slow.setBroker("")
+	if m.proxy != nil {
+		m.proxy.setBroker("")
 	}
 	err := m.broker.Close()
 	m.broker = nil
@@ -127,23 +127,23 @@ func (m *MockCluster) SetRoundtripDuration(brokerID int, duration time.Duration)
 	if m.dir == "" {
 		return errorf(ErrState, "the cluster is closed")
 	}
-	if m.slow == nil {
+	if m.proxy == nil {
 		wasUp := m.broker != nil
 		if err := m.down(); err != nil {
 			return err
 		}
-		slow, err := newDelayed(m.address)
+		proxy, err := newDelayProxy(m.address)
 		if err != nil {
 			return errorf(ErrFail, "%v", err)
 		}
-		m.slow = slow
+		m.proxy = proxy
 		if wasUp {
 			if err := m.up(m.address); err != nil {
 				return err
 			}
 		}
 	}
-	m.slow.by.Store(int64(duration))
+	m.proxy.delay.Store(int64(duration))
 	return nil
 }
 
@@ -154,9 +154,9 @@ func (m *MockCluster) Close() {
 	if err := m.down(); err != nil {
 		fmt.Fprintln(os.Stderr, "wellhead:", err)
 	}
-	if m.slow != nil {
-		m.slow.close()
-		m.slow = nil
+	if m.proxy != nil {
+		m.proxy.close()
+		m.proxy = nil
 	}
 	if m.dir != "" {
 		if err := os.RemoveAll(m.dir); err != nil {

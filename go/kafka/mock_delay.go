@@ -12,9 +12,9 @@ import (
 
 // delayProxy is a TCP proxy that delays responses. Delays do not accumulate: pipelined responses
 // keep their spacing.
-type delayed struct {
+type delayProxy struct {
 	listener net.Listener
-	by       atomic.Int64 // A time.Duration.
+	delay    atomic.Int64 // A time.Duration.
 
 	mu     sync.Mutex
 	broker string // Empty while the broker is down.
@@ -22,28 +22,28 @@ type delayed struct {
 }
 
 // maxDelayedChunks limits buffered response data. Beyond it, the broker sees backpressure.
-const partsMax = 1024
+const maxDelayedChunks = 1024
 
-func newDelayed(address string) (*delayed, error) {
+func newDelayProxy(address string) (*delayProxy, error) {
 	listener, err := net.Listen("tcp", address)
 	if err != nil {
 		return nil, err
 	}
-	d := &delayed{listener: listener, open: map[net.Conn]struct{}{}}
+	d := &delayProxy{listener: listener, open: map[net.Conn]struct{}{}}
 	go func() {
 		for {
 			client, err := listener.Accept()
 			if err != nil {
 				return // The listener was closed.
 			}
-			go d.pass(client)
+			go d.forward(client)
 		}
 	}()
 	return d, nil
 }
 
 // setBroker ends all connections; new ones go to this broker.
-func (d *delayed) setBroker(address string) {
+func (d *delayProxy) setBroker(address string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.broker = address
@@ -52,13 +52,13 @@ func (d *delayed) setBroker(address string) {
 	}
 }
 
-func (d *delayed) close() {
+func (d *delayProxy) close() {
 	d.listener.Close()
 	d.setBroker("")
 }
 
 // track registers a connection for setBroker, unless the broker has changed meanwhile.
-func (d *delayed) keep(conn net.Conn, broker string) bool {
+func (d *delayProxy) track(conn net.Conn, broker string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.broker != broker {
@@ -68,14 +68,14 @@ func (d *delayed) keep(conn net.Conn, broker string) bool {
 	return true
 }
 
-func (d *delayed) drop(conn net.Conn) {
+func (d *delayProxy) drop(conn net.Conn) {
 	conn.Close()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	delete(d.open, conn)
 }
 
-func (d *delayed) pass(client net.Conn) {
+func (d *delayProxy) forward(client net.Conn) {
 	defer d.drop(client)
 	d.mu.Lock()
 	address := d.broker
@@ -88,7 +88,7 @@ func (d *delayed) pass(client net.Conn) {
 		return
 	}
 	defer d.drop(broker)
-	if !d.keep(client, address) || !d.keep(broker, address) {
+	if !d.track(client, address) || !d.track(broker, address) {
 		return
 	}
 	go func() {
@@ -99,14 +99,14 @@ func (d *delayed) pass(client net.Conn) {
 		bytes []byte
 		due   time.Time
 	}
-	parts := make(chan part, partsMax)
+	parts := make(chan part, maxDelayedChunks)
 	go func() {
 		defer close(parts)
 		for {
 			buffer := make([]byte, 64<<10)
 			n, err := broker.Read(buffer)
 			if n > 0 {
-				parts <- part{buffer[:n], time.Now().Add(time.Duration(d.by.Load()))}
+				parts <- part{buffer[:n], time.Now().Add(time.Duration(d.delay.Load()))}
 			}
 			if err != nil {
 				return

@@ -10,7 +10,7 @@ import (
 )
 
 // A broker that answers late does so for clients that were there before, and data and address stay.
-func TestMockClusterAnswersLater(t *testing.T) {
+func TestMockClusterLatency(t *testing.T) {
 	m, err := NewMockCluster(1)
 	must(t, err)
 	defer m.Close()
@@ -22,7 +22,7 @@ func TestMockClusterAnswersLater(t *testing.T) {
 	topic, late := "late", 300*time.Millisecond
 	ask := func() time.Duration {
 		begin := time.Now()
-		meta, err := a.GetMetadata(&topic, false, int(patience/time.Millisecond))
+		meta, err := a.GetMetadata(&topic, false, int(testTimeout/time.Millisecond))
 		must(t, err)
 		if len(meta.Topics[topic].Partitions) != 1 {
 			t.Fatal(meta)

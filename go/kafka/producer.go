@@ -23,7 +23,7 @@ const (
 )
 
 // maxReportsPerCall limits the batch reports fetched in one cgo call.
-const reportsPerCrossing = 256
+const maxReportsPerCall = 256
 
 // Producer sends messages. It is safe for concurrent use.
 //
@@ -39,18 +39,18 @@ type Producer struct {
 	limits   producerLimits
 	logs     chan LogEvent
 	stats    statistics
-	tokens   tokens
+	tokens   tokenRefresher
 	closed   atomic.Bool
 	done     chan struct{} // closed by Close
 	wake     chan struct{} // the buffer is no longer empty
 	routines sync.WaitGroup
 
-	groups  groups
-	sendMu  sync.Mutex // serializes sends to preserve order; taken before mu
-	crossed batch      // recycled by the next send; guarded by sendMu
+	pending  pendingBatches
+	sendMu   sync.Mutex    // serializes sends to preserve order; taken before mu
+	lastSent outgoingBatch // recycled by the next send; guarded by sendMu
 
 	mu     sync.Mutex // guards the fields below
-	buffer buffer
+	buffer sendBuffer
 	count  int // accepted messages whose reports are not yet delivered
 	bytes  int
 	fatal  error // set by TestFatalError
@@ -58,17 +58,17 @@ type Producer struct {
 	changed chan struct{}
 
 	eventsMax   int
-	eventQueue  []queued     // not yet in the channel
-	unread      int          // number of events in eventQueue
-	moving      atomic.Int64 // taken out of the queue by runEvents, and not yet in the channel
+	eventQueue  []queuedEvent // not yet in the channel
+	unread      int           // number of events in eventQueue
+	moving      atomic.Int64  // taken out of the queue by runEvents, and not yet in the channel
 	events      chan Event
 	eventsReady chan struct{}
-	asked       atomic.Pointer[chan Event] // points to events once it exists, for lock-free reads
+	eventsPtr   atomic.Pointer[chan Event] // points to events once it exists, for lock-free reads
 
 	// backlog holds reports for full delivery channels. One goroutine drains each channel's
 	// backlog.
-	late         map[chan Event][]late
-	lateChannels atomic.Int32
+	backlog         map[chan Event][]backloggedReport
+	backlogChannels atomic.Int32
 
 	produceMax     int
 	produceChannel chan *Message
@@ -128,7 +128,7 @@ func NewProducer(conf *ConfigMap) (*Producer, error) {
 	if err = p.tokens.start(s); err != nil {
 		return nil, err
 	}
-	if p.mock, err = mockOf(s); err != nil {
+	if p.mock, err = startMock(s); err != nil {
 		return nil, err
 	}
 	if err := p.open(s); err != nil {
@@ -168,11 +168,11 @@ func (p *Producer) open(s *settings) error {
 	go p.runSender()
 	go p.runReports()
 	p.stats.start(s, p.handle)
-	if p.stats.every > 0 {
+	if p.stats.interval > 0 {
 		p.routines.Add(1)
 		go p.runStats()
 	}
-	if _, asks := p.tokens.before(time.Now()); asks {
+	if _, refreshDue := p.tokens.before(time.Now()); refreshDue {
 		p.routines.Add(1)
 		go p.runTokens()
 	}
@@ -215,7 +215,7 @@ func (p *Producer) Logs() chan LogEvent { return p.logs }
 // deliveryChan, or to Events() if that is nil. A message counts against the queue limits until
 // deliveryChan accepts its report, so use a buffered channel if you might stop reading.
 func (p *Producer) Produce(msg *Message, deliveryChan chan Event) error {
-	size, err := p.check(msg)
+	size, err := p.validate(msg)
 	if err != nil {
 		return err
 	}
@@ -223,7 +223,7 @@ func (p *Producer) Produce(msg *Message, deliveryChan chan Event) error {
 	first, err := p.bufferLocked(msg, size, deliveryChan)
 	p.mu.Unlock()
 	if first {
-		p.awake()
+		p.wakeSender()
 	}
 	return err
 }
@@ -231,13 +231,13 @@ func (p *Producer) Produce(msg *Message, deliveryChan chan Event) error {
 // ProduceBatch queues several messages in order, more cheaply than separate Produce calls. It
 // returns the number queued, and the error of the first message that was not.
 func (p *Producer) ProduceBatch(msgs []*Message, deliveryChan chan Event) (n int, err error) {
-	const together = 64 // messages per lock acquisition, for fairness
+	const chunk = 64 // messages per lock acquisition, for fairness
 	for n < len(msgs) && err == nil {
 		var first, one bool
 		var size int
 		p.mu.Lock()
-		for end := min(n+together, len(msgs)); n < end; n++ {
-			if size, err = p.check(msgs[n]); err != nil {
+		for end := min(n+chunk, len(msgs)); n < end; n++ {
+			if size, err = p.validate(msgs[n]); err != nil {
 				break
 			}
 			if one, err = p.bufferLocked(msgs[n], size, deliveryChan); err != nil {
@@ -247,14 +247,14 @@ func (p *Producer) ProduceBatch(msgs []*Message, deliveryChan chan Event) (n int
 		}
 		p.mu.Unlock()
 		if first {
-			p.awake()
+			p.wakeSender()
 		}
 	}
 	return n, err
 }
 
 // validate checks a message and returns its size.
-func (p *Producer) check(msg *Message) (size int, err error) {
+func (p *Producer) validate(msg *Message) (size int, err error) {
 	if msg == nil || msg.TopicPartition.Topic == nil || *msg.TopicPartition.Topic == "" {
 		return 0, errorf(ErrInvalidArg, "the message has no topic")
 	}
@@ -281,14 +281,14 @@ func (p *Producer) bufferLocked(msg *Message, size int,
 	if p.count >= p.limits.messages || p.count > 0 && p.bytes+size > p.limits.bytes {
 		return false, errorOf(ErrQueueFull)
 	}
-	first = p.buffer.add(msg, size, deliveryChan, p.fields, &p.groups)
+	first = p.buffer.add(msg, size, deliveryChan, p.fields, &p.pending)
 	p.count++
 	p.bytes += size
 	return first, nil
 }
 
 // wakeSender signals that the buffer has messages.
-func (p *Producer) awake() {
+func (p *Producer) wakeSender() {
 	select {
 	case p.wake <- struct{}{}:
 	default:
@@ -400,11 +400,11 @@ func (p *Producer) Len() int {
 }
 
 func (p *Producer) lenLocked() int {
-	underWay := p.count + len(p.produceChannel)
+	outstanding := p.count + len(p.produceChannel)
 	if p.events == nil {
-		return underWay
+		return outstanding
 	}
-	return underWay + p.unreadLocked() + len(p.events)
+	return outstanding + p.unreadLocked() + len(p.events)
 }
 
 // Flush waits up to timeoutMs until Len is zero, and returns the number of remaining messages and
@@ -417,11 +417,11 @@ func (p *Producer) Flush(timeoutMs int) int {
 	}
 	// Stop when reports are no longer being read, or this would never return.
 	for before := -1; ; {
-		n, _ := p.flush(context.Background(), time.Now().Add(unreadFor))
+		n, _ := p.flush(context.Background(), time.Now().Add(unreadReportTimeout))
 		p.mu.Lock()
-		underWay := p.count + len(p.produceChannel)
+		outstanding := p.count + len(p.produceChannel)
 		p.mu.Unlock()
-		if n == 0 || underWay == 0 && n == before || p.closed.Load() {
+		if n == 0 || outstanding == 0 && n == before || p.closed.Load() {
 			return n
 		}
 		before = n
@@ -429,7 +429,7 @@ func (p *Producer) Flush(timeoutMs int) int {
 }
 
 // unreadReportTimeout is how long an unlimited Flush waits for the next report to be read.
-const unreadFor = time.Second
+const unreadReportTimeout = time.Second
 
 // FlushContext is like Flush. When ctx is done, it returns the remaining count and ctx.Err().
 func (p *Producer) FlushContext(ctx context.Context) (int, error) {
@@ -437,7 +437,7 @@ func (p *Producer) FlushContext(ctx context.Context) (int, error) {
 }
 
 // flushInterval is how often a flush sends newly produced messages and rechecks the channels.
-const flushAgain = 20 * time.Millisecond
+const flushInterval = 20 * time.Millisecond
 
 func (p *Producer) flush(ctx context.Context, deadline time.Time) (int, error) {
 	var end <-chan time.Time
@@ -446,7 +446,7 @@ func (p *Producer) flush(ctx context.Context, deadline time.Time) (int, error) {
 		defer timer.Stop()
 		end = timer.C
 	}
-	again := time.NewTicker(flushAgain)
+	again := time.NewTicker(flushInterval)
 	defer again.Stop()
 	for {
 		changed := p.watch()
@@ -579,7 +579,7 @@ func (p *Producer) Close() {
 		p.fillLocked()
 		close(events)
 	}
-	p.buffer, p.eventQueue, p.unread = buffer{}, nil, 0
+	p.buffer, p.eventQueue, p.unread = sendBuffer{}, nil, 0
 	p.count, p.bytes = 0, 0
 	p.mu.Unlock()
 	if p.mock != nil {
@@ -597,7 +597,7 @@ func (p *Producer) watch() <-chan struct{} {
 	return p.changed
 }
 
-func (p *Producer) changedLocked() {
+func (p *Producer) notifyLocked() {
 	if p.changed != nil {
 		close(p.changed)
 		p.changed = nil

@@ -14,20 +14,20 @@ const (
 	// reused only if reports include neither keys nor values.
 	blockBytes = 64 * 1024
 	// maxFreeBlocks limits the blocks kept for reuse.
-	blocksKept = 8
+	maxFreeBlocks = 8
 )
 
 // outgoingBatch is the input of one cgo call.
-type batch struct {
-	arena []byte
-	sends []cabi.Send
-	group *group
+type outgoingBatch struct {
+	arena   []byte
+	sends   []cabi.Send
+	pending *pendingBatch
 }
 
 // sendBuffer holds produced messages, encoded for the C library, until they are sent to it.
-type buffer struct {
-	full  []batch // older than the open batch
-	open  batch   // its arena is never reallocated
+type sendBuffer struct {
+	full  []outgoingBatch // older than the open batch
+	open  outgoingBatch   // its arena is never reallocated
 	spare []cabi.Send
 	// blocks were sent and are no longer referenced.
 	blocks [][]byte
@@ -38,24 +38,24 @@ type buffer struct {
 }
 
 // add encodes a message and reports whether the buffer was empty.
-func (b *buffer) add(msg *Message, size int, delivery chan Event, fields reportFields, groups *groups) (first bool) {
+func (b *sendBuffer) add(msg *Message, size int, delivery chan Event, fields reportFields, pending *pendingBatches) (first bool) {
 	first = len(b.open.sends) == 0 && len(b.full) == 0
 	topic := *msg.TopicPartition.Topic
 	need := size + 8*len(msg.Headers) + len(topic)
 	if cap(b.open.arena)-len(b.open.arena) < need {
 		if len(b.open.sends) > 0 {
 			b.full = append(b.full, b.open)
-			b.open = batch{}
+			b.open = outgoingBatch{}
 		}
 		b.open.arena = b.block(need)
 	}
 	if b.open.sends == nil {
 		b.open.sends, b.spare = b.spare[:0], nil
 	}
-	if b.open.group == nil {
-		b.open.group = groups.open()
+	if b.open.pending == nil {
+		b.open.pending = pending.open()
 	}
-	group, arena := b.open.group, b.open.arena
+	group, arena := b.open.pending, b.open.arena
 	if b.topic == nil || topic != *b.topic {
 		own := topic // copied here so that topic does not escape on every call
 		b.topic = &own
@@ -66,7 +66,7 @@ func (b *buffer) add(msg *Message, size int, delivery chan Event, fields reportF
 		arena = append(arena, topic...)
 	}
 	start := len(arena)
-	r := row{at: uint32(start), keyLen: -1, valueLen: -1, partition: msg.TopicPartition.Partition}
+	r := pendingMessage{offset: uint32(start), keyLen: -1, valueLen: -1, partition: msg.TopicPartition.Partition}
 	if msg.Key != nil {
 		r.keyLen = int32(len(msg.Key))
 		arena = append(arena, msg.Key...)
@@ -83,7 +83,7 @@ func (b *buffer) add(msg *Message, size int, delivery chan Event, fields reportF
 		group.topic = b.topic
 	}
 	if len(msg.Headers) > 0 || msg.Opaque != nil || delivery != nil || group.topic != b.topic {
-		e := extra{topic: b.topic, opaque: msg.Opaque, delivery: delivery}
+		e := messageExtra{topic: b.topic, opaque: msg.Opaque, delivery: delivery}
 		if fields.headers {
 			e.headers = msg.Headers
 		}
@@ -115,7 +115,7 @@ func (b *buffer) add(msg *Message, size int, delivery chan Event, fields reportF
 	return first
 }
 
-func (b *buffer) block(need int) []byte {
+func (b *sendBuffer) block(need int) []byte {
 	if n := len(b.blocks); n > 0 && need <= blockBytes {
 		block := b.blocks[n-1]
 		b.blocks[n-1] = nil
@@ -126,44 +126,44 @@ func (b *buffer) block(need int) []byte {
 }
 
 // take removes the oldest batch. The unused part of the open block starts the next batch.
-func (b *buffer) take(fields reportFields) (batch, bool) {
+func (b *sendBuffer) take(fields reportFields) (outgoingBatch, bool) {
 	if len(b.full) > 0 {
 		t := b.full[0]
-		b.full[0] = batch{}
+		b.full[0] = outgoingBatch{}
 		if b.full = b.full[1:]; len(b.full) == 0 {
 			b.full = nil
 		}
-		return b.took(t, fields), true
+		return b.seal(t, fields), true
 	}
 	if len(b.open.sends) == 0 {
-		return batch{}, false
+		return outgoingBatch{}, false
 	}
 	t := b.open
 	n := len(t.arena)
-	b.open = batch{arena: t.arena[n:n:cap(t.arena)]}
+	b.open = outgoingBatch{arena: t.arena[n:n:cap(t.arena)]}
 	t.arena = t.arena[:n:n]
-	return b.took(t, fields), true
+	return b.seal(t, fields), true
 }
 
-func (b *buffer) took(t batch, fields reportFields) batch {
+func (b *sendBuffer) seal(t outgoingBatch, fields reportFields) outgoingBatch {
 	if fields.key || fields.value {
-		t.group.arena = t.arena
+		t.pending.arena = t.arena
 	}
 	b.taken += uint64(len(t.sends))
-	t.group.left.Store(int32(len(t.group.rows)))
+	t.pending.left.Store(int32(len(t.pending.rows)))
 	return t
 }
 
 // recycle reuses a sent batch's table, and its block if that is whole and no report points into it.
-func (b *buffer) giveBack(t batch, fields reportFields) {
-	if t.group == nil {
+func (b *sendBuffer) recycle(t outgoingBatch, fields reportFields) {
+	if t.pending == nil {
 		return
 	}
 	if cap(t.sends) > cap(b.spare) && cap(t.sends) <= 16*1024 {
 		b.spare = t.sends[:0]
 	}
 	// A reduced capacity means that the block is shared with another batch.
-	if !fields.key && !fields.value && cap(t.arena) == blockBytes && len(b.blocks) < blocksKept {
+	if !fields.key && !fields.value && cap(t.arena) == blockBytes && len(b.blocks) < maxFreeBlocks {
 		b.blocks = append(b.blocks, t.arena[:0])
 	}
 }

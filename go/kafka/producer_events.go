@@ -7,17 +7,17 @@ import "github.com/wellhead-io/wellhead/go/internal/cabi"
 const (
 	// maxUnreadEvents limits the reports kept before Events() is first called. Older ones are
 	// dropped.
-	eventsKeptUnread = 10_000
+	maxUnreadEvents = 10_000
 	// eventChannelCap limits the channel itself. Further events are queued, up to
 	// go.events.channel.size.
-	eventsInChannel = 1_000
+	eventChannelCap = 1_000
 	// reportSlabSize reports share one allocation, so retaining one retains them all.
-	reportsTogether = 64
+	reportSlabSize = 64
 )
 
 // deliveryResult is the result of one record batch. Its reports are built only when the channel has
 // space, so a waiting report takes 32 pointer-free bytes instead of 200.
-type outcome struct {
+type deliveryResult struct {
 	tokens        []uint64 // 0: not for Events()
 	timestamps    []int64
 	base          int64 // first offset, or -1 if unknown
@@ -28,8 +28,8 @@ type outcome struct {
 	next          int // index into tokens
 }
 
-func outcomeOf(b *cabi.Batch, r *cabi.Report) *outcome {
-	o := &outcome{
+func newDeliveryResult(b *cabi.Batch, r *cabi.Report) *deliveryResult {
+	o := &deliveryResult{
 		tokens: b.Tokens[r.First : r.First+r.Count], timestamps: b.Timestamps[r.First : r.First+r.Count],
 		base: r.BaseOffset, partition: r.Partition, timestampType: TimestampType(r.TimestampType),
 	}
@@ -44,7 +44,7 @@ func outcomeOf(b *cabi.Batch, r *cabi.Report) *outcome {
 }
 
 // fill populates m with the report for token i.
-func (o *outcome) fill(m *Message, i int, g *group, r *row, e *extra, fields reportFields) {
+func (o *deliveryResult) fill(m *Message, i int, g *pendingBatch, r *pendingMessage, e *messageExtra, fields reportFields) {
 	g.fill(m, r, e, fields)
 	to := &m.TopicPartition
 	to.Offset, to.Error, to.LeaderEpoch = OffsetInvalid, o.failure, o.epoch
@@ -58,53 +58,53 @@ func (o *outcome) fill(m *Message, i int, g *group, r *row, e *extra, fields rep
 }
 
 // queuedEvent is one event, or the remaining reports of a batch, waiting for the Events() channel.
-type queued struct {
-	event   Event
-	outcome *outcome
-	left    int
+type queuedEvent struct {
+	event  Event
+	result *deliveryResult
+	left   int
 }
 
 // take appends the next events, at most max.
-func (q *queued) take(to []Event, max int, p *Producer) []Event {
+func (q *queuedEvent) take(to []Event, max int, p *Producer) []Event {
 	n := min(q.left, max)
 	q.left -= n
-	if q.outcome == nil {
+	if q.result == nil {
 		if n > 0 {
 			to = append(to, q.event)
 		}
 		return to
 	}
 	messages := make([]Message, n)
-	p.eachRow(q.outcome, n, func(k, i int, g *group, r *row, e *extra) {
-		q.outcome.fill(&messages[k], i, g, r, e, p.fields)
+	p.eachRow(q.result, n, func(k, i int, g *pendingBatch, r *pendingMessage, e *messageExtra) {
+		q.result.fill(&messages[k], i, g, r, e, p.fields)
 		to = append(to, &messages[k])
 	})
 	return to
 }
 
 // drop discards up to max events and returns their number.
-func (q *queued) drop(max int, p *Producer) int {
+func (q *queuedEvent) drop(max int, p *Producer) int {
 	n := min(q.left, max)
 	q.left -= n
-	if q.outcome != nil {
-		p.eachRow(q.outcome, n, func(int, int, *group, *row, *extra) {})
+	if q.result != nil {
+		p.eachRow(q.result, n, func(int, int, *pendingBatch, *pendingMessage, *messageExtra) {})
 	}
 	return n
 }
 
 // eachRow calls f for the next n messages and releases them. k counts the calls, and i indexes
 // tokens.
-func (p *Producer) eachRow(o *outcome, n int, f func(k, i int, g *group, r *row, e *extra)) {
-	var before found
+func (p *Producer) eachRow(o *deliveryResult, n int, f func(k, i int, g *pendingBatch, r *pendingMessage, e *messageExtra)) {
+	var before batchLookup
 	for k := 0; k < n && o.next < len(o.tokens); o.next++ {
 		token := o.tokens[o.next]
 		if token == 0 {
 			continue
 		}
-		group := p.groups.of(token, &before)
-		if row, e := group.at(token); row != nil {
-			f(k, o.next, group, row, e)
-			p.groups.reported(group, row, e)
+		batch := p.pending.lookup(token, &before)
+		if row, e := batch.at(token); row != nil {
+			f(k, o.next, batch, row, e)
+			p.pending.release(batch, row, e)
 		}
 		k++
 	}
@@ -113,14 +113,14 @@ func (p *Producer) eachRow(o *outcome, n int, f func(k, i int, g *group, r *row,
 // Events returns the channel of delivery reports (*Message) and errors (Error). Once you have
 // called it, keep reading: Flush waits for unread events.
 func (p *Producer) Events() chan Event {
-	if events := p.asked.Load(); events != nil {
+	if events := p.eventsPtr.Load(); events != nil {
 		return *events
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.events == nil {
-		p.events = make(chan Event, min(p.eventsMax, eventsInChannel))
-		p.asked.Store(&p.events)
+		p.events = make(chan Event, min(p.eventsMax, eventChannelCap))
+		p.eventsPtr.Store(&p.events)
 		if p.closed.Load() {
 			close(p.events)
 		} else {
@@ -134,7 +134,7 @@ func (p *Producer) Events() chan Event {
 // runEvents moves events from the queue to the channel.
 func (p *Producer) runEvents(events chan Event) {
 	defer p.routines.Done()
-	together := make([]Event, 0, reportsTogether)
+	chunk := make([]Event, 0, reportSlabSize)
 	for {
 		p.mu.Lock()
 		queue := p.eventQueue
@@ -152,15 +152,15 @@ func (p *Producer) runEvents(events chan Event) {
 		}
 		for i := range queue {
 			for queue[i].left > 0 {
-				together = queue[i].take(together[:0], reportsTogether, p)
-				if sent := p.toChannel(events, together); sent < len(together) {
-					p.putBack(together[sent:], queue[i:])
+				chunk = queue[i].take(chunk[:0], reportSlabSize, p)
+				if sent := p.toChannel(events, chunk); sent < len(chunk) {
+					p.putBack(chunk[sent:], queue[i:])
 					return
 				}
 			}
-			queue[i] = queued{}
+			queue[i] = queuedEvent{}
 		}
-		p.changedNow()
+		p.notify()
 	}
 }
 
@@ -175,7 +175,7 @@ func (p *Producer) toChannel(events chan Event, some []Event) int {
 			// The channel is full. Publish the progress so far before blocking.
 			p.moving.Add(-moved)
 			moved = 0
-			p.changedNow()
+			p.notify()
 			select {
 			case events <- ev:
 			case <-p.done:
@@ -189,12 +189,12 @@ func (p *Producer) toChannel(events chan Event, some []Event) int {
 }
 
 // putBack requeues unsent events at shutdown, so that Close can deliver those that fit.
-func (p *Producer) putBack(events []Event, queue []queued) {
+func (p *Producer) putBack(events []Event, queue []queuedEvent) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	var all []queued
+	var all []queuedEvent
 	for _, ev := range events {
-		all = append(all, queued{event: ev, left: 1})
+		all = append(all, queuedEvent{event: ev, left: 1})
 	}
 	p.eventQueue = append(append(all, queue...), p.eventQueue...)
 	p.unread += int(p.moving.Swap(0))
@@ -204,31 +204,31 @@ func (p *Producer) putBack(events []Event, queue []queued) {
 func (p *Producer) fillLocked() {
 	for i := range p.eventQueue {
 		for q := &p.eventQueue[i]; q.left > 0; {
-			room := cap(p.events) - len(p.events)
-			if room == 0 {
+			space := cap(p.events) - len(p.events)
+			if space == 0 {
 				return
 			}
-			for _, ev := range q.take(nil, room, p) {
+			for _, ev := range q.take(nil, space, p) {
 				p.events <- ev
 			}
 		}
 	}
 }
 
-func (p *Producer) changedNow() {
+func (p *Producer) notify() {
 	p.mu.Lock()
-	p.changedLocked()
+	p.notifyLocked()
 	p.mu.Unlock()
 }
 
 // waitForEventSpace blocks while the unread events are at go.events.channel.size.
-func (p *Producer) waitForEventRoom() {
+func (p *Producer) waitForEventSpace() {
 	for {
 		changed := p.watch()
 		p.mu.Lock()
-		room := p.events == nil || p.unreadLocked() < max(p.eventsMax, 1)
+		space := p.events == nil || p.unreadLocked() < max(p.eventsMax, 1)
 		p.mu.Unlock()
-		if room {
+		if space {
 			return
 		}
 		select {
@@ -245,14 +245,14 @@ func (p *Producer) unreadLocked() int {
 }
 
 func (p *Producer) queueEventLocked(ev Event) {
-	p.queueLocked(queued{event: ev, left: 1})
+	p.queueLocked(queuedEvent{event: ev, left: 1})
 }
 
-func (p *Producer) queueLocked(q queued) {
+func (p *Producer) queueLocked(q queuedEvent) {
 	p.eventQueue = append(p.eventQueue, q)
 	p.unread += q.left
 	if p.events == nil {
-		if over := p.unread - min(p.eventsMax, eventsKeptUnread); over > eventsKeptUnread/2 || over > 0 && p.eventsMax == 0 {
+		if over := p.unread - min(p.eventsMax, maxUnreadEvents); over > maxUnreadEvents/2 || over > 0 && p.eventsMax == 0 {
 			p.dropLocked(over)
 		}
 		return
@@ -269,7 +269,7 @@ func (p *Producer) dropLocked(n int) {
 	for n > 0 {
 		n -= p.eventQueue[0].drop(n, p)
 		if p.eventQueue[0].left == 0 {
-			p.eventQueue[0] = queued{}
+			p.eventQueue[0] = queuedEvent{}
 			p.eventQueue = p.eventQueue[1:]
 		}
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // queueFullBackoff is the retry delay when the library's queue is full and no report frees space.
-const fullRetry = 5 * time.Millisecond
+const queueFullBackoff = 5 * time.Millisecond
 
 // runSender passes messages to the library. Those produced during one cgo call form the next batch.
 func (p *Producer) runSender() {
@@ -47,8 +47,8 @@ func (p *Producer) sendOne(upTo uint64, results *[]int16) bool {
 	p.sendMu.Lock()
 	defer p.sendMu.Unlock()
 	p.mu.Lock()
-	p.buffer.giveBack(p.crossed, p.fields)
-	p.crossed = batch{}
+	p.buffer.recycle(p.lastSent, p.fields)
+	p.lastSent = outgoingBatch{}
 	if p.buffer.taken >= upTo {
 		p.mu.Unlock()
 		return false
@@ -62,18 +62,18 @@ func (p *Producer) sendOne(upTo uint64, results *[]int16) bool {
 		*results = make([]int16, len(b.sends))
 	}
 	p.sendBatch(b, (*results)[:len(b.sends)])
-	p.crossed = b
+	p.lastSent = b
 	return true
 }
 
 // sendBatch retries messages that found the library's queue full, and reports other rejections.
-func (p *Producer) sendBatch(b batch, results []int16) {
+func (p *Producer) sendBatch(b outgoingBatch, results []int16) {
 	sends := b.sends
 	var changed <-chan struct{} // on a full queue: watch, retry once, then wait
 	for len(sends) > 0 {
 		results = results[:len(sends)]
 		if e := cabi.ProducerSendBatch(p.handle, b.arena, sends, results); e != nil {
-			p.refuse(sends, nil, errorFromC(e))
+			p.reportRejected(sends, nil, errorFromC(e))
 			return
 		}
 		full := len(sends)
@@ -83,7 +83,7 @@ func (p *Producer) sendBatch(b batch, results []int16) {
 				break
 			}
 		}
-		p.refuse(sends[:full], results[:full], Error{})
+		p.reportRejected(sends[:full], results[:full], Error{})
 		if sends = sends[full:]; len(sends) == 0 {
 			return
 		}
@@ -94,7 +94,7 @@ func (p *Producer) sendBatch(b batch, results []int16) {
 		select {
 		case <-changed:
 			changed = nil
-		case <-time.After(fullRetry):
+		case <-time.After(queueFullBackoff):
 		case <-p.done:
 			return
 		}
@@ -103,8 +103,8 @@ func (p *Producer) sendBatch(b batch, results []int16) {
 
 // reportRejected fails all sends with err if results is nil, and otherwise those with a nonzero
 // result.
-func (p *Producer) refuse(sends []cabi.Send, results []int16, err Error) {
-	var before found
+func (p *Producer) reportRejected(sends []cabi.Send, results []int16, err Error) {
+	var before batchLookup
 	for i := range sends {
 		failure := err
 		if results != nil {
@@ -113,16 +113,16 @@ func (p *Producer) refuse(sends []cabi.Send, results []int16, err Error) {
 			}
 			failure = errorOf(ErrorCode(results[i]))
 		}
-		group := p.groups.of(sends[i].Token, &before)
-		r, e := group.at(sends[i].Token)
+		batch := p.pending.lookup(sends[i].Token, &before)
+		r, e := batch.at(sends[i].Token)
 		if r == nil {
 			continue
 		}
 		m := &Message{}
-		group.fill(m, r, e, p.fields)
+		batch.fill(m, r, e, p.fields)
 		m.TopicPartition.Offset, m.TopicPartition.Error = OffsetInvalid, failure
 		to, size := e.delivery, r.size(e)
-		p.groups.reported(group, r, e)
+		p.pending.release(batch, r, e)
 		p.deliver(to, size, m)
 	}
 }
@@ -137,7 +137,7 @@ func (p *Producer) runReports() {
 			if p.closed.Load() {
 				return false
 			}
-			b, e = cabi.ProducerReports(p.handle, reportsPerCrossing)
+			b, e = cabi.ProducerReports(p.handle, maxReportsPerCall)
 			return b != nil || e != nil
 		})
 		if err != nil || e != nil {
@@ -147,14 +147,14 @@ func (p *Producer) runReports() {
 			p.dispatch(b, &b.Reports[i])
 		}
 		for i := range b.Events {
-			p.trouble(b, &b.Events[i])
+			p.reportClientError(b, &b.Events[i])
 		}
 	}
 }
 
 // reportClientError emits an error such as an unreachable broker on Events() and Logs(). It never
 // blocks, so an unread Events() channel cannot delay reports for other channels.
-func (p *Producer) trouble(b *cabi.Batch, e *cabi.Event) {
+func (p *Producer) reportClientError(b *cabi.Batch, e *cabi.Event) {
 	err := errorFromRow(e.Code, e.Flags, b.Text(e.MessageOffset, e.MessageLen))
 	logTo(p.logs, p.name, "ERROR", err.String(), 3)
 	p.mu.Lock()
@@ -166,7 +166,7 @@ func (p *Producer) trouble(b *cabi.Batch, e *cabi.Event) {
 
 // send blocks until the channel accepts the report or the producer closes.
 func (p *Producer) send(delivery chan Event, m *Message) {
-	defer p.dropped()
+	defer p.recoverClosedChannel()
 	select {
 	case delivery <- m:
 	case <-p.done:
@@ -174,9 +174,9 @@ func (p *Producer) send(delivery chan Event, m *Message) {
 }
 
 // trySend is a non-blocking send. It returns false if the channel is full.
-func (p *Producer) sendNow(delivery chan Event, m *Message) (done bool) {
+func (p *Producer) trySend(delivery chan Event, m *Message) (done bool) {
 	done = true // also when the channel is closed
-	defer p.dropped()
+	defer p.recoverClosedChannel()
 	select {
 	case delivery <- m:
 	default:
@@ -186,7 +186,7 @@ func (p *Producer) sendNow(delivery chan Event, m *Message) (done bool) {
 }
 
 // recoverClosedChannel drops a report, instead of panicking, if the application closed its channel.
-func (p *Producer) dropped() {
+func (p *Producer) recoverClosedChannel() {
 	if recover() != nil {
 		logTo(p.logs, p.name, "DELIVERY", "a delivery channel is closed: its report is dropped", 4)
 	}
@@ -194,15 +194,15 @@ func (p *Producer) dropped() {
 
 // dispatch delivers one batch's reports to their own channels at once, or queues them for Events().
 func (p *Producer) dispatch(b *cabi.Batch, r *cabi.Report) {
-	o := outcomeOf(b, r)
+	o := newDeliveryResult(b, r)
 	if o.failure != nil {
 		logTo(p.logs, p.name, "DELIVERY", o.failure.Error(), 4)
 	}
-	quiet, quietBytes := 0, 0 // messages without a delivery channel
-	var before found
+	forEvents, forEventsBytes := 0, 0 // messages without a delivery channel
+	var before batchLookup
 	for i, token := range o.tokens {
-		group := p.groups.of(token, &before)
-		row, e := group.at(token)
+		batch := p.pending.lookup(token, &before)
+		row, e := batch.at(token)
 		if row == nil {
 			o.tokens[i] = 0
 			continue
@@ -210,102 +210,102 @@ func (p *Producer) dispatch(b *cabi.Batch, r *cabi.Report) {
 		size := row.size(e)
 		if to := e.delivery; to != nil {
 			m := &Message{}
-			o.fill(m, i, group, row, e, p.fields)
+			o.fill(m, i, batch, row, e, p.fields)
 			o.tokens[i] = 0 // The row may be reused after this call.
-			p.groups.reported(group, row, e)
+			p.pending.release(batch, row, e)
 			p.deliver(to, size, m)
 			continue
 		}
-		quiet++
-		quietBytes += size
+		forEvents++
+		forEventsBytes += size
 		if !p.forward {
-			p.groups.reported(group, row, e)
+			p.pending.release(batch, row, e)
 		}
 	}
-	if quiet == 0 {
+	if forEvents == 0 {
 		return
 	}
 	if p.forward {
-		p.waitForEventRoom()
+		p.waitForEventSpace()
 	}
 	p.mu.Lock()
 	if p.forward {
-		p.queueLocked(queued{outcome: o, left: quiet})
+		p.queueLocked(queuedEvent{result: o, left: forEvents})
 	}
-	p.count -= quiet
-	p.bytes -= quietBytes
-	p.changedLocked()
+	p.count -= forEvents
+	p.bytes -= forEventsBytes
+	p.notifyLocked()
 	p.mu.Unlock()
 }
 
 // backloggedReport is a report whose delivery channel was full.
-type late struct {
+type backloggedReport struct {
 	message *Message
 	size    int
 }
 
 // sendOrBacklog sends a report, or queues it for a per-channel goroutine and returns true. An
 // abandoned channel thus cannot block the others, and each channel's reports stay in order.
-func (p *Producer) waits(to chan Event, size int, m *Message) bool {
-	if !p.isLate(to) && p.sendNow(to, m) {
+func (p *Producer) sendOrBacklog(to chan Event, size int, m *Message) bool {
+	if !p.hasBacklog(to) && p.trySend(to, m) {
 		return false
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	before, runs := p.late[to]
+	before, runs := p.backlog[to]
 	if !runs {
 		if p.closed.Load() {
 			return false
 		}
-		if p.late == nil {
-			p.late = map[chan Event][]late{}
+		if p.backlog == nil {
+			p.backlog = map[chan Event][]backloggedReport{}
 		}
-		p.lateChannels.Add(1)
+		p.backlogChannels.Add(1)
 		p.routines.Add(1)
-		go p.runLate(to)
+		go p.drainBacklog(to)
 	}
-	p.late[to] = append(before, late{m, size})
+	p.backlog[to] = append(before, backloggedReport{m, size})
 	return true
 }
 
-func (p *Producer) isLate(to chan Event) bool {
-	if p.lateChannels.Load() == 0 {
+func (p *Producer) hasBacklog(to chan Event) bool {
+	if p.backlogChannels.Load() == 0 {
 		return false
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	_, runs := p.late[to]
+	_, runs := p.backlog[to]
 	return runs
 }
 
 // drainBacklog delivers a channel's backlog and exits when it is empty.
-func (p *Producer) runLate(to chan Event) {
+func (p *Producer) drainBacklog(to chan Event) {
 	defer p.routines.Done()
 	for {
 		p.mu.Lock()
-		waiting := p.late[to]
+		waiting := p.backlog[to]
 		if len(waiting) == 0 {
-			delete(p.late, to)
-			p.lateChannels.Add(-1)
+			delete(p.backlog, to)
+			p.backlogChannels.Add(-1)
 			p.mu.Unlock()
 			return
 		}
 		next := waiting[0]
-		waiting[0] = late{}
-		p.late[to] = waiting[1:]
+		waiting[0] = backloggedReport{}
+		p.backlog[to] = waiting[1:]
 		p.mu.Unlock()
 		p.send(to, next.message)
 		p.mu.Lock()
-		p.toldLocked(next.size)
+		p.releaseLocked(next.size)
 		p.mu.Unlock()
 	}
 }
 
 // releaseLocked frees the queue space of a reported message.
-func (p *Producer) toldLocked(size int) {
+func (p *Producer) releaseLocked(size int) {
 	p.count--
 	p.bytes -= size
-	p.changedLocked()
+	p.notifyLocked()
 }
 
 // deliver sends a report before it frees the message's queue space, so that no report arrives after
@@ -313,16 +313,16 @@ func (p *Producer) toldLocked(size int) {
 func (p *Producer) deliver(to chan Event, size int, m *Message) {
 	switch {
 	case to != nil:
-		if p.waits(to, size, m) {
+		if p.sendOrBacklog(to, size, m) {
 			return
 		}
 	case p.forward:
-		p.waitForEventRoom()
+		p.waitForEventSpace()
 	}
 	p.mu.Lock()
 	if to == nil && p.forward {
 		p.queueEventLocked(m)
 	}
-	p.toldLocked(size)
+	p.releaseLocked(size)
 	p.mu.Unlock()
 }

@@ -43,7 +43,7 @@ func TestDeliveryReports(t *testing.T) {
 		if m := ev.(*Message); m.TopicPartition.Error != nil || m.TopicPartition.Offset != 1 || m.Key != nil {
 			t.Error(m)
 		}
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		t.Fatal("no report")
 	}
 }
@@ -98,7 +98,7 @@ func TestNullIsNotEmpty(t *testing.T) {
 	}
 }
 
-func TestProduceMistakes(t *testing.T) {
+func TestInvalidMessages(t *testing.T) {
 	b := testBroker(t)
 	p := testProducer(t, b, ConfigMap{"message.max.bytes": 2000})
 	empty := ""
@@ -123,7 +123,7 @@ func TestProduceMistakes(t *testing.T) {
 }
 
 func TestQueueFull(t *testing.T) {
-	p, err := NewProducer(&ConfigMap{"bootstrap.servers": nowhere(t), "queue.buffering.max.messages": 10, "message.timeout.ms": 1000})
+	p, err := NewProducer(&ConfigMap{"bootstrap.servers": refusingAddress(t), "queue.buffering.max.messages": 10, "message.timeout.ms": 1000})
 	must(t, err)
 	defer p.Close()
 	m := &Message{TopicPartition: to("full", 0), Value: []byte("x")}
@@ -147,14 +147,14 @@ func TestQueueFull(t *testing.T) {
 			if e := ev.(*Message).TopicPartition.Error; !errors.Is(e, ErrMsgTimedOut) {
 				t.Error(e)
 			}
-		case <-time.After(patience):
+		case <-time.After(testTimeout):
 			t.Fatal("no report")
 		}
 	}
 }
 
 func TestPurge(t *testing.T) {
-	p, err := NewProducer(&ConfigMap{"bootstrap.servers": nowhere(t)})
+	p, err := NewProducer(&ConfigMap{"bootstrap.servers": refusingAddress(t)})
 	must(t, err)
 	defer p.Close()
 	for range 5 {
@@ -173,11 +173,11 @@ func TestPurge(t *testing.T) {
 			if e := ev.(*Message).TopicPartition.Error; !errors.Is(e, ErrPurgeQueue) && !errors.Is(e, ErrPurgeInflight) {
 				t.Error(e)
 			}
-		case <-time.After(patience):
+		case <-time.After(testTimeout):
 			t.Fatal("no report")
 		}
 	}
-	if n := p.Flush(int(patience / time.Millisecond)); n != 0 {
+	if n := p.Flush(int(testTimeout / time.Millisecond)); n != 0 {
 		t.Error(n)
 	}
 }
@@ -199,7 +199,7 @@ func TestFlush(t *testing.T) {
 	must(t, p.Produce(&Message{TopicPartition: to("flushed", 0)}, nil))
 	started := time.Now()
 	for p.Flush(50) != 1 || p.Len() != 1 || len(events) != 1 {
-		if time.Since(started) > patience {
+		if time.Since(started) > testTimeout {
 			t.Fatal(p.Len(), len(events))
 		}
 	}
@@ -246,7 +246,7 @@ func TestProduceChannel(t *testing.T) {
 			if m := ev.(*Message); m.TopicPartition.Error != nil || m.Opaque != i || m.TopicPartition.Offset != Offset(i) {
 				t.Fatal(m, m.Opaque, i)
 			}
-		case <-time.After(patience):
+		case <-time.After(testTimeout):
 			t.Fatal("no report")
 		}
 	}
@@ -287,8 +287,8 @@ func TestConcurrentProduce(t *testing.T) {
 	}
 }
 
-func TestCloseWithMessagesUnderWay(t *testing.T) {
-	p, err := NewProducer(&ConfigMap{"bootstrap.servers": nowhere(t)})
+func TestCloseWithOutstandingMessages(t *testing.T) {
+	p, err := NewProducer(&ConfigMap{"bootstrap.servers": refusingAddress(t)})
 	must(t, err)
 	events := p.Events()
 	unread := make(chan Event)
@@ -301,7 +301,7 @@ func TestCloseWithMessagesUnderWay(t *testing.T) {
 	}
 }
 
-func TestProducerAsksTheCluster(t *testing.T) {
+func TestProducerMetadataAndOffsets(t *testing.T) {
 	b := testBroker(t)
 	p := testProducer(t, b, nil)
 	testTopic(t, b, "asked", 3)

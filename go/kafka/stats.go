@@ -11,27 +11,27 @@ import (
 
 // statistics emits the library's statistics every statistics.interval.ms, unless that is 0.
 type statistics struct {
-	handle uint64
-	every  time.Duration
-	next   time.Time
+	handle   uint64
+	interval time.Duration
+	next     time.Time
 }
 
 func (s *statistics) start(conf *settings, handle uint64) {
 	s.handle = handle
-	s.every = time.Duration(conf.number(0, "statistics.interval.ms")) * time.Millisecond
-	s.next = time.Now().Add(s.every)
+	s.interval = time.Duration(conf.number(0, "statistics.interval.ms")) * time.Millisecond
+	s.next = time.Now().Add(s.interval)
 }
 
 // due returns an event if the interval has elapsed.
 func (s *statistics) due() *Stats {
-	if s.every <= 0 {
+	if s.interval <= 0 {
 		return nil
 	}
 	now := time.Now()
 	if now.Before(s.next) {
 		return nil
 	}
-	s.next = now.Add(s.every)
+	s.next = now.Add(s.interval)
 	return s.report()
 }
 
@@ -55,7 +55,7 @@ func nameOf(handle uint64) string {
 // runStats emits a producer's statistics on Events(), and skips them while the queue is full.
 func (p *Producer) runStats() {
 	defer p.routines.Done()
-	ticker := time.NewTicker(p.stats.every)
+	ticker := time.NewTicker(p.stats.interval)
 	defer ticker.Stop()
 	for {
 		select {

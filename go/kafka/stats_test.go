@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// figures are what exporters read of a report, and what they tell clients apart by.
-type figures struct {
+// statsJSON are what exporters read of a report, and what they tell clients apart by.
+type statsJSON struct {
 	Type     string `json:"type"`
 	ClientID string `json:"client_id"`
 	Age      int64  `json:"age"`
@@ -43,21 +43,21 @@ func TestStatistics(t *testing.T) {
 	} {
 		within(t, "the wait for a "+kind+"'s broker and topic", func() {
 			for whole := 0; whole < 2; {
-				var said figures
-				must(t, json.Unmarshal([]byte(next().(*Stats).String()), &said))
-				if said.Type != kind || said.ClientID != "x" || said.Name != names[kind] ||
-					said.Age <= 0 {
-					t.Errorf("%s: %+v, not %s", kind, said, names[kind])
+				var got statsJSON
+				must(t, json.Unmarshal([]byte(next().(*Stats).String()), &got))
+				if got.Type != kind || got.ClientID != "x" || got.Name != names[kind] ||
+					got.Age <= 0 {
+					t.Errorf("%s: %+v, not %s", kind, got, names[kind])
 					return
 				}
-				for _, broker := range said.Brokers {
+				for _, broker := range got.Brokers {
 					if broker.TxErrs == nil || broker.RTT.P99 == nil {
-						t.Errorf("%s: %+v", kind, said)
+						t.Errorf("%s: %+v", kind, got)
 						return
 					}
 				}
-				partition := said.Topics["counted"].Partitions["0"]
-				if len(said.Brokers) > 0 && partition.NextOffset != nil {
+				partition := got.Topics["counted"].Partitions["0"]
+				if len(got.Brokers) > 0 && partition.NextOffset != nil {
 					whole++
 				}
 			}

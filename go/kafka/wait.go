@@ -145,18 +145,18 @@ func blocking[T any](ctx context.Context, call func() (T, error)) (T, error) {
 }
 
 // tryLock is a mutex that can be awaited in a select: wait on freed, then try again.
-type turn struct {
+type tryLock struct {
 	taken   atomic.Bool
 	waiting atomic.Int32
 	freed   chan struct{} // capacity 1
 }
 
-func newTurn() turn { return turn{freed: make(chan struct{}, 1)} }
+func newTryLock() tryLock { return tryLock{freed: make(chan struct{}, 1)} }
 
-func (t *turn) try() bool { return t.taken.CompareAndSwap(false, true) }
+func (t *tryLock) try() bool { return t.taken.CompareAndSwap(false, true) }
 
 // release wakes one waiter. A waiter that registers after the check finds the lock free.
-func (t *turn) release() {
+func (t *tryLock) release() {
 	t.taken.Store(false)
 	if t.waiting.Load() > 0 {
 		select {

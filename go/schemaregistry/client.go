@@ -105,12 +105,12 @@ func NewClient(conf *Config) (Client, error) {
 	c := &client{ctx: context.Background(), config: conf, service: service}
 	size, latest := conf.CacheCapacity, time.Duration(conf.CacheLatestTTLSecs)*time.Second
 	var errs [6]error
-	c.ids, errs[0] = newAnswers[schemaKey, SchemaMetadata](size, 0)
-	c.schemas, errs[1] = newAnswers[schemaPlace, SchemaInfo](size, 0)
-	c.numbers, errs[2] = newAnswers[versionKey, int](size, 0)
-	c.versions, errs[3] = newAnswers[versionPlace, SchemaMetadata](size, 0)
-	c.latest, errs[4] = newAnswers[string, SchemaMetadata](size, latest)
-	c.latestWith, errs[5] = newAnswers[metadataKey, SchemaMetadata](size, latest)
+	c.ids, errs[0] = newResponseCache[schemaKey, SchemaMetadata](size, 0)
+	c.schemas, errs[1] = newResponseCache[schemaIDKey, SchemaInfo](size, 0)
+	c.numbers, errs[2] = newResponseCache[versionKey, int](size, 0)
+	c.versions, errs[3] = newResponseCache[subjectVersionKey, SchemaMetadata](size, 0)
+	c.latest, errs[4] = newResponseCache[string, SchemaMetadata](size, latest)
+	c.latestWith, errs[5] = newResponseCache[metadataKey, SchemaMetadata](size, latest)
 	return c, errors.Join(errs[:]...)
 }
 
@@ -137,7 +137,7 @@ func WithContext(ctx context.Context, c Client) Client {
 
 type (
 	// schemaIDKey identifies a schema by ID and optional subject, or by GUID.
-	schemaPlace struct {
+	schemaIDKey struct {
 		subject, guid string
 		id            int
 	}
@@ -145,7 +145,7 @@ type (
 		schema  schemaKey
 		deleted bool
 	}
-	versionPlace struct {
+	subjectVersionKey struct {
 		subject string
 		version int
 		deleted bool
@@ -161,18 +161,18 @@ type client struct {
 	ctx        context.Context
 	config     *Config
 	service    *internal.Service
-	ids        *answers[schemaKey, SchemaMetadata]
-	schemas    *answers[schemaPlace, SchemaInfo]
-	numbers    *answers[versionKey, int]
-	versions   *answers[versionPlace, SchemaMetadata]
-	latest     *answers[string, SchemaMetadata]
-	latestWith *answers[metadataKey, SchemaMetadata]
+	ids        *responseCache[schemaKey, SchemaMetadata]
+	schemas    *responseCache[schemaIDKey, SchemaInfo]
+	numbers    *responseCache[versionKey, int]
+	versions   *responseCache[subjectVersionKey, SchemaMetadata]
+	latest     *responseCache[string, SchemaMetadata]
+	latestWith *responseCache[metadataKey, SchemaMetadata]
 }
 
 func (c *client) Config() *Config { return c.config }
 
-func (c *client) do(method, path string, query url.Values, body, answer any) error {
-	return c.service.Do(c.ctx, method, path, query, body, answer)
+func (c *client) do(method, path string, query url.Values, body, response any) error {
+	return c.service.Do(c.ctx, method, path, query, body, response)
 }
 
 // read sends a GET request and decodes the response.
@@ -190,45 +190,45 @@ func (c *client) GetAllContexts() ([]string, error) { return read[[]string](c, n
 func (c *client) GetAllSubjects() ([]string, error) { return read[[]string](c, nil, "subjects") }
 
 func (c *client) Register(subject string, schema SchemaInfo, normalize bool) (int, error) {
-	said, err := c.RegisterFullResponse(subject, schema, normalize)
-	return said.ID, err
+	response, err := c.RegisterFullResponse(subject, schema, normalize)
+	return response.ID, err
 }
 
 func (c *client) RegisterFullResponse(
 	subject string, schema SchemaInfo, normalize bool,
 ) (SchemaMetadata, error) {
 	key := keyOf(subject, &schema)
-	return orNone(c.ids.ask(c.ctx, key, func() (said SchemaMetadata, err error) {
+	return orInvalidID(c.ids.getOrFetch(c.ctx, key, func() (response SchemaMetadata, err error) {
 		path := internal.Path("subjects", subject, "versions")
-		if err = c.do("POST", path, flag("normalize", normalize), &schema, &said); err == nil {
-			c.changed(subject)
+		if err = c.do("POST", path, flag("normalize", normalize), &schema, &response); err == nil {
+			c.invalidateLatest(subject)
 		}
-		return whole(said, subject, schema), err
+		return withRequestFields(response, subject, schema), err
 	}))
 }
 
 // orInvalidID returns ID -1 with an error, as confluent-kafka-go does.
-func orNone(said SchemaMetadata, err error) (SchemaMetadata, error) {
+func orInvalidID(response SchemaMetadata, err error) (SchemaMetadata, error) {
 	if err != nil {
 		return SchemaMetadata{ID: -1}, err
 	}
-	return said, nil
+	return response, nil
 }
 
 // withRequestFields completes a partial response. Older registries return only the ID.
-func whole(said SchemaMetadata, subject string, schema SchemaInfo) SchemaMetadata {
-	if said.Schema == "" {
-		said.SchemaInfo = schema
+func withRequestFields(response SchemaMetadata, subject string, schema SchemaInfo) SchemaMetadata {
+	if response.Schema == "" {
+		response.SchemaInfo = schema
 	}
-	if said.Subject == "" {
-		said.Subject = subject
+	if response.Subject == "" {
+		response.Subject = subject
 	}
-	return said
+	return response
 }
 
 func (c *client) GetID(subject string, schema SchemaInfo, normalize bool) (int, error) {
-	said, err := c.GetIDFullResponse(subject, schema, normalize)
-	return said.ID, err
+	response, err := c.GetIDFullResponse(subject, schema, normalize)
+	return response.ID, err
 }
 
 func (c *client) GetIDFullResponse(
@@ -237,9 +237,9 @@ func (c *client) GetIDFullResponse(
 	key := keyOf(subject, &schema)
 	if known, ok := c.ids.get(key); ok && known.Version == 0 {
 		// An older registry omitted the version from its registration response.
-		c.ids.known.Delete(key)
+		c.ids.entries.Delete(key)
 	}
-	return orNone(c.ids.ask(c.ctx, key, func() (SchemaMetadata, error) {
+	return orInvalidID(c.ids.getOrFetch(c.ctx, key, func() (SchemaMetadata, error) {
 		return c.find(subject, &schema, normalize, false)
 	}))
 }
@@ -247,29 +247,29 @@ func (c *client) GetIDFullResponse(
 // find looks up a schema under a subject.
 func (c *client) find(
 	subject string, schema *SchemaInfo, normalize, deleted bool,
-) (said SchemaMetadata, err error) {
+) (response SchemaMetadata, err error) {
 	query := flag("normalize", normalize)
 	query.Set("deleted", strconv.FormatBool(deleted))
-	err = c.do("POST", internal.Path("subjects", subject), query, schema, &said)
-	return whole(said, subject, *schema), err
+	err = c.do("POST", internal.Path("subjects", subject), query, schema, &response)
+	return withRequestFields(response, subject, *schema), err
 }
 
 func (c *client) GetBySubjectAndID(subject string, id int) (SchemaInfo, error) {
-	place := schemaPlace{subject: subject, id: id}
-	return c.schemas.ask(c.ctx, place, func() (SchemaInfo, error) {
+	key := schemaIDKey{subject: subject, id: id}
+	return c.schemas.getOrFetch(c.ctx, key, func() (SchemaInfo, error) {
 		var query url.Values
 		if subject != "" {
 			query = url.Values{"subject": {subject}}
 		}
-		said, err := read[SchemaMetadata](c, query, "schemas", "ids", id)
-		return said.SchemaInfo, err
+		response, err := read[SchemaMetadata](c, query, "schemas", "ids", id)
+		return response.SchemaInfo, err
 	})
 }
 
 func (c *client) GetByGUID(guid string) (SchemaInfo, error) {
-	return c.schemas.ask(c.ctx, schemaPlace{guid: guid}, func() (SchemaInfo, error) {
-		said, err := read[SchemaMetadata](c, nil, "schemas", "guids", guid)
-		return said.SchemaInfo, err
+	return c.schemas.getOrFetch(c.ctx, schemaIDKey{guid: guid}, func() (SchemaInfo, error) {
+		response, err := read[SchemaMetadata](c, nil, "schemas", "guids", guid)
+		return response.SchemaInfo, err
 	})
 }
 
@@ -278,7 +278,7 @@ func (c *client) GetSubjectsAndVersionsByID(id int) ([]SubjectAndVersion, error)
 }
 
 func (c *client) GetLatestSchemaMetadata(subject string) (SchemaMetadata, error) {
-	return c.latest.ask(c.ctx, subject, func() (SchemaMetadata, error) {
+	return c.latest.getOrFetch(c.ctx, subject, func() (SchemaMetadata, error) {
 		return read[SchemaMetadata](c, nil, "subjects", subject, "versions", "latest")
 	})
 }
@@ -296,7 +296,7 @@ func (c *client) GetSchemaMetadataIncludeDeleted(
 	if version < 0 { // The latest version can change, so it is not cached here.
 		return fetch()
 	}
-	return c.versions.ask(c.ctx, versionPlace{subject, version, deleted}, fetch)
+	return c.versions.getOrFetch(c.ctx, subjectVersionKey{subject, version, deleted}, fetch)
 }
 
 func (c *client) GetLatestWithMetadata(
@@ -307,7 +307,7 @@ func (c *client) GetLatestWithMetadata(
 		return SchemaMetadata{}, err
 	}
 	key := metadataKey{subject, string(text), deleted}
-	return c.latestWith.ask(c.ctx, key, func() (SchemaMetadata, error) {
+	return c.latestWith.getOrFetch(c.ctx, key, func() (SchemaMetadata, error) {
 		query := flag("deleted", deleted)
 		for key, value := range metadata {
 			query.Add("key", key)
@@ -329,9 +329,9 @@ func (c *client) GetVersionIncludeDeleted(
 	subject string, schema SchemaInfo, normalize bool, deleted bool,
 ) (int, error) {
 	key := versionKey{keyOf(subject, &schema), deleted}
-	version, err := c.numbers.ask(c.ctx, key, func() (int, error) {
-		said, err := c.find(subject, &schema, normalize, deleted)
-		return said.Version, err
+	version, err := c.numbers.getOrFetch(c.ctx, key, func() (int, error) {
+		response, err := c.find(subject, &schema, normalize, deleted)
+		return response.Version, err
 	})
 	if err != nil {
 		return -1, err
@@ -340,27 +340,27 @@ func (c *client) GetVersionIncludeDeleted(
 }
 
 // invalidateLatest removes a subject's cached latest version.
-func (c *client) changed(subject string) {
-	c.latest.drop(func(key string, _ SchemaMetadata) bool { return key == subject })
-	c.latestWith.drop(func(key metadataKey, _ SchemaMetadata) bool { return key.subject == subject })
+func (c *client) invalidateLatest(subject string) {
+	c.latest.invalidate(func(key string, _ SchemaMetadata) bool { return key == subject })
+	c.latestWith.invalidate(func(key metadataKey, _ SchemaMetadata) bool { return key.subject == subject })
 }
 
 // invalidateVersion removes a cached version, or all of the subject's versions if it is 0.
-func (c *client) deleted(subject string, version int) {
-	c.changed(subject)
+func (c *client) invalidateVersion(subject string, version int) {
+	c.invalidateLatest(subject)
 	hit := func(of string, number int) bool {
 		return of == subject && (version == 0 || number == 0 || number == version)
 	}
-	c.ids.drop(func(k schemaKey, m SchemaMetadata) bool { return hit(k.subject, m.Version) })
-	c.numbers.drop(func(k versionKey, n int) bool { return hit(k.schema.subject, n) })
-	c.versions.drop(func(k versionPlace, _ SchemaMetadata) bool { return hit(k.subject, k.version) })
-	c.schemas.drop(func(k schemaPlace, _ SchemaInfo) bool { return k.subject == subject })
+	c.ids.invalidate(func(k schemaKey, m SchemaMetadata) bool { return hit(k.subject, m.Version) })
+	c.numbers.invalidate(func(k versionKey, n int) bool { return hit(k.schema.subject, n) })
+	c.versions.invalidate(func(k subjectVersionKey, _ SchemaMetadata) bool { return hit(k.subject, k.version) })
+	c.schemas.invalidate(func(k schemaIDKey, _ SchemaInfo) bool { return k.subject == subject })
 }
 
 func (c *client) DeleteSubject(subject string, permanent bool) (versions []int, err error) {
 	path := internal.Path("subjects", subject)
 	err = c.do("DELETE", path, flag("permanent", permanent), nil, &versions)
-	c.deleted(subject, 0)
+	c.invalidateVersion(subject, 0)
 	return versions, err
 }
 
@@ -369,77 +369,77 @@ func (c *client) DeleteSubjectVersion(
 ) (deleted int, err error) {
 	path := internal.Path("subjects", subject, "versions", version)
 	err = c.do("DELETE", path, flag("permanent", permanent), nil, &deleted)
-	c.deleted(subject, max(version, 0))
+	c.invalidateVersion(subject, max(version, 0))
 	return deleted, err
 }
 
 func (c *client) TestSubjectCompatibility(subject string, schema SchemaInfo) (bool, error) {
-	return c.fits(&schema, internal.Path("compatibility", "subjects", subject, "versions"))
+	return c.isCompatible(&schema, internal.Path("compatibility", "subjects", subject, "versions"))
 }
 
 func (c *client) TestCompatibility(subject string, version int, schema SchemaInfo) (bool, error) {
-	return c.fits(&schema, internal.Path("compatibility", "subjects", subject, "versions", version))
+	return c.isCompatible(&schema, internal.Path("compatibility", "subjects", subject, "versions", version))
 }
 
-func (c *client) fits(schema *SchemaInfo, path string) (bool, error) {
-	var said struct {
+func (c *client) isCompatible(schema *SchemaInfo, path string) (bool, error) {
+	var response struct {
 		Fits bool `json:"is_compatible"`
 	}
-	err := c.do("POST", path, nil, schema, &said)
-	return said.Fits, err
+	err := c.do("POST", path, nil, schema, &response)
+	return response.Fits, err
 }
 
 func (c *client) GetCompatibility(subject string) (Compatibility, error) {
-	said, err := read[ServerConfig](c, nil, "config", subject)
-	return said.CompatibilityLevel, err
+	response, err := read[ServerConfig](c, nil, "config", subject)
+	return response.CompatibilityLevel, err
 }
 
 func (c *client) UpdateCompatibility(subject string, update Compatibility) (Compatibility, error) {
-	said, err := c.UpdateConfig(subject, ServerConfig{CompatibilityUpdate: update})
-	return said.CompatibilityUpdate, err
+	response, err := c.UpdateConfig(subject, ServerConfig{CompatibilityUpdate: update})
+	return response.CompatibilityUpdate, err
 }
 
 func (c *client) GetDefaultCompatibility() (Compatibility, error) {
-	said, err := c.GetDefaultConfig()
-	return said.CompatibilityLevel, err
+	response, err := c.GetDefaultConfig()
+	return response.CompatibilityLevel, err
 }
 
 func (c *client) UpdateDefaultCompatibility(update Compatibility) (Compatibility, error) {
-	said, err := c.UpdateDefaultConfig(ServerConfig{CompatibilityUpdate: update})
-	return said.CompatibilityUpdate, err
+	response, err := c.UpdateDefaultConfig(ServerConfig{CompatibilityUpdate: update})
+	return response.CompatibilityUpdate, err
 }
 
 func (c *client) GetConfig(subject string, defaultToGlobal bool) (ServerConfig, error) {
 	return read[ServerConfig](c, flag("defaultToGlobal", defaultToGlobal), "config", subject)
 }
 
-func (c *client) UpdateConfig(subject string, update ServerConfig) (said ServerConfig, err error) {
-	err = c.do("PUT", internal.Path("config", subject), nil, &update, &said)
-	return said, err
+func (c *client) UpdateConfig(subject string, update ServerConfig) (response ServerConfig, err error) {
+	err = c.do("PUT", internal.Path("config", subject), nil, &update, &response)
+	return response, err
 }
 
 func (c *client) GetDefaultConfig() (ServerConfig, error) {
 	return read[ServerConfig](c, nil, "config")
 }
 
-func (c *client) UpdateDefaultConfig(update ServerConfig) (said ServerConfig, err error) {
-	err = c.do("PUT", internal.Path("config"), nil, &update, &said)
-	return said, err
+func (c *client) UpdateDefaultConfig(update ServerConfig) (response ServerConfig, err error) {
+	err = c.do("PUT", internal.Path("config"), nil, &update, &response)
+	return response, err
 }
 
 func (c *client) CreateAssociation(
 	association AssociationCreateOrUpdateRequest,
-) (said AssociationResponse, err error) {
-	err = c.do("POST", internal.Path("associations"), nil, &association, &said)
-	return said, err
+) (response AssociationResponse, err error) {
+	err = c.do("POST", internal.Path("associations"), nil, &association, &response)
+	return response, err
 }
 
 func (c *client) CreateOrUpdateAssociation(
 	association AssociationCreateOrUpdateRequest,
-) (said AssociationResponse, err error) {
+) (response AssociationResponse, err error) {
 	path := internal.Path("associations", "resources", association.ResourceID)
-	err = c.do("PUT", path, nil, &association, &said)
-	return said, err
+	err = c.do("PUT", path, nil, &association, &response)
+	return response, err
 }
 
 // filter builds the query for associations, omitting empty arguments.

@@ -34,8 +34,8 @@ func equal(t *testing.T, got, want any) {
 	}
 }
 
-// answering starts a registry that gives one answer, and returns its address and what it was asked.
-func answering(t *testing.T, status int, answer string) (url string, asked func() []string) {
+// fakeRegistry starts a registry that gives one answer, and returns its address and what it was asked.
+func fakeRegistry(t *testing.T, status int, response string) (url string, requests func() []string) {
 	var mu sync.Mutex
 	var seen []string
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -44,7 +44,7 @@ func answering(t *testing.T, status int, answer string) (url string, asked func(
 		seen = append(seen, strings.TrimSpace(r.Method+" "+r.URL.RequestURI()+" "+string(body)))
 		mu.Unlock()
 		w.WriteHeader(status)
-		fmt.Fprint(w, answer)
+		fmt.Fprint(w, response)
 	}))
 	t.Cleanup(server.Close)
 	return server.URL, func() []string {
@@ -64,7 +64,7 @@ func clientOf(t *testing.T, conf *Config) Client {
 }
 
 // What each call asks a registry, and what it makes of the answer.
-func TestCallsAndAnswers(t *testing.T) {
+func TestRequestsAndResponses(t *testing.T) {
 	schema := SchemaInfo{Schema: `"int"`}
 	known := SchemaMetadata{SchemaInfo: schema, ID: 3, GUID: "g", Subject: "a/b", Version: 2}
 	const one = `{"id":3,"guid":"g","subject":"a/b","version":2,"schema":"\"int\"","new":"?"}`
@@ -153,22 +153,22 @@ func TestCallsAndAnswers(t *testing.T) {
 		{``, "DELETE /associations/resources/1?cascadeLifecycle=true",
 			func(c Client) (any, error) { return both(), c.DeleteAssociations("1", "", nil, true) }, both()},
 	} {
-		url, asked := answering(t, 200, test.answer)
+		url, requests := fakeRegistry(t, 200, test.answer)
 		got, err := test.call(clientOf(t, NewConfig(url+"/")))
 		must(t, err)
-		equal(t, asked(), []string{test.asks})
+		equal(t, requests(), []string{test.asks})
 		equal(t, got, test.want)
 	}
 }
 
 func TestRequestThatCompletesAfterACacheMissIsNotRepeated(t *testing.T) {
-	responses, err := newAnswers[string, int](0, 0)
+	responses, err := newResponseCache[string, int](0, 0)
 	must(t, err)
 	first, _ := responses.join("key")
 	_, cached := responses.get("key")
 	equal(t, cached, false)
 	first.value = 3
-	responses.settle("key", first)
+	responses.complete("key", first)
 	second, mustFetch := responses.join("key")
 	if mustFetch {
 		t.Fatal("the request would be sent again")
@@ -177,8 +177,8 @@ func TestRequestThatCompletesAfterACacheMissIsNotRepeated(t *testing.T) {
 	equal(t, second.value, 3)
 }
 
-func TestWhatDoesNotChangeIsAskedOnce(t *testing.T) {
-	url, asked := answering(t, 200, `{"id":3,"version":1,"schema":"\"int\""}`)
+func TestImmutableResponsesAreCached(t *testing.T) {
+	url, requests := fakeRegistry(t, 200, `{"id":3,"version":1,"schema":"\"int\""}`)
 	c := clientOf(t, NewConfig(url))
 	schema := SchemaInfo{Schema: `"int"`}
 	var all sync.WaitGroup
@@ -192,7 +192,7 @@ func TestWhatDoesNotChangeIsAskedOnce(t *testing.T) {
 		}()
 	}
 	all.Wait()
-	equal(t, len(asked()), 1)
+	equal(t, len(requests()), 1)
 	for range 3 {
 		_, err := c.GetBySubjectAndID("s", 3)
 		must(t, err)
@@ -201,42 +201,42 @@ func TestWhatDoesNotChangeIsAskedOnce(t *testing.T) {
 		_, err = c.GetVersion("s", schema, false)
 		must(t, err)
 	}
-	equal(t, len(asked()), 4)
+	equal(t, len(requests()), 4)
 	// A new version is the latest one, and a deleted subject is asked about again.
 	_, err := c.Register("s", SchemaInfo{Schema: `"long"`}, false)
 	must(t, err)
 	_, err = c.GetLatestSchemaMetadata("s")
 	must(t, err)
-	equal(t, len(asked()), 6)
-	c.(*client).deleted("s", 0)
+	equal(t, len(requests()), 6)
+	c.(*client).invalidateVersion("s", 0)
 	_, err = c.Register("s", schema, false)
 	must(t, err)
-	equal(t, len(asked()), 7)
+	equal(t, len(requests()), 7)
 }
 
-func TestALatestVersionIsBelievedForAWhile(t *testing.T) {
-	known, err := newAnswers[string, int](1, time.Hour)
+func TestCacheTTL(t *testing.T) {
+	known, err := newResponseCache[string, int](1, time.Hour)
 	must(t, err)
 	times := 0
 	ask := func() (int, error) { times++; return times, nil }
 	for range 2 {
-		got, err := known.ask(t.Context(), "a", ask)
+		got, err := known.getOrFetch(t.Context(), "a", ask)
 		must(t, err)
 		equal(t, got, 1)
 	}
-	known.known.Put("a", answer[int]{value: 1, ends: time.Unix(1, 0)})
-	got, err := known.ask(t.Context(), "a", ask)
+	known.entries.Put("a", cacheEntry[int]{value: 1, expires: time.Unix(1, 0)})
+	got, err := known.getOrFetch(t.Context(), "a", ask)
 	must(t, err)
 	equal(t, got, 2)
-	if _, err = known.ask(t.Context(), "b", func() (int, error) { return 0, io.EOF }); err != io.EOF {
+	if _, err = known.getOrFetch(t.Context(), "b", func() (int, error) { return 0, io.EOF }); err != io.EOF {
 		t.Fatal(err)
 	}
-	got, err = known.ask(t.Context(), "b", ask) // A failure is not remembered.
+	got, err = known.getOrFetch(t.Context(), "b", ask) // A failure is not remembered.
 	must(t, err)
 	equal(t, got, 3)
 }
 
-func TestRefusals(t *testing.T) {
+func TestErrorResponses(t *testing.T) {
 	for _, test := range []struct {
 		status       int
 		answer, says string
@@ -247,20 +247,20 @@ func TestRefusals(t *testing.T) {
 		{401, `{"error_code":401,"message":"Unauthorized"}`, "Unauthorized", 401},
 		{503, "", "Service Unavailable", 503},
 	} {
-		url, asked := answering(t, test.status, test.answer)
+		url, requests := fakeRegistry(t, test.status, test.answer)
 		_, err := clientOf(t, NewConfig(url)).GetAllVersions("s")
-		var refused *rest.Error
-		if !errors.As(err, &refused) || !strings.Contains(err.Error(), test.says) {
+		var restErr *rest.Error
+		if !errors.As(err, &restErr) || !strings.Contains(err.Error(), test.says) {
 			t.Fatal(err)
 		}
-		equal(t, []int{refused.Code, refused.Status}, []int{test.code, test.status})
+		equal(t, []int{restErr.Code, restErr.Status}, []int{test.code, test.status})
 		attempts := 1
 		if test.status == 503 {
 			attempts = 4
 		}
-		equal(t, len(asked()), attempts)
+		equal(t, len(requests()), attempts)
 	}
-	url, _ := answering(t, 200, "hello")
+	url, _ := fakeRegistry(t, 200, "hello")
 	_, err := clientOf(t, NewConfig(url)).GetAllSubjects()
 	if err == nil || !strings.Contains(err.Error(), "is there a schema registry") {
 		t.Fatal(err)
@@ -268,7 +268,7 @@ func TestRefusals(t *testing.T) {
 }
 
 // An attempt that fails is followed by others, each with the whole body, at every address in turn.
-func TestAttempts(t *testing.T) {
+func TestRetries(t *testing.T) {
 	var attempts atomic.Int64
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var schema SchemaInfo
@@ -297,7 +297,7 @@ func TestAttempts(t *testing.T) {
 }
 
 // The next address is asked without a pause, and first from then on, even if it refuses.
-func TestTheAddressThatAnsweredIsAskedFirst(t *testing.T) {
+func TestFailoverIsSticky(t *testing.T) {
 	for _, status := range []int{200, 404} {
 		var hungUp atomic.Int64
 		dead := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
@@ -305,24 +305,24 @@ func TestTheAddressThatAnsweredIsAskedFirst(t *testing.T) {
 			panic(http.ErrAbortHandler)
 		}))
 		t.Cleanup(dead.Close)
-		live, asked := answering(t, status, `{}`)
-		spare, spared := answering(t, 200, `{}`)
-		c := patient(t, NewConfig(dead.URL+","+live+","+spare))
+		live, requests := fakeRegistry(t, status, `{}`)
+		spare, spared := fakeRegistry(t, 200, `{}`)
+		c := clientWithoutTimeouts(t, NewConfig(dead.URL+","+live+","+spare))
 		for id := range 3 {
-			equal(t, await(t, asking(t.Context(), c, id+1)) == nil, status == 200)
+			equal(t, await(t, fetchAsync(t.Context(), c, id+1)) == nil, status == 200)
 		}
-		equal(t, []int{int(hungUp.Load()), len(asked()), len(spared())}, []int{1, 3, 0})
+		equal(t, []int{int(hungUp.Load()), len(requests()), len(spared())}, []int{1, 3, 0})
 	}
 }
 
-// ownLogin is a login of the program's own.
-type ownLogin struct{}
+// customAuth is a login of the program's own.
+type customAuth struct{}
 
-func (ownLogin) GetAuthenticationHeader() (string, error) { return "Own", nil }
-func (ownLogin) GetIdentityPoolID() (string, error)       { return "", nil }
-func (ownLogin) GetLogicalCluster() (string, error)       { return "lsrc-1", nil }
+func (customAuth) GetAuthenticationHeader() (string, error) { return "Own", nil }
+func (customAuth) GetIdentityPoolID() (string, error)       { return "", nil }
+func (customAuth) GetLogicalCluster() (string, error)       { return "lsrc-1", nil }
 
-func TestLogins(t *testing.T) {
+func TestAuthentication(t *testing.T) {
 	var got http.Header
 	registry := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		got = r.Header
@@ -355,7 +355,7 @@ func TestLogins(t *testing.T) {
 		}), basic, "", ""},
 		{NewConfigWithBearerAuthentication(registry.URL, "t", "lsrc-1", "p"), "Bearer t", "p", "lsrc-1"},
 		{with(func(c *Config) {
-			c.BearerAuthCredentialsSource, c.AuthenticationHeaderProvider = "CUSTOM", ownLogin{}
+			c.BearerAuthCredentialsSource, c.AuthenticationHeaderProvider = "CUSTOM", customAuth{}
 		}), "Own", "", "lsrc-1"},
 		{with(func(c *Config) {
 			c.BearerAuthCredentialsSource, c.BearerAuthLogicalCluster = "OAUTHBEARER", "lsrc-1"
@@ -431,7 +431,7 @@ func TestTLS(t *testing.T) {
 func TestConfigsEqual(t *testing.T) {
 	a, b := NewConfig("http://a"), NewConfig("http://a")
 	equal(t, ConfigsEqual(a, b), true)
-	a.AuthenticationHeaderProvider, b.AuthenticationHeaderProvider = ownLogin{}, ownLogin{}
+	a.AuthenticationHeaderProvider, b.AuthenticationHeaderProvider = customAuth{}, customAuth{}
 	equal(t, ConfigsEqual(a, b), true)
 	b.BearerAuthScopes = []string{"x"}
 	equal(t, ConfigsEqual(a, b), false)
@@ -464,8 +464,8 @@ func TestMemory(t *testing.T) {
 	must(t, err)
 	equal(t, []int{found.ID, found.Version}, []int{1, 1})
 	_, err = c.GetLatestWithMetadata("a", map[string]string{"v": "2"}, false)
-	var refused *rest.Error
-	if !errors.As(err, &refused) || !refused.HasStatus(404) {
+	var restErr *rest.Error
+	if !errors.As(err, &restErr) || !restErr.HasStatus(404) {
 		t.Fatal(err)
 	}
 	if _, err := c.TestSubjectCompatibility("a", schema); err == nil {

@@ -17,12 +17,12 @@ import (
 
 // patience is how long a test waits for what comes at once; forEverMs is longer than any test.
 const (
-	patience  = time.Minute
-	forEverMs = 1000 * 60 * 60 * 24 * 20
+	testTimeout = time.Minute
+	foreverMs   = 1000 * 60 * 60 * 24 * 20
 )
 
-// silentAtFirst starts a server that never answers its first request, and tells when that came.
-func silentAtFirst(t *testing.T, answer string) (url string, asked <-chan struct{}) {
+// hangsOnFirstRequest starts a server that never answers its first request, and tells when that came.
+func hangsOnFirstRequest(t *testing.T, response string) (url string, asked <-chan struct{}) {
 	var requests atomic.Int32
 	first := make(chan struct{})
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -32,25 +32,25 @@ func silentAtFirst(t *testing.T, answer string) (url string, asked <-chan struct
 			<-t.Context().Done()
 		}
 		w.Header().Set("Content-Type", "application/json")
-		fmt.Fprint(w, answer)
+		fmt.Fprint(w, response)
 	}))
 	t.Cleanup(server.Close)
 	return server.URL, first
 }
 
-// patient makes a client whose requests and pauses only a context ends.
-func patient(t *testing.T, conf *Config) Client {
+// clientWithoutTimeouts makes a client whose requests and pauses only a context ends.
+func clientWithoutTimeouts(t *testing.T, conf *Config) Client {
 	t.Helper()
-	conf.RequestTimeoutMs = forEverMs
-	conf.RetriesWaitMs, conf.RetriesMaxWaitMs = forEverMs, forEverMs
+	conf.RequestTimeoutMs = foreverMs
+	conf.RetriesWaitMs, conf.RetriesMaxWaitMs = foreverMs, foreverMs
 	c, err := NewClient(conf)
 	must(t, err)
 	t.Cleanup(func() { must(t, c.Close()) })
 	return c
 }
 
-// asking asks for a schema on a goroutine of its own.
-func asking(ctx context.Context, c Client, id int) <-chan error {
+// fetchAsync asks for a schema on a goroutine of its own.
+func fetchAsync(ctx context.Context, c Client, id int) <-chan error {
 	done := make(chan error, 1)
 	go func() {
 		_, err := WithContext(ctx, c).GetBySubjectAndID("", id)
@@ -64,7 +64,7 @@ func await[T any](t *testing.T, from <-chan T) T {
 	select {
 	case value := <-from:
 		return value
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		t.Fatal("it still waits")
 		panic("not reached")
 	}
@@ -94,32 +94,32 @@ func (w *watched) Done() <-chan struct{} {
 }
 
 func TestAContextEndsARequest(t *testing.T) {
-	url, asked := silentAtFirst(t, `{"schema":"\"int\""}`)
-	c := patient(t, NewConfig(url))
+	url, requests := hangsOnFirstRequest(t, `{"schema":"\"int\""}`)
+	c := clientWithoutTimeouts(t, NewConfig(url))
 	ctx, cancel := context.WithCancel(t.Context())
-	call := asking(ctx, c, 1)
-	await(t, asked)
+	call := fetchAsync(ctx, c, 1)
+	await(t, requests)
 	cancel()
 	wantError(t, await(t, call), context.Canceled)
 
 	// The client itself goes on, and what it learns is known to the other, which asks nothing more.
 	_, err := c.GetBySubjectAndID("", 1)
 	must(t, err)
-	must(t, await(t, asking(ctx, c, 1)))
-	wantError(t, await(t, asking(ctx, c, 2)), context.Canceled)
+	must(t, await(t, fetchAsync(ctx, c, 1)))
+	wantError(t, await(t, fetchAsync(ctx, c, 2)), context.Canceled)
 }
 
-func TestAnAddressThatUsedUpTheTimeIsNotAskedFirstAgain(t *testing.T) {
-	silent, asked := silentAtFirst(t, `{}`)
-	other, seen := answering(t, 200, `{}`)
-	c := patient(t, NewConfig(silent+","+other))
+func TestFailoverAfterCancel(t *testing.T) {
+	silent, requests := hangsOnFirstRequest(t, `{}`)
+	other, seen := fakeRegistry(t, 200, `{}`)
+	c := clientWithoutTimeouts(t, NewConfig(silent+","+other))
 	ctx, cancel := context.WithCancel(t.Context())
-	call := asking(ctx, c, 1)
-	await(t, asked)
+	call := fetchAsync(ctx, c, 1)
+	await(t, requests)
 	cancel()
 	wantError(t, await(t, call), context.Canceled)
 	equal(t, seen(), []string{})
-	must(t, await(t, asking(t.Context(), c, 1)))
+	must(t, await(t, fetchAsync(t.Context(), c, 1)))
 	equal(t, seen(), []string{"GET /schemas/ids/1"})
 }
 
@@ -132,16 +132,16 @@ func withTokens(url, issuer string) *Config {
 }
 
 func TestADeadlineEndsThePauseBetweenAttempts(t *testing.T) {
-	busy, _ := answering(t, 503, `{"error_code":503,"message":"busy"}`)
+	busy, _ := fakeRegistry(t, 503, `{"error_code":503,"message":"busy"}`)
 	for name, conf := range map[string]*Config{
 		"registry": NewConfig(busy), "tokens": withTokens(busy, busy),
 	} {
 		t.Run(name, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 			defer cancel()
-			err := await(t, asking(ctx, patient(t, conf), 1))
+			err := await(t, fetchAsync(ctx, clientWithoutTimeouts(t, conf), 1))
 			wantError(t, err, context.DeadlineExceeded)
-			if refusal := new(rest.Error); errors.As(err, &refusal) {
+			if restErr := new(rest.Error); errors.As(err, &restErr) {
 				t.Fatalf("%v passes for a refusal", err)
 			}
 		})
@@ -149,27 +149,27 @@ func TestADeadlineEndsThePauseBetweenAttempts(t *testing.T) {
 }
 
 // Who waits for what another has asked for keeps to their own context, whichever ends first.
-func TestAContextEndsNobodyElsesCall(t *testing.T) {
+func TestCancelDoesNotAffectOtherCallers(t *testing.T) {
 	for _, what := range []string{"schema", "token"} {
 		t.Run(what, func(t *testing.T) {
-			url, asked := silentAtFirst(t, `{"access_token":"t","schema":"\"int\""}`)
+			url, requests := hangsOnFirstRequest(t, `{"access_token":"t","schema":"\"int\""}`)
 			conf, id := NewConfig(url), 1
 			if what == "token" {
 				conf, id = withTokens(url, url), 2 // Another schema: only the token is shared.
 			}
-			c := patient(t, conf)
+			c := clientWithoutTimeouts(t, conf)
 			firstCtx, cancelFirst := context.WithCancel(t.Context())
-			first := asking(firstCtx, c, 1)
-			await(t, asked)
+			first := fetchAsync(firstCtx, c, 1)
+			await(t, requests)
 
 			ctx, cancel := context.WithCancel(t.Context())
 			hastyCtx, lastCtx := watch(ctx), watch(t.Context())
-			hasty := asking(hastyCtx, c, id)
+			hasty := fetchAsync(hastyCtx, c, id)
 			await(t, hastyCtx.waits)
 			cancel()
 			wantError(t, await(t, hasty), context.Canceled)
 
-			last := asking(lastCtx, c, id)
+			last := fetchAsync(lastCtx, c, id)
 			await(t, lastCtx.waits)
 			cancelFirst()
 			wantError(t, await(t, first), context.Canceled)
@@ -182,5 +182,5 @@ func TestAClientThatNeverWaitsTakesAContextToo(t *testing.T) {
 	c := clientOf(t, NewConfig("mock://"))
 	id, err := WithContext(t.Context(), c).Register("s", SchemaInfo{Schema: `"int"`}, false)
 	must(t, err)
-	must(t, await(t, asking(t.Context(), c, id)))
+	must(t, await(t, fetchAsync(t.Context(), c, id)))
 }

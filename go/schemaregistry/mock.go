@@ -34,18 +34,18 @@ func newMock(conf *Config) *mock {
 	return &mock{config: conf, configs: map[string]ServerConfig{"": defaults}}
 }
 
-func refused(code int, format string, args ...any) error {
+func restError(code int, format string, args ...any) error {
 	return &rest.Error{Code: code, Message: fmt.Sprintf(format, args...), Status: code / 100}
 }
 
-func noSubject(subject string) error { return refused(40401, "Subject '%s' not found.", subject) }
+func noSubject(subject string) error { return restError(40401, "Subject '%s' not found.", subject) }
 
 func (m *mock) Config() *Config { return m.config }
 
 func (m *mock) GetAllContexts() ([]string, error) { return []string{"."}, nil }
 
 // versionsOf returns a subject's versions, oldest first.
-func (m *mock) of(subject string, deleted bool) (found []mockVersion) {
+func (m *mock) versionsOf(subject string, deleted bool) (found []mockVersion) {
 	for _, v := range m.versions {
 		if v.subject == subject && (deleted || !v.deleted) {
 			found = append(found, v)
@@ -54,16 +54,16 @@ func (m *mock) of(subject string, deleted bool) (found []mockVersion) {
 	return found
 }
 
-func (m *mock) shown(v mockVersion) SchemaMetadata {
+func (m *mock) metadataOf(v mockVersion) SchemaMetadata {
 	shown := m.schemas[v.id-1]
 	shown.Subject, shown.Version = v.subject, v.version
 	return shown
 }
 
 // findVersion returns the version of a subject that has a schema.
-func (m *mock) same(subject string, schema *SchemaInfo, deleted bool) (v mockVersion, ok bool) {
+func (m *mock) findVersion(subject string, schema *SchemaInfo, deleted bool) (v mockVersion, ok bool) {
 	wanted := keyOf("", schema)
-	for _, v := range m.of(subject, deleted) {
+	for _, v := range m.versionsOf(subject, deleted) {
 		if keyOf("", &m.schemas[v.id-1].SchemaInfo) == wanted {
 			return v, true
 		}
@@ -72,8 +72,8 @@ func (m *mock) same(subject string, schema *SchemaInfo, deleted bool) (v mockVer
 }
 
 func (m *mock) Register(subject string, schema SchemaInfo, normalize bool) (int, error) {
-	said, err := m.RegisterFullResponse(subject, schema, normalize)
-	return said.ID, err
+	response, err := m.RegisterFullResponse(subject, schema, normalize)
+	return response.ID, err
 }
 
 func (m *mock) RegisterFullResponse(
@@ -85,8 +85,8 @@ func (m *mock) RegisterFullResponse(
 }
 
 func (m *mock) register(subject string, schema SchemaInfo) SchemaMetadata {
-	if v, ok := m.same(subject, &schema, false); ok {
-		return m.shown(v)
+	if v, ok := m.findVersion(subject, &schema, false); ok {
+		return m.metadataOf(v)
 	}
 	wanted := keyOf("", &schema)
 	at := slices.IndexFunc(m.schemas, func(known SchemaMetadata) bool {
@@ -99,11 +99,11 @@ func (m *mock) register(subject string, schema SchemaInfo) SchemaMetadata {
 		})
 	}
 	v := mockVersion{subject: subject, version: 1, id: at + 1}
-	if before := m.of(subject, true); len(before) != 0 {
+	if before := m.versionsOf(subject, true); len(before) != 0 {
 		v.version = before[len(before)-1].version + 1
 	}
 	m.versions = append(m.versions, v)
-	return m.shown(v)
+	return m.metadataOf(v)
 }
 
 func (m *mock) GetBySubjectAndID(subject string, id int) (SchemaInfo, error) {
@@ -114,7 +114,7 @@ func (m *mock) GetBySubjectAndID(subject string, id int) (SchemaInfo, error) {
 			return m.schemas[id-1].SchemaInfo, nil
 		}
 	}
-	return SchemaInfo{}, refused(40403, "Schema %d not found", id)
+	return SchemaInfo{}, restError(40403, "Schema %d not found", id)
 }
 
 func (m *mock) GetByGUID(guid string) (SchemaInfo, error) {
@@ -125,7 +125,7 @@ func (m *mock) GetByGUID(guid string) (SchemaInfo, error) {
 			return schema.SchemaInfo, nil
 		}
 	}
-	return SchemaInfo{}, refused(40403, "Schema %s not found", guid)
+	return SchemaInfo{}, restError(40403, "Schema %s not found", guid)
 }
 
 func (m *mock) GetSubjectsAndVersionsByID(id int) (found []SubjectAndVersion, err error) {
@@ -137,32 +137,32 @@ func (m *mock) GetSubjectsAndVersionsByID(id int) (found []SubjectAndVersion, er
 		}
 	}
 	if found == nil {
-		return nil, refused(40403, "Schema %d not found", id)
+		return nil, restError(40403, "Schema %d not found", id)
 	}
 	return found, nil
 }
 
 func (m *mock) GetID(subject string, schema SchemaInfo, normalize bool) (int, error) {
-	said, err := m.GetIDFullResponse(subject, schema, normalize)
-	return said.ID, err
+	response, err := m.GetIDFullResponse(subject, schema, normalize)
+	return response.ID, err
 }
 
 func (m *mock) GetIDFullResponse(
 	subject string, schema SchemaInfo, normalize bool,
 ) (SchemaMetadata, error) {
-	return orNone(m.find(subject, &schema, false))
+	return orInvalidID(m.find(subject, &schema, false))
 }
 
 func (m *mock) find(subject string, schema *SchemaInfo, deleted bool) (SchemaMetadata, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if v, ok := m.same(subject, schema, deleted); ok {
-		return m.shown(v), nil
+	if v, ok := m.findVersion(subject, schema, deleted); ok {
+		return m.metadataOf(v), nil
 	}
-	if len(m.of(subject, deleted)) == 0 {
+	if len(m.versionsOf(subject, deleted)) == 0 {
 		return SchemaMetadata{}, noSubject(subject)
 	}
-	return SchemaMetadata{}, refused(40403, "Schema not found")
+	return SchemaMetadata{}, restError(40403, "Schema not found")
 }
 
 func (m *mock) GetVersion(subject string, schema SchemaInfo, normalize bool) (int, error) {
@@ -172,11 +172,11 @@ func (m *mock) GetVersion(subject string, schema SchemaInfo, normalize bool) (in
 func (m *mock) GetVersionIncludeDeleted(
 	subject string, schema SchemaInfo, normalize bool, deleted bool,
 ) (int, error) {
-	said, err := m.find(subject, &schema, deleted)
+	response, err := m.find(subject, &schema, deleted)
 	if err != nil {
 		return -1, err
 	}
-	return said.Version, nil
+	return response.Version, nil
 }
 
 func (m *mock) GetLatestSchemaMetadata(subject string) (SchemaMetadata, error) {
@@ -192,19 +192,19 @@ func (m *mock) GetSchemaMetadataIncludeDeleted(
 ) (SchemaMetadata, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	found := m.of(subject, deleted)
+	found := m.versionsOf(subject, deleted)
 	if len(found) == 0 {
 		return SchemaMetadata{}, noSubject(subject)
 	}
 	if version == -1 {
-		return m.shown(found[len(found)-1]), nil
+		return m.metadataOf(found[len(found)-1]), nil
 	}
 	for _, v := range found {
 		if v.version == version {
-			return m.shown(v), nil
+			return m.metadataOf(v), nil
 		}
 	}
-	return SchemaMetadata{}, refused(40402, "Version %d not found.", version)
+	return SchemaMetadata{}, restError(40402, "Version %d not found.", version)
 }
 
 func (m *mock) GetLatestWithMetadata(
@@ -212,19 +212,19 @@ func (m *mock) GetLatestWithMetadata(
 ) (SchemaMetadata, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, v := range slices.Backward(m.of(subject, deleted)) {
-		if shown := m.shown(v); shown.Metadata.has(metadata) {
+	for _, v := range slices.Backward(m.versionsOf(subject, deleted)) {
+		if shown := m.metadataOf(v); shown.Metadata.has(metadata) {
 			return shown, nil
 		}
 	}
-	return SchemaMetadata{}, refused(40402, "No version of %s has %v in its metadata.",
+	return SchemaMetadata{}, restError(40402, "No version of %s has %v in its metadata.",
 		subject, metadata)
 }
 
 func (m *mock) GetAllVersions(subject string) (numbers []int, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, v := range m.of(subject, false) {
+	for _, v := range m.versionsOf(subject, false) {
 		numbers = append(numbers, v.version)
 	}
 	if numbers == nil {
@@ -251,7 +251,7 @@ func (m *mock) DeleteSubject(subject string, permanent bool) ([]int, error) {
 	defer m.mu.Unlock()
 	for _, a := range m.associations {
 		if a.Subject == subject {
-			return nil, refused(40901, "the subject '%s' is associated with %s '%s'", subject,
+			return nil, restError(40901, "the subject '%s' is associated with %s '%s'", subject,
 				a.ResourceType, a.ResourceName)
 		}
 	}
@@ -266,11 +266,11 @@ func (m *mock) DeleteSubject(subject string, permanent bool) ([]int, error) {
 func (m *mock) DeleteSubjectVersion(subject string, version int, permanent bool) (int, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if found := m.of(subject, permanent); version == -1 && len(found) != 0 {
+	if found := m.versionsOf(subject, permanent); version == -1 && len(found) != 0 {
 		version = found[len(found)-1].version
 	}
 	if version <= 0 || m.remove(subject, version, permanent) == nil {
-		return 0, refused(40402, "Version %d not found.", version)
+		return 0, restError(40402, "Version %d not found.", version)
 	}
 	return version, nil
 }
@@ -297,17 +297,17 @@ func (m *mock) TestSubjectCompatibility(subject string, schema SchemaInfo) (bool
 }
 
 func (m *mock) TestCompatibility(subject string, version int, schema SchemaInfo) (bool, error) {
-	return false, refused(50101, "the mock:// registry does not check compatibility")
+	return false, restError(50101, "the mock:// registry does not check compatibility")
 }
 
 func (m *mock) GetCompatibility(subject string) (Compatibility, error) {
-	said, err := m.GetConfig(subject, false)
-	return said.CompatibilityLevel, err
+	response, err := m.GetConfig(subject, false)
+	return response.CompatibilityLevel, err
 }
 
 func (m *mock) UpdateCompatibility(subject string, update Compatibility) (Compatibility, error) {
-	said, err := m.UpdateConfig(subject, ServerConfig{CompatibilityUpdate: update})
-	return said.CompatibilityUpdate, err
+	response, err := m.UpdateConfig(subject, ServerConfig{CompatibilityUpdate: update})
+	return response.CompatibilityUpdate, err
 }
 
 func (m *mock) GetDefaultCompatibility() (Compatibility, error) { return m.GetCompatibility("") }
@@ -325,7 +325,7 @@ func (m *mock) GetConfig(subject string, defaultToGlobal bool) (ServerConfig, er
 	if defaultToGlobal {
 		return m.configs[""], nil
 	}
-	return ServerConfig{}, refused(40408, "Subject '%s' does not have subject-level compatibility "+
+	return ServerConfig{}, restError(40408, "Subject '%s' does not have subject-level compatibility "+
 		"configured", subject)
 }
 

@@ -15,19 +15,19 @@ var associationTypes = []string{"key", "value"}
 func (m *mock) CreateAssociation(
 	request AssociationCreateOrUpdateRequest,
 ) (AssociationResponse, error) {
-	said, err := m.associate(request, true)
-	return said, asked("POST", "/associations", err)
+	response, err := m.associate(request, true)
+	return response, asURLError("POST", "/associations", err)
 }
 
 func (m *mock) CreateOrUpdateAssociation(
 	request AssociationCreateOrUpdateRequest,
 ) (AssociationResponse, error) {
-	said, err := m.associate(request, false)
-	return said, asked("PUT", "/associations/resources/"+request.ResourceID, err)
+	response, err := m.associate(request, false)
+	return response, asURLError("PUT", "/associations/resources/"+request.ResourceID, err)
 }
 
 // asURLError wraps err in a *url.Error, as confluent-kafka-go's mock does.
-func asked(method, path string, err error) error {
+func asURLError(method, path string, err error) error {
 	if err == nil {
 		return nil
 	}
@@ -37,19 +37,19 @@ func asked(method, path string, err error) error {
 // associate applies a request atomically. With create, it does not update existing associations.
 func (m *mock) associate(
 	request AssociationCreateOrUpdateRequest, create bool,
-) (said AssociationResponse, err error) {
+) (response AssociationResponse, err error) {
 	request.Associations = slices.Clone(request.Associations) // Do not modify the caller's slice.
-	if err := complete(&request); err != nil {
-		return said, err
+	if err := validateRequest(&request); err != nil {
+		return response, err
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, wanted := range request.Associations {
-		if err := m.allows(&request, &wanted, create); err != nil {
-			return said, err
+		if err := m.checkAssociation(&request, &wanted, create); err != nil {
+			return response, err
 		}
 	}
-	said = AssociationResponse{
+	response = AssociationResponse{
 		ResourceName: request.ResourceName, ResourceNamespace: request.ResourceNamespace,
 		ResourceID: request.ResourceID, ResourceType: request.ResourceType,
 	}
@@ -70,16 +70,16 @@ func (m *mock) associate(
 		if wanted.Lifecycle != "" {
 			a.Lifecycle = wanted.Lifecycle
 		}
-		said.Associations = append(said.Associations, AssociationInfo{
+		response.Associations = append(response.Associations, AssociationInfo{
 			Subject: a.Subject, AssociationType: a.AssociationType, Lifecycle: a.Lifecycle,
 			Frozen: a.Frozen, Schema: wanted.Schema,
 		})
 	}
-	return said, nil
+	return response, nil
 }
 
 // validateRequest fills in defaults and rejects inconsistent requests.
-func complete(request *AssociationCreateOrUpdateRequest) error {
+func validateRequest(request *AssociationCreateOrUpdateRequest) error {
 	if request.ResourceName == "" || request.ResourceNamespace == "" || request.ResourceID == "" ||
 		len(request.Associations) == 0 {
 		return errors.New("an association needs the resource's name, namespace and id, and a subject")
@@ -125,11 +125,11 @@ func (m *mock) associated(request *AssociationCreateOrUpdateRequest, kind string
 }
 
 // checkAssociation returns an error if an association cannot be created or updated.
-func (m *mock) allows(
+func (m *mock) checkAssociation(
 	request *AssociationCreateOrUpdateRequest, wanted *AssociationCreateOrUpdateInfo, create bool,
 ) error {
 	subject, kind := wanted.Subject, wanted.AssociationType
-	versions := m.of(subject, false)
+	versions := m.versionsOf(subject, false)
 	if wanted.Schema == nil && len(versions) == 0 {
 		return fmt.Errorf("the subject '%s' has no version, and no schema is given", subject)
 	}
@@ -142,7 +142,7 @@ func (m *mock) allows(
 			(wanted.Lifecycle == "" || wanted.Lifecycle == known.Lifecycle)
 		_, there := mockVersion{}, wanted.Schema == nil
 		if !there {
-			_, there = m.same(subject, wanted.Schema, false)
+			_, there = m.findVersion(subject, wanted.Schema, false)
 		}
 		switch {
 		case create && !(same && there):
@@ -168,7 +168,7 @@ func (m *mock) pick(
 	offset, limit int,
 ) ([]Association, error) {
 	if lifecycle != "" && !LifecyclePolicy(lifecycle).IsValid() {
-		return nil, asked("GET", "/associations", fmt.Errorf("invalid lifecycle %s", lifecycle))
+		return nil, asURLError("GET", "/associations", fmt.Errorf("invalid lifecycle %s", lifecycle))
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -192,7 +192,7 @@ func (m *mock) GetAssociationsBySubject(
 	offset int, limit int,
 ) ([]Association, error) {
 	if subject == "" {
-		return nil, asked("GET", "/associations/subjects/", errors.New("the subject is missing"))
+		return nil, asURLError("GET", "/associations/subjects/", errors.New("the subject is missing"))
 	}
 	match := func(a *Association) bool { return a.Subject == subject }
 	return m.pick(match, resourceType, associationTypes, lifecycle, offset, limit)
@@ -203,7 +203,7 @@ func (m *mock) GetAssociationsByResourceID(
 	offset int, limit int,
 ) ([]Association, error) {
 	if resourceID == "" {
-		return nil, asked("GET", "/associations/resources/", errors.New("the id is missing"))
+		return nil, asURLError("GET", "/associations/resources/", errors.New("the id is missing"))
 	}
 	match := func(a *Association) bool { return a.ResourceID == resourceID }
 	return m.pick(match, resourceType, associationTypes, lifecycle, offset, limit)
@@ -214,7 +214,7 @@ func (m *mock) GetAssociationsByResourceName(
 	associationTypes []string, lifecycle string, offset int, limit int,
 ) ([]Association, error) {
 	if resourceName == "" {
-		return nil, asked("GET", "/associations/resources/", errors.New("the name is missing"))
+		return nil, asURLError("GET", "/associations/resources/", errors.New("the name is missing"))
 	}
 	everywhere := slices.Contains([]string{"", "*", "-"}, resourceNamespace)
 	match := func(a *Association) bool {
@@ -228,21 +228,21 @@ func (m *mock) DeleteAssociations(
 ) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	goes := func(a *Association) bool {
+	matches := func(a *Association) bool {
 		return a.ResourceID == resourceID && (resourceType == "" || a.ResourceType == resourceType) &&
 			(len(associationTypes) == 0 || slices.Contains(associationTypes, a.AssociationType))
 	}
 	for _, a := range m.associations {
-		if goes(a) && a.Frozen && !cascadeLifecycle {
-			return asked("DELETE", "/associations/resources/"+resourceID,
+		if matches(a) && a.Frozen && !cascadeLifecycle {
+			return asURLError("DELETE", "/associations/resources/"+resourceID,
 				fmt.Errorf("the association with its %s is frozen", a.AssociationType))
 		}
 	}
 	for _, a := range m.associations {
-		if goes(a) && a.Lifecycle == STRONG && cascadeLifecycle {
+		if matches(a) && a.Lifecycle == STRONG && cascadeLifecycle {
 			m.remove(a.Subject, 0, true)
 		}
 	}
-	m.associations = slices.DeleteFunc(m.associations, goes)
+	m.associations = slices.DeleteFunc(m.associations, matches)
 	return nil
 }

@@ -63,21 +63,21 @@ type Metrics struct {
 // App is a running streams application. Call Stop to release it. It is safe for concurrent use, but
 // calls from its own user-defined functions fail, because they would deadlock.
 type App struct {
-	b      *Builder
-	calls  *calls
-	handle atomic.Uint64
+	b         *Builder
+	callbacks *callbackRunner
+	handle    atomic.Uint64
 	// final is set by Stop.
-	end atomic.Pointer[end]
+	final atomic.Pointer[finalState]
 }
 
-type end struct {
-	state State
-	err   error
-	told  Told
+type finalState struct {
+	state   State
+	err     error
+	dropped Told
 }
 
 // contextCheckInterval limits how long a C call blocks between checks of the context.
-const slice = 200 * time.Millisecond
+const contextCheckInterval = 200 * time.Millisecond
 
 // Start validates the topology and conf, and starts the application. It does not wait for a broker;
 // see WaitRunning. The builder can be reused.
@@ -95,8 +95,8 @@ func (b *Builder) Start(conf kafka.ConfigMap) (*App, error) {
 	if err != nil {
 		return nil, err
 	}
-	a := &App{b: b, calls: &calls{}}
-	h, e := cabi.StreamsStart(plan, props, b.functionList(a.calls))
+	a := &App{b: b, callbacks: &callbackRunner{}}
+	h, e := cabi.StreamsStart(plan, props, b.functionList(a.callbacks))
 	if e != nil {
 		return nil, errorOf(e)
 	}
@@ -122,12 +122,12 @@ func (b *Builder) Reset(ctx context.Context, conf kafka.ConfigMap) ([]string, er
 	if deadline, ok := ctx.Deadline(); ok {
 		timeout = max(time.Until(deadline), time.Millisecond)
 	}
-	answer, e := cabi.StreamsReset(props, int(timeout/time.Millisecond))
+	result, e := cabi.StreamsReset(props, int(timeout/time.Millisecond))
 	if e != nil {
 		return nil, errorOf(e)
 	}
 	var deleted []string
-	err = json.Unmarshal(answer, &deleted)
+	err = json.Unmarshal(result, &deleted)
 	return deleted, err
 }
 
@@ -147,7 +147,7 @@ func propertiesOf(conf kafka.ConfigMap, name string) ([]cabi.Property, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, said := given["application.id"]; !said {
+	if _, set := given["application.id"]; !set {
 		given["application.id"] = name
 	}
 	out := make([]cabi.Property, 0, len(given))
@@ -164,7 +164,7 @@ func (a *App) State() State {
 	if e == nil {
 		return State(s)
 	}
-	if end := a.end.Load(); end != nil {
+	if end := a.final.Load(); end != nil {
 		return end.state
 	}
 	return Stopped
@@ -173,7 +173,7 @@ func (a *App) State() State {
 // WaitRunning waits until the application is running. It returns the application's failure, or the
 // context's error.
 func (a *App) WaitRunning(ctx context.Context) error {
-	return a.wait(ctx, cabi.StreamsWaitRunning, func(end *end) error {
+	return a.wait(ctx, cabi.StreamsWaitRunning, func(end *finalState) error {
 		if end.err != nil {
 			return end.err
 		}
@@ -183,45 +183,45 @@ func (a *App) WaitRunning(ctx context.Context) error {
 
 // Wait waits until the application ends. It returns nil after Stop, the application's failure, or
 // the context's error. A failure wraps the error that a user-defined function returned.
-func (a *App) Wait(ctx context.Context) error { return a.wait(ctx, cabi.StreamsWaitEnded, ended) }
+func (a *App) Wait(ctx context.Context) error { return a.wait(ctx, cabi.StreamsWaitEnded, finalError) }
 
-func ended(end *end) error { return end.err }
+func finalError(end *finalState) error { return end.err }
 
 // wait repeats a blocking call until it completes or ctx is done. Once Stop has closed the handle,
 // after supplies the result.
 func (a *App) wait(ctx context.Context, call func(h uint64, timeoutMs int) *cabi.Error,
-	after func(*end) error) error {
-	if err := a.calls.outside("application"); err != nil {
+	after func(*finalState) error) error {
+	if err := a.callbacks.checkNotInCallback("application"); err != nil {
 		return err
 	}
 	for {
-		if end := a.end.Load(); end != nil {
+		if end := a.final.Load(); end != nil {
 			return after(end)
 		}
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		d := slice
+		d := contextCheckInterval
 		if deadline, ok := ctx.Deadline(); ok {
 			d = max(min(d, time.Until(deadline)), 0)
 		}
 		e := call(a.handle.Load(), int(d/time.Millisecond)+1)
 		// A program may have failed by a timeout of its own.
 		if e == nil || kafka.ErrorCode(e.Code) != kafka.ErrTimedOut || a.State() == Failed {
-			if end := a.end.Load(); end != nil {
+			if end := a.final.Load(); end != nil {
 				return after(end)
 			}
-			return a.calls.errorOf(e)
+			return a.callbacks.errorOf(e)
 		}
 	}
 }
 
 // open returns the handle, or an error if the application has been stopped.
 func (a *App) open() (uint64, error) {
-	if err := a.calls.outside("application"); err != nil {
+	if err := a.callbacks.checkNotInCallback("application"); err != nil {
 		return 0, err
 	}
-	if end := a.end.Load(); end != nil {
+	if end := a.final.Load(); end != nil {
 		if end.err != nil {
 			return 0, end.err
 		}
@@ -238,15 +238,15 @@ func (a *App) Table(t *Table) (*Batch, error) { return a.TableContext(context.Ba
 
 // TableContext is like Table, but returns ctx.Err() when ctx is done.
 func (a *App) TableContext(ctx context.Context, t *Table) (*Batch, error) {
-	if err := a.b.mine(t); err != nil {
+	if err := a.b.checkTable(t); err != nil {
 		return nil, err
 	}
 	h, err := a.open()
 	if err != nil {
 		return nil, err
 	}
-	columns, rows, err := a.ask(ctx, func(timeoutMs int) ([]*cabi.Column, int, *cabi.Error) {
-		return cabi.StreamsTable(h, t.at.id, timeoutMs)
+	columns, rows, err := a.queryRows(ctx, func(timeoutMs int) ([]*cabi.Column, int, *cabi.Error) {
+		return cabi.StreamsTable(h, t.ref.id, timeoutMs)
 	})
 	if err != nil {
 		return nil, err
@@ -255,21 +255,21 @@ func (a *App) TableContext(ctx context.Context, t *Table) (*Batch, error) {
 }
 
 // queryRows is callContext for a call that returns rows.
-func (a *App) ask(ctx context.Context,
+func (a *App) queryRows(ctx context.Context,
 	call func(timeoutMs int) ([]*cabi.Column, int, *cabi.Error)) ([]*cabi.Column, int, error) {
-	type answer struct {
+	type result struct {
 		columns []*cabi.Column
 		rows    int
 	}
-	got, err := bounded(ctx, func(timeoutMs int) (answer, error) {
+	got, err := callContext(ctx, func(timeoutMs int) (result, error) {
 		columns, rows, e := call(timeoutMs)
-		return answer{columns, rows}, a.calls.errorOf(e)
+		return result{columns, rows}, a.callbacks.errorOf(e)
 	})
 	return got.columns, got.rows, err
 }
 
-func (b *Builder) mine(t *Table) error {
-	if t == nil || t.at.b != b {
+func (b *Builder) checkTable(t *Table) error {
+	if t == nil || t.ref.b != b {
 		return kafka.NewError(kafka.ErrInvalidArg, "the table belongs to another builder", false)
 	}
 	return nil
@@ -284,7 +284,7 @@ func (a *App) MetricsContext(ctx context.Context) (Metrics, error) {
 	if err != nil {
 		return Metrics{}, err
 	}
-	return bounded(ctx, func(timeoutMs int) (Metrics, error) {
+	return callContext(ctx, func(timeoutMs int) (Metrics, error) {
 		return metricsOf(cabi.StreamsMetrics(h, timeoutMs))
 	})
 }
@@ -296,7 +296,7 @@ func (a *App) Watermarks(ctx context.Context) (map[string]int64, error) {
 	if err != nil {
 		return nil, err
 	}
-	return bounded(ctx, func(timeoutMs int) (map[string]int64, error) {
+	return callContext(ctx, func(timeoutMs int) (map[string]int64, error) {
 		text, e := cabi.StreamsMetrics(h, timeoutMs)
 		if e != nil {
 			return nil, errorOf(e)
@@ -335,8 +335,8 @@ func (a *App) Commit(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	_, err = bounded(ctx, func(timeoutMs int) (any, error) {
-		return nil, a.calls.errorOf(cabi.StreamsCommit(h, timeoutMs))
+	_, err = callContext(ctx, func(timeoutMs int) (any, error) {
+		return nil, a.callbacks.errorOf(cabi.StreamsCommit(h, timeoutMs))
 	})
 	if err == context.DeadlineExceeded {
 		// Callers test for either error.
@@ -349,21 +349,21 @@ func (a *App) Commit(ctx context.Context) error {
 // any. If ctx is done, shutdown continues in the background, and Stop can be called again to wait
 // for it. After shutdown, Stop returns nil and Wait returns the final result.
 func (a *App) Stop(ctx context.Context) error {
-	if err := a.calls.outside("application"); err != nil {
+	if err := a.callbacks.checkNotInCallback("application"); err != nil {
 		return err
 	}
-	if a.end.Load() != nil {
+	if a.final.Load() != nil {
 		return nil
 	}
 	// Request the stop even if ctx is already done.
 	cabi.StreamsStop(a.handle.Load(), 0)
-	err := a.wait(ctx, cabi.StreamsStop, ended)
+	err := a.wait(ctx, cabi.StreamsStop, finalError)
 	if ctx.Err() != nil && err == ctx.Err() {
 		return err
 	}
 	// An unavailable report is treated as empty.
-	told, _ := toldOf(cabi.StreamsTold(a.handle.Load(), 0))
-	a.end.CompareAndSwap(nil, &end{a.State(), err, told})
+	dropped, _ := parseDroppedRecords(cabi.StreamsDroppedRecords(a.handle.Load(), 0))
+	a.final.CompareAndSwap(nil, &finalState{a.State(), err, dropped})
 	if h := a.handle.Swap(0); h != 0 {
 		cabi.StreamsClose(h, 0)
 	}

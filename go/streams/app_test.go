@@ -27,7 +27,7 @@ func testBroker(t testing.TB) *kafka.Broker {
 }
 
 func testContext(t testing.TB) context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	t.Cleanup(cancel)
 	return ctx
 }
@@ -40,7 +40,7 @@ func produce(t testing.TB, broker *kafka.Broker, topic string, values ...string)
 	for _, v := range values {
 		must(t, p.Produce(&kafka.Message{TopicPartition: kafka.TopicPartition{Topic: &topic, Partition: kafka.PartitionAny}, Value: []byte(v)}, nil))
 	}
-	if left := p.Flush(int(patience / time.Millisecond)); left != 0 {
+	if left := p.Flush(int(testTimeout / time.Millisecond)); left != 0 {
 		t.Fatalf("%d messages are not delivered", left)
 	}
 }
@@ -60,7 +60,7 @@ func started(t testing.TB, b *Builder, broker *kafka.Broker, dir string) *App {
 // eventually asks until the table has these rows.
 func eventually(t testing.TB, app *App, table *Table, columns []string, want ...string) {
 	t.Helper()
-	for end := time.Now().Add(patience); ; time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(testTimeout); ; time.Sleep(5 * time.Millisecond) {
 		b, err := app.Table(table)
 		must(t, err)
 		if got := rows(t, b, columns...); slices.Equal(got, want) {
@@ -118,7 +118,7 @@ func TestWordCountOverABroker(t *testing.T) {
 	must(t, c.Subscribe("counts", nil))
 	last := map[string]string{}
 	for last["the"] != `{"n":4}` || last["dog"] != `{"n":2}` {
-		m, err := c.ReadMessage(patience)
+		m, err := c.ReadMessage(testTimeout)
 		must(t, err)
 		last[string(m.Key)] = string(m.Value)
 	}
@@ -159,7 +159,7 @@ func TestAFunctionThatFailsEndsTheProgram(t *testing.T) {
 	}
 }
 
-func TestWaitingEndsWithItsContextAndAClosedProgramSaysSo(t *testing.T) {
+func TestCancelledWaitAndStoppedApp(t *testing.T) {
 	b, counts := wordCount()
 	app := started(t, b, testBroker(t), "")
 	ctx, cancel := context.WithCancel(context.Background())
@@ -193,7 +193,7 @@ func TestWaitingEndsWithItsContextAndAClosedProgramSaysSo(t *testing.T) {
 	wantCode(t, app.WaitRunning(context.Background()), kafka.ErrState)
 }
 
-func TestConfigurationMistakes(t *testing.T) {
+func TestInvalidConfig(t *testing.T) {
 	b, _ := wordCount()
 	for _, c := range []struct {
 		conf kafka.ConfigMap
@@ -282,7 +282,7 @@ func TestOpenAndCloseLeavesNothing(t *testing.T) {
 				runtime.GC()
 			}
 			// What the library stops in the background has a moment to end.
-			for end := time.Now().Add(patience); descriptors(t) > fds+20 || runtime.NumGoroutine() > goroutines; time.Sleep(10 * time.Millisecond) {
+			for end := time.Now().Add(testTimeout); descriptors(t) > fds+20 || runtime.NumGoroutine() > goroutines; time.Sleep(10 * time.Millisecond) {
 				if time.Now().After(end) {
 					t.Fatalf("%d goroutines, were %d; %d descriptors, were %d", runtime.NumGoroutine(), goroutines, descriptors(t), fds)
 				}
@@ -320,9 +320,9 @@ func TestResetRecomputesTheState(t *testing.T) {
 	app := started(t, b, broker, dir)
 	produce(t, broker, "lines", "a a", "b")
 	eventually(t, app, counts, []string{"word", "n"}, "a,2", "b,1")
-	var refusal kafka.Error
+	var kafkaErr kafka.Error
 	_, err := b.Reset(testContext(t), conf)
-	if !errors.As(err, &refusal) || refusal.Code() != kafka.ErrNonEmptyGroup {
+	if !errors.As(err, &kafkaErr) || kafkaErr.Code() != kafka.ErrNonEmptyGroup {
 		t.Fatalf("while it runs: %v", err)
 	}
 	must(t, app.Stop(testContext(t)))

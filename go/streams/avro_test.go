@@ -15,13 +15,13 @@ import (
 )
 
 // A topic whose schema went on: each record names its own.
-func TestAvroUnderOtherSchemas(t *testing.T) {
+func TestAvroWriterSchemas(t *testing.T) {
 	old := `{"type":"record","name":"R","fields":[{"name":"a","type":"int"}]}`
 	now := `{"type":"record","name":"R","fields":[{"name":"b","type":"string","default":"?"},{"name":"a","type":"long"}]}`
 	b := New("avro")
 	columns := Fields{{"a", Int}, {"b", String}}
-	b.Stream("framed", columns, ValueFormat(FormatAvro(now, true).Framed(8).WrittenUnder(map[int]string{7: old}))).To("out")
-	b.Stream("plain", columns, ValueFormat(FormatAvro(now, false).WrittenUnder(map[int]string{0: old}))).To("out")
+	b.Stream("framed", columns, ValueFormat(FormatAvro(now, true).Framed(8).WithWriterSchemas(map[int]string{7: old}))).To("out")
+	b.Stream("plain", columns, ValueFormat(FormatAvro(now, false).WithWriterSchemas(map[int]string{0: old}))).To("out")
 	d := driverOf(t, b)
 	feed(t, d, "framed", "\x00\x00\x00\x00\x07\x02", "\x00\x00\x00\x00\x08\x02x\x04")
 	feed(t, d, "plain", "\x06")
@@ -73,7 +73,7 @@ func TestABrokersRegistry(t *testing.T) {
 	}
 }
 
-func TestALengthOfTimeIsKeptOrRefused(t *testing.T) {
+func TestFractionalWindowSizeIsRejected(t *testing.T) {
 	for _, w := range []Window{Tumble(1500 * time.Microsecond), Session(time.Nanosecond)} {
 		b := New("odd")
 		b.Stream("in", Fields{{"a", Int}}).GroupBy("a").Window(w).Agg(Count("n")).To("out")

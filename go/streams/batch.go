@@ -254,18 +254,18 @@ func (b *Batch) addLists(name string, items *cabi.Column, offsets []int32, valid
 
 func (b *Batch) add(c *cabi.Column) *Batch {
 	n := c.Len()
-	mistake := func(format string, args ...any) {
+	fail := func(format string, args ...any) {
 		if b.err == nil {
 			b.err = fmt.Errorf(format, args...)
 		}
 	}
 	switch {
 	case b.rows >= 0 && n != b.rows:
-		mistake("the column %q has %d rows, but earlier columns have %d", c.Name, n, b.rows)
+		fail("the column %q has %d rows, but earlier columns have %d", c.Name, n, b.rows)
 	case c.Valid != nil && len(c.Valid) != n:
-		mistake("the column %q has %d rows, but %d validity flags", c.Name, n, len(c.Valid))
+		fail("the column %q has %d rows, but %d validity flags", c.Name, n, len(c.Valid))
 	case b.find(c.Name) != nil:
-		mistake("there are two columns %q", c.Name)
+		fail("there are two columns %q", c.Name)
 	}
 	b.rows = n
 	b.columns = append(b.columns, c)
@@ -293,7 +293,7 @@ func sizeOf(c *cabi.Column) int {
 }
 
 // validate checks that the batch can be passed to the engine.
-func (b *Batch) whole() error {
+func (b *Batch) validate() error {
 	if b.err != nil {
 		return b.err
 	}

@@ -113,7 +113,7 @@ func FormatTimestampUnits(of Format, units map[string]string) Format {
 
 // WithWriterSchemas adds Avro writer schemas for schema resolution, keyed by registry ID. Key 0 is
 // the writer schema of unframed records.
-func (f Format) WrittenUnder(schemas map[int]string) Format {
+func (f Format) WithWriterSchemas(schemas map[int]string) Format {
 	name, options := f.parts()
 	ids := make([]int, 0, len(schemas))
 	for id := range schemas {
@@ -197,44 +197,44 @@ func New(name string) *Builder { return &Builder{name: name, functions: map[stri
 // Err returns the first build error so far. Describe also validates the topology as a whole.
 func (b *Builder) Err() error { return b.err }
 
-func (b *Builder) note(err error) {
+func (b *Builder) recordError(err error) {
 	if b.err == nil {
 		b.err = err
 	}
 }
 
-func (b *Builder) mistake(format string, args ...any) {
-	b.note(kafka.NewError(kafka.ErrInvalidArg, fmt.Sprintf(format, args...), false))
+func (b *Builder) errorf(format string, args ...any) {
+	b.recordError(kafka.NewError(kafka.ErrInvalidArg, fmt.Sprintf(format, args...), false))
 }
 
 // nodeRef identifies a node of a builder's plan.
-type at struct {
+type nodeRef struct {
 	b  *Builder
 	id int
 }
 
-func (b *Builder) push(op any, inputs ...at) at {
+func (b *Builder) push(op any, inputs ...nodeRef) nodeRef {
 	ids := make([]int, len(inputs))
 	for i, in := range inputs {
 		if in.b != b {
-			b.mistake("cannot combine streams or tables of two builders")
+			b.errorf("cannot combine streams or tables of two builders")
 			continue
 		}
 		ids[i] = in.id
 	}
 	b.nodes = append(b.nodes, node{Op: op, Inputs: ids})
-	return at{b, len(b.nodes) - 1}
+	return nodeRef{b, len(b.nodes) - 1}
 }
 
-func (a at) then(op any) at { return a.b.push(op, a) }
+func (a nodeRef) then(op any) nodeRef { return a.b.push(op, a) }
 
-func (a at) named(name string) { a.b.nodes[a.id].Name = name }
+func (a nodeRef) named(name string) { a.b.nodes[a.id].Name = name }
 
 // expr parses an expression. On failure it records the error and returns a null placeholder.
 func (b *Builder) expr(text string) json.RawMessage {
 	out, e := cabi.ExprParse(text)
 	if e != nil {
-		b.mistake("%q: %s", text, e.Message)
+		b.errorf("%q: %s", text, e.Message)
 		return json.RawMessage("null")
 	}
 	return out
@@ -250,7 +250,7 @@ func (b *Builder) columns(exprs []string) [][2]any {
 			var column struct{ Col *string }
 			if json.Unmarshal(e, &column) != nil || column.Col == nil {
 				if b.err == nil {
-					b.mistake("%q needs a name: %q", text, text+" AS name")
+					b.errorf("%q needs a name: %q", text, text+" AS name")
 				}
 				continue
 			}
@@ -293,34 +293,34 @@ func cutAs(text string) (name, expr string) {
 }
 
 // planDuration is a duration that is encoded as whole milliseconds.
-type span time.Duration
+type planDuration time.Duration
 
 // fractionalMillisError reports a duration that a plan cannot represent.
-type notWhole time.Duration
+type fractionalMillisError time.Duration
 
-func (n notWhole) Error() string {
+func (n fractionalMillisError) Error() string {
 	return fmt.Sprintf("%v is not a whole number of milliseconds", time.Duration(n))
 }
 
 // truncateToMillis rounds down a grace period, join bound or idle time, as release 0.1.0 did. A
 // value below one millisecond is still rejected, because its unit was probably forgotten.
-func bound(d time.Duration) span {
+func truncateToMillis(d time.Duration) planDuration {
 	whole := d.Truncate(time.Millisecond)
 	if whole == d || whole == 0 {
-		return span(d)
+		return planDuration(d)
 	}
 	slog.Warn(fmt.Sprintf("wellhead: %v is rounded down to %v", d, whole))
-	return span(whole)
+	return planDuration(whole)
 }
 
-func (s span) millis() (int64, error) {
+func (s planDuration) millis() (int64, error) {
 	if time.Duration(s)%time.Millisecond != 0 {
-		return 0, notWhole(s)
+		return 0, fractionalMillisError(s)
 	}
 	return time.Duration(s).Milliseconds(), nil
 }
 
-func (s span) MarshalJSON() ([]byte, error) {
+func (s planDuration) MarshalJSON() ([]byte, error) {
 	ms, err := s.millis()
 	return strconv.AppendInt(nil, ms, 10), err
 }
@@ -342,7 +342,7 @@ func (b *Builder) plan() ([]byte, error) {
 		nodes = []node{}
 	}
 	out, err := json.Marshal(object{"nodes": nodes})
-	var odd notWhole
+	var odd fractionalMillisError
 	if errors.As(err, &odd) {
 		return nil, kafka.NewError(kafka.ErrInvalidArg, odd.Error(), false)
 	}
@@ -393,12 +393,12 @@ func (b *Builder) Diff(old []byte) (*Diff, error) {
 }
 
 func (b *Builder) function(name string, call func([]*cabi.Column, int) ([]*cabi.Column, int, error)) {
-	b.named(name, cabi.Function{Name: name, Call: call})
+	b.addFunction(name, cabi.Function{Name: name, Call: call})
 }
 
-func (b *Builder) named(name string, f cabi.Function) {
+func (b *Builder) addFunction(name string, f cabi.Function) {
 	if _, taken := b.functions[name]; taken {
-		b.mistake("there are two functions %q: names must be unique", name)
+		b.errorf("there are two functions %q: names must be unique", name)
 		return
 	}
 	b.functions[name] = f

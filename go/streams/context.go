@@ -13,7 +13,7 @@ const callTimeout = 30 * time.Second
 // callContext runs a blocking C call with the context's remaining time. The library has no
 // cancellation, so the call may outlive its caller and must not read memory that the caller
 // changes.
-func bounded[T any](ctx context.Context, call func(timeoutMs int) (T, error)) (T, error) {
+func callContext[T any](ctx context.Context, call func(timeoutMs int) (T, error)) (T, error) {
 	var none T
 	if err := ctx.Err(); err != nil {
 		return none, err

@@ -15,7 +15,7 @@ import (
 )
 
 // A program answers nothing while one of its functions runs.
-func TestQuestionsEndWithTheirContext(t *testing.T) {
+func TestQueriesEndWithTheirContext(t *testing.T) {
 	broker := testBroker(t)
 	b := New("held")
 	entered, release := make(chan struct{}), make(chan struct{})

@@ -32,7 +32,7 @@ func TestDecimals(t *testing.T) {
 	}
 }
 
-func TestDecimalsThatAreNone(t *testing.T) {
+func TestInvalidDecimals(t *testing.T) {
 	for text, ok := range map[string]bool{"1.5": true, "-99.99": true, "1.234": false, "100": false, "1/2": false, "x": false} {
 		b := NewBatch().AddDecimals("x", Decimal(4, 2), []string{text}, nil)
 		if (b.err == nil) != ok {

@@ -20,9 +20,9 @@ type Record struct {
 // record to completion, and the test controls time. Concurrent calls are serialized. User-defined
 // functions cannot call their own driver.
 type TestDriver struct {
-	b      *Builder
-	calls  *calls
-	handle atomic.Uint64
+	b         *Builder
+	callbacks *callbackRunner
+	handle    atomic.Uint64
 }
 
 // DriverOption configures a TestDriver.
@@ -43,8 +43,8 @@ func NewTestDriver(b *Builder, opts ...DriverOption) (*TestDriver, error) {
 	for _, o := range opts {
 		o(partitions)
 	}
-	d := &TestDriver{b: b, calls: &calls{}}
-	h, e := cabi.DriverNew(plan, partitions, b.functionList(d.calls))
+	d := &TestDriver{b: b, callbacks: &callbackRunner{}}
+	h, e := cabi.DriverNew(plan, partitions, b.functionList(d.callbacks))
 	if e != nil {
 		return nil, errorOf(e)
 	}
@@ -53,7 +53,7 @@ func NewTestDriver(b *Builder, opts ...DriverOption) (*TestDriver, error) {
 }
 
 func (d *TestDriver) open() (uint64, error) {
-	if err := d.calls.outside("driver"); err != nil {
+	if err := d.callbacks.checkNotInCallback("driver"); err != nil {
 		return 0, err
 	}
 	h := d.handle.Load()
@@ -83,7 +83,7 @@ func (d *TestDriver) PipeTo(topic string, partition int32, key, value []byte, t 
 	if err != nil {
 		return err
 	}
-	return d.calls.errorOf(cabi.DriverPipe(h, topic, partition, key, value, t.UnixMilli()))
+	return d.callbacks.errorOf(cabi.DriverPipe(h, topic, partition, key, value, t.UnixMilli()))
 }
 
 // AdvanceTime advances event time to at least t, and emits the windows that close.
@@ -92,7 +92,7 @@ func (d *TestDriver) AdvanceTime(t time.Time) error {
 	if err != nil {
 		return err
 	}
-	return d.calls.errorOf(cabi.DriverAdvanceTime(h, t.UnixMilli()))
+	return d.callbacks.errorOf(cabi.DriverAdvanceTime(h, t.UnixMilli()))
 }
 
 // AdvanceWall advances the wall clock, which fires wall-clock timers and marks inputs as idle.
@@ -101,11 +101,11 @@ func (d *TestDriver) AdvanceWall(by time.Duration) error {
 	if err != nil {
 		return err
 	}
-	ms, err := bound(by).millis()
+	ms, err := truncateToMillis(by).millis()
 	if err != nil {
 		return kafka.NewError(kafka.ErrInvalidArg, err.Error(), false)
 	}
-	return d.calls.errorOf(cabi.DriverAdvanceWall(h, ms))
+	return d.callbacks.errorOf(cabi.DriverAdvanceWall(h, ms))
 }
 
 // Read returns the next output record of a topic, or nil. A likely misspelling of an output topic
@@ -155,10 +155,10 @@ func (d *TestDriver) Table(t *Table) (*Batch, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := d.b.mine(t); err != nil {
+	if err := d.b.checkTable(t); err != nil {
 		return nil, err
 	}
-	columns, rows, e := cabi.DriverTable(h, t.at.id)
+	columns, rows, e := cabi.DriverTable(h, t.ref.id)
 	if e != nil {
 		return nil, errorOf(e)
 	}

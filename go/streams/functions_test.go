@@ -186,7 +186,7 @@ func TestFunctionsAreReleased(t *testing.T) {
 			}
 		}
 	}
-	for end := time.Now().Add(patience); gone.Load() < rounds-1; time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(testTimeout); gone.Load() < rounds-1; time.Sleep(time.Millisecond) {
 		if runtime.GC(); time.Now().After(end) {
 			t.Fatalf("%d of %d are still held", rounds-gone.Load(), rounds)
 		}
@@ -242,7 +242,7 @@ func sameJSON(t *testing.T, a, b string) bool {
 	return reflect.DeepEqual(x, y)
 }
 
-func TestMistakesAreNamed(t *testing.T) {
+func TestBuildErrors(t *testing.T) {
 	source := func(b *Builder) *Stream { return b.Stream("bids", bidFields) }
 	for _, c := range []struct {
 		name  string

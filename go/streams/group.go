@@ -13,22 +13,22 @@ type Window struct{ spec object }
 
 // Tumble returns tumbling windows: fixed-size and non-overlapping.
 func Tumble(size time.Duration) Window {
-	return Window{object{"tumbling": object{"size_ms": span(size)}}}
+	return Window{object{"tumbling": object{"size_ms": planDuration(size)}}}
 }
 
 // Hop returns hopping windows of the given size, with a new one starting at each interval.
 func Hop(size, every time.Duration) Window {
-	return Window{object{"hopping": object{"size_ms": span(size), "advance_ms": span(every)}}}
+	return Window{object{"hopping": object{"size_ms": planDuration(size), "advance_ms": planDuration(every)}}}
 }
 
 // Slide returns sliding windows: for each row, one ends at it and one starts just after it.
 func Slide(size time.Duration) Window {
-	return Window{object{"sliding": object{"size_ms": span(size)}}}
+	return Window{object{"sliding": object{"size_ms": planDuration(size)}}}
 }
 
 // Session returns session windows, which close after a gap of inactivity.
 func Session(gap time.Duration) Window {
-	return Window{object{"session": object{"gap_ms": span(gap)}}}
+	return Window{object{"session": object{"gap_ms": planDuration(gap)}}}
 }
 
 // Emit determines when an aggregation emits results.
@@ -133,18 +133,18 @@ func Reduce(name, of, by string) Agg {
 
 // Grouped is the result of GroupBy. Call Agg to aggregate it.
 type Grouped struct {
-	at     at
+	ref    nodeRef
 	by     []string
 	window *Window
 	grace  time.Duration
 	emit   Emit
 }
 
-func group(a at, by []string) *Grouped {
+func group(a nodeRef, by []string) *Grouped {
 	if by == nil {
 		by = []string{}
 	}
-	return &Grouped{at: a, by: by, emit: EmitChanges}
+	return &Grouped{ref: a, by: by, emit: EmitChanges}
 }
 
 // Window makes the aggregation windowed, and adds window_start and window_end to its key.
@@ -167,7 +167,7 @@ func (g *Grouped) Emit(e Emit) *Grouped {
 
 // Agg returns a table with one row per group and the given aggregate columns.
 func (g *Grouped) Agg(columns ...Agg) *Table {
-	b := g.at.b
+	b := g.ref.b
 	list := make([][2]any, 0, len(columns))
 	for _, c := range columns {
 		spec := object{"function": c.function}
@@ -183,9 +183,9 @@ func (g *Grouped) Agg(columns ...Agg) *Table {
 		}
 		list = append(list, [2]any{c.name, spec})
 	}
-	spec := object{"by": g.by, "grace_ms": bound(g.grace), "columns": list, "emit": g.emit}
+	spec := object{"by": g.by, "grace_ms": truncateToMillis(g.grace), "columns": list, "emit": g.emit}
 	if g.window != nil {
 		spec["window"] = g.window.spec
 	}
-	return &Table{g.at.then(object{"aggregate": spec})}
+	return &Table{g.ref.then(object{"aggregate": spec})}
 }

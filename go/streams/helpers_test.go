@@ -13,8 +13,8 @@ import (
 	"github.com/wellhead-io/wellhead/go/kafka"
 )
 
-// patience bounds what a test waits for; nothing is expected to take that long.
-const patience = 60 * time.Second
+// testTimeout bounds what a test waits for; nothing is expected to take that long.
+const testTimeout = 60 * time.Second
 
 func must(t testing.TB, err error) {
 	t.Helper()

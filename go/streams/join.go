@@ -15,23 +15,23 @@ type joinSpec struct {
 // Within matches right rows up to d before or after the left row. A stream-stream join requires
 // Within, Before or After.
 func Within(d time.Duration) JoinOption {
-	return func(j *joinSpec) { j.op["before_ms"], j.op["after_ms"] = bound(d), bound(d) }
+	return func(j *joinSpec) { j.op["before_ms"], j.op["after_ms"] = truncateToMillis(d), truncateToMillis(d) }
 }
 
 // Before matches right rows up to d before the left row, in a stream-stream join.
 func Before(d time.Duration) JoinOption {
-	return func(j *joinSpec) { j.op["before_ms"] = bound(d) }
+	return func(j *joinSpec) { j.op["before_ms"] = truncateToMillis(d) }
 }
 
 // After matches right rows up to d after the left row, in a stream-stream join.
 func After(d time.Duration) JoinOption {
-	return func(j *joinSpec) { j.op["after_ms"] = bound(d) }
+	return func(j *joinSpec) { j.op["after_ms"] = truncateToMillis(d) }
 }
 
 // Grace sets the grace period of a stream-stream join. In a stream-table join, it buffers rows for
 // d of event time, so that they see the table as of their timestamp.
 func Grace(d time.Duration) JoinOption {
-	return func(j *joinSpec) { j.op["grace_ms"] = bound(d) }
+	return func(j *joinSpec) { j.op["grace_ms"] = truncateToMillis(d) }
 }
 
 // On sets the left-side expressions that are matched with the right side's key, in a global table
@@ -42,13 +42,13 @@ func On(exprs ...string) JoinOption { return func(j *joinSpec) { j.on = exprs } 
 func Prefix(text string) JoinOption { return func(j *joinSpec) { j.op["prefix"] = text } }
 
 // Joinable is the right side of a stream join: a *Stream, a *Table or a *GlobalTable.
-type Joinable interface{ place() at }
+type Joinable interface{ node() nodeRef }
 
-func (s *Stream) place() at      { return s.at }
-func (t *Table) place() at       { return t.at }
-func (g *GlobalTable) place() at { return g.at }
+func (s *Stream) node() nodeRef      { return s.ref }
+func (t *Table) node() nodeRef       { return t.ref }
+func (g *GlobalTable) node() nodeRef { return g.ref }
 
-func (a at) join(how string, right Joinable, opts []JoinOption) at {
+func (a nodeRef) join(how string, right Joinable, opts []JoinOption) nodeRef {
 	j := joinSpec{op: object{"how": how}}
 	if _, two := right.(*Stream); two {
 		j.op["grace_ms"] = 0
@@ -57,7 +57,7 @@ func (a at) join(how string, right Joinable, opts []JoinOption) at {
 		o(&j)
 	}
 	if _, two := right.(*Stream); two && j.op["before_ms"] == nil && j.op["after_ms"] == nil {
-		a.b.mistake("a stream-stream join needs a time window: use Within, or Before and After")
+		a.b.errorf("a stream-stream join needs a time window: use Within, or Before and After")
 	}
 	if j.on != nil {
 		list := make([]any, len(j.on))
@@ -66,36 +66,36 @@ func (a at) join(how string, right Joinable, opts []JoinOption) at {
 		}
 		j.op["on"] = list
 	}
-	return a.b.push(object{"join": j.op}, a, right.place())
+	return a.b.push(object{"join": j.op}, a, right.node())
 }
 
 // Join returns an inner join: with a stream by key and time (Within), with a table by key, or with a
 // global table by expressions (On).
 func (s *Stream) Join(right Joinable, opts ...JoinOption) *Stream {
-	return &Stream{s.at.join("inner", right, opts)}
+	return &Stream{s.ref.join("inner", right, opts)}
 }
 
 // LeftJoin is like Join, but also keeps unmatched left rows.
 func (s *Stream) LeftJoin(right Joinable, opts ...JoinOption) *Stream {
-	return &Stream{s.at.join("left", right, opts)}
+	return &Stream{s.ref.join("left", right, opts)}
 }
 
 // OuterJoin is like Join, but also keeps unmatched rows of both sides.
 func (s *Stream) OuterJoin(right *Stream, opts ...JoinOption) *Stream {
-	return &Stream{s.at.join("outer", right, opts)}
+	return &Stream{s.ref.join("outer", right, opts)}
 }
 
 // Join returns an inner join of two tables by key, or by foreign key with On.
 func (t *Table) Join(right *Table, opts ...JoinOption) *Table {
-	return &Table{t.at.join("inner", right, opts)}
+	return &Table{t.ref.join("inner", right, opts)}
 }
 
 // LeftJoin is like Join, but also keeps unmatched left rows.
 func (t *Table) LeftJoin(right *Table, opts ...JoinOption) *Table {
-	return &Table{t.at.join("left", right, opts)}
+	return &Table{t.ref.join("left", right, opts)}
 }
 
 // OuterJoin is like Join, but also keeps unmatched rows of both sides.
 func (t *Table) OuterJoin(right *Table, opts ...JoinOption) *Table {
-	return &Table{t.at.join("outer", right, opts)}
+	return &Table{t.ref.join("outer", right, opts)}
 }

@@ -30,7 +30,7 @@ func (b *Batch) MarshalJSON() ([]byte, error) {
 			if err != nil {
 				return nil, err
 			}
-			text, err := json.Marshal(plainJSON(c, i, b.json[c.Name]))
+			text, err := json.Marshal(jsonValue(c, i, b.json[c.Name]))
 			if err != nil {
 				return nil, fmt.Errorf("the column %q in row %d: %w", c.Name, i, err)
 			}
@@ -49,7 +49,7 @@ func (b *Batch) MarshalJSON() ([]byte, error) {
 }
 
 // jsonValue converts a value for encoding/json.
-func plainJSON(c *cabi.Column, row int, isJSON bool) any {
+func jsonValue(c *cabi.Column, row int, isJSON bool) any {
 	if c.Valid != nil && !c.Valid[row] {
 		return nil
 	}
@@ -61,7 +61,7 @@ func plainJSON(c *cabi.Column, row int, isJSON bool) any {
 	case c.Items != nil:
 		out := []any{}
 		for i := c.Offsets[row]; i < c.Offsets[row+1]; i++ {
-			out = append(out, plainJSON(c.Items, int(i), isJSON))
+			out = append(out, jsonValue(c.Items, int(i), isJSON))
 		}
 		return out
 	}

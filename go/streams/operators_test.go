@@ -107,7 +107,7 @@ func TestFinalResultsOfHoppingWindows(t *testing.T) {
 	wantWritten(t, d, "out", `1={"window_start":5000,"n":2}@8000`)
 }
 
-func TestStateComesBack(t *testing.T) {
+func TestStateIsRestored(t *testing.T) {
 	b := New("restart")
 	counts := b.Stream("bids", bidFields).GroupBy("side").Agg(Count("n"))
 	d := driverOf(t, b, Partitions("bids", 2))

@@ -42,19 +42,19 @@ type Processor struct {
 // KeyState accesses the state and timers of a batch's keys by row index. Rows with the same key
 // share their state. A restart restores state and timers as of the last commit.
 type KeyState struct {
-	keys   []int64
-	now    map[int64][]byte
-	event  int64
-	key    []int64
-	what   []int64
-	value  [][]byte
-	has    []bool
-	time   []int64
-	timing []bool
+	keys      []int64
+	values    map[int64][]byte
+	eventTime int64
+	key       []int64
+	op        []int64
+	value     [][]byte
+	hasValue  []bool
+	time      []int64
+	hasTime   []bool
 }
 
 // Get returns the state of the row's key, or nil.
-func (s *KeyState) Get(row int) []byte { return s.now[s.keys[row]] }
+func (s *KeyState) Get(row int) []byte { return s.values[s.keys[row]] }
 
 // Put stores a copy of value for the row's key. A nil value deletes the state.
 func (s *KeyState) Put(row int, value []byte) {
@@ -63,13 +63,13 @@ func (s *KeyState) Put(row int, value []byte) {
 		return
 	}
 	kept := append([]byte{}, value...)
-	s.now[s.keys[row]] = kept
+	s.values[s.keys[row]] = kept
 	s.change(row, changePut, kept, true, 0, false)
 }
 
 // Delete removes the state of the row's key, but not its timers.
 func (s *KeyState) Delete(row int) {
-	delete(s.now, s.keys[row])
+	delete(s.values, s.keys[row])
 	s.change(row, changeDelete, nil, false, 0, false)
 }
 
@@ -85,12 +85,12 @@ func (s *KeyState) CancelTimer(row int, clock Clock, at time.Time) {
 
 // EventTime returns the highest row timestamp so far, and false before the first row.
 func (s *KeyState) EventTime() (time.Time, bool) {
-	return time.UnixMilli(s.event), s.event != math.MinInt64
+	return time.UnixMilli(s.eventTime), s.eventTime != math.MinInt64
 }
 
 func (s *KeyState) change(row int, what int64, value []byte, has bool, at int64, timing bool) {
-	s.key, s.what, s.value, s.has = append(s.key, s.keys[row]), append(s.what, what), append(s.value, value), append(s.has, has)
-	s.time, s.timing = append(s.time, at), append(s.timing, timing)
+	s.key, s.op, s.value, s.hasValue = append(s.key, s.keys[row]), append(s.op, what), append(s.value, value), append(s.hasValue, has)
+	s.time, s.hasTime = append(s.time, at), append(s.hasTime, timing)
 }
 
 func (s *KeyState) columns() ([]*cabi.Column, int) {
@@ -99,19 +99,19 @@ func (s *KeyState) columns() ([]*cabi.Column, int) {
 	}
 	return []*cabi.Column{
 		{Name: "_key", Type: "int", Ints: s.key},
-		{Name: "what", Type: "int", Ints: s.what},
-		{Name: "value", Type: "bytes", Bytes: s.value, Valid: s.has},
-		{Name: "time", Type: "int", Ints: s.time, Valid: s.timing},
+		{Name: "what", Type: "int", Ints: s.op},
+		{Name: "value", Type: "bytes", Bytes: s.value, Valid: s.hasValue},
+		{Name: "time", Type: "int", Ints: s.time, Valid: s.hasTime},
 	}, len(s.key)
 }
 
 func stateOf(in *Batch, eventTime int64) *KeyState {
-	s := &KeyState{keys: in.Int64s("_key"), now: map[int64][]byte{}, event: eventTime}
+	s := &KeyState{keys: in.Int64s("_key"), values: map[int64][]byte{}, eventTime: eventTime}
 	kept, valid := in.Bytes("_state"), in.Valid("_state")
 	seen := map[int64]bool{}
 	for i, k := range s.keys {
 		if !seen[k] && (valid == nil || valid[i]) {
-			s.now[k] = kept[i]
+			s.values[k] = kept[i]
 		}
 		seen[k] = true
 	}
@@ -121,19 +121,19 @@ func stateOf(in *Batch, eventTime int64) *KeyState {
 // Process repartitions the stream by key and runs a Processor that outputs the given value columns.
 // State and timers are backed by a changelog.
 func (s *Stream) Process(name string, columns ColumnSet, p Processor) *Stream {
-	s.at.b.named(name, cabi.Function{Name: name, Process: func(why int, eventTime int64, in []*cabi.Column, rows int) ([]*cabi.Column, int, []*cabi.Column, int, error) {
+	s.ref.b.addFunction(name, cabi.Function{Name: name, Process: func(reason int, eventTime int64, in []*cabi.Column, rows int) ([]*cabi.Column, int, []*cabi.Column, int, error) {
 		batch := &Batch{columns: in, rows: rows}
 		state := stateOf(batch, eventTime)
 		var out *Batch
 		var err error
 		switch {
-		case why == 0 && p.Process != nil:
+		case reason == 0 && p.Process != nil:
 			out, err = p.Process(batch, state)
-		case why > 0 && p.Timers != nil:
-			out, err = p.Timers(batch, Clock(why-1), state)
+		case reason > 0 && p.Timers != nil:
+			out, err = p.Timers(batch, Clock(reason-1), state)
 		}
 		if err == nil && out != nil {
-			err = out.whole()
+			err = out.validate()
 		}
 		if err != nil {
 			return nil, 0, nil, 0, err
@@ -148,5 +148,5 @@ func (s *Stream) Process(name string, columns ColumnSet, p Processor) *Stream {
 	if columns != nil {
 		fields = columns.fields()
 	}
-	return &Stream{s.at.then(object{"process": object{"function": name, "fields": fields}})}
+	return &Stream{s.ref.then(object{"process": object{"function": name, "fields": fields}})}
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // Rows is a relation that SQL can refer to: a *Stream, a *Table or a *GlobalTable.
-type Rows interface{ place() at }
+type Rows interface{ node() nodeRef }
 
 // Result is the result of SQL statements.
 type Result struct {
@@ -32,7 +32,7 @@ func (r *Result) Stream() (*Stream, error) {
 		return s, nil
 	}
 	return nil, kafka.NewError(kafka.ErrInvalidArg,
-		fmt.Sprintf("the statements produced %s, not a stream", made(r.Rows)), false)
+		fmt.Sprintf("the statements produced %s, not a stream", kindOf(r.Rows)), false)
 }
 
 // Table returns Rows, or an error if it is not a table.
@@ -41,10 +41,10 @@ func (r *Result) Table() (*Table, error) {
 		return t, nil
 	}
 	return nil, kafka.NewError(kafka.ErrInvalidArg,
-		fmt.Sprintf("the statements produced %s, not a table", made(r.Rows)), false)
+		fmt.Sprintf("the statements produced %s, not a table", kindOf(r.Rows)), false)
 }
 
-func made(r Rows) string {
+func kindOf(r Rows) string {
 	switch r.(type) {
 	case *Stream:
 		return "a stream"
@@ -56,17 +56,17 @@ func made(r Rows) string {
 	return "nothing"
 }
 
-type entry struct {
+type catalogEntry struct {
 	Name string `json:"name"`
 	Node int    `json:"node"`
 }
 
 // Name registers a relation for later SQL statements. Source topics are registered automatically.
 func (b *Builder) Name(name string, rows Rows) error {
-	if rows == nil || rows.place().b != b {
+	if rows == nil || rows.node().b != b {
 		return kafka.NewError(kafka.ErrInvalidArg, name+" belongs to another builder", false)
 	}
-	text, err := json.Marshal(entry{name, rows.place().id})
+	text, err := json.Marshal(catalogEntry{name, rows.node().id})
 	if err != nil {
 		return kafka.NewError(kafka.ErrInvalidArg, err.Error(), false)
 	}
@@ -117,7 +117,7 @@ func (b *Builder) SQLContext(ctx context.Context, statements string) (*Result, e
 				fmt.Sprintf("the catalog cannot be written: %v", err), false)
 		}
 	}
-	text, err := bounded(ctx, func(int) ([]byte, error) {
+	text, err := callContext(ctx, func(int) ([]byte, error) {
 		text, e := cabi.StreamsSQL(plan, catalog, statements)
 		return text, check(e)
 	})
@@ -135,7 +135,7 @@ func (b *Builder) SQLContext(ctx context.Context, statements string) (*Result, e
 		Catalog []json.RawMessage
 		Answers []struct {
 			Query *int
-			Made  *entry
+			Made  *catalogEntry
 			Kind  string
 			Rows  [][2]string
 			Text  string
@@ -160,7 +160,7 @@ func (b *Builder) SQLContext(ctx context.Context, statements string) (*Result, e
 			id = &a.Made.Node
 		}
 		if id != nil {
-			switch where := (at{b, *id}); a.Kind {
+			switch where := (nodeRef{b, *id}); a.Kind {
 			case "stream":
 				out.Rows = &Stream{where}
 			case "table":

@@ -25,7 +25,7 @@ func TestSQLAndTheBuilderShareAProgram(t *testing.T) {
 	}
 	again, err := b.Named("sums")
 	must(t, err)
-	if again.(*Table).at != sums.at {
+	if again.(*Table).ref != sums.ref {
 		t.Errorf("%v is not %v", again, sums)
 	}
 	small, err := b.SQL("CREATE STREAM pages (user string KEY, page string); SELECT upper(user) AS who FROM clicks WHERE n <= 1")
@@ -50,7 +50,7 @@ func TestSQLAndTheBuilderShareAProgram(t *testing.T) {
 	}
 }
 
-func TestMistakesInSQLTellTheirPlaceAndChangeNothing(t *testing.T) {
+func TestSQLErrorsHavePositionsAndChangeNothing(t *testing.T) {
 	b := New("sql")
 	clicks := b.Stream("clicks", Fields{{"user", String}, {"n", Int}})
 	before, err := b.Plan()

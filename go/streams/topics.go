@@ -45,17 +45,17 @@ func (k keyOption) sink(s *sinkSpec)     { s.op["key"] = append([]string{}, k...
 func Key(columns ...string) Option { return keyOption(columns) }
 
 type formatOption struct {
-	member string
+	field  string
 	format Format
 }
 
-func (f formatOption) source(s *sourceSpec) { s.op[f.member] = f.of(s.op["topic"]) }
-func (f formatOption) sink(s *sinkSpec)     { s.op[f.member] = f.of(s.op["topic"]) }
+func (f formatOption) source(s *sourceSpec) { s.op[f.field] = f.forTopic(s.op["topic"]) }
+func (f formatOption) sink(s *sinkSpec)     { s.op[f.field] = f.forTopic(s.op["topic"]) }
 
 // forTopic fills in the registry subject, which depends on the topic.
-func (f formatOption) of(topic any) any {
+func (f formatOption) forTopic(topic any) any {
 	all, _ := f.format.spec.(object)
-	inner := func(spec any) any { return formatOption{f.member, Format{spec}}.of(topic) }
+	inner := func(spec any) any { return formatOption{f.field, Format{spec}}.forTopic(topic) }
 	if of, ok := all["debezium"]; ok {
 		return object{"debezium": inner(of)}
 	}
@@ -66,7 +66,7 @@ func (f formatOption) of(topic any) any {
 	if !ok {
 		return f.format.spec
 	}
-	part := map[string]string{"format": "value", "key_format": "key"}[f.member]
+	part := map[string]string{"format": "value", "key_format": "key"}[f.field]
 	return object{"registered": object{"registry": at["registry"], "subject": fmt.Sprintf("%v-%s", topic, part)}}
 }
 
@@ -84,7 +84,7 @@ func EventTime(column string) SourceOption {
 
 // IdleAfter lets event time advance with the wall clock once no record has arrived for d.
 func IdleAfter(d time.Duration) SourceOption {
-	return sourceOption(func(s *sourceSpec) { s.op["idle_after_ms"] = bound(d) })
+	return sourceOption(func(s *sourceSpec) { s.op["idle_after_ms"] = truncateToMillis(d) })
 }
 
 // FromLatest starts at the end of partitions that have no committed offset.
@@ -106,7 +106,7 @@ func SinkPartitions(n int) SinkOption {
 	return sinkOption(func(s *sinkSpec) { s.op["partitions"] = n })
 }
 
-func (b *Builder) source(kind, topic string, columns ColumnSet, opts []SourceOption) at {
+func (b *Builder) source(kind, topic string, columns ColumnSet, opts []SourceOption) nodeRef {
 	s := sourceSpec{op: object{"topic": topic, "kind": kind}}
 	for _, o := range opts {
 		o.source(&s)
@@ -123,7 +123,7 @@ func (b *Builder) source(kind, topic string, columns ColumnSet, opts []SourceOpt
 		if f, ok := find(all, k); ok {
 			key = append(key, f)
 		} else {
-			b.mistake("the topic %s has no column %q for its key%s", topic, k, didYouMean(k, names(all)))
+			b.errorf("the topic %s has no column %q for its key%s", topic, k, didYouMean(k, names(all)))
 		}
 	}
 	for _, f := range all {
@@ -167,7 +167,7 @@ func (b *Builder) GlobalTable(topic string, columns ColumnSet, opts ...SourceOpt
 	return &GlobalTable{b.source("global", topic, columns, opts)}
 }
 
-func (a at) to(topic string, opts []SinkOption) {
+func (a nodeRef) to(topic string, opts []SinkOption) {
 	s := sinkSpec{op: object{"topic": topic}}
 	for _, o := range opts {
 		o.sink(&s)

@@ -182,7 +182,7 @@ func (l *List) Add(topic string, partition int32, offset int64, leaderEpoch int3
 	l.Rows = append(l.Rows, row)
 }
 
-func failure(code C.int32_t, e *C.wh_error) *Error {
+func errorFromC(code C.int32_t, e *C.wh_error) *Error {
 	if code == 0 {
 		return nil
 	}
@@ -212,8 +212,8 @@ func table[T any](ptr unsafe.Pointer, n C.size_t) []T {
 	return append([]T(nil), unsafe.Slice((*T)(ptr), int(n))...)
 }
 
-// take copies a batch into Go's memory and frees it. The handle 0 is no batch.
-func take(handle C.uint64_t, v *C.wh_view) *Batch {
+// takeBatch copies a batch into Go's memory and frees it. The handle 0 is no batch.
+func takeBatch(handle C.uint64_t, v *C.wh_view) *Batch {
 	if handle == 0 {
 		return nil
 	}
@@ -275,7 +275,7 @@ func SetLogLevel(level uint32) *Error {
 	if code == 0 {
 		silent.Store(level == LogOff)
 	}
-	return failure(code, &e)
+	return errorFromC(code, &e)
 }
 
 // silent mirrors LogOff for this package's own output.
@@ -288,12 +288,12 @@ func BrokerOpen(dir string, props []Property) (uint64, *Error) {
 	p, n := properties(props)
 	defer C.free(unsafe.Pointer(p))
 	code := C.wh_broker_open(textPtr(dir), C.size_t(len(dir)), p, n, &h, &e)
-	return uint64(h), failure(code, &e)
+	return uint64(h), errorFromC(code, &e)
 }
 
 // BrokerBootstrap returns the broker's bootstrap.servers value.
 func BrokerBootstrap(h uint64) (string, *Error) {
-	b, err := answer(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
+	b, err := callBatch(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
 		return C.wh_broker_bootstrap_servers(C.uint64_t(h), bh, v, e)
 	})
 	if err != nil {
@@ -304,7 +304,7 @@ func BrokerBootstrap(h uint64) (string, *Error) {
 
 // BrokerRegistry returns the URL of the broker's schema registry, or "".
 func BrokerRegistry(h uint64) (string, *Error) {
-	b, err := answer(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
+	b, err := callBatch(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
 		return C.wh_broker_registry_url(C.uint64_t(h), bh, v, e)
 	})
 	if err != nil {
@@ -316,18 +316,18 @@ func BrokerRegistry(h uint64) (string, *Error) {
 // BrokerClose stops a broker.
 func BrokerClose(h uint64) *Error {
 	var e C.wh_error
-	return failure(C.wh_broker_close(C.uint64_t(h), &e), &e)
+	return errorFromC(C.wh_broker_close(C.uint64_t(h), &e), &e)
 }
 
 // callBatch runs a C function that returns a batch.
-func answer(call func(*C.uint64_t, *C.wh_view, *C.wh_error) C.int32_t) (*Batch, *Error) {
+func callBatch(call func(*C.uint64_t, *C.wh_view, *C.wh_error) C.int32_t) (*Batch, *Error) {
 	var e C.wh_error
 	var h C.uint64_t
 	var v C.wh_view
 	if code := call(&h, &v, &e); code != 0 {
-		return nil, failure(code, &e)
+		return nil, errorFromC(code, &e)
 	}
-	if b := take(h, &v); b != nil {
+	if b := takeBatch(h, &v); b != nil {
 		return b, nil
 	}
 	return &Batch{}, nil
@@ -340,7 +340,7 @@ func ProducerNew(props []Property) (uint64, *Error) {
 	p, n := properties(props)
 	defer C.free(unsafe.Pointer(p))
 	code := C.wh_producer_new(p, n, &h, &e)
-	return uint64(h), failure(code, &e)
+	return uint64(h), errorFromC(code, &e)
 }
 
 // ProducerSendBatch queues records and writes one code per record to results. Rejected records do
@@ -353,7 +353,7 @@ func ProducerSendBatch(h uint64, arena []byte, records []Send, results []int16) 
 	if code == -158 {
 		return nil
 	}
-	return failure(code, &e)
+	return errorFromC(code, &e)
 }
 
 // ProducerReports returns pending delivery reports, or nil. It does not block.
@@ -362,15 +362,15 @@ func ProducerReports(h uint64, maxReports int) (*Batch, *Error) {
 	var bh C.uint64_t
 	var v C.wh_view
 	if code := C.wh_producer_reports(C.uint64_t(h), C.size_t(maxReports), 0, &bh, &v, &e); code != 0 {
-		return nil, failure(code, &e)
+		return nil, errorFromC(code, &e)
 	}
-	return take(bh, &v), nil
+	return takeBatch(bh, &v), nil
 }
 
 // ProducerSetReports turns reports on or off.
 func ProducerSetReports(h uint64, wanted bool) *Error {
 	var e C.wh_error
-	return failure(C.wh_producer_set_reports(C.uint64_t(h), flag(wanted), &e), &e)
+	return errorFromC(C.wh_producer_set_reports(C.uint64_t(h), flag(wanted), &e), &e)
 }
 
 // ProducerFlush flushes the producer and returns the number of outstanding records.
@@ -378,7 +378,7 @@ func ProducerFlush(h uint64, timeoutMs int) (int, *Error) {
 	var e C.wh_error
 	var n C.uint64_t
 	code := C.wh_producer_flush(C.uint64_t(h), millis(timeoutMs), &n, &e)
-	return int(n), failure(code, &e)
+	return int(n), errorFromC(code, &e)
 }
 
 // ProducerOutstanding returns the number of records queued or in flight.
@@ -386,38 +386,38 @@ func ProducerOutstanding(h uint64) (int, *Error) {
 	var e C.wh_error
 	var n C.uint64_t
 	code := C.wh_producer_outstanding(C.uint64_t(h), &n, nil, &e)
-	return int(n), failure(code, &e)
+	return int(n), errorFromC(code, &e)
 }
 
 // ProducerPurge fails what is queued or in flight.
 func ProducerPurge(h uint64, queued, inFlight bool) *Error {
 	var e C.wh_error
-	return failure(C.wh_producer_purge(C.uint64_t(h), flag(queued), flag(inFlight), &e), &e)
+	return errorFromC(C.wh_producer_purge(C.uint64_t(h), flag(queued), flag(inFlight), &e), &e)
 }
 
 // ProducerClose flushes up to the timeout and closes.
 func ProducerClose(h uint64, timeoutMs int) *Error {
 	var e C.wh_error
-	return failure(C.wh_producer_close(C.uint64_t(h), millis(timeoutMs), &e), &e)
+	return errorFromC(C.wh_producer_close(C.uint64_t(h), millis(timeoutMs), &e), &e)
 }
 
 // SetCredentials sets a client's SASL credentials for new connections.
-func SetLogin(h uint64, login []Property) *Error {
+func SetCredentials(h uint64, credentials []Property) *Error {
 	var e C.wh_error
-	rows, n := properties(login)
+	rows, n := properties(credentials)
 	defer C.free(unsafe.Pointer(rows))
-	return failure(C.wh_set_login(C.uint64_t(h), rows, n, &e), &e)
+	return errorFromC(C.wh_set_login(C.uint64_t(h), rows, n, &e), &e)
 }
 
 // FatalError returns the error that stopped a producer or consumer, or nil.
 func FatalError(h uint64) *Error {
 	var e C.wh_error
-	return failure(C.wh_fatal_error(C.uint64_t(h), &e), &e)
+	return errorFromC(C.wh_fatal_error(C.uint64_t(h), &e), &e)
 }
 
 // Stats returns a producer's or consumer's statistics as JSON.
 func Stats(h uint64) (string, *Error) {
-	b, err := answer(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
+	b, err := callBatch(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
 		return C.wh_stats(C.uint64_t(h), bh, v, e)
 	})
 	if err != nil {
@@ -431,7 +431,7 @@ func EventFd(h uint64) (int, *Error) {
 	var e C.wh_error
 	var fd C.int32_t
 	code := C.wh_event_fd(C.uint64_t(h), &fd, &e)
-	return int(fd), failure(code, &e)
+	return int(fd), errorFromC(code, &e)
 }
 
 // ConsumerNew opens a consumer.
@@ -441,19 +441,19 @@ func ConsumerNew(props []Property) (uint64, *Error) {
 	p, n := properties(props)
 	defer C.free(unsafe.Pointer(p))
 	code := C.wh_consumer_new(p, n, &h, &e)
-	return uint64(h), failure(code, &e)
+	return uint64(h), errorFromC(code, &e)
 }
 
 // ConsumerSubscribe subscribes to the listed topics. An empty list unsubscribes.
 func ConsumerSubscribe(h uint64, l *List) *Error {
 	var e C.wh_error
 	arena, arenaLen, count := arenaOf(l)
-	return failure(C.wh_consumer_subscribe(C.uint64_t(h), rowsPtr(l), count, arena, arenaLen, &e), &e)
+	return errorFromC(C.wh_consumer_subscribe(C.uint64_t(h), rowsPtr(l), count, arena, arenaLen, &e), &e)
 }
 
 // ConsumerSubscription returns the list of topics.
 func ConsumerSubscription(h uint64) (*Batch, *Error) {
-	return answer(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
+	return callBatch(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
 		return C.wh_consumer_subscription(C.uint64_t(h), bh, v, e)
 	})
 }
@@ -462,12 +462,12 @@ func ConsumerSubscription(h uint64) (*Batch, *Error) {
 func ConsumerAssign(h uint64, how uint32, l *List) *Error {
 	var e C.wh_error
 	arena, arenaLen, count := arenaOf(l)
-	return failure(C.wh_consumer_assign(C.uint64_t(h), C.uint32_t(how), rowsPtr(l), count, arena, arenaLen, &e), &e)
+	return errorFromC(C.wh_consumer_assign(C.uint64_t(h), C.uint32_t(how), rowsPtr(l), count, arena, arenaLen, &e), &e)
 }
 
 // ConsumerAssignment returns the assignment.
 func ConsumerAssignment(h uint64) (*Batch, *Error) {
-	return answer(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
+	return callBatch(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
 		return C.wh_consumer_assignment(C.uint64_t(h), bh, v, e)
 	})
 }
@@ -477,13 +477,13 @@ func ConsumerMembership(h uint64) (lost bool, protocol int, err *Error) {
 	var e C.wh_error
 	var l, p C.int32_t
 	code := C.wh_consumer_membership(C.uint64_t(h), &l, &p, &e)
-	return l != 0, int(p), failure(code, &e)
+	return l != 0, int(p), errorFromC(code, &e)
 }
 
 // ConsumerSetRebalanceEvents asks for EventAssign and EventRevoke.
 func ConsumerSetRebalanceEvents(h uint64, wanted bool) *Error {
 	var e C.wh_error
-	return failure(C.wh_consumer_set_rebalance_events(C.uint64_t(h), flag(wanted), &e), &e)
+	return errorFromC(C.wh_consumer_set_rebalance_events(C.uint64_t(h), flag(wanted), &e), &e)
 }
 
 // Counter returns the consumed-record counter of a borrowed event. It points into C memory.
@@ -492,15 +492,15 @@ func (e *Event) Counter() *uint32 { return *(**uint32)(unsafe.Pointer(&e.Message
 // ConsumerBorrow returns fetched records, another event, or nil, without blocking. The counters are
 // valid until the returned handle is passed to BatchFree, or as back to the next call. The handle
 // is 0 if there are no records.
-func ConsumerLend(h uint64, maxRecords, maxBytes int, back uint64) (*Batch, uint64, *Error) {
+func ConsumerBorrow(h uint64, maxRecords, maxBytes int, back uint64) (*Batch, uint64, *Error) {
 	var e C.wh_error
 	var bh C.uint64_t
 	var v C.wh_view
 	if code := C.wh_consumer_lend(C.uint64_t(h), C.size_t(maxRecords), C.size_t(maxBytes), C.uint64_t(back), &bh, &v, &e); code != 0 {
-		return nil, 0, failure(code, &e)
+		return nil, 0, errorFromC(code, &e)
 	}
 	if v.record_count == 0 {
-		return take(bh, &v), 0, nil
+		return takeBatch(bh, &v), 0, nil
 	}
 	return copyOf(&v), uint64(bh), nil
 }
@@ -513,7 +513,7 @@ func BatchFree(handle uint64) { C.wh_batch_free(C.uint64_t(handle), nil) }
 func ConsumerCommit(h uint64, l *List, timeoutMs int) (*Batch, *Error) {
 	const allOrFail = 2
 	arena, arenaLen, count := arenaOf(l)
-	return answer(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
+	return callBatch(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
 		return C.wh_consumer_commit(C.uint64_t(h), rowsPtr(l), count, arena, arenaLen, allOrFail, millis(timeoutMs), bh, v, e)
 	})
 }
@@ -522,13 +522,13 @@ func ConsumerCommit(h uint64, l *List, timeoutMs int) (*Batch, *Error) {
 func ConsumerStoreOffsets(h uint64, l *List) *Error {
 	var e C.wh_error
 	arena, arenaLen, count := arenaOf(l)
-	return failure(C.wh_consumer_store_offsets(C.uint64_t(h), rowsPtr(l), count, arena, arenaLen, &e), &e)
+	return errorFromC(C.wh_consumer_store_offsets(C.uint64_t(h), rowsPtr(l), count, arena, arenaLen, &e), &e)
 }
 
 // ConsumerOffsets returns the offsets selected by an Offsets constant.
 func ConsumerOffsets(h uint64, which uint32, l *List, timeoutMs int) (*Batch, *Error) {
 	arena, arenaLen, count := arenaOf(l)
-	return answer(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
+	return callBatch(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
 		return C.wh_consumer_offsets(C.uint64_t(h), C.uint32_t(which), rowsPtr(l), count, arena, arenaLen, millis(timeoutMs), bh, v, e)
 	})
 }
@@ -536,7 +536,7 @@ func ConsumerOffsets(h uint64, which uint32, l *List, timeoutMs int) (*Batch, *E
 // ConsumerSeek moves to each entry's offset; results are in the batch.
 func ConsumerSeek(h uint64, l *List, timeoutMs int) (*Batch, *Error) {
 	arena, arenaLen, count := arenaOf(l)
-	return answer(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
+	return callBatch(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
 		return C.wh_consumer_seek(C.uint64_t(h), rowsPtr(l), count, arena, arenaLen, millis(timeoutMs), bh, v, e)
 	})
 }
@@ -545,7 +545,7 @@ func ConsumerSeek(h uint64, l *List, timeoutMs int) (*Batch, *Error) {
 func ConsumerPause(h uint64, paused bool, l *List) *Error {
 	var e C.wh_error
 	arena, arenaLen, count := arenaOf(l)
-	return failure(C.wh_consumer_pause(C.uint64_t(h), flag(paused), rowsPtr(l), count, arena, arenaLen, &e), &e)
+	return errorFromC(C.wh_consumer_pause(C.uint64_t(h), flag(paused), rowsPtr(l), count, arena, arenaLen, &e), &e)
 }
 
 // ConsumerWatermarks returns the low and high watermarks of the list's only partition.
@@ -554,12 +554,12 @@ func ConsumerWatermarks(h uint64, cached bool, l *List, timeoutMs int) (low, hig
 	var lo, hi C.int64_t
 	arena, arenaLen, _ := arenaOf(l)
 	code := C.wh_consumer_watermarks(C.uint64_t(h), flag(cached), rowsPtr(l), arena, arenaLen, millis(timeoutMs), &lo, &hi, &e)
-	return int64(lo), int64(hi), failure(code, &e)
+	return int64(lo), int64(hi), errorFromC(code, &e)
 }
 
 // ConsumerGroupMetadata returns the membership as JSON.
 func ConsumerGroupMetadata(h uint64) ([]byte, *Error) {
-	b, err := answer(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
+	b, err := callBatch(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
 		return C.wh_consumer_group_metadata(C.uint64_t(h), bh, v, e)
 	})
 	if err != nil {
@@ -571,7 +571,7 @@ func ConsumerGroupMetadata(h uint64) ([]byte, *Error) {
 // ConsumerClose commits, leaves and closes.
 func ConsumerClose(h uint64, timeoutMs int) *Error {
 	var e C.wh_error
-	return failure(C.wh_consumer_close(C.uint64_t(h), millis(timeoutMs), &e), &e)
+	return errorFromC(C.wh_consumer_close(C.uint64_t(h), millis(timeoutMs), &e), &e)
 }
 
 // AdminNew opens an admin.
@@ -581,7 +581,7 @@ func AdminNew(props []Property) (uint64, *Error) {
 	p, n := properties(props)
 	defer C.free(unsafe.Pointer(p))
 	code := C.wh_admin_new(p, n, &h, &e)
-	return uint64(h), failure(code, &e)
+	return uint64(h), errorFromC(code, &e)
 }
 
 // AdminOf opens an admin with a client's configuration.
@@ -589,12 +589,12 @@ func AdminOf(client uint64) (uint64, *Error) {
 	var e C.wh_error
 	var h C.uint64_t
 	code := C.wh_admin_of(C.uint64_t(client), &h, &e)
-	return uint64(h), failure(code, &e)
+	return uint64(h), errorFromC(code, &e)
 }
 
 // AdminCall runs an operation on JSON.
 func AdminCall(h uint64, op string, request []byte, timeoutMs int) ([]byte, *Error) {
-	b, err := answer(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
+	b, err := callBatch(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
 		return C.wh_admin_call(C.uint64_t(h), textPtr(op), C.size_t(len(op)), bytesPtr(request), C.size_t(len(request)), millis(timeoutMs), bh, v, e)
 	})
 	if err != nil {
@@ -605,7 +605,7 @@ func AdminCall(h uint64, op string, request []byte, timeoutMs int) ([]byte, *Err
 
 // Metadata returns the metadata of one topic, or of all if topic is nil, as JSON.
 func Metadata(client uint64, topic *string, timeoutMs int) ([]byte, *Error) {
-	b, err := answer(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
+	b, err := callBatch(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
 		if topic == nil {
 			return C.wh_metadata(C.uint64_t(client), nil, 0, millis(timeoutMs), bh, v, e)
 		}
@@ -620,7 +620,7 @@ func Metadata(client uint64, topic *string, timeoutMs int) ([]byte, *Error) {
 // AdminClose closes an admin.
 func AdminClose(h uint64) *Error {
 	var e C.wh_error
-	return failure(C.wh_admin_close(C.uint64_t(h), &e), &e)
+	return errorFromC(C.wh_admin_close(C.uint64_t(h), &e), &e)
 }
 
 func flag(b bool) C.int32_t {

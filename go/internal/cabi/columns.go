@@ -264,15 +264,15 @@ func writeColumn(c *Column, rows int, a *C.struct_ArrowArray, s *C.struct_ArrowS
 	case units != nil:
 		fill(a, 1, units)
 	case c.Type == "string":
-		writeTexts(a, c.Strings)
+		writeVarBinary(a, c.Strings)
 	case c.Type == "bytes":
-		writeTexts(a, c.Bytes)
+		writeVarBinary(a, c.Bytes)
 	default:
 		fill(a, 1, c.Ints)
 	}
 }
 
-func writeTexts[T string | []byte](a *C.struct_ArrowArray, values []T) {
+func writeVarBinary[T string | []byte](a *C.struct_ArrowArray, values []T) {
 	ends := make([]int32, len(values)+1)
 	for i, v := range values {
 		ends[i+1] = ends[i] + int32(len(v))

@@ -20,7 +20,7 @@ func decimalDigits(ty string) (precision, scale int) {
 	return precision, scale
 }
 
-var around = new(big.Int).Lsh(big.NewInt(1), 128)
+var twoPow128 = new(big.Int).Lsh(big.NewInt(1), 128)
 
 func decimalText(units [16]byte, scale int) string {
 	var high [16]byte
@@ -29,7 +29,7 @@ func decimalText(units [16]byte, scale int) string {
 	}
 	n := new(big.Int).SetBytes(high[:])
 	if high[0]&0x80 != 0 {
-		n.Sub(n, around)
+		n.Sub(n, twoPow128)
 	}
 	digits := new(big.Int).Abs(n).String()
 	if scale > 0 {
@@ -55,7 +55,7 @@ func decimalUnits(text string, precision, scale int) (units [16]byte, err error)
 	}
 	n := new(big.Int).Set(r.Num())
 	if n.Sign() < 0 {
-		n.Add(n, around)
+		n.Add(n, twoPow128)
 	}
 	high := n.FillBytes(make([]byte, 16))
 	for i, b := range high {

@@ -40,17 +40,17 @@ func wellheadGoCall(function C.uintptr_t, inArray *C.struct_ArrowArray, inSchema
 	// A panic must not unwind through C. It fails the application, and its stack is logged.
 	defer func() {
 		if r := recover(); r != nil {
-			code = panicked(e, r)
+			code = reportPanic(e, r)
 		}
 	}()
 	f := cgo.Handle(function).Value().(*Function)
 	in, rows, err := readRows(inArray, inSchema)
 	if err != nil {
-		return failed(e, err.Error())
+		return setError(e, err.Error())
 	}
 	out, outRows, err := f.Call(in, rows)
 	if err != nil {
-		return failed(e, err.Error())
+		return setError(e, err.Error())
 	}
 	if outArray != nil {
 		writeRows(out, outRows, outArray, outSchema)
@@ -64,17 +64,17 @@ func wellheadGoProcess(function C.uintptr_t, why C.int32_t, eventTime C.int64_t,
 	e *C.wh_error) (code C.int32_t) {
 	defer func() {
 		if r := recover(); r != nil {
-			code = panicked(e, r)
+			code = reportPanic(e, r)
 		}
 	}()
 	f := cgo.Handle(function).Value().(*Function)
 	in, rows, err := readRows(inArray, inSchema)
 	if err != nil {
-		return failed(e, err.Error())
+		return setError(e, err.Error())
 	}
 	out, outRows, changes, changeRows, err := f.Process(int(why), int64(eventTime), in, rows)
 	if err != nil {
-		return failed(e, err.Error())
+		return setError(e, err.Error())
 	}
 	if out != nil {
 		writeRows(out, outRows, outArray, outSchema)
@@ -85,9 +85,9 @@ func wellheadGoProcess(function C.uintptr_t, why C.int32_t, eventTime C.int64_t,
 	return 0
 }
 
-func failed(e *C.wh_error, text string) C.int32_t {
+func setError(e *C.wh_error, text string) C.int32_t {
 	const code = -196
-	text = cut(text, len(e.message)-1)
+	text = truncateUTF8(text, len(e.message)-1)
 	for i := range len(text) {
 		e.message[i] = C.char(text[i])
 	}
@@ -95,7 +95,7 @@ func failed(e *C.wh_error, text string) C.int32_t {
 	return code
 }
 
-func panicked(e *C.wh_error, r any) C.int32_t {
+func reportPanic(e *C.wh_error, r any) C.int32_t {
 	if !silent.Load() {
 		stack := debug.Stack()
 		// A panic forwarded from another goroutine carries its original stack.
@@ -104,11 +104,11 @@ func panicked(e *C.wh_error, r any) C.int32_t {
 		}
 		fmt.Fprintf(os.Stderr, "wellhead: a streams function panicked: %v\n%s", r, stack)
 	}
-	return failed(e, fmt.Sprintf("panic: %v", r))
+	return setError(e, fmt.Sprintf("panic: %v", r))
 }
 
 // truncateUTF8 shortens text to at most n bytes, at a character boundary.
-func cut(text string, n int) string {
+func truncateUTF8(text string, n int) string {
 	if len(text) <= n {
 		return text
 	}
@@ -154,8 +154,8 @@ func functionList(list []Function) (ptr *C.wh_function, n C.size_t, forget func(
 }
 
 // callBytes runs a C function and returns its batch's arena.
-func text(call func(*C.uint64_t, *C.wh_view, *C.wh_error) C.int32_t) ([]byte, *Error) {
-	b, err := answer(call)
+func callBytes(call func(*C.uint64_t, *C.wh_view, *C.wh_error) C.int32_t) ([]byte, *Error) {
+	b, err := callBatch(call)
 	if err != nil {
 		return nil, err
 	}
@@ -164,7 +164,7 @@ func text(call func(*C.uint64_t, *C.wh_view, *C.wh_error) C.int32_t) ([]byte, *E
 
 // StreamsCheck checks a plan and describes it.
 func StreamsCheck(plan []byte) (string, *Error) {
-	t, err := text(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
+	t, err := callBytes(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
 		return C.wh_streams_check(bytesPtr(plan), C.size_t(len(plan)), bh, v, e)
 	})
 	return string(t), err
@@ -172,21 +172,21 @@ func StreamsCheck(plan []byte) (string, *Error) {
 
 // StreamsDiff compares a plan with an older one; JSON.
 func StreamsDiff(plan, old []byte) ([]byte, *Error) {
-	return text(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
+	return callBytes(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
 		return C.wh_streams_diff(bytesPtr(plan), C.size_t(len(plan)), bytesPtr(old), C.size_t(len(old)), bh, v, e)
 	})
 }
 
 // ExprParse reads an expression; JSON.
 func ExprParse(expr string) ([]byte, *Error) {
-	return text(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
+	return callBytes(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
 		return C.wh_expr_parse(textPtr(expr), C.size_t(len(expr)), bh, v, e)
 	})
 }
 
 // StreamsSQL runs statements over a plan and its catalog; JSON.
 func StreamsSQL(plan, catalog []byte, sql string) ([]byte, *Error) {
-	return text(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
+	return callBytes(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
 		return C.wh_streams_sql(bytesPtr(plan), C.size_t(len(plan)), bytesPtr(catalog), C.size_t(len(catalog)), textPtr(sql), C.size_t(len(sql)), bh, v, e)
 	})
 }
@@ -203,7 +203,7 @@ func StreamsStart(plan []byte, props []Property, functions []Function) (uint64, 
 	if code != 0 {
 		forget()
 	}
-	return uint64(h), failure(code, &e)
+	return uint64(h), errorFromC(code, &e)
 }
 
 // RegistryConfigure sets this process's credentials for a schema registry.
@@ -212,14 +212,14 @@ func RegistryConfigure(url string, props []Property) *Error {
 	defer C.free(unsafe.Pointer(p))
 	var e C.wh_error
 	data := (*C.uint8_t)(unsafe.StringData(url))
-	return failure(C.wh_registry_configure(data, C.size_t(len(url)), p, n, &e), &e)
+	return errorFromC(C.wh_registry_configure(data, C.size_t(len(url)), p, n, &e), &e)
 }
 
 // StreamsReset resets an application and returns the deleted topics as JSON.
 func StreamsReset(props []Property, timeoutMs int) ([]byte, *Error) {
 	p, n := properties(props)
 	defer C.free(unsafe.Pointer(p))
-	return text(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
+	return callBytes(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
 		return C.wh_streams_reset(p, n, millis(timeoutMs), bh, v, e)
 	})
 }
@@ -229,31 +229,31 @@ func StreamsState(h uint64) (int, *Error) {
 	var e C.wh_error
 	var state C.int32_t
 	code := C.wh_streams_state(C.uint64_t(h), &state, &e)
-	return int(state), failure(code, &e)
+	return int(state), errorFromC(code, &e)
 }
 
 // StreamsWaitRunning waits until the application runs.
 func StreamsWaitRunning(h uint64, timeoutMs int) *Error {
 	var e C.wh_error
-	return failure(C.wh_streams_wait_running(C.uint64_t(h), millis(timeoutMs), &e), &e)
+	return errorFromC(C.wh_streams_wait_running(C.uint64_t(h), millis(timeoutMs), &e), &e)
 }
 
 // StreamsWaitEnded waits until the application ended; nil when it was stopped.
 func StreamsWaitEnded(h uint64, timeoutMs int) *Error {
 	var e C.wh_error
-	return failure(C.wh_streams_wait_ended(C.uint64_t(h), millis(timeoutMs), &e), &e)
+	return errorFromC(C.wh_streams_wait_ended(C.uint64_t(h), millis(timeoutMs), &e), &e)
 }
 
 // StreamsMetrics returns the metrics as JSON.
 func StreamsMetrics(h uint64, timeoutMs int) ([]byte, *Error) {
-	return text(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
+	return callBytes(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
 		return C.wh_streams_metrics(C.uint64_t(h), millis(timeoutMs), bh, v, e)
 	})
 }
 
 // StreamsDroppedRecords returns the dropped-record report as JSON.
-func StreamsTold(h uint64, timeoutMs int) ([]byte, *Error) {
-	return text(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
+func StreamsDroppedRecords(h uint64, timeoutMs int) ([]byte, *Error) {
+	return callBytes(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
 		return C.wh_streams_told(C.uint64_t(h), millis(timeoutMs), bh, v, e)
 	})
 }
@@ -261,19 +261,19 @@ func StreamsTold(h uint64, timeoutMs int) ([]byte, *Error) {
 // StreamsCommit commits and waits.
 func StreamsCommit(h uint64, timeoutMs int) *Error {
 	var e C.wh_error
-	return failure(C.wh_streams_commit(C.uint64_t(h), millis(timeoutMs), &e), &e)
+	return errorFromC(C.wh_streams_commit(C.uint64_t(h), millis(timeoutMs), &e), &e)
 }
 
 // StreamsStop stops and waits.
 func StreamsStop(h uint64, timeoutMs int) *Error {
 	var e C.wh_error
-	return failure(C.wh_streams_stop(C.uint64_t(h), millis(timeoutMs), &e), &e)
+	return errorFromC(C.wh_streams_stop(C.uint64_t(h), millis(timeoutMs), &e), &e)
 }
 
 // StreamsClose stops, waits and closes the handle.
 func StreamsClose(h uint64, timeoutMs int) *Error {
 	var e C.wh_error
-	return failure(C.wh_streams_close(C.uint64_t(h), millis(timeoutMs), &e), &e)
+	return errorFromC(C.wh_streams_close(C.uint64_t(h), millis(timeoutMs), &e), &e)
 }
 
 // rowsOf copies the rows of a stream of the library, and releases it.
@@ -283,7 +283,7 @@ func rowsOf(call func(*C.struct_ArrowArrayStream, *C.wh_error) C.int32_t) ([]*Co
 	s := (*C.struct_ArrowArrayStream)(C.wellhead_room(C.sizeof_struct_ArrowArrayStream))
 	defer C.free(unsafe.Pointer(s))
 	if code := call(s, &e); code != 0 {
-		return nil, 0, failure(code, &e)
+		return nil, 0, errorFromC(code, &e)
 	}
 	defer C.wellhead_stream_release(s)
 	a := (*C.struct_ArrowArray)(C.wellhead_room(C.sizeof_struct_ArrowArray))
@@ -351,7 +351,7 @@ func DriverNew(plan []byte, partitions map[string]int32, functions []Function) (
 	if code != 0 {
 		forget()
 	}
-	return uint64(h), failure(code, &e)
+	return uint64(h), errorFromC(code, &e)
 }
 
 // DriverPipe feeds one record; a nil key or value is null.
@@ -363,20 +363,20 @@ func DriverPipe(h uint64, topic string, partition int32, key, value []byte, time
 		}
 		return C.int64_t(len(b))
 	}
-	return failure(C.wh_driver_pipe(C.uint64_t(h), textPtr(topic), C.size_t(len(topic)), C.int32_t(partition), bytesPtr(key), length(key),
+	return errorFromC(C.wh_driver_pipe(C.uint64_t(h), textPtr(topic), C.size_t(len(topic)), C.int32_t(partition), bytesPtr(key), length(key),
 		bytesPtr(value), length(value), C.int64_t(timestamp), &e), &e)
 }
 
 // DriverAdvanceTime advances event time to at least timestamp.
 func DriverAdvanceTime(h uint64, timestamp int64) *Error {
 	var e C.wh_error
-	return failure(C.wh_driver_advance_time(C.uint64_t(h), C.int64_t(timestamp), &e), &e)
+	return errorFromC(C.wh_driver_advance_time(C.uint64_t(h), C.int64_t(timestamp), &e), &e)
 }
 
 // DriverAdvanceWall moves the wall clock.
 func DriverAdvanceWall(h uint64, durationMs int64) *Error {
 	var e C.wh_error
-	return failure(C.wh_driver_advance_wall(C.uint64_t(h), C.int64_t(durationMs), &e), &e)
+	return errorFromC(C.wh_driver_advance_wall(C.uint64_t(h), C.int64_t(durationMs), &e), &e)
 }
 
 // DriverRead returns the next records of a topic, at most maxRecords; nil when there are none.
@@ -385,9 +385,9 @@ func DriverRead(h uint64, topic string, maxRecords int) (*Batch, *Error) {
 	var bh C.uint64_t
 	var v C.wh_view
 	if code := C.wh_driver_read(C.uint64_t(h), textPtr(topic), C.size_t(len(topic)), C.size_t(maxRecords), &bh, &v, &e); code != 0 {
-		return nil, failure(code, &e)
+		return nil, errorFromC(code, &e)
 	}
-	return take(bh, &v), nil
+	return takeBatch(bh, &v), nil
 }
 
 // DriverTable returns all rows of a table.
@@ -399,14 +399,14 @@ func DriverTable(h uint64, node int) ([]*Column, int, *Error) {
 
 // DriverMetrics returns the metrics as JSON.
 func DriverMetrics(h uint64) ([]byte, *Error) {
-	return text(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
+	return callBytes(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
 		return C.wh_driver_metrics(C.uint64_t(h), bh, v, e)
 	})
 }
 
 // DriverDroppedRecords returns the dropped-record report as JSON.
-func DriverTold(h uint64) ([]byte, *Error) {
-	return text(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
+func DriverDroppedRecords(h uint64) ([]byte, *Error) {
+	return callBytes(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
 		return C.wh_driver_told(C.uint64_t(h), bh, v, e)
 	})
 }
@@ -414,11 +414,11 @@ func DriverTold(h uint64) ([]byte, *Error) {
 // DriverRestart starts the plan again from its state.
 func DriverRestart(h uint64) *Error {
 	var e C.wh_error
-	return failure(C.wh_driver_restart(C.uint64_t(h), &e), &e)
+	return errorFromC(C.wh_driver_restart(C.uint64_t(h), &e), &e)
 }
 
 // DriverClose closes a driver.
 func DriverClose(h uint64) *Error {
 	var e C.wh_error
-	return failure(C.wh_driver_close(C.uint64_t(h), &e), &e)
+	return errorFromC(C.wh_driver_close(C.uint64_t(h), &e), &e)
 }

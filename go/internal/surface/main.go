@@ -29,7 +29,7 @@ const (
 )
 
 // ignoredPackages matches test helpers, vendored C libraries and code generators.
-var leftOut = regexp.MustCompile(
+var ignoredPackages = regexp.MustCompile(
 	`/(internal|test|integration|librdkafka_vendor|go_rdkafka_generr)(/|$)`)
 
 const head = `# Missing confluent-kafka-go APIs
@@ -47,7 +47,7 @@ The [schemas guide](../guides/schemas.md#go) lists differences in behaviour.
 `
 
 // wholePackage stands for all names of a package and its subpackages.
-const whole = "the whole package"
+const wholePackage = "the whole package"
 
 // gap is a name of a package that we lack.
 type gap struct{ folder, name string }
@@ -55,7 +55,7 @@ type gap struct{ folder, name string }
 // reasons must have exactly one entry per gap.
 var reasons = map[gap]string{
 	{"kafka", "WriteErrorCodes"}: "a build tool that generates confluent-kafka-go's error constants",
-	{"schemaregistry/rules/encryption", whole}: "not implemented, including its KMS subpackages; " +
+	{"schemaregistry/rules/encryption", wholePackage}: "not implemented, including its KMS subpackages; " +
 		"a message whose schema requires encryption is rejected",
 }
 
@@ -94,13 +94,13 @@ func download() (string, error) {
 // compare returns the page for two folders that have the same packages.
 func compare(theirs, ours string) (string, error) {
 	var gaps []gap
-	for _, room := range []string{"kafka", "schemaregistry"} {
+	for _, root := range []string{"kafka", "schemaregistry"} {
 		visit := func(path string, at fs.DirEntry, err error) error {
 			if err != nil || !at.IsDir() {
 				return err
 			}
 			folder, err := filepath.Rel(theirs, path)
-			if err != nil || leftOut.MatchString("/"+folder) {
+			if err != nil || ignoredPackages.MatchString("/"+folder) {
 				return err
 			}
 			want, err := exported(path)
@@ -119,7 +119,7 @@ func compare(theirs, ours string) (string, error) {
 			}
 			return nil
 		}
-		if err := filepath.WalkDir(filepath.Join(theirs, room), visit); err != nil {
+		if err := filepath.WalkDir(filepath.Join(theirs, root), visit); err != nil {
 			return "", err
 		}
 	}
@@ -130,29 +130,29 @@ func compare(theirs, ours string) (string, error) {
 // rows formats the table. It fails if gaps and reasons do not match.
 func rows(gaps []gap, reasons map[gap]string) (string, error) {
 	var text strings.Builder
-	var wrong []error
+	var errs []error
 	for _, g := range gaps {
 		if reasons[g] == "" {
-			wrong = append(wrong, fmt.Errorf("%s lacks %s, and `reasons` has none", g.folder, g.name))
+			errs = append(errs, fmt.Errorf("%s lacks %s, and `reasons` has none", g.folder, g.name))
 		}
 		name := g.name
-		if name != whole {
+		if name != wholePackage {
 			name = "`" + name + "`"
 		}
 		fmt.Fprintf(&text, "| `%s` | %s | %s |\n", g.folder, name, reasons[g])
 	}
 	for g := range reasons {
 		if !slices.Contains(gaps, g) {
-			wrong = append(wrong, fmt.Errorf("%s does not lack %s: remove its reason", g.folder, g.name))
+			errs = append(errs, fmt.Errorf("%s does not lack %s: remove its reason", g.folder, g.name))
 		}
 	}
-	return text.String(), errors.Join(wrong...)
+	return text.String(), errors.Join(errs...)
 }
 
 // missing returns what of `want` is not in `have`, sorted.
 func missing(want, have map[string]bool) (lacks []string) {
 	if len(have) == 0 {
-		return []string{whole}
+		return []string{wholePackage}
 	}
 	for name := range want {
 		outer, inner, member := strings.Cut(name, ".")
@@ -180,8 +180,8 @@ func exported(folder string) (map[string]bool, error) {
 		if file.Name.Name == "main" {
 			return nil, nil
 		}
-		for _, made := range file.Decls {
-			declared(made, func(name string) {
+		for _, node := range file.Decls {
+			declared(node, func(name string) {
 				for _, part := range strings.Split(name, ".") {
 					if !ast.IsExported(part) {
 						return
@@ -194,16 +194,16 @@ func exported(folder string) (map[string]bool, error) {
 	return names, err
 }
 
-func declared(made ast.Decl, add func(string)) {
-	switch made := made.(type) {
+func declared(node ast.Decl, add func(string)) {
+	switch node := node.(type) {
 	case *ast.FuncDecl:
-		if made.Recv == nil {
-			add(made.Name.Name)
+		if node.Recv == nil {
+			add(node.Name.Name)
 		} else {
-			add(called(made.Recv.List[0].Type) + "." + made.Name.Name)
+			add(baseTypeName(node.Recv.List[0].Type) + "." + node.Name.Name)
 		}
 	case *ast.GenDecl:
-		for _, spec := range made.Specs {
+		for _, spec := range node.Specs {
 			switch spec := spec.(type) {
 			case *ast.ValueSpec:
 				for _, name := range spec.Names {
@@ -220,19 +220,19 @@ func declared(made ast.Decl, add func(string)) {
 }
 
 // members returns the fields of a struct and the methods of an interface.
-func members(made ast.Expr) (names []string) {
+func members(node ast.Expr) (names []string) {
 	var fields *ast.FieldList
-	switch made := made.(type) {
+	switch node := node.(type) {
 	case *ast.StructType:
-		fields = made.Fields
+		fields = node.Fields
 	case *ast.InterfaceType:
-		fields = made.Methods
+		fields = node.Methods
 	default:
 		return nil
 	}
 	for _, field := range fields.List {
 		if len(field.Names) == 0 {
-			names = append(names, called(field.Type))
+			names = append(names, baseTypeName(field.Type))
 		}
 		for _, name := range field.Names {
 			names = append(names, name.Name)
@@ -242,18 +242,18 @@ func members(made ast.Expr) (names []string) {
 }
 
 // baseTypeName returns a type's name without pointer, package or type parameters.
-func called(made ast.Expr) string {
-	switch made := made.(type) {
+func baseTypeName(node ast.Expr) string {
+	switch node := node.(type) {
 	case *ast.Ident:
-		return made.Name
+		return node.Name
 	case *ast.StarExpr:
-		return called(made.X)
+		return baseTypeName(node.X)
 	case *ast.SelectorExpr:
-		return made.Sel.Name
+		return node.Sel.Name
 	case *ast.IndexExpr:
-		return called(made.X)
+		return baseTypeName(node.X)
 	case *ast.IndexListExpr:
-		return called(made.X)
+		return baseTypeName(node.X)
 	}
 	return ""
 }

@@ -38,17 +38,17 @@ func F() {}`))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if said := strings.Join(missing(theirs, ours), " "); said != "A Gone T.Do T.F T.U" {
-		t.Fatal(said)
+	if got := strings.Join(missing(theirs, ours), " "); got != "A Gone T.Do T.F T.U" {
+		t.Fatal(got)
 	}
 	none, err := exported(filepath.Join(t.TempDir(), "none"))
-	if said := missing(theirs, none); err != nil || len(said) != 1 || said[0] != whole {
-		t.Fatal(said, err)
+	if got := missing(theirs, none); err != nil || len(got) != 1 || got[0] != wholePackage {
+		t.Fatal(got, err)
 	}
 }
 
-func TestEveryGapHasItsReason(t *testing.T) {
-	name, all := gap{"a", "T.F"}, gap{"b", whole}
+func TestEveryGapNeedsAReason(t *testing.T) {
+	name, all := gap{"a", "T.F"}, gap{"b", wholePackage}
 	text, err := rows([]gap{name, all}, map[gap]string{name: "one", all: "two"})
 	if err != nil || text != "| `a` | `T.F` | one |\n| `b` | the whole package | two |\n" {
 		t.Error(text, err)

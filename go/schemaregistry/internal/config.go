@@ -71,19 +71,19 @@ type ClientConfig struct {
 
 // ConfigsEqual reports whether two configurations have the same registry and credentials.
 func ConfigsEqual(a, b *ClientConfig) bool {
-	return slices.Equal(a.BearerAuthScopes, b.BearerAuthScopes) && a.who() == b.who() &&
-		same(a.AuthenticationHeaderProvider, b.AuthenticationHeaderProvider)
+	return slices.Equal(a.BearerAuthScopes, b.BearerAuthScopes) && a.identity() == b.identity() &&
+		sameProvider(a.AuthenticationHeaderProvider, b.AuthenticationHeaderProvider)
 }
 
 // sameProvider compares two providers, whose types may not be comparable.
-func same(a, b AuthenticationHeaderProvider) bool {
+func sameProvider(a, b AuthenticationHeaderProvider) bool {
 	if a == nil || b == nil {
 		return a == b
 	}
 	return reflect.ValueOf(a).Comparable() && reflect.ValueOf(b).Comparable() && a == b
 }
 
-func (c *ClientConfig) who() [19]string {
+func (c *ClientConfig) identity() [19]string {
 	verified := "verified"
 	if c.SslDisableEndpointVerification {
 		verified = ""

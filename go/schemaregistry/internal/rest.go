@@ -27,14 +27,14 @@ const (
 	contentType = "application/vnd.schemaregistry.v1+json"
 	accepted    = contentType + ", application/vnd.schemaregistry+json, application/json"
 	// responseBytesMax limits the size of a response body.
-	answerBytesMax = 256 << 20
+	responseBytesMax = 256 << 20
 )
 
 // Service sends requests to a registry, with failover between its URLs.
 type Service struct {
 	addresses []*url.URL
 	http      *http.Client
-	login     AuthenticationHeaderProvider
+	auth      AuthenticationHeaderProvider
 	wait      backoff
 	// first is the index of the URL that responded last. It is tried first.
 	first atomic.Int64
@@ -42,7 +42,7 @@ type Service struct {
 
 // NewService validates the configuration without sending a request.
 func NewService(conf *ClientConfig) (*Service, error) {
-	s := &Service{wait: waits(conf), http: conf.HTTPClient}
+	s := &Service{wait: newBackoff(conf), http: conf.HTTPClient}
 	for text := range strings.SplitSeq(conf.SchemaRegistryURL, ",") {
 		if text = strings.TrimSpace(text); text == "" {
 			continue
@@ -66,7 +66,7 @@ func NewService(conf *ClientConfig) (*Service, error) {
 		s.http = &http.Client{Transport: transport, Timeout: ms(conf.RequestTimeoutMs)}
 	}
 	var err error
-	s.login, err = login(conf, s.addresses[0], s.http)
+	s.auth, err = newAuthProvider(conf, s.addresses[0], s.http)
 	for _, at := range s.addresses {
 		at.User = nil // Keep credentials out of error messages.
 	}
@@ -117,7 +117,7 @@ type backoff struct {
 	base, max time.Duration
 }
 
-func waits(conf *ClientConfig) backoff {
+func newBackoff(conf *ClientConfig) backoff {
 	return backoff{conf.MaxRetries, ms(conf.RetriesWaitMs), ms(conf.RetriesMaxWaitMs)}
 }
 
@@ -153,7 +153,7 @@ func Path(parts ...any) string {
 // *rest.Error. Transient failures are retried on each URL in turn, until the retries or ctx run
 // out.
 func (s *Service) Do(
-	ctx context.Context, method, path string, query url.Values, body, answer any,
+	ctx context.Context, method, path string, query url.Values, body, out any,
 ) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -173,15 +173,15 @@ func (s *Service) Do(
 		first := int(s.first.Load())
 		for i := range s.addresses {
 			at := (first + i) % len(s.addresses)
-			again, err := s.ask(ctx, s.addresses[at], method, path, text, answer)
-			if !again {
+			retriable, err := s.attempt(ctx, s.addresses[at], method, path, text, out)
+			if !retriable {
 				s.first.Store(int64(at))
 				return err
 			}
 			if ctx.Err() != nil {
 				// Otherwise calls with short deadlines would never get past an unresponsive URL.
 				s.first.Store(int64((at + 1) % len(s.addresses)))
-				return ended(ctx, cmp.Or(failed, err))
+				return contextError(ctx, cmp.Or(failed, err))
 			}
 			failed = err
 		}
@@ -189,20 +189,20 @@ func (s *Service) Do(
 			return failed
 		}
 		if s.wait.sleep(ctx, attempt) != nil {
-			return ended(ctx, failed)
+			return contextError(ctx, failed)
 		}
 	}
 }
 
 // contextError wraps ctx.Err(). It includes the last failure only as text, so that callers do not
 // mistake it for the registry's final response.
-func ended(ctx context.Context, failed error) error {
+func contextError(ctx context.Context, failed error) error {
 	return fmt.Errorf("%w (%v)", ctx.Err(), failed)
 }
 
 // attempt sends one request to one URL, and reports whether a failure is retriable.
-func (s *Service) ask(
-	ctx context.Context, at *url.URL, method, path string, text []byte, answer any,
+func (s *Service) attempt(
+	ctx context.Context, at *url.URL, method, path string, text []byte, out any,
 ) (bool, error) {
 	address := strings.TrimRight(at.String(), "/") + path
 	request, err := http.NewRequestWithContext(ctx, method, address, nil)
@@ -221,7 +221,7 @@ func (s *Service) ask(
 	request.Header.Set("Accept", accepted)
 	request.Header.Set("Confluent-Accept-Unknown-Properties", "true")
 	request.Header.Set("Confluent-Client-Version", "go/"+version)
-	if err := s.signIn(ctx, request.Header); err != nil {
+	if err := s.authenticate(ctx, request.Header); err != nil {
 		return false, err
 	}
 	response, err := s.http.Do(request)
@@ -229,41 +229,41 @@ func (s *Service) ask(
 		return true, fmt.Errorf("cannot reach the schema registry: %w", err)
 	}
 	defer response.Body.Close()
-	said, err := io.ReadAll(io.LimitReader(response.Body, answerBytesMax+1))
+	body, err := io.ReadAll(io.LimitReader(response.Body, responseBytesMax+1))
 	if err != nil {
 		return true, fmt.Errorf("cannot read the schema registry's response: %w", err)
 	}
-	if len(said) > answerBytesMax {
+	if len(body) > responseBytesMax {
 		return false, fmt.Errorf("the schema registry's response exceeds %d bytes",
-			answerBytesMax)
+			responseBytesMax)
 	}
 	if response.StatusCode < 200 || response.StatusCode > 299 {
-		return passing(response.StatusCode), refusal(response.StatusCode, said, at)
+		return isRetriable(response.StatusCode), parseError(response.StatusCode, body, at)
 	}
-	if answer == nil || len(said) == 0 {
+	if out == nil || len(body) == 0 {
 		return false, nil
 	}
-	if err := json.Unmarshal(said, answer); err != nil {
+	if err := json.Unmarshal(body, out); err != nil {
 		return false, fmt.Errorf("%s %s: cannot decode the response: %w (is there a schema registry "+
 			"at %s?)", method, path, err, at)
 	}
 	return false, nil
 }
 
-func (s *Service) signIn(ctx context.Context, header http.Header) error {
-	if s.login == nil {
+func (s *Service) authenticate(ctx context.Context, header http.Header) error {
+	if s.auth == nil {
 		return nil
 	}
-	authorization := s.login.GetAuthenticationHeader
-	if tokens, ok := s.login.(*provided); ok { // The only built-in provider that blocks.
+	authorization := s.auth.GetAuthenticationHeader
+	if tokens, ok := s.auth.(*oauthProvider); ok { // The only built-in provider that blocks.
 		authorization = func() (string, error) { return tokens.authorization(ctx) }
 	}
-	for name, ask := range map[string]func() (string, error){
+	for name, get := range map[string]func() (string, error){
 		"Authorization":              authorization,
-		"Confluent-Identity-Pool-Id": s.login.GetIdentityPoolID,
-		"Target-Sr-Cluster":          s.login.GetLogicalCluster,
+		"Confluent-Identity-Pool-Id": s.auth.GetIdentityPoolID,
+		"Target-Sr-Cluster":          s.auth.GetLogicalCluster,
 	} {
-		value, err := ask()
+		value, err := get()
 		if err != nil {
 			return err
 		}
@@ -275,7 +275,7 @@ func (s *Service) signIn(ctx context.Context, header http.Header) error {
 }
 
 // isRetriable reports whether an HTTP status is transient.
-func passing(status int) bool {
+func isRetriable(status int) bool {
 	switch status {
 	case 408, 429, 500, 502, 503, 504:
 		return true
@@ -283,10 +283,10 @@ func passing(status int) bool {
 	return false
 }
 
-func refusal(status int, said []byte, at *url.URL) *rest.Error {
+func parseError(status int, body []byte, at *url.URL) *rest.Error {
 	failure := &rest.Error{}
-	if json.Unmarshal(said, failure) != nil || failure.Message == "" {
-		text := strings.TrimSpace(string(said[:min(len(said), 500)]))
+	if json.Unmarshal(body, failure) != nil || failure.Message == "" {
+		text := strings.TrimSpace(string(body[:min(len(body), 500)]))
 		failure.Message = fmt.Sprintf("%s %s (is there a schema registry at %s?)",
 			http.StatusText(status), text, at)
 	}

@@ -58,7 +58,7 @@ func (a *AbstractFieldRuleExecutor) Transform(ctx RuleContext,
 	}
 	done := func(other schemaregistry.Rule) bool {
 		rule := ctx.Rule
-		return len(rule.Tags) > 0 && slices.Equal(rule.Tags, other.Tags) && rule.Kind == transforms &&
+		return len(rule.Tags) > 0 && slices.Equal(rule.Tags, other.Tags) && rule.Kind == kindTransform &&
 			other.Kind == rule.Kind && other.Mode == rule.Mode && other.Type == rule.Type
 	}
 	if slices.ContainsFunc(others, done) {
@@ -76,8 +76,8 @@ func (a *AbstractFieldRuleExecutor) Transform(ctx RuleContext,
 
 // The kinds of rules.
 const (
-	transforms = "TRANSFORM"
-	checks     = "CONDITION"
+	kindTransform = "TRANSFORM"
+	kindCondition = "CONDITION"
 )
 
 // RuleContext describes the rule being run, and the message's topic and schemas.
@@ -93,7 +93,7 @@ type RuleContext struct {
 	Index            int
 	Rules            []schemaregistry.Rule
 	FieldTransformer FieldTransformer
-	at               []FieldContext
+	fieldStack       []FieldContext
 }
 
 // GetParameter returns a parameter of the rule, or else a property of the schema's metadata.
@@ -126,10 +126,10 @@ func (r *RuleContext) GetTags(fullName string) map[string]bool {
 
 // CurrentField returns the field being visited, or nil.
 func (r *RuleContext) CurrentField() *FieldContext {
-	if len(r.at) == 0 {
+	if len(r.fieldStack) == 0 {
 		return nil
 	}
-	return &r.at[len(r.at)-1]
+	return &r.fieldStack[len(r.fieldStack)-1]
 }
 
 // EnterField starts visiting a field. Pair it with LeaveField.
@@ -139,7 +139,7 @@ func (r *RuleContext) EnterField(containingMessage interface{}, fullName string,
 	for _, tag := range tags {
 		all[tag] = true
 	}
-	r.at = append(r.at, FieldContext{
+	r.fieldStack = append(r.fieldStack, FieldContext{
 		ContainingMessage: containingMessage, FullName: fullName, Name: name, Type: fieldType,
 		Tags: all,
 	})
@@ -147,7 +147,7 @@ func (r *RuleContext) EnterField(containingMessage interface{}, fullName string,
 }
 
 // LeaveField returns to the enclosing field.
-func (r *RuleContext) LeaveField() { r.at = r.at[:len(r.at)-1] }
+func (r *RuleContext) LeaveField() { r.fieldStack = r.fieldStack[:len(r.fieldStack)-1] }
 
 // FieldContext describes the field being visited. FullName includes the record's name.
 type FieldContext struct {

@@ -99,7 +99,7 @@ func (s *Serde) executeRule(ctx RuleContext, msg interface{}) (interface{}, erro
 	}
 	executor := registry.GetExecutor(rule.Type)
 	if executor == nil || !known {
-		return nil, cannot(&ctx)
+		return nil, unsupportedRuleError(&ctx)
 	}
 	result, err := executor.Transform(ctx, msg)
 	isRight, isCheck := result.(bool)
@@ -107,17 +107,17 @@ func (s *Serde) executeRule(ctx RuleContext, msg interface{}) (interface{}, erro
 	case err != nil:
 	case result == nil:
 		err = fmt.Errorf("it returned no message")
-	case rule.Kind == transforms:
+	case rule.Kind == kindTransform:
 		msg = result
 	case isCheck && !isRight:
 		err = RuleConditionErr{Rule: rule}
 	}
 	if err == nil {
-		action := choose(override.OnSuccess, rule.OnSuccess, ctx.RuleMode, "NONE")
-		return msg, s.act(ctx, action, msg, nil)
+		action := actionName(override.OnSuccess, rule.OnSuccess, ctx.RuleMode, "NONE")
+		return msg, s.runAction(ctx, action, msg, nil)
 	}
-	action := choose(override.OnFailure, rule.OnFailure, ctx.RuleMode, "ERROR")
-	return msg, s.act(ctx, action, msg, err)
+	action := actionName(override.OnFailure, rule.OnFailure, ctx.RuleMode, "ERROR")
+	return msg, s.runAction(ctx, action, msg, err)
 }
 
 func runsIn(mode, now schemaregistry.RuleMode) bool {
@@ -131,7 +131,7 @@ func runsIn(mode, now schemaregistry.RuleMode) bool {
 }
 
 // actionName selects an action. A comma separates the actions for the two directions.
-func choose(override *string, given string, mode schemaregistry.RuleMode, otherwise string) string {
+func actionName(override *string, given string, mode schemaregistry.RuleMode, otherwise string) string {
 	if override != nil {
 		given = *override
 	}
@@ -147,7 +147,7 @@ func choose(override *string, given string, mode schemaregistry.RuleMode, otherw
 	return given
 }
 
-func (s *Serde) act(ctx RuleContext, name string, msg interface{}, err error) error {
+func (s *Serde) runAction(ctx RuleContext, name string, msg interface{}, err error) error {
 	switch name {
 	case "NONE":
 		return nil
@@ -162,7 +162,7 @@ func (s *Serde) act(ctx RuleContext, name string, msg interface{}, err error) er
 	return action.Run(ctx, msg, err)
 }
 
-func cannot(ctx *RuleContext) error {
+func unsupportedRuleError(ctx *RuleContext) error {
 	return fmt.Errorf("the schema of %s has the rule %q of the type %s and the mode %s, which this "+
 		"client cannot run. Import the package that implements it "+
 		"(schemaregistry/rules), register an executor with serde.RegisterRuleExecutor, or disable the "+

@@ -173,8 +173,8 @@ func PrefixSchemaIDSerializer(topic string, serdeType Type, payload []byte,
 // prefix.
 func DualSchemaIDDeserializer(topic string, serdeType Type, headers []kafka.Header, payload []byte,
 	schemaID *SchemaID) (int, error) {
-	if said := SchemaIDHeader(headers, serdeType); said != nil {
-		_, err := schemaID.FromBytes(said)
+	if recorded := SchemaIDHeader(headers, serdeType); recorded != nil {
+		_, err := schemaID.FromBytes(recorded)
 		return 0, err
 	}
 	return schemaID.FromBytes(payload)

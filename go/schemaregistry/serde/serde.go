@@ -105,9 +105,14 @@ func (s *BaseDeserializer) ConfigureDeserializer(client schemaregistry.Client, s
 
 // UsesRegisteredSchema reports whether the configuration selects a registered schema instead of
 // deriving one from the message.
-func (c *SerializerConfig) IsChosen() bool {
+func (c *SerializerConfig) UsesRegisteredSchema() bool {
 	return c.UseSchemaID > 0 || c.UseLatestVersion || len(c.UseLatestWithMetadata) != 0
 }
+
+// IsChosen reports whether the configuration selects a registered schema.
+//
+// Deprecated: Use [SerializerConfig.UsesRegisteredSchema].
+func (c *SerializerConfig) IsChosen() bool { return c.UsesRegisteredSchema() }
 
 // GetID returns the ID of a message's schema.
 //

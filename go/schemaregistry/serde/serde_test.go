@@ -86,7 +86,7 @@ func (upper) Transform(ctx RuleContext, msg interface{}) (interface{}, error) {
 // noted remembers what happened after a rule.
 type noted struct {
 	ErrorAction
-	said *[]string
+	log *[]string
 }
 
 func (noted) Type() string { return "NOTE" }
@@ -96,15 +96,15 @@ func (n noted) Run(ctx RuleContext, _ interface{}, err error) error {
 	if err != nil {
 		text += ": " + err.Error()
 	}
-	*n.said = append(*n.said, text)
+	*n.log = append(*n.log, text)
 	return nil
 }
 
 func TestRules(t *testing.T) {
-	var said []string
+	var recorded []string
 	registry := NewRuleRegistry()
 	registry.RegisterExecutor(upper{})
-	registry.RegisterAction(noted{said: &said})
+	registry.RegisterAction(noted{log: &recorded})
 	s := &Serde{RuleRegistry: &registry}
 	end := map[string]string{"end": "!"}
 	rule := func(change func(*schemaregistry.Rule)) schemaregistry.Rule {
@@ -150,7 +150,7 @@ func TestRules(t *testing.T) {
 			r.OnSuccess = "DLQ"
 		})}, nil, "could not find rule action of type DLQ", nil},
 	} {
-		said = nil
+		recorded = nil
 		info := &schemaregistry.SchemaInfo{RuleSet: &schemaregistry.RuleSet{DomainRules: test.rules}}
 		got, err := s.ExecuteRules("s", "t", schemaregistry.Write, nil, info, test.msg)
 		if test.err == "" && err != nil || test.err != "" &&
@@ -158,7 +158,7 @@ func TestRules(t *testing.T) {
 			t.Fatalf("%s: %v", test.name, err)
 		}
 		equal(t, got, test.want)
-		equal(t, said, test.said)
+		equal(t, recorded, test.said)
 		var condition RuleConditionErr
 		equal(t, errors.As(err, &condition), test.err == "a text is needed")
 	}

@@ -137,7 +137,7 @@ func AssociatedNameStrategy(client schemaregistry.Client, config map[string]stri
 	if err != nil {
 		return nil, err
 	}
-	type place struct {
+	type cacheKey struct {
 		topic string
 		kind  Type
 	}
@@ -149,10 +149,10 @@ func AssociatedNameStrategy(client schemaregistry.Client, config map[string]stri
 		if topic == "" {
 			return "", nil
 		}
-		at := place{topic, kind}
+		at := cacheKey{topic, kind}
 		bound, ok := known.Get(at)
 		if !ok {
-			found, err := bindingOf(client, topic, cluster, kind)
+			found, err := associatedSubject(client, topic, cluster, kind)
 			if err != nil {
 				return "", err
 			}
@@ -170,15 +170,15 @@ func AssociatedNameStrategy(client schemaregistry.Client, config map[string]stri
 }
 
 // associatedSubject returns the subject associated with a topic, or "".
-func bindingOf(client schemaregistry.Client, topic, cluster string, kind Type) (string, error) {
+func associatedSubject(client schemaregistry.Client, topic, cluster string, kind Type) (string, error) {
 	of := "value"
 	if kind == KeySerde {
 		of = "key"
 	}
 	types := []string{of}
 	found, err := client.GetAssociationsByResourceName(topic, cluster, "topic", types, "", 0, -1)
-	var refused *rest.Error
-	if errors.As(err, &refused) && (refused.HasStatus(404) || refused.HasStatus(405)) {
+	var restErr *rest.Error
+	if errors.As(err, &restErr) && (restErr.HasStatus(404) || restErr.HasStatus(405)) {
 		return "", nil // Most registries do not support associations.
 	}
 	if err != nil {

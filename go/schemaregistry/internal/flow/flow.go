@@ -31,7 +31,7 @@ func Write(
 	}
 	var info schemaregistry.SchemaInfo
 	var err error
-	if !s.Conf.IsChosen() {
+	if !s.Conf.UsesRegisteredSchema() {
 		if info, err = e.Derive(msg); err != nil {
 			return nil, nil, err
 		}
@@ -52,7 +52,7 @@ func Write(
 	if err != nil {
 		return nil, nil, err
 	}
-	if body, err = onBytes(&s.Serde, subject, topic, schemaregistry.Write, &info, body); err != nil {
+	if body, err = runEncodingRules(&s.Serde, subject, topic, schemaregistry.Write, &info, body); err != nil {
 		return nil, nil, err
 	}
 	id.MessageIndexes = indexes
@@ -60,7 +60,7 @@ func Write(
 }
 
 // runEncodingRules runs the rules that apply to the encoded payload.
-func onBytes(
+func runEncodingRules(
 	s *serde.Serde, subject, topic string, mode schemaregistry.RuleMode,
 	info *schemaregistry.SchemaInfo, body []byte,
 ) ([]byte, error) {
@@ -103,11 +103,11 @@ func (m *Message) Make(s *serde.Serde, name string) (any, error) {
 	if m.Into != nil || s.MessageFactory == nil {
 		return m.Into, nil
 	}
-	made, err := s.MessageFactory(m.Subject, name)
-	if v := reflect.ValueOf(made); err == nil && (v.Kind() != reflect.Pointer || v.IsNil()) {
-		return nil, fmt.Errorf("MessageFactory must return a non-nil pointer, got %T", made)
+	result, err := s.MessageFactory(m.Subject, name)
+	if v := reflect.ValueOf(result); err == nil && (v.Kind() != reflect.Pointer || v.IsNil()) {
+		return nil, fmt.Errorf("MessageFactory must return a non-nil pointer, got %T", result)
 	}
-	return made, err
+	return result, err
 }
 
 // Decoder is the format-specific part of deserialization.
@@ -136,7 +136,7 @@ func Read(
 		return nil, err
 	}
 	mode := schemaregistry.Read
-	m.Body, err = onBytes(&s.Serde, m.Subject, topic, mode, &m.Writer, payload[size:])
+	m.Body, err = runEncodingRules(&s.Serde, m.Subject, topic, mode, &m.Writer, payload[size:])
 	if err != nil {
 		return nil, err
 	}
@@ -161,8 +161,8 @@ func Read(
 	if was.Kind() != reflect.Pointer {
 		return changed, nil // The caller expects generic values.
 	}
-	made := reflect.New(was.Elem()).Interface()
-	return made, d.Convert(m.Target(), changed, made)
+	result := reflect.New(was.Elem()).Interface()
+	return result, d.Convert(m.Target(), changed, result)
 }
 
 // Store copies msg, which rules may have replaced, into the caller's destination.

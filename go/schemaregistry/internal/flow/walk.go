@@ -17,7 +17,7 @@ type Schema interface {
 	// Type returns the value's field type, or false if rules do not apply to it.
 	Type(value reflect.Value) (serde.FieldType, bool)
 	// Fields returns a record's fields.
-	Members() []Member
+	Fields() []Field
 	// Items returns the element schema of a list or map, or nil.
 	Items() Schema
 }
@@ -29,7 +29,7 @@ type Part struct {
 }
 
 // Field is a record field. FullName includes the record's name.
-type Member struct {
+type Field struct {
 	Name, FullName string
 	Tags           []string
 	Schema         Schema
@@ -40,23 +40,23 @@ type Member struct {
 func Transform(
 	ctx serde.RuleContext, rule serde.FieldTransform, tag string, schema Schema, msg any,
 ) (any, error) {
-	w := &walk{ctx: &ctx, rule: rule, tag: tag, checks: ctx.Rule.Kind != "TRANSFORM"}
+	w := &walker{ctx: &ctx, rule: rule, tag: tag, isCondition: ctx.Rule.Kind != "TRANSFORM"}
 	out, err := w.value(schema, reflect.ValueOf(msg))
-	if err != nil || w.checks {
+	if err != nil || w.isCondition {
 		return msg, err
 	}
 	return out.Interface(), nil
 }
 
-type walk struct {
-	ctx    *serde.RuleContext
-	rule   serde.FieldTransform
-	tag    string
-	checks bool
+type walker struct {
+	ctx         *serde.RuleContext
+	rule        serde.FieldTransform
+	tag         string
+	isCondition bool
 }
 
 // value returns the new value, which has the type of the old one.
-func (w *walk) value(s Schema, v reflect.Value) (reflect.Value, error) {
+func (w *walker) value(s Schema, v reflect.Value) (reflect.Value, error) {
 	if s == nil || !v.IsValid() {
 		return v, nil
 	}
@@ -68,8 +68,8 @@ func (w *walk) value(s Schema, v reflect.Value) (reflect.Value, error) {
 		if err != nil || v.Kind() == reflect.Interface {
 			return inner, err
 		}
-		made := reflect.New(v.Type().Elem())
-		return made, set(made.Elem(), inner)
+		result := reflect.New(v.Type().Elem())
+		return result, set(result.Elem(), inner)
 	}
 	parts, err := s.Parts(v)
 	if err != nil {
@@ -86,7 +86,7 @@ func (w *walk) value(s Schema, v reflect.Value) (reflect.Value, error) {
 			return v, err
 		}
 	}
-	if members := s.Members(); members != nil {
+	if members := s.Fields(); members != nil {
 		switch v.Kind() {
 		case reflect.Struct:
 			return w.record(members, v)
@@ -107,9 +107,9 @@ func (w *walk) value(s Schema, v reflect.Value) (reflect.Value, error) {
 }
 
 // leaf applies the rule to a scalar value, if the enclosing field matches.
-func (w *walk) leaf(kind serde.FieldType, v reflect.Value) (reflect.Value, error) {
+func (w *walker) leaf(kind serde.FieldType, v reflect.Value) (reflect.Value, error) {
 	at := w.ctx.CurrentField()
-	if at == nil || !means(w.ctx.Rule.Tags, at.Tags) {
+	if at == nil || !tagsMatch(w.ctx.Rule.Tags, at.Tags) {
 		return v, nil
 	}
 	at.Type = kind
@@ -117,7 +117,7 @@ func (w *walk) leaf(kind serde.FieldType, v reflect.Value) (reflect.Value, error
 	if err != nil {
 		return v, fmt.Errorf("%s: %w", at.FullName, err)
 	}
-	if w.checks {
+	if w.isCondition {
 		if right, ok := result.(bool); ok && !right {
 			return v, serde.RuleConditionErr{Rule: w.ctx.Rule}
 		}
@@ -131,7 +131,7 @@ func (w *walk) leaf(kind serde.FieldType, v reflect.Value) (reflect.Value, error
 }
 
 // tagsMatch reports whether a rule's tags select a field. A rule without tags selects all.
-func means(wanted []string, has map[string]bool) bool {
+func tagsMatch(wanted []string, has map[string]bool) bool {
 	for _, tag := range wanted {
 		if has[tag] {
 			return true
@@ -140,16 +140,16 @@ func means(wanted []string, has map[string]bool) bool {
 	return len(wanted) == 0
 }
 
-func (w *walk) member(of any, m Member, v reflect.Value) (reflect.Value, error) {
+func (w *walker) field(of any, m Field, v reflect.Value) (reflect.Value, error) {
 	w.ctx.EnterField(of, m.FullName, m.Name, serde.TypeNull, m.Tags)
 	defer w.ctx.LeaveField()
 	return w.value(m.Schema, v)
 }
 
 // record visits the fields of a struct.
-func (w *walk) record(members []Member, v reflect.Value) (reflect.Value, error) {
-	made := reflect.New(v.Type()).Elem()
-	made.Set(v)
+func (w *walker) record(members []Field, v reflect.Value) (reflect.Value, error) {
+	result := reflect.New(v.Type()).Elem()
+	result.Set(v)
 	fields := FieldsOf(v.Type(), w.tag)
 	for _, m := range members {
 		index, ok := fields[m.Name]
@@ -160,39 +160,39 @@ func (w *walk) record(members []Member, v reflect.Value) (reflect.Value, error) 
 		if err != nil {
 			continue // It is in an embedded struct that is nil.
 		}
-		changed, err := w.member(v.Interface(), m, old)
+		changed, err := w.field(v.Interface(), m, old)
 		if err != nil {
 			return v, err
 		}
-		if w.checks {
+		if w.isCondition {
 			continue
 		}
-		if err := set(own(made, index), changed); err != nil {
+		if err := set(writableField(result, index), changed); err != nil {
 			return v, fmt.Errorf("%s: %w", m.FullName, err)
 		}
 	}
-	return made, nil
+	return result, nil
 }
 
 // writableField returns a field of a copied struct, and copies any embedded pointers on its path.
-func own(made reflect.Value, index []int) reflect.Value {
+func writableField(result reflect.Value, index []int) reflect.Value {
 	for i, at := range index {
-		if i > 0 && made.Kind() == reflect.Pointer {
-			if !made.CanSet() {
-				return made // The field is not settable either, which set reports.
+		if i > 0 && result.Kind() == reflect.Pointer {
+			if !result.CanSet() {
+				return result // The field is not settable either, which set reports.
 			}
-			copied := reflect.New(made.Type().Elem())
-			copied.Elem().Set(made.Elem())
-			made.Set(copied)
-			made = made.Elem()
+			copied := reflect.New(result.Type().Elem())
+			copied.Elem().Set(result.Elem())
+			result.Set(copied)
+			result = result.Elem()
 		}
-		made = made.Field(at)
+		result = result.Field(at)
 	}
-	return made
+	return result
 }
 
 // entry transforms one map value, if the key exists.
-func (w *walk) entry(
+func (w *walker) entry(
 	v reflect.Value, name string, change func(reflect.Value,
 	) (reflect.Value, error),
 ) (reflect.Value, error) {
@@ -202,24 +202,24 @@ func (w *walk) entry(
 		return v, nil
 	}
 	changed, err := change(old)
-	if err != nil || w.checks {
+	if err != nil || w.isCondition {
 		return v, err
 	}
-	made := copyOf(v)
-	made.SetMapIndex(key, changed)
-	return made, nil
+	result := copyOf(v)
+	result.SetMapIndex(key, changed)
+	return result, nil
 }
 
 func copyOf(v reflect.Value) reflect.Value {
-	made := reflect.MakeMapWithSize(v.Type(), v.Len())
+	result := reflect.MakeMapWithSize(v.Type(), v.Len())
 	for entries := v.MapRange(); entries.Next(); {
-		made.SetMapIndex(entries.Key(), entries.Value())
+		result.SetMapIndex(entries.Key(), entries.Value())
 	}
-	return made
+	return result
 }
 
 // dict visits the fields of a record that is represented as a map.
-func (w *walk) dict(members []Member, v reflect.Value) (reflect.Value, error) {
+func (w *walker) dict(members []Field, v reflect.Value) (reflect.Value, error) {
 	if v.Type().Key().Kind() != reflect.String {
 		return v, nil
 	}
@@ -227,7 +227,7 @@ func (w *walk) dict(members []Member, v reflect.Value) (reflect.Value, error) {
 	for _, m := range members {
 		var err error
 		v, err = w.entry(v, m.Name, func(old reflect.Value) (reflect.Value, error) {
-			return w.member(of, m, old)
+			return w.field(of, m, old)
 		})
 		if err != nil {
 			return v, err
@@ -237,35 +237,35 @@ func (w *walk) dict(members []Member, v reflect.Value) (reflect.Value, error) {
 }
 
 // each visits the values of a list or map.
-func (w *walk) each(items Schema, v reflect.Value) (made reflect.Value, err error) {
+func (w *walker) each(items Schema, v reflect.Value) (result reflect.Value, err error) {
 	if v.Kind() == reflect.Map {
-		made = copyOf(v)
+		result = copyOf(v)
 		for entries := v.MapRange(); entries.Next(); {
 			changed, err := w.value(items, entries.Value())
 			if err != nil {
 				return v, err
 			}
-			made.SetMapIndex(entries.Key(), changed)
+			result.SetMapIndex(entries.Key(), changed)
 		}
-		return made, nil
+		return result, nil
 	}
 	if v.Kind() == reflect.Slice && v.IsNil() {
 		return v, nil
 	}
-	made = reflect.New(v.Type()).Elem()
+	result = reflect.New(v.Type()).Elem()
 	if v.Kind() == reflect.Slice {
-		made.Set(reflect.MakeSlice(v.Type(), v.Len(), v.Len()))
+		result.Set(reflect.MakeSlice(v.Type(), v.Len(), v.Len()))
 	}
 	for i := range v.Len() {
 		changed, err := w.value(items, v.Index(i))
 		if err != nil {
 			return v, err
 		}
-		if err := set(made.Index(i), changed); err != nil {
+		if err := set(result.Index(i), changed); err != nil {
 			return v, err
 		}
 	}
-	return made, nil
+	return result, nil
 }
 
 // set stores a rule's result, narrowing numbers if they fit.
@@ -287,7 +287,7 @@ func set(to, from reflect.Value) error {
 		to.Set(from)
 		return nil
 	}
-	if fits(to, from) {
+	if convertible(to, from) {
 		to.Set(from.Convert(to.Type()))
 		return nil
 	}
@@ -300,7 +300,7 @@ func set(to, from reflect.Value) error {
 }
 
 // convertible reports whether from can be converted to the type of to without overflow.
-func fits(to, from reflect.Value) bool {
+func convertible(to, from reflect.Value) bool {
 	switch {
 	case to.CanInt() && from.CanInt():
 		return !to.OverflowInt(from.Int())

@@ -14,17 +14,17 @@ const (
 	// depthMax limits the nesting of records.
 	depthMax = 10_000
 	// emptyItemsMax limits the number of zero-length items, such as nulls, in a message.
-	nothingsMax = 1 << 20
+	emptyItemsMax = 1 << 20
 )
 
 // ErrTruncated reports a message that is too short.
-var ErrEnds = errors.New("the message ends before its schema does: it is corrupt, or was written " +
+var ErrTruncated = errors.New("the message ends before its schema does: it is corrupt, or was written " +
 	"with another schema")
 
 // Message is a message being scanned. Rest holds the unread bytes.
 type Message struct {
-	Rest     []byte
-	nothings int
+	Rest       []byte
+	emptyItems int
 }
 
 // Depth returns an error if a value is nested too deeply.
@@ -38,7 +38,7 @@ func Depth(depth int) error {
 // Skip skips size bytes.
 func (m *Message) Skip(size int64) error {
 	if size < 0 || size > int64(len(m.Rest)) {
-		return ErrEnds
+		return ErrTruncated
 	}
 	m.Rest = m.Rest[size:]
 	return nil
@@ -48,7 +48,7 @@ func (m *Message) Skip(size int64) error {
 func (m *Message) Long() (int64, error) {
 	number, size := binary.Varint(m.Rest)
 	if size <= 0 {
-		return 0, ErrEnds
+		return 0, ErrTruncated
 	}
 	m.Rest = m.Rest[size:]
 	return number, nil
@@ -95,8 +95,8 @@ func (m *Message) Items(item func() error) error {
 				return err
 			}
 		}
-		if count < 0 || count > int64(len(m.Rest)+nothingsMax) {
-			return ErrEnds
+		if count < 0 || count > int64(len(m.Rest)+emptyItemsMax) {
+			return ErrTruncated
 		}
 		for range count {
 			before := len(m.Rest)
@@ -104,10 +104,10 @@ func (m *Message) Items(item func() error) error {
 				return err
 			}
 			if len(m.Rest) == before {
-				m.nothings++
+				m.emptyItems++
 			}
-			if m.nothings > nothingsMax {
-				return fmt.Errorf("the message has more than %d items without a value", nothingsMax)
+			if m.emptyItems > emptyItemsMax {
+				return fmt.Errorf("the message has more than %d items without a value", emptyItemsMax)
 			}
 		}
 	}

@@ -101,12 +101,12 @@ func (c *Executor) evaluate(text string, message proto.Message, names map[string
 	}
 	program, ok := c.programs.Get(key)
 	if !ok {
-		made, err := compile(text, message, names)
+		result, err := compile(text, message, names)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", text, err)
 		}
-		program = made
-		c.programs.Put(key, made)
+		program = result
+		c.programs.Put(key, result)
 	}
 	out, _, err := program.(cel.Program).Eval(names)
 	if err != nil {

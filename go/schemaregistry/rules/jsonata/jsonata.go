@@ -66,8 +66,8 @@ func (e *Executor) Transform(ctx serde.RuleContext, msg interface{}) (interface{
 func evaluate(text string, msg any) (result any, err error) {
 	// The library panics on unexpected values, such as maps with integer keys.
 	defer func() {
-		if said := recover(); said != nil {
-			err = fmt.Errorf("%v", said)
+		if r := recover(); r != nil {
+			err = fmt.Errorf("%v", r)
 		}
 	}()
 	expression, known := compiled.Get(text)

@@ -26,7 +26,7 @@ func configureSerializer(s *serde.BaseSerializer, client schemaregistry.Client,
 	if err := s.ConfigureSerializer(client, serdeType, &conf.SerializerConfig); err != nil {
 		return err
 	}
-	return nameSubjects(&s.Serde, conf.SubjectNameStrategyType, conf.SubjectNameStrategyConfig)
+	return configureSubjects(&s.Serde, conf.SubjectNameStrategyType, conf.SubjectNameStrategyConfig)
 }
 
 func configureDeserializer(s *serde.BaseDeserializer, client schemaregistry.Client,
@@ -37,17 +37,17 @@ func configureDeserializer(s *serde.BaseDeserializer, client schemaregistry.Clie
 	if err := s.ConfigureDeserializer(client, serdeType, &conf.DeserializerConfig); err != nil {
 		return err
 	}
-	return nameSubjects(&s.Serde, conf.SubjectNameStrategyType, conf.SubjectNameStrategyConfig)
+	return configureSubjects(&s.Serde, conf.SubjectNameStrategyType, conf.SubjectNameStrategyConfig)
 }
 
 // configureSubjects sets the subject name strategy. The default here is TopicNameStrategy, without
 // a lookup of associations.
-func nameSubjects(s *serde.Serde, kind serde.SubjectNameStrategyType,
+func configureSubjects(s *serde.Serde, kind serde.SubjectNameStrategyType,
 	conf map[string]string) error {
 	if kind == serde.NoStrategyType {
 		return nil
 	}
-	var known schemas
+	var known schemaCache
 	return s.ConfigureSubjectNameStrategy(kind, conf,
 		func(info schemaregistry.SchemaInfo) (string, error) {
 			found, err := known.parse(s.Client, info)
@@ -65,14 +65,14 @@ func isNil(msg any) bool {
 }
 
 // write adds the schema ID to body, which is encoded with the schema own.
-func write(s *serde.BaseSerializer, known *schemas, topic string, msg any, own string,
+func write(s *serde.BaseSerializer, known *schemaCache, topic string, msg any, own string,
 	body []byte) ([]kafka.Header, []byte, error) {
 	info := schemaregistry.SchemaInfo{Schema: own}
 	id, err := s.GetSchemaID(schemaType, topic, msg, &info)
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := refuseRules(&s.Serde, topic, &info, schemaregistry.Write); err != nil {
+	if err := rejectRules(&s.Serde, topic, &info, schemaregistry.Write); err != nil {
 		return nil, nil, err
 	}
 	if info.Schema != own {
@@ -94,7 +94,7 @@ func write(s *serde.BaseSerializer, known *schemas, topic string, msg any, own s
 type decoder func(writer *schema, body []byte, into any) error
 
 // readNew decodes into a value from the MessageFactory.
-func readNew(s *serde.BaseDeserializer, known *schemas, decode decoder, topic string,
+func readNew(s *serde.BaseDeserializer, known *schemaCache, decode decoder, topic string,
 	headers []kafka.Header, payload []byte) (any, error) {
 	m, err := open(s, known, topic, headers, payload)
 	if m == nil {
@@ -115,7 +115,7 @@ func readNew(s *serde.BaseDeserializer, known *schemas, decode decoder, topic st
 }
 
 // readInto decodes a message into the pointer msg.
-func readInto(s *serde.BaseDeserializer, known *schemas, decode decoder, topic string,
+func readInto(s *serde.BaseDeserializer, known *schemaCache, decode decoder, topic string,
 	headers []kafka.Header, payload []byte, msg any) error {
 	m, err := open(s, known, topic, headers, payload)
 	if m == nil {
@@ -132,7 +132,7 @@ type message struct {
 }
 
 // open returns neither a message nor an error for a tombstone.
-func open(s *serde.BaseDeserializer, known *schemas, topic string, headers []kafka.Header,
+func open(s *serde.BaseDeserializer, known *schemaCache, topic string, headers []kafka.Header,
 	payload []byte) (*message, error) {
 	if payload == nil || len(payload) == 0 && serde.SchemaIDHeader(headers, s.SerdeType) == nil {
 		return nil, nil
@@ -146,10 +146,10 @@ func open(s *serde.BaseDeserializer, known *schemas, topic string, headers []kaf
 	if m.subject, err = s.SubjectNameStrategy(topic, s.SerdeType, info); err != nil {
 		return nil, err
 	}
-	if err := refuseRules(&s.Serde, topic, &info, schemaregistry.Read); err != nil {
+	if err := rejectRules(&s.Serde, topic, &info, schemaregistry.Read); err != nil {
 		return nil, err
 	}
-	if err := refuseMigrations(s, m.subject, topic, &info); err != nil {
+	if err := rejectMigrations(s, m.subject, topic, &info); err != nil {
 		return nil, err
 	}
 	if m.writer, err = known.parse(s.Client, info); err != nil {
@@ -165,25 +165,25 @@ func (m *message) into(decode decoder, msg any) (err error) {
 	if v := reflect.ValueOf(msg); v.Kind() != reflect.Pointer || v.IsNil() {
 		return fmt.Errorf("the destination must be a non-nil pointer, got %T", msg)
 	}
-	defer caught(&err)
+	defer recoverAsError(&err)
 	return decode(m.writer, m.body, msg)
 }
 
 // recoverAsError converts a panic to an error. The libraries panic on mismatched types.
-func caught(err *error) {
-	if said := recover(); said != nil {
-		*err = fmt.Errorf("avro: %v", said)
+func recoverAsError(err *error) {
+	if r := recover(); r != nil {
+		*err = fmt.Errorf("avro: %v", r)
 	}
 }
 
 // rejectMigrations fails if reading as the configured version would require rules.
-func refuseMigrations(s *serde.BaseDeserializer, subject, topic string,
+func rejectMigrations(s *serde.BaseDeserializer, subject, topic string,
 	writer *schemaregistry.SchemaInfo) error {
 	reader, err := s.GetReaderSchema(subject)
 	if reader == nil {
 		return err
 	}
-	if err := refuseRules(&s.Serde, topic, &reader.SchemaInfo, schemaregistry.Read); err != nil {
+	if err := rejectRules(&s.Serde, topic, &reader.SchemaInfo, schemaregistry.Read); err != nil {
 		return err
 	}
 	steps, err := s.GetMigrations(subject, topic, writer, reader, nil)
@@ -195,7 +195,7 @@ func refuseMigrations(s *serde.BaseDeserializer, subject, topic string,
 		if step.RuleMode == schemaregistry.Downgrade {
 			newer = step.Source
 		}
-		if err := refuseRules(&s.Serde, topic, &newer.SchemaInfo, step.RuleMode); err != nil {
+		if err := rejectRules(&s.Serde, topic, &newer.SchemaInfo, step.RuleMode); err != nil {
 			return err
 		}
 	}
@@ -204,7 +204,7 @@ func refuseMigrations(s *serde.BaseDeserializer, subject, topic string,
 
 // rejectRules fails if a rule applies, because skipping it could expose data that should be
 // encrypted.
-func refuseRules(s *serde.Serde, topic string, info *schemaregistry.SchemaInfo,
+func rejectRules(s *serde.Serde, topic string, info *schemaregistry.SchemaInfo,
 	now schemaregistry.RuleMode) error {
 	set := info.RuleSet
 	if set == nil || !slices.Contains([]string{"", "ALL", "CLIENT"}, set.EnableAt) {

@@ -14,13 +14,13 @@ import (
 // GenericSerializer writes plain Go types.
 type GenericSerializer struct {
 	serde.BaseSerializer
-	known schemas
+	schemas schemaCache
 }
 
 // GenericDeserializer reads messages into plain Go types.
 type GenericDeserializer struct {
 	serde.BaseDeserializer
-	known schemas
+	schemas schemaCache
 }
 
 var (
@@ -64,7 +64,7 @@ func (s *GenericSerializer) SerializeWithHeaders(topic string,
 	if err != nil {
 		return nil, nil, err
 	}
-	return write(&s.BaseSerializer, &s.known, topic, msg, own, body)
+	return write(&s.BaseSerializer, &s.schemas, topic, msg, own, body)
 }
 
 // Deserialize returns a value from MessageFactory, or nil for a tombstone. The factory receives the
@@ -76,7 +76,7 @@ func (s *GenericDeserializer) Deserialize(topic string, payload []byte) (interfa
 // DeserializeWithHeaders also accepts a schema ID in the headers.
 func (s *GenericDeserializer) DeserializeWithHeaders(topic string, headers []kafka.Header,
 	payload []byte) (interface{}, error) {
-	return readNew(&s.BaseDeserializer, &s.known, decodeGeneric, topic, headers, payload)
+	return readNew(&s.BaseDeserializer, &s.schemas, decodeGeneric, topic, headers, payload)
 }
 
 // DeserializeInto decodes into the pointer msg. A tombstone leaves it unchanged.
@@ -87,12 +87,12 @@ func (s *GenericDeserializer) DeserializeInto(topic string, payload []byte, msg 
 // DeserializeWithHeadersInto also accepts a schema ID in the headers.
 func (s *GenericDeserializer) DeserializeWithHeadersInto(topic string, headers []kafka.Header,
 	payload []byte, msg interface{}) error {
-	return readInto(&s.BaseDeserializer, &s.known, decodeGeneric, topic, headers, payload, msg)
+	return readInto(&s.BaseDeserializer, &s.schemas, decodeGeneric, topic, headers, payload, msg)
 }
 
 // encodeGeneric returns the schema of a message's type, and its bytes.
 func encodeGeneric(msg any) (own string, body []byte, err error) {
-	defer caught(&err)
+	defer recoverAsError(&err)
 	body, of, err := heetch.Marshal(reflect.Indirect(reflect.ValueOf(msg)).Interface())
 	if err != nil {
 		return "", nil, err
@@ -104,7 +104,7 @@ func encodeGeneric(msg any) (own string, body []byte, err error) {
 // own, because a decoder rejects all new types after one mismatch.
 func decodeGeneric(writer *schema, body []byte, into any) error {
 	reader, err := readerOf(writer, reflect.TypeOf(into), func() (*heetch.SingleDecoder, error) {
-		text, err := writer.whole()
+		text, err := writer.inlinedText()
 		if err != nil {
 			return nil, err
 		}

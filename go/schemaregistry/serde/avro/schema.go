@@ -19,7 +19,7 @@ const schemasMax = 1000
 
 // schemaCache caches parsed schemas. The zero value must work, because programs may declare a
 // serializer struct and call ConfigureSerializer.
-type schemas struct {
+type schemaCache struct {
 	first  sync.Once
 	parsed *cache.LRUCache // From schemaText to *schema.
 }
@@ -36,8 +36,8 @@ type schema struct {
 }
 
 // parse parses a schema, fetching its references from the registry.
-func (s *schemas) parse(client schemaregistry.Client,
-	info schemaregistry.SchemaInfo) (made *schema, err error) {
+func (s *schemaCache) parse(client schemaregistry.Client,
+	info schemaregistry.SchemaInfo) (result *schema, err error) {
 	if info.SchemaType != "" && info.SchemaType != schemaType {
 		return nil, fmt.Errorf("the schema has the type %s, not AVRO", info.SchemaType)
 	}
@@ -53,7 +53,7 @@ func (s *schemas) parse(client schemaregistry.Client,
 	if known, ok := s.parsed.Get(key); ok {
 		return known.(*schema), nil
 	}
-	defer caught(&err)
+	defer recoverAsError(&err)
 	names := parser.NewNamespace(false)
 	root, err := parseInto(names, map[version]bool{}, client, info)
 	if err != nil {
@@ -64,9 +64,9 @@ func (s *schemas) parse(client schemaregistry.Client,
 			return nil, err
 		}
 	}
-	made = &schema{root: root, text: text}
-	s.parsed.Put(key, made)
-	return made, nil
+	result = &schema{root: root, text: text}
+	s.parsed.Put(key, result)
+	return result, nil
 }
 
 type version struct {
@@ -98,11 +98,11 @@ func readerOf[R any](writer *schema, as any, compile func() (R, error)) (R, erro
 	if known, ok := writer.readers.Load(as); ok {
 		return known.(R), nil
 	}
-	made, err := compile()
+	result, err := compile()
 	if err == nil {
-		writer.readers.Store(as, made)
+		writer.readers.Store(as, result)
 	}
-	return made, err
+	return result, err
 }
 
 func (s *schema) fullName() (string, error) {
@@ -117,28 +117,28 @@ func (s *schema) fullName() (string, error) {
 // check validates a payload and returns the number of trailing bytes.
 func (s *schema) check(body []byte) (left int, err error) {
 	m := &scan.Message{Rest: body}
-	err = pass(m, s.root, 0)
+	err = skipValue(m, s.root, 0)
 	return len(m.Rest), err
 }
 
-// pass validates and skips one encoded value.
-func pass(m *scan.Message, of gogen.AvroType, depth int) error {
+// skipValue validates and skips one encoded value.
+func skipValue(m *scan.Message, of gogen.AvroType, depth int) error {
 	if err := scan.Depth(depth); err != nil {
 		return err
 	}
 	switch of := of.(type) {
 	case *gogen.Reference:
-		return passNamed(m, of.Def, depth)
+		return skipNamed(m, of.Def, depth)
 	case *gogen.UnionField:
 		branch, err := m.Branch(len(of.ItemTypes()))
 		if err != nil {
 			return err
 		}
-		return pass(m, of.ItemTypes()[branch], depth+1)
+		return skipValue(m, of.ItemTypes()[branch], depth+1)
 	case *gogen.ArrayField:
-		return m.Items(func() error { return pass(m, of.ItemType(), depth+1) })
+		return m.Items(func() error { return skipValue(m, of.ItemType(), depth+1) })
 	case *gogen.MapField:
-		return m.Entries(func() error { return pass(m, of.ItemType(), depth+1) })
+		return m.Entries(func() error { return skipValue(m, of.ItemType(), depth+1) })
 	case *gogen.StringField, *gogen.BytesField:
 		return m.Text()
 	case *gogen.IntField, *gogen.LongField:
@@ -154,11 +154,11 @@ func pass(m *scan.Message, of gogen.AvroType, depth int) error {
 	return nil // A null.
 }
 
-func passNamed(m *scan.Message, of gogen.Definition, depth int) error {
+func skipNamed(m *scan.Message, of gogen.Definition, depth int) error {
 	switch of := of.(type) {
 	case *gogen.RecordDefinition:
 		for _, field := range of.Fields() {
-			if err := pass(m, field.Type(), depth+1); err != nil {
+			if err := skipValue(m, field.Type(), depth+1); err != nil {
 				return err
 			}
 		}
@@ -171,11 +171,11 @@ func passNamed(m *scan.Message, of gogen.Definition, depth int) error {
 }
 
 // inlinedText returns the schema with its references inlined.
-func (s *schema) whole() (string, error) {
+func (s *schema) inlinedText() (string, error) {
 	if s.text != "" {
 		return s.text, nil
 	}
-	spelled, err := spell(s.root, map[gogen.QualifiedName]bool{})
+	spelled, err := definitionOf(s.root, map[gogen.QualifiedName]bool{})
 	if err != nil {
 		return "", err
 	}
@@ -185,7 +185,7 @@ func (s *schema) whole() (string, error) {
 
 // definitionOf returns the JSON form of a type, with only what decoding needs. The library's
 // Definition uses short names, which change meaning when inlined into another namespace.
-func spell(of gogen.AvroType, seen map[gogen.QualifiedName]bool) (any, error) {
+func definitionOf(of gogen.AvroType, seen map[gogen.QualifiedName]bool) (any, error) {
 	var inner []any
 	children := of.Children()
 	named, isNamed := of.(*gogen.Reference)
@@ -199,7 +199,7 @@ func spell(of gogen.AvroType, seen map[gogen.QualifiedName]bool) (any, error) {
 		seen[full], children = true, named.Def.Children()
 	}
 	for _, child := range children {
-		spelled, err := spell(child, seen)
+		spelled, err := definitionOf(child, seen)
 		if err != nil {
 			return nil, err
 		}
@@ -213,7 +213,7 @@ func spell(of gogen.AvroType, seen map[gogen.QualifiedName]bool) (any, error) {
 	case *gogen.MapField:
 		return object{"type": "map", "values": inner[0]}, nil
 	case *gogen.Reference:
-		return spellNamed(named.Def, name, inner), nil
+		return namedDefinition(named.Def, name, inner), nil
 	}
 	return of.Definition(nil)
 }
@@ -221,7 +221,7 @@ func spell(of gogen.AvroType, seen map[gogen.QualifiedName]bool) (any, error) {
 type object = map[string]any
 
 // namedDefinition defines a named type. members holds a record's field types.
-func spellNamed(of gogen.Definition, name string, members []any) object {
+func namedDefinition(of gogen.Definition, name string, members []any) object {
 	switch of := of.(type) {
 	case *gogen.EnumDefinition:
 		return object{"type": "enum", "name": name, "symbols": of.Symbols()}

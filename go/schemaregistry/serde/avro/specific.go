@@ -24,13 +24,13 @@ type SpecificAvroMessage interface {
 // SpecificSerializer writes the types that gogen-avro generates.
 type SpecificSerializer struct {
 	serde.BaseSerializer
-	known schemas
+	schemas schemaCache
 }
 
 // SpecificDeserializer reads messages into the types that gogen-avro generates.
 type SpecificDeserializer struct {
 	serde.BaseDeserializer
-	known schemas
+	schemas schemaCache
 }
 
 var (
@@ -74,7 +74,7 @@ func (s *SpecificSerializer) SerializeWithHeaders(topic string,
 	if err != nil {
 		return nil, nil, err
 	}
-	return write(&s.BaseSerializer, &s.known, topic, msg, own, body)
+	return write(&s.BaseSerializer, &s.schemas, topic, msg, own, body)
 }
 
 // Deserialize returns a value from MessageFactory, or nil for a tombstone. The factory receives the
@@ -86,7 +86,7 @@ func (s *SpecificDeserializer) Deserialize(topic string, payload []byte) (interf
 // DeserializeWithHeaders also accepts a schema ID in the headers.
 func (s *SpecificDeserializer) DeserializeWithHeaders(topic string, headers []kafka.Header,
 	payload []byte) (interface{}, error) {
-	return readNew(&s.BaseDeserializer, &s.known, decodeSpecific, topic, headers, payload)
+	return readNew(&s.BaseDeserializer, &s.schemas, decodeSpecific, topic, headers, payload)
 }
 
 // DeserializeInto decodes into the pointer msg. A tombstone leaves it unchanged.
@@ -98,7 +98,7 @@ func (s *SpecificDeserializer) DeserializeInto(topic string, payload []byte,
 // DeserializeWithHeadersInto also accepts a schema ID in the headers.
 func (s *SpecificDeserializer) DeserializeWithHeadersInto(topic string, headers []kafka.Header,
 	payload []byte, msg interface{}) error {
-	return readInto(&s.BaseDeserializer, &s.known, decodeSpecific, topic, headers, payload, msg)
+	return readInto(&s.BaseDeserializer, &s.schemas, decodeSpecific, topic, headers, payload, msg)
 }
 
 func generated(msg any) (SpecificAvroMessage, error) {

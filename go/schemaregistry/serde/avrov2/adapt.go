@@ -10,30 +10,30 @@ import (
 // adapt converts the numbers in a rule's result to the schema's types, because expression languages
 // have only one or two numeric types. It leaves mismatches for avro.Marshal to report.
 func adapt(schema avro.Schema, value any) any {
-	schema = actual(schema)
+	schema = deref(schema)
 	if union, ok := schema.(*avro.UnionSchema); ok {
 		return adaptBranch(union, value)
 	}
 	switch value := value.(type) {
 	case map[string]any:
-		made := make(map[string]any, len(value))
+		result := make(map[string]any, len(value))
 		for name, inner := range value {
-			made[name] = inner
+			result[name] = inner
 			if of := typeIn(schema, name); of != nil {
-				made[name] = adapt(of, inner)
+				result[name] = adapt(of, inner)
 			}
 		}
-		return made
+		return result
 	case []any:
 		list, ok := schema.(*avro.ArraySchema)
 		if !ok {
 			return value
 		}
-		made := make([]any, len(value))
+		result := make([]any, len(value))
 		for i, inner := range value {
-			made[i] = adapt(list.Items(), inner)
+			result[i] = adapt(list.Items(), inner)
 		}
-		return made
+		return result
 	case int:
 		switch schema.Type() {
 		case avro.Double:
@@ -66,9 +66,9 @@ func adaptBranch(union *avro.UnionSchema, value any) any {
 		return adapt(branch, value)
 	}
 	for _, branch := range union.Types() {
-		made := adapt(branch, value)
-		if v := reflect.ValueOf(made); fits(actual(branch), v) {
-			return made
+		result := adapt(branch, value)
+		if v := reflect.ValueOf(result); matchesType(deref(branch), v) {
+			return result
 		}
 	}
 	return value

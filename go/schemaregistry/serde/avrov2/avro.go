@@ -175,7 +175,7 @@ func (s *Deserializer) decode(m *flow.Message) (any, error) {
 			body, err = s.migrate(m, writer, reader)
 			schema, writer = reader, reader
 		} else {
-			schema, err = s.between(reader, writer)
+			schema, err = s.resolve(reader, writer)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("a message of %s cannot be read as version %d of its schema: %w",
@@ -228,13 +228,13 @@ func (s *Serde) RegisterTypeFromMessageFactory(name string,
 	if messageFactory == nil {
 		return errors.New("MessageFactory is nil")
 	}
-	made, err := messageFactory("", name)
+	result, err := messageFactory("", name)
 	if err != nil {
 		return err
 	}
-	v := reflect.ValueOf(made)
+	v := reflect.ValueOf(result)
 	if v.Kind() != reflect.Pointer || v.IsNil() {
-		return fmt.Errorf("MessageFactory must return a non-nil pointer, got %T", made)
+		return fmt.Errorf("MessageFactory must return a non-nil pointer, got %T", result)
 	}
 	s.RegisterType(name, v.Elem().Interface())
 	return nil

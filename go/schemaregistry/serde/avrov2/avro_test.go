@@ -57,7 +57,7 @@ type Node struct {
 	inner int
 }
 
-func TestThereAndBack(t *testing.T) {
+func TestRoundTrip(t *testing.T) {
 	_, s, d := serdes(t, nil)
 	sent := &Node{Base{1}, "a", &Node{Base{2}, "b", nil, 0, 0, 0}, time.Second, -5, 0}
 	bytes, err := s.Serialize("t", sent)
@@ -73,9 +73,9 @@ func TestThereAndBack(t *testing.T) {
 		equal(t, subject+" "+name, "t-value Node")
 		return &Node{}, nil
 	}
-	made, err := d.Deserialize("t", bytes)
+	result, err := d.Deserialize("t", bytes)
 	must(t, err)
-	equal(t, made, sent)
+	equal(t, result, sent)
 	for _, nothing := range []any{nil, (*Node)(nil)} {
 		bytes, err := s.Serialize("t", nothing)
 		must(t, err)
@@ -97,7 +97,7 @@ func TestTypesWithoutASchema(t *testing.T) {
 }
 
 // An int that does not fit into Avro's is refused, and not cut off.
-func TestWideNumbers(t *testing.T) {
+func TestIntOverflow(t *testing.T) {
 	client, s, d := serdes(t, nil)
 	wide := 1 << 40
 	type many struct {
@@ -239,9 +239,9 @@ func TestRulesMakeAMessage(t *testing.T) {
 	must(t, d.DeserializeInto("t", bytes, &read))
 	equal(t, read, want)
 	d.MessageFactory = func(string, string) (any, error) { return &sum{}, nil }
-	made, err := d.Deserialize("t", bytes)
+	result, err := d.Deserialize("t", bytes)
 	must(t, err)
-	equal(t, made, &want)
+	equal(t, result, &want)
 }
 
 // A record of the same name in two schemas is two records.

@@ -12,7 +12,7 @@ import (
 	"github.com/wellhead-io/wellhead/go/schemaregistry/serde"
 )
 
-func BenchmarkThereAndBack(b *testing.B) {
+func BenchmarkRoundTrip(b *testing.B) {
 	text, err := StructToSchema(reflect.TypeFor[Node]())
 	if err != nil {
 		b.Fatal(err)

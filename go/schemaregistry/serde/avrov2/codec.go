@@ -20,10 +20,10 @@ const schemasMax = 1000
 
 // Serde holds the state that Serializer and Deserializer share: union types and parsed schemas.
 type Serde struct {
-	api    avro.API
-	parsed *cache.LRUCache // From schemaText to avro.Schema.
-	pairs  *cache.LRUCache // From pair to avro.Schema.
-	narrow narrow
+	api      avro.API
+	parsed   *cache.LRUCache // From schemaText to avro.Schema.
+	pairs    *cache.LRUCache // From pair to avro.Schema.
+	overflow overflowChecker
 }
 
 type (
@@ -46,7 +46,7 @@ func (s *Serde) FieldTransform(client schemaregistry.Client, ctx serde.RuleConte
 	if err != nil {
 		return nil, err
 	}
-	return flow.Transform(ctx, fieldTransform, "avro", members{schema}, msg)
+	return flow.Transform(ctx, fieldTransform, "avro", ruleSchema{schema}, msg)
 }
 
 func (s *Serde) recordName(client schemaregistry.Client,
@@ -63,7 +63,7 @@ func (s *Serde) recordName(client schemaregistry.Client,
 }
 
 func name(schema avro.Schema) string {
-	if named, ok := actual(schema).(avro.NamedSchema); ok {
+	if named, ok := deref(schema).(avro.NamedSchema); ok {
 		return named.FullName()
 	}
 	return ""
@@ -111,7 +111,7 @@ func parseInto(names *avro.SchemaCache, seen map[schemaregistry.Reference]bool,
 }
 
 // resolve returns the schema that reads the writer's data as the reader's type.
-func (s *Serde) between(reader, writer avro.Schema) (avro.Schema, error) {
+func (s *Serde) resolve(reader, writer avro.Schema) (avro.Schema, error) {
 	if reader == writer || reader.Fingerprint() == writer.Fingerprint() {
 		return writer, nil
 	}
@@ -128,7 +128,7 @@ func (s *Serde) between(reader, writer avro.Schema) (avro.Schema, error) {
 // marshal encodes a message. A top-level bytes value is written raw, as in all registry
 // serializers.
 func (s *Serde) marshal(schema avro.Schema, msg any) (body []byte, err error) {
-	defer caught(&err)
+	defer recoverAsError(&err)
 	if schema.Type() == avro.Bytes {
 		body, ok := msg.([]byte)
 		if !ok {
@@ -139,7 +139,7 @@ func (s *Serde) marshal(schema avro.Schema, msg any) (body []byte, err error) {
 	if _, ok := msg.(map[string]any); ok {
 		msg = adapt(schema, msg)
 	}
-	if err := s.narrow.check(schema, msg); err != nil {
+	if err := s.overflow.check(schema, msg); err != nil {
 		return nil, err
 	}
 	return s.api.Marshal(schema, msg)
@@ -147,26 +147,26 @@ func (s *Serde) marshal(schema avro.Schema, msg any) (body []byte, err error) {
 
 // unmarshal decodes with schema, which is either writer or the result of resolve.
 func (s *Serde) unmarshal(schema, writer avro.Schema, body []byte, into any) (err error) {
-	defer caught(&err)
+	defer recoverAsError(&err)
 	if schema.Type() == avro.Bytes {
 		return flow.Store(into, &body)
 	}
 	if err := check(writer, body); err != nil {
 		return err
 	}
-	if err := meets(schema, into); err != nil {
+	if err := requireCommonField(schema, into); err != nil {
 		return err
 	}
 	reader := avro.NewReader(nil, 0, avro.WithReaderConfig(s.api)).Reset(body)
 	if reader.ReadVal(schema, into); errors.Is(reader.Error, io.EOF) {
-		return scan.ErrEnds
+		return scan.ErrTruncated
 	}
 	return reader.Error
 }
 
 // recoverAsError converts a panic to an error. The codec panics on mismatched types.
-func caught(err *error) {
-	if said := recover(); said != nil {
-		*err = fmt.Errorf("avro: %v", said)
+func recoverAsError(err *error) {
+	if r := recover(); r != nil {
+		*err = fmt.Errorf("avro: %v", r)
 	}
 }

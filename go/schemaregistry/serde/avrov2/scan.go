@@ -8,20 +8,20 @@ import (
 
 // check validates a payload against its schema.
 func check(schema avro.Schema, message []byte) error {
-	return pass(&scan.Message{Rest: message}, schema, 0)
+	return skipValue(&scan.Message{Rest: message}, schema, 0)
 }
 
-// pass validates and skips one encoded value.
-func pass(m *scan.Message, schema avro.Schema, depth int) error {
+// skipValue validates and skips one encoded value.
+func skipValue(m *scan.Message, schema avro.Schema, depth int) error {
 	if err := scan.Depth(depth); err != nil {
 		return err
 	}
 	switch schema := schema.(type) {
 	case *avro.RefSchema:
-		return pass(m, schema.Schema(), depth+1)
+		return skipValue(m, schema.Schema(), depth+1)
 	case *avro.RecordSchema:
 		for _, field := range schema.Fields() {
-			if err := pass(m, field.Type(), depth+1); err != nil {
+			if err := skipValue(m, field.Type(), depth+1); err != nil {
 				return err
 			}
 		}
@@ -31,11 +31,11 @@ func pass(m *scan.Message, schema avro.Schema, depth int) error {
 		if err != nil {
 			return err
 		}
-		return pass(m, schema.Types()[branch], depth+1)
+		return skipValue(m, schema.Types()[branch], depth+1)
 	case *avro.ArraySchema:
-		return m.Items(func() error { return pass(m, schema.Items(), depth+1) })
+		return m.Items(func() error { return skipValue(m, schema.Items(), depth+1) })
 	case *avro.MapSchema:
-		return m.Entries(func() error { return pass(m, schema.Values(), depth+1) })
+		return m.Entries(func() error { return skipValue(m, schema.Values(), depth+1) })
 	case *avro.FixedSchema:
 		return m.Skip(int64(schema.Size()))
 	}

@@ -29,7 +29,7 @@ type deriver struct {
 	names   map[string]bool
 }
 
-func plain(kind avro.Type) avro.Schema { return avro.NewPrimitiveSchema(kind, nil) }
+func primitive(kind avro.Type) avro.Schema { return avro.NewPrimitiveSchema(kind, nil) }
 
 func logical(kind avro.Type, means avro.LogicalType) avro.Schema {
 	return avro.NewPrimitiveSchema(kind, avro.NewPrimitiveLogicalSchema(means))
@@ -53,7 +53,7 @@ func (d *deriver) schema(t reflect.Type) (avro.Schema, error) {
 		if err != nil {
 			return nil, err
 		}
-		return avro.NewUnionSchema([]avro.Schema{plain(avro.Null), inner})
+		return avro.NewUnionSchema([]avro.Schema{primitive(avro.Null), inner})
 	case reflect.Map:
 		values, err := d.schema(t.Elem())
 		if err != nil {
@@ -62,7 +62,7 @@ func (d *deriver) schema(t reflect.Type) (avro.Schema, error) {
 		return avro.NewMapSchema(values), nil
 	case reflect.Slice, reflect.Array:
 		if t.Elem().Kind() == reflect.Uint8 {
-			return plain(avro.Bytes), nil
+			return primitive(avro.Bytes), nil
 		}
 		items, err := d.schema(t.Elem())
 		if err != nil {
@@ -70,17 +70,17 @@ func (d *deriver) schema(t reflect.Type) (avro.Schema, error) {
 		}
 		return avro.NewArraySchema(items), nil
 	case reflect.Bool:
-		return plain(avro.Boolean), nil
+		return primitive(avro.Boolean), nil
 	case reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Uint8, reflect.Uint16:
-		return plain(avro.Int), nil
+		return primitive(avro.Int), nil
 	case reflect.Int64, reflect.Uint32:
-		return plain(avro.Long), nil
+		return primitive(avro.Long), nil
 	case reflect.Float32:
-		return plain(avro.Float), nil
+		return primitive(avro.Float), nil
 	case reflect.Float64:
-		return plain(avro.Double), nil
+		return primitive(avro.Double), nil
 	case reflect.String:
-		return plain(avro.String), nil
+		return primitive(avro.String), nil
 	}
 	return nil, fmt.Errorf("no Avro type for %s: add a method Schema() avro.Schema, "+
 		"or set UseLatestVersion", t)
@@ -103,11 +103,11 @@ func (d *deriver) record(t reflect.Type) (avro.Schema, error) {
 	}
 	// Create the record before its fields, because it may be recursive.
 	fields := make([]*avro.Field, len(members))
-	made, err := avro.NewRecordSchema(d.free(t.Name()), "", fields)
+	result, err := avro.NewRecordSchema(d.uniqueName(t.Name()), "", fields)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w. Add a method Schema() avro.Schema to supply the schema", t, err)
 	}
-	d.records[t] = made
+	d.records[t] = result
 	for i, f := range members {
 		kind, err := d.schema(f.Type)
 		if err == nil {
@@ -117,7 +117,7 @@ func (d *deriver) record(t reflect.Type) (avro.Schema, error) {
 			return nil, fmt.Errorf("%s.%s: %w", t, f.Name, err)
 		}
 	}
-	return made, nil
+	return result, nil
 }
 
 func nameOf(f reflect.StructField) string {
@@ -128,7 +128,7 @@ func nameOf(f reflect.StructField) string {
 }
 
 // uniqueName returns a record name that the schema does not use yet.
-func (d *deriver) free(wanted string) string {
+func (d *deriver) uniqueName(wanted string) string {
 	if wanted == "" {
 		wanted = "anonymous"
 	}

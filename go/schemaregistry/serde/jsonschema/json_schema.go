@@ -109,11 +109,11 @@ var derived sync.Map // From reflect.Type to string.
 func derive(msg any) (info schemaregistry.SchemaInfo, err error) {
 	text, ok := derived.Load(reflect.TypeOf(msg))
 	if !ok {
-		made, err := json.Marshal(jsonschema.Reflect(msg))
+		result, err := json.Marshal(jsonschema.Reflect(msg))
 		if err != nil {
 			return info, err
 		}
-		text, _ = derived.LoadOrStore(reflect.TypeOf(msg), string(made))
+		text, _ = derived.LoadOrStore(reflect.TypeOf(msg), string(result))
 	}
 	return schemaregistry.SchemaInfo{Schema: text.(string), SchemaType: SchemaType}, nil
 }

@@ -131,7 +131,7 @@ func (s *Serde) FieldTransform(client schemaregistry.Client, ctx serde.RuleConte
 	if err != nil {
 		return nil, err
 	}
-	return flow.Transform(ctx, fieldTransform, "json", members{schema, "$"}, msg)
+	return flow.Transform(ctx, fieldTransform, "json", ruleSchema{schema, "$"}, msg)
 }
 
 // recordName returns the schema's title.

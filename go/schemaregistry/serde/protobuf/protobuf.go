@@ -193,7 +193,7 @@ func (s *Deserializer) decode(m *flow.Message) (any, error) {
 		return nil, fmt.Errorf("a message of %s: %w", m.Subject, err)
 	}
 	if len(m.Steps) == 0 {
-		into, err := s.make(m, written)
+		into, err := s.newMessage(m, written)
 		if err != nil {
 			return nil, err
 		}
@@ -213,7 +213,7 @@ func (s *Deserializer) decode(m *flow.Message) (any, error) {
 	if wanted == nil {
 		return nil, fmt.Errorf("version %d of %s has no message", m.Reader.Version, m.Subject)
 	}
-	into, err := s.make(m, wanted)
+	into, err := s.newMessage(m, wanted)
 	if err != nil {
 		return nil, err
 	}
@@ -225,15 +225,15 @@ func convert(_ *schemaregistry.SchemaInfo, changed, into any) error {
 }
 
 // newMessage returns the destination for decoding.
-func (s *Deserializer) make(
+func (s *Deserializer) newMessage(
 	m *flow.Message, wanted protoreflect.MessageDescriptor,
 ) (proto.Message, error) {
-	made, err := m.Make(&s.BaseDeserializer.Serde, string(wanted.FullName()))
+	result, err := m.Make(&s.BaseDeserializer.Serde, string(wanted.FullName()))
 	if err != nil {
 		return nil, err
 	}
-	if made != nil {
-		return messageOf(made)
+	if result != nil {
+		return messageOf(result)
 	}
 	for _, known := range []*protoregistry.Types{s.ProtoRegistry, protoregistry.GlobalTypes} {
 		if found, err := known.FindMessageByName(wanted.FullName()); err == nil {

@@ -48,7 +48,7 @@ func serdes(
 	return client, s, d
 }
 
-func TestThereAndBack(t *testing.T) {
+func TestRoundTrip(t *testing.T) {
 	_, s, d := serdes(t, nil)
 	nested := &descriptorpb.DescriptorProto_ExtensionRange{Start: proto.Int32(4)}
 	for _, sent := range []proto.Message{&money.Money{CurrencyCode: "EUR", Units: 3}, nested} {
@@ -176,10 +176,10 @@ func TestDecimals(t *testing.T) {
 		{"-1", 0, []byte{0xff}}, {"12000", -3, []byte{12}},
 	} {
 		value, _ := new(big.Rat).SetString(test.value)
-		made, err := BigRatToDecimal(value, test.scale)
+		result, err := BigRatToDecimal(value, test.scale)
 		must(t, err)
-		equal(t, made.Value, test.bytes)
-		back, err := DecimalToBigRat(made)
+		equal(t, result.Value, test.bytes)
+		back, err := DecimalToBigRat(result)
 		must(t, err)
 		equal(t, back.Cmp(value), 0)
 	}

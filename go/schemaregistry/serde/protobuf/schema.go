@@ -55,7 +55,7 @@ func newSerde() *Serde {
 }
 
 // isWellKnown reports whether a file ships with all serializers, and so is not registered.
-func isKnown(name string) bool {
+func isWellKnown(name string) bool {
 	for _, folder := range []string{"confluent/", "google/protobuf/", "google/type/"} {
 		if strings.HasPrefix(name, folder) {
 			return true
@@ -86,7 +86,7 @@ func (s *Serializer) schemaOf(
 	info.SchemaType = SchemaType
 	for i := range file.Imports().Len() {
 		used := file.Imports().Get(i)
-		if isKnown(used.Path()) {
+		if isWellKnown(used.Path()) {
 			continue
 		}
 		ref, err := s.reference(used.FileDescriptor)
@@ -162,7 +162,7 @@ func (s *Serde) parse(client schemaregistry.Client,
 			file.Name = proto.String(decimal)
 			return protocompile.SearchResult{Proto: file}, nil
 		}
-		if isKnown(name) {
+		if isWellKnown(name) {
 			file, err := protoregistry.GlobalFiles.FindFileByPath(name)
 			return protocompile.SearchResult{Desc: file}, err
 		}

@@ -25,7 +25,7 @@ func TestAgainstKafka(t *testing.T) {
 		}
 		return &all
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 2*patience)
+	ctx, cancel := context.WithTimeout(context.Background(), 2*testTimeout)
 	defer cancel()
 	a, err := NewAdminClient(conf(nil))
 	must(t, err)
@@ -47,7 +47,7 @@ func TestAgainstKafka(t *testing.T) {
 				Headers: []Header{{Key: "h", Value: []byte("1")}, {Key: "h", Value: nil}, {Key: "e", Value: []byte{}}},
 			}, reports))
 		}
-		if left := p.Flush(int(patience / time.Millisecond)); left != 0 {
+		if left := p.Flush(int(testTimeout / time.Millisecond)); left != 0 {
 			t.Fatalf("%d messages are not delivered", left)
 		}
 		for i := range 1000 {
@@ -69,11 +69,11 @@ func TestAgainstKafka(t *testing.T) {
 				t.Fatalf("%s: record %d is %v", codec, i, m)
 			}
 		}
-		times, err := c.OffsetsForTimes([]TopicPartition{at(topic, 0, Offset(start.Add(700*time.Millisecond).UnixMilli()))}, int(patience/time.Millisecond))
+		times, err := c.OffsetsForTimes([]TopicPartition{at(topic, 0, Offset(start.Add(700*time.Millisecond).UnixMilli()))}, int(testTimeout/time.Millisecond))
 		if err != nil || times[0].Offset != 700 {
 			t.Error(times, err)
 		}
-		must(t, c.Seek(at(topic, 0, 990), int(patience/time.Millisecond)))
+		must(t, c.Seek(at(topic, 0, 990), int(testTimeout/time.Millisecond)))
 		if m := next(t, c); m.TopicPartition.Offset != 990 {
 			t.Error(m)
 		}
@@ -82,11 +82,11 @@ func TestAgainstKafka(t *testing.T) {
 		offset.Metadata = &note
 		_, err = c.CommitOffsets([]TopicPartition{offset})
 		must(t, err)
-		committed, err := c.Committed([]TopicPartition{to(topic, 0)}, int(patience/time.Millisecond))
+		committed, err := c.Committed([]TopicPartition{to(topic, 0)}, int(testTimeout/time.Millisecond))
 		if err != nil || committed[0].Offset != 500 || committed[0].Metadata == nil || *committed[0].Metadata != note {
 			t.Error(committed, err)
 		}
-		low, high, err := c.QueryWatermarkOffsets(topic, 0, int(patience/time.Millisecond))
+		low, high, err := c.QueryWatermarkOffsets(topic, 0, int(testTimeout/time.Millisecond))
 		if low != 0 || high != 1000 || err != nil {
 			t.Error(low, high, err)
 		}

@@ -10,19 +10,19 @@ import (
 
 // responseCache caches registry responses and coalesces concurrent requests for the same key
 // (single flight).
-type answers[K comparable, V any] struct {
-	mu    sync.Mutex
-	known cache.Cache // Holds cacheEntry[V].
-	life  time.Duration
-	under map[K]*question[V]
+type responseCache[K comparable, V any] struct {
+	mu       sync.Mutex
+	entries  cache.Cache // Holds cacheEntry[V].
+	ttl      time.Duration
+	inFlight map[K]*flight[V]
 }
 
-type answer[V any] struct {
-	value V
-	ends  time.Time // Zero means never.
+type cacheEntry[V any] struct {
+	value   V
+	expires time.Time // Zero means never.
 }
 
-type question[V any] struct {
+type flight[V any] struct {
 	done  chan struct{}
 	value V
 	err   error
@@ -31,38 +31,38 @@ type question[V any] struct {
 }
 
 // newResponseCache creates a cache. A capacity or ttl of 0 means unlimited.
-func newAnswers[K comparable, V any](capacity int, life time.Duration) (*answers[K, V], error) {
-	a := &answers[K, V]{known: cache.NewMapCache(), life: life, under: map[K]*question[V]{}}
+func newResponseCache[K comparable, V any](capacity int, ttl time.Duration) (*responseCache[K, V], error) {
+	a := &responseCache[K, V]{entries: cache.NewMapCache(), ttl: ttl, inFlight: map[K]*flight[V]{}}
 	if capacity != 0 {
 		recent, err := cache.NewLRUCache(capacity)
 		if err != nil {
 			return nil, err
 		}
-		a.known = recent
+		a.entries = recent
 	}
 	return a, nil
 }
 
-func (a *answers[K, V]) get(key K) (value V, ok bool) {
-	found, ok := a.known.Get(key)
+func (a *responseCache[K, V]) get(key K) (value V, ok bool) {
+	found, ok := a.entries.Get(key)
 	if !ok {
 		return value, false
 	}
-	kept := found.(answer[V])
-	return kept.value, kept.ends.IsZero() || time.Now().Before(kept.ends)
+	kept := found.(cacheEntry[V])
+	return kept.value, kept.expires.IsZero() || time.Now().Before(kept.expires)
 }
 
-func (a *answers[K, V]) put(key K, value V) {
-	kept := answer[V]{value: value}
-	if a.life > 0 {
-		kept.ends = time.Now().Add(a.life)
+func (a *responseCache[K, V]) put(key K, value V) {
+	kept := cacheEntry[V]{value: value}
+	if a.ttl > 0 {
+		kept.expires = time.Now().Add(a.ttl)
 	}
-	a.known.Put(key, kept)
+	a.entries.Put(key, kept)
 }
 
 // getOrFetch returns the cached value, or calls fetch and caches a successful result. ctx must be
 // the context that fetch uses. It also limits the wait for another goroutine's request.
-func (a *answers[K, V]) ask(ctx context.Context, key K, fetch func() (V, error)) (V, error) {
+func (a *responseCache[K, V]) getOrFetch(ctx context.Context, key K, fetch func() (V, error)) (V, error) {
 	for {
 		if value, ok := a.get(key); ok {
 			return value, nil
@@ -71,7 +71,7 @@ func (a *answers[K, V]) ask(ctx context.Context, key K, fetch func() (V, error))
 		if own {
 			q.value, q.err = fetch()
 			q.abandoned = q.err != nil && ctx.Err() != nil
-			a.settle(key, q)
+			a.complete(key, q)
 			return q.value, q.err
 		}
 		select {
@@ -87,27 +87,27 @@ func (a *answers[K, V]) ask(ctx context.Context, key K, fetch func() (V, error))
 }
 
 // join returns the in-flight request for key, or a new one that the caller must complete.
-func (a *answers[K, V]) join(key K) (q *question[V], own bool) {
+func (a *responseCache[K, V]) join(key K) (q *flight[V], own bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if q, ok := a.under[key]; ok {
+	if q, ok := a.inFlight[key]; ok {
 		return q, false
 	}
-	q = &question[V]{done: make(chan struct{})}
+	q = &flight[V]{done: make(chan struct{})}
 	// Another goroutine's request may have completed between the caller's cache miss and this lock.
 	if value, ok := a.get(key); ok {
 		q.value = value
 		close(q.done)
 		return q, false
 	}
-	a.under[key] = q
+	a.inFlight[key] = q
 	return q, true
 }
 
-func (a *answers[K, V]) settle(key K, q *question[V]) {
+func (a *responseCache[K, V]) complete(key K, q *flight[V]) {
 	a.mu.Lock()
-	if a.under[key] == q { // Otherwise the key was invalidated during the request.
-		delete(a.under, key)
+	if a.inFlight[key] == q { // Otherwise the key was invalidated during the request.
+		delete(a.inFlight, key)
 		if q.err == nil {
 			a.put(key, q.value)
 		}
@@ -117,15 +117,15 @@ func (a *answers[K, V]) settle(key K, q *question[V]) {
 }
 
 // invalidate removes matching entries, and prevents all in-flight requests from being cached.
-func (a *answers[K, V]) drop(match func(K, V) bool) {
+func (a *responseCache[K, V]) invalidate(match func(K, V) bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for key, kept := range a.known.ToMap() {
-		if match(key.(K), kept.(answer[V]).value) {
-			a.known.Delete(key)
+	for key, kept := range a.entries.ToMap() {
+		if match(key.(K), kept.(cacheEntry[V]).value) {
+			a.entries.Delete(key)
 		}
 	}
-	clear(a.under)
+	clear(a.inFlight)
 }
 
-func (a *answers[K, V]) clear() { a.drop(func(K, V) bool { return true }) }
+func (a *responseCache[K, V]) clear() { a.invalidate(func(K, V) bool { return true }) }

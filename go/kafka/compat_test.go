@@ -10,7 +10,7 @@ import (
 )
 
 // What programs written for confluent-kafka-go do besides reading and writing.
-func TestProgramsThatLogIn(t *testing.T) {
+func TestSetCredentials(t *testing.T) {
 	b := testBroker(t)
 	for _, h := range []interface {
 		Handle
@@ -41,20 +41,20 @@ func TestAFatalErrorForTests(t *testing.T) {
 
 // Another process has taken the member's place: that is told once, and a subscription that would
 // come to nothing is refused.
-func TestAFencedMemberCannotGoOn(t *testing.T) {
+func TestFencedStaticMemberFails(t *testing.T) {
 	b := testBroker(t)
 	conf := ConfigMap{"group.instance.id": "i", "heartbeat.interval.ms": 50, "enable.auto.commit": false}
 	first, second := testConsumer(t, b, "g", conf), testConsumer(t, b, "g", conf)
 	p := testProducer(t, b, nil)
 	must(t, p.Produce(&Message{TopicPartition: to("t", 0)}, nil))
-	p.Flush(int(patience.Milliseconds()))
+	p.Flush(int(testTimeout.Milliseconds()))
 	for _, c := range []*Consumer{first, second} {
 		must(t, c.Subscribe("t", nil))
-		if _, err := c.ReadMessage(patience); err != nil {
+		if _, err := c.ReadMessage(testTimeout); err != nil {
 			t.Fatal(err)
 		}
 	}
-	_, err := first.ReadMessage(patience)
+	_, err := first.ReadMessage(testTimeout)
 	wantCode(t, err, ErrFencedInstanceID)
 	_, committing := first.Commit()
 	for _, err := range []error{first.Subscribe("t", nil), committing} {
@@ -78,7 +78,7 @@ func TestTheClustersIdFromEachClient(t *testing.T) {
 	}
 }
 
-func TestTheHalvesOfAnId(t *testing.T) {
+func TestUUIDBits(t *testing.T) {
 	id := UUID{"AAECAwQFBgcICQoLDA0ODw"}
 	if id.GetMostSignificantBits() != 0x0001020304050607 || id.GetLeastSignificantBits() != 0x08090a0b0c0d0e0f || (UUID{}).GetMostSignificantBits() != 0 {
 		t.Errorf("%x %x", id.GetMostSignificantBits(), id.GetLeastSignificantBits())
@@ -86,7 +86,7 @@ func TestTheHalvesOfAnId(t *testing.T) {
 }
 
 // A closed client answers with one value, which programs compare with ==.
-func TestClosedClientsSayTheSame(t *testing.T) {
+func TestClosedClientsReturnOneError(t *testing.T) {
 	b := testBroker(t)
 	p, c, a := testProducer(t, b, nil), testConsumer(t, b, "g", nil), testAdmin(t, b)
 	p.Close()
@@ -100,7 +100,7 @@ func TestClosedClientsSayTheSame(t *testing.T) {
 	}
 }
 
-func TestNoTopicIsNoSubscription(t *testing.T) {
+func TestEmptySubscriptionIsRejected(t *testing.T) {
 	b := testBroker(t)
 	c := testConsumer(t, b, "g", nil)
 	must(t, c.Subscribe("kept", nil))
@@ -111,7 +111,7 @@ func TestNoTopicIsNoSubscription(t *testing.T) {
 }
 
 // A negative timeout lasts until all is delivered, and does not wait forever for an unread report.
-func TestFlushWithoutAnEnd(t *testing.T) {
+func TestFlushWithoutTimeout(t *testing.T) {
 	b := testBroker(t)
 	p := testProducer(t, b, ConfigMap{"linger.ms": 1000})
 	events := p.Events()
@@ -131,7 +131,7 @@ func TestFlushWithoutAnEnd(t *testing.T) {
 
 // Admin calls end by their context, with its error, whichever of the two clocks was first.
 func TestAdminEndsByItsContext(t *testing.T) {
-	a, err := NewAdminClient(&ConfigMap{"bootstrap.servers": nowhere(t)})
+	a, err := NewAdminClient(&ConfigMap{"bootstrap.servers": refusingAddress(t)})
 	must(t, err)
 	defer a.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
@@ -149,18 +149,18 @@ func TestAdminEndsByItsContext(t *testing.T) {
 }
 
 // A producer's and an admin's question makes the topic that it names, where the broker lets it; a consumer's does not.
-func TestAQuestionMakesTheTopic(t *testing.T) {
+func TestMetadataAutoCreatesTopics(t *testing.T) {
 	b := testBroker(t)
 	a := testAdmin(t, b)
 	ask := func(h Handle, topic string) {
 		t.Helper()
-		_, err := h.GetMetadata(&topic, false, int(patience/time.Millisecond))
+		_, err := h.GetMetadata(&topic, false, int(testTimeout/time.Millisecond))
 		must(t, err)
 	}
 	ask(testProducer(t, b, nil), "producers")
 	ask(a, "admins")
 	ask(testConsumer(t, b, "g", nil), "consumers")
-	all, err := a.GetMetadata(nil, true, int(patience/time.Millisecond))
+	all, err := a.GetMetadata(nil, true, int(testTimeout/time.Millisecond))
 	must(t, err)
 	if _, made := all.Topics["consumers"]; made || len(all.Topics) != 2 {
 		t.Error(all.Topics)

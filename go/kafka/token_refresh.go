@@ -12,17 +12,17 @@ const (
 	// tokenRetry is the delay before another refresh after SetOAuthBearerTokenFailure.
 	tokenRetry = 10 * time.Second
 	// tokenCheckInterval is how often a producer checks whether a refresh is due.
-	tokenLook = 100 * time.Millisecond
+	tokenCheckInterval = 100 * time.Millisecond
 )
 
 // tokenRefresher schedules OAuthBearerTokenRefresh events: at startup, and after 80% of each
 // token's lifetime.
-type tokens struct {
+type tokenRefresher struct {
 	config string
 	next   atomic.Int64 // Unix nanoseconds; 0 if no refresh is scheduled
 }
 
-func (t *tokens) start(s *settings) error {
+func (t *tokenRefresher) start(s *settings) error {
 	unsigned, err := s.isTrue("enable.sasl.oauthbearer.unsecure.jwt", false)
 	if err != nil {
 		return err
@@ -37,28 +37,28 @@ func (t *tokens) start(s *settings) error {
 }
 
 // before returns the time of the next refresh, and whether it is due by then.
-func (t *tokens) before(then time.Time) (time.Time, bool) {
+func (t *tokenRefresher) before(then time.Time) (time.Time, bool) {
 	next := t.next.Load()
 	return time.Unix(0, next), next != 0 && next <= then.UnixNano()
 }
 
 // due returns an event if a refresh is due. The application's response schedules the next one.
-func (t *tokens) due() (OAuthBearerTokenRefresh, bool) {
+func (t *tokenRefresher) due() (OAuthBearerTokenRefresh, bool) {
 	next := t.next.Load()
-	asks := next != 0 && next <= time.Now().UnixNano() && t.next.CompareAndSwap(next, 0)
-	return OAuthBearerTokenRefresh{Config: t.config}, asks
+	refreshDue := next != 0 && next <= time.Now().UnixNano() && t.next.CompareAndSwap(next, 0)
+	return OAuthBearerTokenRefresh{Config: t.config}, refreshDue
 }
 
-func (t *tokens) given(expires time.Time) {
+func (t *tokenRefresher) scheduleRefresh(expires time.Time) {
 	t.next.Store(time.Now().Add(time.Until(expires) * 4 / 5).UnixNano())
 }
 
-func (t *tokens) failed() { t.next.Store(time.Now().Add(tokenRetry).UnixNano()) }
+func (t *tokenRefresher) scheduleRetry() { t.next.Store(time.Now().Add(tokenRetry).UnixNano()) }
 
 // runTokens emits a producer's refresh events, once the application has called Events().
 func (p *Producer) runTokens() {
 	defer p.routines.Done()
-	ticker := time.NewTicker(tokenLook)
+	ticker := time.NewTicker(tokenCheckInterval)
 	defer ticker.Stop()
 	for {
 		select {
@@ -68,7 +68,7 @@ func (p *Producer) runTokens() {
 		}
 		p.mu.Lock()
 		if p.events != nil {
-			if ev, asks := p.tokens.due(); asks {
+			if ev, refreshDue := p.tokens.due(); refreshDue {
 				p.queueEventLocked(ev)
 			}
 		}

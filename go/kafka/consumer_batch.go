@@ -13,24 +13,24 @@ import (
 const (
 	// borrowMaxRecords and borrowMaxBytes limit one borrowed batch. A retained message keeps the
 	// whole batch's bytes alive.
-	recordsPerCrossing = 2_000
-	bytesPerCrossing   = 512 * 1024
+	borrowMaxRecords = 2_000
+	borrowMaxBytes   = 512 * 1024
 	// borrowMinRecords is the initial batch size. A commit, seek or pause invalidates the batch, so
 	// small batches suit an application that commits every message.
-	recordsAtFirst = 64
+	borrowMinRecords = 64
 	// controlInterval is how long buffered messages are served between checks for a rebalance.
-	controlEvery = 50 * time.Millisecond
+	controlInterval = 50 * time.Millisecond
 	// messageSlabSize messages share one allocation, so retaining one retains them all.
-	messagesTogether = 128
+	messageSlabSize = 128
 )
 
 // borrowedBatch returns records borrowed from the C library one at a time. A counter in the
 // library's memory records how many were consumed, and lets the library invalidate the rest. It is
 // guarded by the consumer's pollLock.
-type inbox struct {
-	batch *cabi.Batch // nil if no records remain
-	lent  uint64      // the C library's batch handle
-	at    int         // index of the current event
+type borrowedBatch struct {
+	batch      *cabi.Batch // nil if no records remain
+	handle     uint64      // the C library's batch handle
+	eventIndex int         // index of the current event
 
 	// State of the current event.
 	counter   *uint32
@@ -47,25 +47,25 @@ type inbox struct {
 }
 
 // start begins a new batch, which contains only record events.
-func (b *inbox) start(batch *cabi.Batch, lent uint64) {
-	b.batch, b.lent, b.at, b.size, b.taken = batch, lent, -1, len(batch.Records), 0
+func (b *borrowedBatch) start(batch *cabi.Batch, handle uint64) {
+	b.batch, b.handle, b.eventIndex, b.size, b.taken = batch, handle, -1, len(batch.Records), 0
 	b.nextEvent()
 }
 
 // drop frees the batch.
-func (b *inbox) drop() {
-	if b.lent != 0 {
-		cabi.BatchFree(b.lent)
+func (b *borrowedBatch) drop() {
+	if b.handle != 0 {
+		cabi.BatchFree(b.handle)
 	}
-	*b = inbox{}
+	*b = borrowedBatch{}
 }
 
 // nextEvent advances to the next partition's records, and reports whether there are any.
-func (b *inbox) nextEvent() bool {
-	if b.at++; b.at >= len(b.batch.Events) {
+func (b *borrowedBatch) nextEvent() bool {
+	if b.eventIndex++; b.eventIndex >= len(b.batch.Events) {
 		return false
 	}
-	e := &b.batch.Events[b.at]
+	e := &b.batch.Events[b.eventIndex]
 	b.counter, b.next, b.partition, b.epoch = e.Counter(), 0, e.Partition, nil
 	name := b.batch.Arena[e.TopicOffset : e.TopicOffset+uint64(e.TopicLen)]
 	if b.topic = b.topics[string(name)]; b.topic == nil {
@@ -84,12 +84,12 @@ func (b *inbox) nextEvent() bool {
 }
 
 // message consumes the next valid record, or returns nil.
-func (b *inbox) message() *Message {
+func (b *borrowedBatch) message() *Message {
 	for b.batch != nil {
-		e := &b.batch.Events[b.at]
+		e := &b.batch.Events[b.eventIndex]
 		if b.next < e.Count && atomic.CompareAndSwapUint32(b.counter, b.next, b.next+1) {
 			if len(b.slab) == 0 {
-				b.slab = make([]Message, min(e.Count-b.next, messagesTogether))
+				b.slab = make([]Message, min(e.Count-b.next, messageSlabSize))
 			}
 			m := &b.slab[0]
 			b.slab = b.slab[1:]
@@ -107,20 +107,20 @@ func (b *inbox) message() *Message {
 }
 
 // nextSize doubles after a fully consumed batch, and otherwise follows the number consumed.
-func (b *inbox) wanted() int {
+func (b *borrowedBatch) nextSize() int {
 	switch {
-	case b.lent == 0:
+	case b.handle == 0:
 	case b.taken >= b.size:
 		b.want *= 2
 	default:
 		b.want = b.taken + b.taken/2
 	}
-	b.want = min(max(b.want, recordsAtFirst), recordsPerCrossing)
+	b.want = min(max(b.want, borrowMinRecords), borrowMaxRecords)
 	return b.want
 }
 
 // fillMessage populates m from a record. The message shares the batch's bytes.
-func fillMessage(m *Message, b *cabi.Batch, r *cabi.Record, of *inbox) {
+func fillMessage(m *Message, b *cabi.Batch, r *cabi.Record, of *borrowedBatch) {
 	to := &m.TopicPartition
 	to.Topic, to.Partition, to.Offset, to.LeaderEpoch = of.topic, of.partition, Offset(r.Offset), of.epoch
 	m.Timestamp, m.TimestampType, m.LeaderEpoch = timeOf(r.Timestamp), TimestampType(r.TimestampType), of.epoch

@@ -30,7 +30,7 @@ func (g *GlobalTable) queryable() {}
 // end.
 type KeyOf []any
 
-type keys struct {
+type keyRange struct {
 	From  []any `json:"from,omitempty"`
 	To    []any `json:"to,omitempty"`
 	After []any `json:"after,omitempty"`
@@ -38,7 +38,7 @@ type keys struct {
 }
 
 // encodeKey converts key values to the library's JSON form.
-func plain(key KeyOf) []any {
+func encodeKey(key KeyOf) []any {
 	if len(key) == 0 {
 		return nil
 	}
@@ -63,7 +63,7 @@ func plain(key KeyOf) []any {
 // finder queries a key range.
 type finder func(t Queryable, k []byte) ([]*cabi.Column, int, error)
 
-func (f finder) rows(t Queryable, k keys) (*Batch, error) {
+func (f finder) rows(t Queryable, k keyRange) (*Batch, error) {
 	text, err := json.Marshal(k)
 	if err != nil {
 		return nil, kafka.NewError(kafka.ErrInvalidArg,
@@ -73,7 +73,7 @@ func (f finder) rows(t Queryable, k keys) (*Batch, error) {
 	if err != nil {
 		return nil, err
 	}
-	return t.place().b.batchOf(t, columns, rows)
+	return t.node().b.batchOf(t, columns, rows)
 }
 
 // one returns the row of a key as a batch, empty when there is none.
@@ -81,7 +81,7 @@ func (f finder) one(t Queryable, key KeyOf) (*Batch, error) {
 	if t == nil {
 		return nil, kafka.NewError(kafka.ErrInvalidArg, "the table is nil", false)
 	}
-	of, err := t.place().b.columnsOf(t)
+	of, err := t.node().b.columnsOf(t)
 	if err != nil {
 		return nil, err
 	}
@@ -91,7 +91,7 @@ func (f finder) one(t Queryable, key KeyOf) (*Batch, error) {
 		least--
 	}
 	if len(key) > 0 && len(key) >= least && len(key) <= len(names) {
-		return f.rows(t, keys{From: plain(key), To: plain(key), Limit: 1})
+		return f.rows(t, keyRange{From: encodeKey(key), To: encodeKey(key), Limit: 1})
 	}
 	problem := fmt.Sprintf("the key has the columns %s, and %d value(s) were given: "+
 		"use Range to query by key prefix",
@@ -100,7 +100,7 @@ func (f finder) one(t Queryable, key KeyOf) (*Batch, error) {
 		return nil, kafka.NewError(kafka.ErrInvalidArg, problem, false)
 	}
 	// Release 0.1.0 accepted a partial key that matches at most one row.
-	b, err := f.rows(t, keys{From: plain(key), To: plain(key), Limit: 2})
+	b, err := f.rows(t, keyRange{From: encodeKey(key), To: encodeKey(key), Limit: 2})
 	if err == nil && b.Len() > 1 {
 		return nil, kafka.NewError(kafka.ErrInvalidArg, problem, false)
 	}
@@ -128,7 +128,7 @@ func (f finder) scan(b *Builder, t Queryable, pageRows int) iter.Seq2[*Batch, er
 		var after []any
 		width := 0
 		for {
-			page, err := f.rows(t, keys{After: after, Limit: pageRows})
+			page, err := f.rows(t, keyRange{After: after, Limit: pageRows})
 			if err != nil {
 				yield(nil, err)
 				return
@@ -148,34 +148,34 @@ func (f finder) scan(b *Builder, t Queryable, pageRows int) iter.Seq2[*Batch, er
 			for _, name := range page.Names()[:width] {
 				last = append(last, page.Value(name, page.Len()-1))
 			}
-			after = plain(last)
+			after = encodeKey(last)
 		}
 	}
 }
 
 // tableInfo is the parsed output of DESCRIBE.
-type described struct {
+type tableInfo struct {
 	// The names of the key's columns, in their order.
 	key []string
 	// json marks columns of JSON or JSON lists, which arrive as strings.
 	json map[string]bool
 }
 
-func (b *Builder) columnsOf(t Queryable) (*described, error) {
-	id := t.place().id
+func (b *Builder) columnsOf(t Queryable) (*tableInfo, error) {
+	id := t.node().id
 	if of, known := b.tables.Load(id); known {
-		return of.(*described), nil
+		return of.(*tableInfo), nil
 	}
 	const name = "the table"
-	alone := &Builder{name: b.name, nodes: b.nodes, functions: b.functions}
-	if err := alone.Name(name, &Table{at{alone, id}}); err != nil {
+	scratch := &Builder{name: b.name, nodes: b.nodes, functions: b.functions}
+	if err := scratch.Name(name, &Table{nodeRef{scratch, id}}); err != nil {
 		return nil, err
 	}
-	r, err := alone.SQL(`DESCRIBE "` + name + `"`)
+	r, err := scratch.SQL(`DESCRIBE "` + name + `"`)
 	if err != nil {
 		return nil, err
 	}
-	of := &described{json: map[string]bool{}}
+	of := &tableInfo{json: map[string]bool{}}
 	for _, c := range r.Told {
 		kind, isKey := strings.CutSuffix(c[1], " KEY")
 		if isKey {
@@ -198,15 +198,15 @@ func (b *Builder) batchOf(t Queryable, columns []*cabi.Column, rows int) (*Batch
 
 func (a *App) finder(ctx context.Context) finder {
 	return func(t Queryable, k []byte) ([]*cabi.Column, int, error) {
-		if err := a.b.owns(t); err != nil {
+		if err := a.b.checkQueryable(t); err != nil {
 			return nil, 0, err
 		}
 		h, err := a.open()
 		if err != nil {
 			return nil, 0, err
 		}
-		return a.ask(ctx, func(timeoutMs int) ([]*cabi.Column, int, *cabi.Error) {
-			return cabi.StreamsFind(h, t.place().id, k, timeoutMs)
+		return a.queryRows(ctx, func(timeoutMs int) ([]*cabi.Column, int, *cabi.Error) {
+			return cabi.StreamsFind(h, t.node().id, k, timeoutMs)
 		})
 	}
 }
@@ -218,16 +218,16 @@ func (d *TestDriver) finder(context.Context) finder {
 		if err != nil {
 			return nil, 0, err
 		}
-		if err := d.b.owns(t); err != nil {
+		if err := d.b.checkQueryable(t); err != nil {
 			return nil, 0, err
 		}
-		columns, rows, e := cabi.DriverFind(h, t.place().id, k)
+		columns, rows, e := cabi.DriverFind(h, t.node().id, k)
 		return columns, rows, check(e)
 	}
 }
 
-func (b *Builder) owns(t Queryable) error {
-	if t == nil || t.place().b != b {
+func (b *Builder) checkQueryable(t Queryable) error {
+	if t == nil || t.node().b != b {
 		return kafka.NewError(kafka.ErrInvalidArg, "the table belongs to another builder", false)
 	}
 	return nil
@@ -253,7 +253,7 @@ func (a *App) Range(t Queryable, from, to KeyOf) (*Batch, error) {
 
 // RangeContext is like Range, but returns ctx.Err() when ctx is done.
 func (a *App) RangeContext(ctx context.Context, t Queryable, from, to KeyOf) (*Batch, error) {
-	return a.finder(ctx).rows(t, keys{From: plain(from), To: plain(to)})
+	return a.finder(ctx).rows(t, keyRange{From: encodeKey(from), To: encodeKey(to)})
 }
 
 // Scan iterates over all rows by key, in pages of pageRows (10,000 if 0). Each page is a separate
@@ -274,7 +274,7 @@ func (d *TestDriver) Get(t Queryable, key ...any) (map[string]any, error) {
 
 // Range is like App.Range.
 func (d *TestDriver) Range(t Queryable, from, to KeyOf) (*Batch, error) {
-	return d.finder(context.Background()).rows(t, keys{From: plain(from), To: plain(to)})
+	return d.finder(context.Background()).rows(t, keyRange{From: encodeKey(from), To: encodeKey(to)})
 }
 
 // Scan is like App.Scan.

@@ -11,7 +11,7 @@ import (
 )
 
 // deref follows a named reference.
-func actual(schema avro.Schema) avro.Schema {
+func deref(schema avro.Schema) avro.Schema {
 	if ref, ok := schema.(*avro.RefSchema); ok {
 		return ref.Schema()
 	}
@@ -19,7 +19,7 @@ func actual(schema avro.Schema) avro.Schema {
 }
 
 // ruleSchema implements flow.Schema.
-type members struct{ avro.Schema }
+type ruleSchema struct{ avro.Schema }
 
 var types = map[avro.Type]serde.FieldType{
 	avro.Record: serde.TypeRecord, avro.Enum: serde.TypeEnum, avro.Array: serde.TypeArray,
@@ -29,13 +29,13 @@ var types = map[avro.Type]serde.FieldType{
 	avro.Boolean: serde.TypeBoolean, avro.Null: serde.TypeNull,
 }
 
-func (m members) Type(reflect.Value) (serde.FieldType, bool) {
-	kind := types[actual(m.Schema).Type()]
+func (m ruleSchema) Type(reflect.Value) (serde.FieldType, bool) {
+	kind := types[deref(m.Schema).Type()]
 	return kind, kind != serde.TypeNull
 }
 
-func (m members) Parts(v reflect.Value) ([]flow.Part, error) {
-	union, ok := actual(m.Schema).(*avro.UnionSchema)
+func (m ruleSchema) Parts(v reflect.Value) ([]flow.Part, error) {
+	union, ok := deref(m.Schema).(*avro.UnionSchema)
 	if !ok {
 		return nil, nil
 	}
@@ -43,25 +43,25 @@ func (m members) Parts(v reflect.Value) ([]flow.Part, error) {
 	if branch == nil {
 		return nil, fmt.Errorf("a %s matches no branch of the union %s", v.Type(), union)
 	}
-	return []flow.Part{{Schema: members{branch}, Key: key}}, nil
+	return []flow.Part{{Schema: ruleSchema{branch}, Key: key}}, nil
 }
 
-func (m members) Items() flow.Schema {
-	switch schema := actual(m.Schema).(type) {
+func (m ruleSchema) Items() flow.Schema {
+	switch schema := deref(m.Schema).(type) {
 	case *avro.ArraySchema:
-		return members{schema.Items()}
+		return ruleSchema{schema.Items()}
 	case *avro.MapSchema:
-		return members{schema.Values()}
+		return ruleSchema{schema.Values()}
 	}
 	return nil
 }
 
-func (m members) Members() []flow.Member {
-	record, ok := actual(m.Schema).(*avro.RecordSchema)
+func (m ruleSchema) Fields() []flow.Field {
+	record, ok := deref(m.Schema).(*avro.RecordSchema)
 	if !ok {
 		return nil
 	}
-	all := make([]flow.Member, 0, len(record.Fields()))
+	all := make([]flow.Field, 0, len(record.Fields()))
 	for _, f := range record.Fields() {
 		var tags []string
 		if given, ok := f.Prop("confluent:tags").([]any); ok {
@@ -69,9 +69,9 @@ func (m members) Members() []flow.Member {
 				tags = append(tags, fmt.Sprint(tag))
 			}
 		}
-		all = append(all, flow.Member{
+		all = append(all, flow.Field{
 			Name: f.Name(), FullName: record.FullName() + "." + f.Name(), Tags: tags,
-			Schema: members{f.Type()},
+			Schema: ruleSchema{f.Type()},
 		})
 	}
 	return all
@@ -84,21 +84,21 @@ func branchOf(union *avro.UnionSchema, v reflect.Value) (branch avro.Schema, key
 		key := v.MapKeys()[0].String()
 		for _, branch := range union.Types() {
 			if branchName(branch) == key {
-				return actual(branch), key
+				return deref(branch), key
 			}
 		}
 	}
 	var found avro.Schema
 	for _, branch := range union.Types() {
-		branch = actual(branch)
-		if !fits(branch, v) {
+		branch = deref(branch)
+		if !matchesType(branch, v) {
 			continue
 		}
 		record, ok := branch.(*avro.RecordSchema)
 		if !ok || record.Name() == v.Type().Name() {
 			return branch, ""
 		}
-		if found == nil || has(record, v) && !has(found.(*avro.RecordSchema), v) {
+		if found == nil || hasAllFields(record, v) && !hasAllFields(found.(*avro.RecordSchema), v) {
 			found = branch
 		}
 	}
@@ -107,7 +107,7 @@ func branchOf(union *avro.UnionSchema, v reflect.Value) (branch avro.Schema, key
 
 // branchName returns avro.Unmarshal's name for a branch: its type and any logical type.
 func branchName(schema avro.Schema) string {
-	schema = actual(schema)
+	schema = deref(schema)
 	if named, ok := schema.(avro.NamedSchema); ok {
 		return named.FullName()
 	}
@@ -119,7 +119,7 @@ func branchName(schema avro.Schema) string {
 }
 
 // hasAllFields reports whether a value has every field of a record.
-func has(record *avro.RecordSchema, v reflect.Value) bool {
+func hasAllFields(record *avro.RecordSchema, v reflect.Value) bool {
 	for _, f := range record.Fields() {
 		if v.Kind() == reflect.Map {
 			if !v.MapIndex(reflect.ValueOf(f.Name()).Convert(v.Type().Key())).IsValid() {
@@ -134,8 +134,8 @@ func has(record *avro.RecordSchema, v reflect.Value) bool {
 
 // requireCommonField rejects a struct with none of the record's fields, which the codec would
 // silently leave empty. Usually it has json tags instead of avro tags.
-func meets(schema avro.Schema, into any) error {
-	record, ok := actual(schema).(*avro.RecordSchema)
+func requireCommonField(schema avro.Schema, into any) error {
+	record, ok := deref(schema).(*avro.RecordSchema)
 	of := reflect.TypeOf(into)
 	for of != nil && of.Kind() == reflect.Pointer {
 		of = of.Elem()
@@ -162,7 +162,7 @@ func meets(schema avro.Schema, into any) error {
 }
 
 // matchesType reports whether a value's Go type suits a schema.
-func fits(schema avro.Schema, v reflect.Value) bool {
+func matchesType(schema avro.Schema, v reflect.Value) bool {
 	kind := v.Kind()
 	if l, ok := schema.(avro.LogicalTypeSchema); ok && l.Logical() != nil && kind == reflect.Struct {
 		return v.Type().ConvertibleTo(timeType) != (l.Logical().Type() == avro.Decimal)

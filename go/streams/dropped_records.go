@@ -70,7 +70,7 @@ func (t Told) Err() error {
 	return kafka.NewError(kafka.ErrBadMsg, lost.String(), false)
 }
 
-func toldOf(text []byte, e *cabi.Error) (Told, error) {
+func parseDroppedRecords(text []byte, e *cabi.Error) (Told, error) {
 	if e != nil {
 		return nil, errorOf(e)
 	}
@@ -109,19 +109,19 @@ func (a *App) Told() (Told, error) { return a.ToldContext(context.Background()) 
 
 // ToldContext is like Told, but returns ctx.Err() when ctx is done.
 func (a *App) ToldContext(ctx context.Context) (Told, error) {
-	if err := a.calls.outside("application"); err != nil {
+	if err := a.callbacks.checkNotInCallback("application"); err != nil {
 		return nil, err
 	}
-	if end := a.end.Load(); end != nil {
-		return end.told, nil
+	if end := a.final.Load(); end != nil {
+		return end.dropped, nil
 	}
-	told, err := bounded(ctx, func(timeoutMs int) (Told, error) {
-		return toldOf(cabi.StreamsTold(a.handle.Load(), timeoutMs))
+	dropped, err := callContext(ctx, func(timeoutMs int) (Told, error) {
+		return parseDroppedRecords(cabi.StreamsDroppedRecords(a.handle.Load(), timeoutMs))
 	})
-	if end := a.end.Load(); end != nil {
-		return end.told, nil
+	if end := a.final.Load(); end != nil {
+		return end.dropped, nil
 	}
-	return told, err
+	return dropped, err
 }
 
 // Told is what is in no answer so far, and why.
@@ -130,5 +130,5 @@ func (d *TestDriver) Told() (Told, error) {
 	if err != nil {
 		return nil, err
 	}
-	return toldOf(cabi.DriverTold(h))
+	return parseDroppedRecords(cabi.DriverDroppedRecords(h))
 }

@@ -40,7 +40,7 @@ func within(t *testing.T, what string, f func()) {
 	}()
 	select {
 	case <-done:
-	case <-time.After(2 * patience):
+	case <-time.After(2 * testTimeout):
 		buf := make([]byte, 1<<20)
 		t.Fatalf("%s does not return\n%s", what, buf[:runtime.Stack(buf, true)])
 	}
@@ -330,7 +330,7 @@ func TestDeliveryChannelsThatAreClosedOrNotRead(t *testing.T) {
 	for i := range 3 {
 		must(t, p.Produce(&Message{TopicPartition: to("t", 0), Value: []byte{byte(i)}}, closed))
 	}
-	if left := p.Flush(int(patience / time.Millisecond)); left != 0 {
+	if left := p.Flush(int(testTimeout / time.Millisecond)); left != 0 {
 		t.Fatal(left)
 	}
 	good := make(chan Event, 1)
@@ -371,10 +371,10 @@ func TestDeliveryChannelsThatAreClosedOrNotRead(t *testing.T) {
 }
 
 // What belongs to no message comes as an Error on Events().
-func TestAProducerHearsThatNobodyIsThere(t *testing.T) {
+func TestProducerReportsUnreachableBrokers(t *testing.T) {
 	must(t, SetLogLevel(LogOff))
 	defer SetLogLevel(LogWarnings)
-	p, err := NewProducer(&ConfigMap{"bootstrap.servers": nowhere(t)})
+	p, err := NewProducer(&ConfigMap{"bootstrap.servers": refusingAddress(t)})
 	must(t, err)
 	defer p.Close()
 	events := p.Events()
@@ -384,7 +384,7 @@ func TestAProducerHearsThatNobodyIsThere(t *testing.T) {
 		select {
 		case ev := <-events:
 			codes = append(codes, ev.(Error).Code())
-		case <-time.After(patience):
+		case <-time.After(testTimeout):
 			t.Fatal(codes)
 		}
 	}
@@ -501,7 +501,7 @@ func TestSignalsUnderLoad(t *testing.T) {
 				return
 			}
 		}
-		p.Flush(int(patience / time.Millisecond))
+		p.Flush(int(testTimeout / time.Millisecond))
 	}()
 	for i := range n {
 		if m := next(t, c); string(m.Value) != strconv.Itoa(i) {
@@ -513,7 +513,7 @@ func TestSignalsUnderLoad(t *testing.T) {
 // Objects that are dropped without Close are left alone: nothing of theirs is freed under the
 // library, and nothing crashes. There is no finalizer, as a goroutine or the group's membership may
 // still be at work for them: Close is the application's.
-func TestWhatIsDroppedWithoutCloseStaysAlive(t *testing.T) {
+func TestUnclosedClientsSurviveGC(t *testing.T) {
 	b := testBroker(t)
 	for i := range 20 {
 		p, err := NewProducer(&ConfigMap{"bootstrap.servers": b.BootstrapServers()})

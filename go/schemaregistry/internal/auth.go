@@ -23,20 +23,20 @@ type AuthenticationHeaderProvider interface {
 }
 
 // staticAuth provides constant credentials.
-type fixed struct{ header, pool, cluster string }
+type staticAuth struct{ header, pool, cluster string }
 
-func (f fixed) GetAuthenticationHeader() (string, error) { return f.header, nil }
-func (f fixed) GetIdentityPoolID() (string, error)       { return f.pool, nil }
-func (f fixed) GetLogicalCluster() (string, error)       { return f.cluster, nil }
+func (f staticAuth) GetAuthenticationHeader() (string, error) { return f.header, nil }
+func (f staticAuth) GetIdentityPoolID() (string, error)       { return f.pool, nil }
+func (f staticAuth) GetLogicalCluster() (string, error)       { return f.cluster, nil }
 
 func basic(name, password string) AuthenticationHeaderProvider {
 	both := base64.StdEncoding.EncodeToString([]byte(name + ":" + password))
-	return fixed{header: "Basic " + both}
+	return staticAuth{header: "Basic " + both}
 }
 
 // newAuthProvider returns the configured provider, or nil for anonymous access. at is the first
 // URL.
-func login(
+func newAuthProvider(
 	conf *ClientConfig, at *url.URL, http *http.Client,
 ) (AuthenticationHeaderProvider, error) {
 	if conf.BasicAuthCredentialsSource != "" && conf.BearerAuthCredentialsSource != "" {
@@ -105,14 +105,14 @@ func bearer(
 		return nil, fmt.Errorf("an AuthenticationHeaderProvider requires "+
 			"bearer.auth.credentials.source CUSTOM, not %s", source)
 	}
-	who := fixed{pool: conf.BearerAuthIdentityPoolID, cluster: conf.BearerAuthLogicalCluster}
+	auth := staticAuth{pool: conf.BearerAuthIdentityPoolID, cluster: conf.BearerAuthLogicalCluster}
 	switch source {
 	case "STATIC_TOKEN":
 		if conf.BearerAuthToken == "" {
 			return nil, missing(source, "bearer.auth.token")
 		}
-		who.header = "Bearer " + conf.BearerAuthToken
-		return who, nil
+		auth.header = "Bearer " + conf.BearerAuthToken
+		return auth, nil
 	case "OAUTHBEARER":
 		for _, needed := range [][2]string{
 			{conf.BearerAuthIssuerEndpointURL, "bearer.auth.issuer.endpoint.url"},
@@ -130,8 +130,8 @@ func bearer(
 			TokenURL:     conf.BearerAuthIssuerEndpointURL,
 			Scopes:       conf.BearerAuthScopes,
 		}
-		turn := make(chan struct{}, 1)
-		return &provided{fixed: who, from: from, http: http, wait: waits(conf), turn: turn}, nil
+		lock := make(chan struct{}, 1)
+		return &oauthProvider{staticAuth: auth, config: from, http: http, wait: newBackoff(conf), lock: lock}, nil
 	case "UAMI":
 		return nil, errors.New("bearer.auth.credentials.source UAMI is not supported: use CUSTOM with " +
 			"an AuthenticationHeaderProvider that calls azidentity.NewManagedIdentityCredential")
@@ -149,30 +149,30 @@ func missing(source, name string) error {
 const renewAt = 0.8
 
 // oauthProvider fetches tokens with the OAuth client credentials grant.
-type provided struct {
-	fixed
-	from clientcredentials.Config
-	http *http.Client
-	wait backoff
+type oauthProvider struct {
+	staticAuth
+	config clientcredentials.Config
+	http   *http.Client
+	wait   backoff
 
 	// lock guards the fields below. It is a channel so that a context can cancel the wait.
-	turn  chan struct{}
+	lock  chan struct{}
 	token *oauth2.Token
 	renew time.Time
 }
 
-func (p *provided) GetAuthenticationHeader() (string, error) {
+func (p *oauthProvider) GetAuthenticationHeader() (string, error) {
 	return p.authorization(context.Background())
 }
 
 // authorization fetches or refreshes the token. A failed refresh is ignored while the old token is
 // valid.
-func (p *provided) authorization(ctx context.Context) (string, error) {
+func (p *oauthProvider) authorization(ctx context.Context) (string, error) {
 	select {
-	case p.turn <- struct{}{}:
-		defer func() { <-p.turn }()
+	case p.lock <- struct{}{}:
+		defer func() { <-p.lock }()
 	case <-ctx.Done():
-		return "", fmt.Errorf("no token from %s: %w", p.from.TokenURL, ctx.Err())
+		return "", fmt.Errorf("no token from %s: %w", p.config.TokenURL, ctx.Err())
 	}
 	if p.token == nil || !p.token.Expiry.IsZero() && !time.Now().Before(p.renew) {
 		fetched, err := p.fetch(ctx)
@@ -180,21 +180,21 @@ func (p *provided) authorization(ctx context.Context) (string, error) {
 			left := time.Until(fetched.Expiry)
 			p.token, p.renew = fetched, time.Now().Add(time.Duration(float64(left)*renewAt))
 		} else if !p.token.Valid() {
-			return "", fmt.Errorf("no token from %s: %w", p.from.TokenURL, err)
+			return "", fmt.Errorf("no token from %s: %w", p.config.TokenURL, err)
 		}
 	}
 	return "Bearer " + p.token.AccessToken, nil
 }
 
-func (p *provided) fetch(ctx context.Context) (token *oauth2.Token, err error) {
+func (p *oauthProvider) fetch(ctx context.Context) (token *oauth2.Token, err error) {
 	ctx = context.WithValue(ctx, oauth2.HTTPClient, p.http)
 	for attempt := 0; ; attempt++ {
-		token, err = p.from.Token(ctx)
+		token, err = p.config.Token(ctx)
 		if err == nil || attempt >= p.wait.retries && ctx.Err() == nil {
 			return token, err
 		}
 		if p.wait.sleep(ctx, attempt) != nil {
-			return nil, ended(ctx, err)
+			return nil, contextError(ctx, err)
 		}
 	}
 }

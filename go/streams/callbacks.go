@@ -19,66 +19,66 @@ import (
 
 // callbackRunner runs each user-defined function call on a new goroutine. Calling runtime.Goexit,
 // as testing.T.FailNow does, on the library's C thread would crash the process.
-type calls struct {
+type callbackRunner struct {
 	// running is the goroutine ID of the current call, or 0.
-	at atomic.Uint64
-	mu sync.Mutex
+	running atomic.Uint64
+	mu      sync.Mutex
 	// err is the function's original error. The library keeps only its text.
 	err error
 }
 
 // forwardedPanic carries a panic from a function's goroutine to the library's thread.
-type thrown struct {
+type forwardedPanic struct {
 	value any
 	stack []byte
 }
 
-func (t thrown) String() string { return fmt.Sprint(t.value) }
+func (t forwardedPanic) String() string { return fmt.Sprint(t.value) }
 
 // Stack returns the stack trace of the original panic.
-func (t thrown) Stack() []byte { return t.stack }
+func (t forwardedPanic) Stack() []byte { return t.stack }
 
 var errGoexit = errors.New("it ended its goroutine, as testing.T's FailNow and runtime.Goexit do")
 
 // run calls a function and waits for it.
-func (c *calls) run(call func() error) error {
+func (c *callbackRunner) run(call func() error) error {
 	done := make(chan any)
 	go func() {
 		var end any = errGoexit
 		defer func() {
 			if r := recover(); r != nil {
-				end = thrown{r, debug.Stack()}
+				end = forwardedPanic{r, debug.Stack()}
 			}
-			c.at.Store(0)
+			c.running.Store(0)
 			done <- end
 		}()
-		c.at.Store(goroutine())
+		c.running.Store(goroutineID())
 		end = call()
 	}()
 	switch end := (<-done).(type) {
 	case nil:
 		return nil
-	case thrown:
+	case forwardedPanic:
 		if err, ok := end.value.(error); ok {
-			c.keep(err)
+			c.setError(err)
 		}
 		panic(end)
 	default:
 		err := end.(error)
-		c.keep(err)
+		c.setError(err)
 		return err
 	}
 }
 
-func (c *calls) keep(err error) {
+func (c *callbackRunner) setError(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.err = err
 }
 
 // checkNotInCallback rejects a call from a user-defined function, which would deadlock.
-func (c *calls) outside(what string) error {
-	if at := c.at.Load(); at == 0 || at != goroutine() {
+func (c *callbackRunner) checkNotInCallback(what string) error {
+	if at := c.running.Load(); at == 0 || at != goroutineID() {
 		return nil
 	}
 	text := fmt.Sprintf("a function of the plan cannot call the %s that is running it", what)
@@ -86,7 +86,7 @@ func (c *calls) outside(what string) error {
 }
 
 // errorOf converts a library error, and wraps the function's error if that caused it.
-func (c *calls) errorOf(e *cabi.Error) error {
+func (c *callbackRunner) errorOf(e *cabi.Error) error {
 	if e == nil {
 		return nil
 	}
@@ -100,7 +100,7 @@ func (c *calls) errorOf(e *cabi.Error) error {
 }
 
 // goroutineID parses the first line of the stack trace: "goroutine 18 [running]:".
-func goroutine() uint64 {
+func goroutineID() uint64 {
 	var line [40]byte
 	text := line[:runtime.Stack(line[:], false)]
 	number, _, _ := bytes.Cut(bytes.TrimPrefix(text, []byte("goroutine ")), []byte(" "))
@@ -112,7 +112,7 @@ func goroutine() uint64 {
 }
 
 // functionList wraps the builder's functions for one application or test driver.
-func (b *Builder) functionList(c *calls) []cabi.Function {
+func (b *Builder) functionList(c *callbackRunner) []cabi.Function {
 	out := make([]cabi.Function, 0, len(b.functions))
 	for _, f := range b.functions {
 		call, process := f.Call, f.Process
@@ -126,9 +126,9 @@ func (b *Builder) functionList(c *calls) []cabi.Function {
 			}
 		}
 		if process != nil {
-			f.Process = func(why int, time int64, in []*cabi.Column, rows int) (out []*cabi.Column, n int, changes []*cabi.Column, m int, err error) {
+			f.Process = func(reason int, time int64, in []*cabi.Column, rows int) (out []*cabi.Column, n int, changes []*cabi.Column, m int, err error) {
 				err = c.run(func() (err error) {
-					out, n, changes, m, err = process(why, time, in, rows)
+					out, n, changes, m, err = process(reason, time, in, rows)
 					return err
 				})
 				return out, n, changes, m, err

@@ -13,41 +13,41 @@ import (
 
 // overflowChecker finds Go ints that exceed Avro's 32-bit int, which avro.Marshal silently
 // truncates. A type without such fields costs one map lookup per message.
-type narrow struct {
-	known sync.Map // From checkKey to valueCheck.
+type overflowChecker struct {
+	checks sync.Map // From checkKey to valueCheck.
 }
 
-type place struct {
+type checkKey struct {
 	schema avro.Schema
 	of     reflect.Type
 }
 
 // valueCheck validates a value. It is nil if the type cannot overflow.
-type test func(reflect.Value) error
+type valueCheck func(reflect.Value) error
 
-func (n *narrow) check(schema avro.Schema, msg any) error {
+func (n *overflowChecker) check(schema avro.Schema, msg any) error {
 	if msg == nil {
 		return nil
 	}
-	if t := n.test(schema, reflect.TypeOf(msg)); t != nil {
+	if t := n.checkFor(schema, reflect.TypeOf(msg)); t != nil {
 		return t(reflect.ValueOf(msg))
 	}
 	return nil
 }
 
-func (n *narrow) test(schema avro.Schema, of reflect.Type) test {
-	at := place{actual(schema), of}
-	if known, ok := n.known.Load(at); ok {
-		return known.(test)
+func (n *overflowChecker) checkFor(schema avro.Schema, of reflect.Type) valueCheck {
+	at := checkKey{deref(schema), of}
+	if known, ok := n.checks.Load(at); ok {
+		return known.(valueCheck)
 	}
 	// A type may hold itself: until it is known it is looked up when a value comes.
-	n.known.Store(at, test(func(v reflect.Value) error { return n.check(at.schema, v.Interface()) }))
-	made := n.make(at.schema, of)
-	n.known.Store(at, made)
-	return made
+	n.checks.Store(at, valueCheck(func(v reflect.Value) error { return n.check(at.schema, v.Interface()) }))
+	result := n.compile(at.schema, of)
+	n.checks.Store(at, result)
+	return result
 }
 
-func (n *narrow) make(schema avro.Schema, of reflect.Type) test {
+func (n *overflowChecker) compile(schema avro.Schema, of reflect.Type) valueCheck {
 	points := of.Kind() == reflect.Pointer || of.Kind() == reflect.Interface
 	if union, ok := schema.(*avro.UnionSchema); ok && !points {
 		return func(v reflect.Value) error {
@@ -60,10 +60,10 @@ func (n *narrow) make(schema avro.Schema, of reflect.Type) test {
 	switch of.Kind() {
 	case reflect.Int:
 		if schema.Type() == avro.Int {
-			return isNarrow
+			return checkInt32
 		}
 	case reflect.Interface, reflect.Pointer:
-		if of.Kind() == reflect.Pointer && n.test(schema, of.Elem()) == nil {
+		if of.Kind() == reflect.Pointer && n.checkFor(schema, of.Elem()) == nil {
 			return nil
 		}
 		return func(v reflect.Value) error {
@@ -86,7 +86,7 @@ func (n *narrow) make(schema avro.Schema, of reflect.Type) test {
 	return nil
 }
 
-func isNarrow(v reflect.Value) error {
+func checkInt32(v reflect.Value) error {
 	if v.Int() > math.MaxInt32 || v.Int() < math.MinInt32 {
 		return fmt.Errorf("%d overflows Avro's int, whose maximum is %d: use int64 for a long",
 			v.Int(), math.MaxInt32)
@@ -94,17 +94,17 @@ func isNarrow(v reflect.Value) error {
 	return nil
 }
 
-func (n *narrow) record(record *avro.RecordSchema, of reflect.Type) test {
+func (n *overflowChecker) record(record *avro.RecordSchema, of reflect.Type) valueCheck {
 	type member struct {
 		name  string
 		index []int
-		test  test
+		test  valueCheck
 	}
 	var members []member
 	fields := flow.FieldsOf(of, "avro")
 	for _, f := range record.Fields() {
 		if index, ok := fields[f.Name()]; ok {
-			if t := n.test(f.Type(), of.FieldByIndex(index).Type); t != nil {
+			if t := n.checkFor(f.Type(), of.FieldByIndex(index).Type); t != nil {
 				members = append(members, member{f.Name(), index, t})
 			}
 		}
@@ -126,8 +126,8 @@ func (n *narrow) record(record *avro.RecordSchema, of reflect.Type) test {
 	}
 }
 
-func (n *narrow) list(list *avro.ArraySchema, of reflect.Type) test {
-	item := n.test(list.Items(), of.Elem())
+func (n *overflowChecker) list(list *avro.ArraySchema, of reflect.Type) valueCheck {
+	item := n.checkFor(list.Items(), of.Elem())
 	if item == nil {
 		return nil
 	}
@@ -142,7 +142,7 @@ func (n *narrow) list(list *avro.ArraySchema, of reflect.Type) test {
 }
 
 // dict checks maps, and records that are represented as maps.
-func (n *narrow) dict(schema avro.Schema, of reflect.Type) test {
+func (n *overflowChecker) dict(schema avro.Schema, of reflect.Type) valueCheck {
 	types := map[string]avro.Schema{}
 	if record, ok := schema.(*avro.RecordSchema); ok {
 		for _, f := range record.Fields() {
@@ -150,7 +150,7 @@ func (n *narrow) dict(schema avro.Schema, of reflect.Type) test {
 		}
 	}
 	values, _ := schema.(*avro.MapSchema)
-	if len(types) == 0 && (values == nil || n.test(values.Values(), of.Elem()) == nil) {
+	if len(types) == 0 && (values == nil || n.checkFor(values.Values(), of.Elem()) == nil) {
 		return nil
 	}
 	return func(v reflect.Value) error {

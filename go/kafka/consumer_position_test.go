@@ -15,7 +15,7 @@ func committedOf(t *testing.T, b *Broker, group, topic string) Offset {
 	t.Helper()
 	c := testConsumer(t, b, group, nil)
 	defer c.Close()
-	committed, err := c.Committed([]TopicPartition{to(topic, 0)}, int(patience/time.Millisecond))
+	committed, err := c.Committed([]TopicPartition{to(topic, 0)}, int(testTimeout/time.Millisecond))
 	must(t, err)
 	return committed[0].Offset
 }
@@ -43,7 +43,7 @@ func TestCloseCommitsWhereTheCallbackUnassigns(t *testing.T) {
 }
 
 // The same for other ways out of an assignment.
-func TestWhatWasReadIsCommittedWhenItIsGivenUp(t *testing.T) {
+func TestUnassignCommitsConsumedOffsets(t *testing.T) {
 	b := testBroker(t)
 	testTopic(t, b, "t", 2)
 	fill(t, testProducer(t, b, nil), "t", 0, 0, 100)
@@ -81,7 +81,7 @@ func TestARefusedCommitIsAnError(t *testing.T) {
 }
 
 // A program stores what it worked on, of which some went elsewhere meanwhile.
-func TestEachPartitionOfAStoreHasItsOutcome(t *testing.T) {
+func TestStoreOffsetsReportsEachPartition(t *testing.T) {
 	c := testConsumer(t, testBroker(t), "g", ConfigMap{"enable.auto.offset.store": false})
 	must(t, c.Assign([]TopicPartition{at("t", 0, 0)}))
 	stored, err := c.StoreOffsets([]TopicPartition{at("t", 0, 5), at("t", 1, 5)})
@@ -96,7 +96,7 @@ func TestEachPartitionOfAStoreHasItsOutcome(t *testing.T) {
 }
 
 // What the application paused stays so: through a new assignment, and where it is not assigned yet.
-func TestAPauseBelongsToThePartition(t *testing.T) {
+func TestPauseSurvivesReassignment(t *testing.T) {
 	b := testBroker(t)
 	testTopic(t, b, "t", 2)
 	p := testProducer(t, b, nil)
@@ -119,7 +119,7 @@ func TestAPauseBelongsToThePartition(t *testing.T) {
 }
 
 // Paused, sought and revoked in the middle of what was fetched: not one more message comes, and none is lost.
-func TestNothingIsInHand(t *testing.T) {
+func TestPauseAndCommitWithinABatch(t *testing.T) {
 	b := testBroker(t)
 	fill(t, testProducer(t, b, nil), "t", 0, 0, 3000)
 	c := testConsumer(t, b, "g", ConfigMap{"enable.auto.commit": false})
@@ -154,7 +154,7 @@ func TestNothingIsInHand(t *testing.T) {
 }
 
 // After another subscription nothing of the former topics comes.
-func TestASubscriptionOutdatesTheOneBefore(t *testing.T) {
+func TestSubscribeDiscardsOldTopics(t *testing.T) {
 	b := testBroker(t)
 	p := testProducer(t, b, nil)
 	fill(t, p, "old", 0, 0, 2000)
@@ -173,7 +173,7 @@ func TestASubscriptionOutdatesTheOneBefore(t *testing.T) {
 }
 
 // Several goroutines read, and one closes: each message comes once, and what came is committed.
-func TestReadersAndACloseMeet(t *testing.T) {
+func TestCloseWithConcurrentReaders(t *testing.T) {
 	b := testBroker(t)
 	fill(t, testProducer(t, b, nil), "t", 0, 0, 5000)
 	c := testConsumer(t, b, "g", nil)

@@ -27,7 +27,7 @@ func (s *Serde) FieldTransform(client schemaregistry.Client, ctx serde.RuleConte
 		return nil, err
 	}
 	changed := proto.Clone(message)
-	w := &walk{ctx: &ctx, rule: fieldTransform}
+	w := &walker{ctx: &ctx, rule: fieldTransform}
 	own := message.ProtoReflect().Descriptor()
 	known, err := messageAt(file, indexesOf(own))
 	if err != nil || known.FullName() != own.FullName() {
@@ -36,13 +36,13 @@ func (s *Serde) FieldTransform(client schemaregistry.Client, ctx serde.RuleConte
 	return changed, w.message(known, changed.ProtoReflect())
 }
 
-type walk struct {
+type walker struct {
 	ctx  *serde.RuleContext
 	rule serde.FieldTransform
 }
 
 // message transforms m in place. known is its descriptor in the registered schema.
-func (w *walk) message(
+func (w *walker) message(
 	known protoreflect.MessageDescriptor, m protoreflect.Message,
 ) (err error) {
 	of := m.Interface()
@@ -60,7 +60,7 @@ func (w *walk) message(
 			as = field
 		}
 		w.ctx.EnterField(of, string(as.FullName()), string(as.Name()), typeOf(field), tagsOf(as))
-		err := w.member(field, as, m)
+		err := w.field(field, as, m)
 		w.ctx.LeaveField()
 		if err != nil {
 			return fmt.Errorf("%s: %w", field.FullName(), err)
@@ -69,7 +69,7 @@ func (w *walk) message(
 	return nil
 }
 
-func (w *walk) member(field, as protoreflect.FieldDescriptor, m protoreflect.Message) error {
+func (w *walker) field(field, as protoreflect.FieldDescriptor, m protoreflect.Message) error {
 	switch {
 	case field.IsMap():
 		if !m.Has(field) {
@@ -104,7 +104,7 @@ func (w *walk) member(field, as protoreflect.FieldDescriptor, m protoreflect.Mes
 }
 
 // value transforms one value of a field. Messages are modified in place.
-func (w *walk) value(
+func (w *walker) value(
 	field protoreflect.FieldDescriptor, as protoreflect.MessageDescriptor, v protoreflect.Value,
 ) (protoreflect.Value, error) {
 	if field.Message() != nil {

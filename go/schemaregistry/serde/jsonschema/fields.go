@@ -12,14 +12,14 @@ import (
 )
 
 // ruleSchema implements flow.Schema.
-type members struct {
+type ruleSchema struct {
 	*jsonschema.Schema
 	path string
 }
 
-func (m members) Parts(v reflect.Value) (parts []flow.Part, err error) {
+func (m ruleSchema) Parts(v reflect.Value) (parts []flow.Part, err error) {
 	add := func(schema *jsonschema.Schema) {
-		parts = append(parts, flow.Part{Schema: members{schema, m.path}})
+		parts = append(parts, flow.Part{Schema: ruleSchema{schema, m.path}})
 	}
 	if m.Ref != nil {
 		add(m.Ref)
@@ -52,13 +52,13 @@ func (m members) Parts(v reflect.Value) (parts []flow.Part, err error) {
 	return parts, nil
 }
 
-var plain = map[string]serde.FieldType{
+var primitiveTypes = map[string]serde.FieldType{
 	"string": serde.TypeString, "integer": serde.TypeInt, "number": serde.TypeDouble,
 	"boolean": serde.TypeBoolean,
 }
 
 // Type follows the schema, so rules also apply to Go types that marshal to a string or number.
-func (m members) Type(v reflect.Value) (serde.FieldType, bool) {
+func (m ruleSchema) Type(v reflect.Value) (serde.FieldType, bool) {
 	if m.Enum != nil || m.Const != nil {
 		return serde.TypeEnum, true
 	}
@@ -67,7 +67,7 @@ func (m members) Type(v reflect.Value) (serde.FieldType, bool) {
 	}
 	found := serde.TypeNull
 	for _, name := range m.Types.ToStrings() {
-		kind, ok := plain[name]
+		kind, ok := primitiveTypes[name]
 		if !ok {
 			continue
 		}
@@ -85,11 +85,11 @@ func (m members) Type(v reflect.Value) (serde.FieldType, bool) {
 	return found, found != serde.TypeNull
 }
 
-func (m members) Members() []flow.Member {
-	var all []flow.Member
+func (m ruleSchema) Fields() []flow.Field {
+	var all []flow.Field
 	for name, schema := range m.Properties {
-		member := flow.Member{Name: name, FullName: m.path + "." + name}
-		member.Schema = members{schema, member.FullName}
+		member := flow.Field{Name: name, FullName: m.path + "." + name}
+		member.Schema = ruleSchema{schema, member.FullName}
 		for _, extension := range schema.Extensions {
 			if given, ok := extension.(tags); ok {
 				member.Tags = given
@@ -100,10 +100,10 @@ func (m members) Members() []flow.Member {
 	return all
 }
 
-func (m members) Items() flow.Schema {
+func (m ruleSchema) Items() flow.Schema {
 	for _, schema := range []any{m.Items2020, m.Schema.Items, m.AdditionalProperties} {
 		if items, ok := schema.(*jsonschema.Schema); ok && items != nil {
-			return members{items, m.path}
+			return ruleSchema{items, m.path}
 		}
 	}
 	return nil
