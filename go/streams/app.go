@@ -73,7 +73,7 @@ type App struct {
 type finalState struct {
 	state   State
 	err     error
-	dropped Told
+	dropped DroppedRecords
 }
 
 // contextCheckInterval limits how long a C call blocks between checks of the context.

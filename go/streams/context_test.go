@@ -43,13 +43,13 @@ func TestQueriesEndWithTheirContext(t *testing.T) {
 	type row struct{ N int }
 	last := func(_ any, err error) error { return err }
 	calls := map[string]func(ctx) error{
-		"Commit":  app.Commit,
-		"Table":   func(x ctx) error { return last(app.TableContext(x, counts)) },
-		"Metrics": func(x ctx) error { return last(app.MetricsContext(x)) },
-		"Told":    func(x ctx) error { return last(app.ToldContext(x)) },
-		"Get":     func(x ctx) error { return last(app.GetContext(x, counts, "a")) },
-		"GetAs":   func(x ctx) error { return last(GetAsContext[row](x, app, counts, "a")) },
-		"Range":   func(x ctx) error { return last(app.RangeContext(x, counts, nil, nil)) },
+		"Commit":         app.Commit,
+		"Table":          func(x ctx) error { return last(app.TableContext(x, counts)) },
+		"Metrics":        func(x ctx) error { return last(app.MetricsContext(x)) },
+		"DroppedRecords": func(x ctx) error { return last(app.DroppedRecordsContext(x)) },
+		"Get":            func(x ctx) error { return last(app.GetContext(x, counts, "a")) },
+		"GetAs":          func(x ctx) error { return last(GetAsContext[row](x, app, counts, "a")) },
+		"Range":          func(x ctx) error { return last(app.RangeContext(x, counts, nil, nil)) },
 		"Scan": func(x ctx) error {
 			for _, err := range app.ScanContext(x, counts, 0) {
 				return err

@@ -12,56 +12,61 @@ import (
 	"github.com/wellhead-io/wellhead/go/kafka"
 )
 
-// Fate is why a row is in no answer.
-type Fate string
+// DropReason is a string type that says why records are missing from a result.
+type DropReason = Fate
 
 const (
-	// Unreadable: it could not be read.
-	Unreadable Fate = "unreadable"
-	// DeadLetter: the same, and it went to the reader of DeadLetters.
-	DeadLetter Fate = "dead_letter"
-	// Late: it came after its window was closed.
-	Late Fate = "late"
-	// Aside: the same, and it went to the reader of Late.
-	Aside Fate = "aside"
-	// Skipped: it has no key or no value where one is needed.
-	Skipped Fate = "skipped"
+	// Unreadable records could not be decoded.
+	Unreadable DropReason = "unreadable"
+	// DeadLetter records could not be decoded, and were sent to the DeadLetters stream.
+	DeadLetter DropReason = "dead_letter"
+	// Late records arrived after their window closed.
+	Late DropReason = "late"
+	// PartlyLate records arrived after some of their overlapping windows closed.
+	PartlyLate DropReason = "partly_late"
+	// LateOutput records were late, and were sent to the Late stream.
+	LateOutput DropReason = "aside"
+	// Skipped records lack a required key or value.
+	Skipped DropReason = "skipped"
 )
 
-// LeftOut are rows of one source that share a fate. String is a sentence about them.
-type LeftOut struct {
-	Fate Fate
-	// Source is the topic; of rows that an operator made before, that operator.
+// DropSummary counts the records of one source that were dropped for the same reason.
+type DropSummary struct {
+	Reason DropReason
+	// Source is the topic, or the operator that produced the rows.
 	Source string
 	Count  uint64
-	// Partition and Offset are those of the first of them, -1 where it is no record; Reason is why it
-	// is left out.
+	// Partition and Offset locate the first dropped record. They are -1 if it is not from a topic.
 	Partition int32
 	Offset    int64
-	Reason    string
-	text      string
+	// Detail explains why the first record was dropped.
+	Detail string
+	text   string
 }
 
-func (l LeftOut) String() string { return l.text }
+// String returns a one-sentence summary.
+func (s DropSummary) String() string { return s.text }
 
-// Told is what is in no answer of a program, in the order in which the first rows came.
-type Told []LeftOut
+// DroppedRecords reports the records missing from an application's results, in order of first
+// occurrence.
+type DroppedRecords []DropSummary
 
-func (t Told) String() string {
-	lines := make([]string, len(t))
-	for i, l := range t {
-		lines[i] = l.text
+// String returns one line per summary.
+func (d DroppedRecords) String() string {
+	lines := make([]string, len(d))
+	for i, s := range d {
+		lines[i] = s.text
 	}
 	return strings.Join(lines, "\n")
 }
 
-// Err is for those who take only whole answers: an error that tells what is lost, nil where nothing
-// is. What the program has as dead letters or late rows is not lost.
-func (t Told) Err() error {
-	var lost Told
-	for _, l := range t {
-		if l.Fate != DeadLetter && l.Fate != Aside {
-			lost = append(lost, l)
+// Err returns an error if any records were lost. Records sent to the DeadLetters or Late streams
+// are not lost.
+func (d DroppedRecords) Err() error {
+	var lost DroppedRecords
+	for _, s := range d {
+		if s.Reason != DeadLetter && s.Reason != LateOutput {
+			lost = append(lost, s)
 		}
 	}
 	if len(lost) == 0 {
@@ -70,12 +75,12 @@ func (t Told) Err() error {
 	return kafka.NewError(kafka.ErrBadMsg, lost.String(), false)
 }
 
-func parseDroppedRecords(text []byte, e *cabi.Error) (Told, error) {
+func parseDroppedRecords(text []byte, e *cabi.Error) (DroppedRecords, error) {
 	if e != nil {
 		return nil, errorOf(e)
 	}
 	var entries []struct {
-		Fate   Fate
+		Reason DropReason `json:"fate"`
 		Source string
 		Count  uint64
 		First  struct {
@@ -87,13 +92,13 @@ func parseDroppedRecords(text []byte, e *cabi.Error) (Told, error) {
 	}
 	if err := json.Unmarshal(text, &entries); err != nil {
 		return nil, kafka.NewError(kafka.ErrBadMsg,
-			fmt.Sprintf("what was left out cannot be read: %v", err), false)
+			fmt.Sprintf("cannot decode the dropped-record report: %v", err), false)
 	}
-	out := make(Told, len(entries))
+	out := make(DroppedRecords, len(entries))
 	for i, e := range entries {
-		out[i] = LeftOut{
-			Fate: e.Fate, Source: e.Source, Count: e.Count, Partition: -1, Offset: -1,
-			Reason: e.First.Reason, text: e.Text,
+		out[i] = DropSummary{
+			Reason: e.Reason, Source: e.Source, Count: e.Count, Partition: -1, Offset: -1,
+			Detail: e.First.Reason, text: e.Text,
 		}
 		if e.First.Partition != nil && e.First.Offset != nil {
 			out[i].Partition, out[i].Offset = *e.First.Partition, *e.First.Offset
@@ -102,20 +107,21 @@ func parseDroppedRecords(text []byte, e *cabi.Error) (Told, error) {
 	return out, nil
 }
 
-// Told is what is in no answer of this process since the program began, and why: rows that could
-// not be read, came late or were skipped. The first of each kind is logged, too. It can be asked
-// after Stop.
-func (a *App) Told() (Told, error) { return a.ToldContext(context.Background()) }
+// DroppedRecords reports the unreadable, late and skipped records of this process since the
+// application started. The first of each kind is also logged. It can be called after Stop.
+func (a *App) DroppedRecords() (DroppedRecords, error) {
+	return a.DroppedRecordsContext(context.Background())
+}
 
-// ToldContext is like Told, but returns ctx.Err() when ctx is done.
-func (a *App) ToldContext(ctx context.Context) (Told, error) {
+// DroppedRecordsContext is like DroppedRecords, but returns ctx.Err() when ctx is done.
+func (a *App) DroppedRecordsContext(ctx context.Context) (DroppedRecords, error) {
 	if err := a.callbacks.checkNotInCallback("application"); err != nil {
 		return nil, err
 	}
 	if end := a.final.Load(); end != nil {
 		return end.dropped, nil
 	}
-	dropped, err := callContext(ctx, func(timeoutMs int) (Told, error) {
+	dropped, err := callContext(ctx, func(timeoutMs int) (DroppedRecords, error) {
 		return parseDroppedRecords(cabi.StreamsDroppedRecords(a.handle.Load(), timeoutMs))
 	})
 	if end := a.final.Load(); end != nil {
@@ -124,8 +130,8 @@ func (a *App) ToldContext(ctx context.Context) (Told, error) {
 	return dropped, err
 }
 
-// Told is what is in no answer so far, and why.
-func (d *TestDriver) Told() (Told, error) {
+// DroppedRecords reports the records dropped so far.
+func (d *TestDriver) DroppedRecords() (DroppedRecords, error) {
 	h, err := d.open()
 	if err != nil {
 		return nil, err

@@ -10,20 +10,20 @@ import (
 )
 
 func TestDriverReportsDroppedRecords(t *testing.T) {
-	b := New("told")
+	b := New("dropped")
 	in := b.Stream("in", Fields{{"who", String}, {"at", Timestamp}}, EventTime("at"))
 	in.GroupBy("who").Window(Tumble(10 * time.Second)).Agg(Count("n"))
 	d := driverOf(t, b)
-	dropped, err := d.Told()
+	dropped, err := d.DroppedRecords()
 	must(t, err)
 	must(t, dropped.Err())
 	feed(t, d, "in", `{"who":"a","at":1}`, `{"who":`, `{"who":null,"at":2}`, `{"who":"a","at":90000}`, `{"who":"a","at":3}`, `{"who":"b","at":4}`)
-	dropped, err = d.Told()
+	dropped, err = d.DroppedRecords()
 	must(t, err)
-	if len(dropped) != 3 || dropped[0].Fate != Unreadable || dropped[1].Fate != Skipped || dropped[2].Fate != Late {
+	if len(dropped) != 3 || dropped[0].Reason != Unreadable || dropped[1].Reason != Skipped || dropped[2].Reason != Late {
 		t.Fatal(dropped)
 	}
-	if l := dropped[2]; l.Source != "in" || l.Count != 2 || l.Partition != 0 || l.Offset != 4 || l.Reason == "" {
+	if l := dropped[2]; l.Source != "in" || l.Count != 2 || l.Partition != 0 || l.Offset != 4 || l.Detail == "" {
 		t.Errorf("%+v", l)
 	}
 	wantCode(t, dropped.Err(), kafka.ErrBadMsg)
@@ -33,13 +33,13 @@ func TestDriverReportsDroppedRecords(t *testing.T) {
 func TestDroppedRecordsAfterStop(t *testing.T) {
 	quiet(t)
 	broker := testBroker(t)
-	b := New("told")
+	b := New("dropped")
 	in := b.Stream("in", Fields{{"n", Int}})
 	in.DeadLetters().To("dead")
 	app := started(t, b, broker, "")
 	produce(t, broker, "in", "many", "n/a")
 	for end := time.Now().Add(testTimeout); ; time.Sleep(5 * time.Millisecond) {
-		dropped, err := app.Told()
+		dropped, err := app.DroppedRecords()
 		must(t, err)
 		if len(dropped) == 1 && dropped[0].Count == 2 {
 			break
@@ -48,9 +48,9 @@ func TestDroppedRecordsAfterStop(t *testing.T) {
 		}
 	}
 	must(t, app.Stop(testContext(t)))
-	dropped, err := app.Told()
+	dropped, err := app.DroppedRecords()
 	must(t, err)
-	if len(dropped) != 1 || dropped[0].Fate != DeadLetter || dropped.Err() != nil {
+	if len(dropped) != 1 || dropped[0].Reason != DeadLetter || dropped.Err() != nil {
 		t.Error(dropped, dropped.Err())
 	}
 }

@@ -176,7 +176,7 @@ func (b *Builder) columnsOf(t Queryable) (*tableInfo, error) {
 		return nil, err
 	}
 	of := &tableInfo{json: map[string]bool{}}
-	for _, c := range r.Told {
+	for _, c := range r.Listing() {
 		kind, isKey := strings.CutSuffix(c[1], " KEY")
 		if isKey {
 			of.key = append(of.key, c[0])

@@ -26,6 +26,9 @@ type Result struct {
 	Text string
 }
 
+// Listing returns the output of the last SHOW or DESCRIBE, as pairs of name and description.
+func (r *Result) Listing() [][2]string { return r.Told }
+
 // Stream returns Rows, or an error if it is not a stream.
 func (r *Result) Stream() (*Stream, error) {
 	if s, ok := r.Rows.(*Stream); ok {

@@ -14,8 +14,8 @@ func TestSQLAndTheBuilderShareAProgram(t *testing.T) {
 	must(t, b.Name("big", clicks.Filter("n > 1").With("n * 2 AS twice")))
 	r, err := b.SQL("CREATE TABLE sums AS SELECT user, sum(twice) AS total FROM big GROUP BY user; SHOW STREAMS")
 	must(t, err)
-	if want := [][2]string{{"big", "STREAM made by the program"}, {"clicks", "STREAM on topic clicks"}}; !slices.Equal(r.Told, want) {
-		t.Errorf("%v, not %v", r.Told, want)
+	if want := [][2]string{{"big", "STREAM made by the program"}, {"clicks", "STREAM on topic clicks"}}; !slices.Equal(r.Listing(), want) {
+		t.Errorf("%v, not %v", r.Listing(), want)
 	}
 	sums, err := r.Table()
 	must(t, err)

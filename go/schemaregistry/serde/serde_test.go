@@ -210,3 +210,8 @@ func TestPatternsOfTags(t *testing.T) {
 		equal(t, match(test.name, test.pattern), test.fits)
 	}
 }
+
+func TestDeprecatedIsChosen(t *testing.T) {
+	equal(t, NewSerializerConfig().IsChosen(), false)
+	equal(t, (&SerializerConfig{UseLatestVersion: true}).IsChosen(), true)
+}
