@@ -15,7 +15,7 @@ import (
 func TestBatchProduceAndRead(t *testing.T) {
 	b := testBroker(t)
 	testTopic(t, b, "many", 3)
-	p := testProducer(t, b, ConfigMap{"queue.buffering.max.messages": 500, "linger.ms": 1000})
+	p := testProducer(t, b, ConfigMap{"queue.buffering.max.messages": 500, "linger.ms": 60_000})
 	all := make([]*Message, 600)
 	for i := range all {
 		all[i] = &Message{TopicPartition: to("many", int32(i%3)), Key: fmt.Appendf(nil, "k%d", i), Value: fmt.Appendf(nil, "v%d", i), Opaque: i}
@@ -145,6 +145,8 @@ func TestRejectedAndDeliveredInOneBatch(t *testing.T) {
 	_, err := p.GetMetadata(&[]string{"mixed"}[0], false, 10_000)
 	must(t, err)
 	const n = 20_000
+	// Old reports are dropped until the first call of Events.
+	events := p.Events()
 	go func() {
 		for i := range n {
 			m := &Message{TopicPartition: to("mixed", int32(i%2*7)), Opaque: i} // there is no partition 7
@@ -156,7 +158,7 @@ func TestRejectedAndDeliveredInOneBatch(t *testing.T) {
 	}()
 	reported := make([]bool, n)
 	for range n {
-		m := (<-p.Events()).(*Message)
+		m := (<-events).(*Message)
 		i := m.Opaque.(int)
 		if reported[i] || (m.TopicPartition.Error != nil) != (i%2 == 1) {
 			t.Fatal(i, m)

@@ -74,7 +74,7 @@ func TestInvalidConfig(t *testing.T) {
 			t.Errorf("%v: %q does not say %q", c.conf, err, c.says)
 		}
 	}
-	_, err := NewConsumer(&ConfigMap{"bootstrap.servers": "127.0.0.1:1"})
+	_, err := NewConsumer(&ConfigMap{"bootstrap.servers": refusingAddress(t)})
 	wantCode(t, err, ErrInvalidArg)
 	if !strings.Contains(err.Error(), "group.id") {
 		t.Error(err)
@@ -88,7 +88,7 @@ func TestInvalidConfig(t *testing.T) {
 // What is accepted, and that the map stays as it was.
 func TestConfigIsNotTouched(t *testing.T) {
 	conf := ConfigMap{
-		"bootstrap.servers": "127.0.0.1:1", "group.id": "g", "enable.auto.offset.store": true, "go.events.channel.size": 10,
+		"bootstrap.servers": refusingAddress(t), "group.id": "g", "enable.auto.offset.store": true, "go.events.channel.size": 10,
 		"default.topic.config": ConfigMap{"auto.offset.reset": "earliest"}, "{topic}.auto.offset.reset": "latest", "session.timeout.ms": 6000,
 	}
 	before := fmt.Sprint(conf)

@@ -254,8 +254,10 @@ func TestEventTypes(t *testing.T) {
 	c := testConsumer(t, b, "typed", ConfigMap{"enable.partition.eof": true, "go.application.rebalance.enable": true, "auto.commit.interval.ms": 50})
 	must(t, c.Subscribe("typed", nil))
 	var kinds []string
+	// Automatic commits can complete between any two events.
+	var committed Offset
 	end := time.Now().Add(testTimeout)
-	for time.Now().Before(end) && !slices.Contains(kinds, "committed") {
+	for time.Now().Before(end) && (committed != 3 || !slices.Contains(kinds, "eof")) {
 		switch e := c.Poll(100).(type) {
 		case *Message:
 			kinds = append(kinds, "message")
@@ -274,16 +276,15 @@ func TestEventTypes(t *testing.T) {
 			if e.Error != nil || e.Offsets[0].Offset == 0 {
 				t.Error(e)
 			}
-			kinds = append(kinds, "committed")
+			committed = e.Offsets[0].Offset
 		case nil:
 		default:
 			t.Fatalf("%T %v", e, e)
 		}
 	}
-	if want := []string{"assigned", "message", "message", "message", "eof", "committed"}; !slices.Equal(kinds, want) {
-		if want[4], want[5] = want[5], want[4]; !slices.Equal(kinds, want[:5]) {
-			t.Error(kinds)
-		}
+	want := []string{"assigned", "message", "message", "message", "eof"}
+	if !slices.Equal(kinds, want) || committed != 3 {
+		t.Error(kinds, committed)
 	}
 }
 

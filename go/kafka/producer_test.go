@@ -33,7 +33,7 @@ func TestDeliveryReports(t *testing.T) {
 	if string(m.Key) != "key" || string(m.Value) != "value" || m.Opaque != 42 || m.Headers != nil || !m.Timestamp.Equal(when) || m.TimestampType != TimestampCreateTime {
 		t.Errorf("%+v", m)
 	}
-	if p.Len() != 0 && p.Flush(1000) != 0 {
+	if p.Len() != 0 && p.Flush(int(testTimeout.Milliseconds())) != 0 {
 		t.Error("something is under way")
 	}
 	// To Events().
@@ -123,7 +123,7 @@ func TestInvalidMessages(t *testing.T) {
 }
 
 func TestQueueFull(t *testing.T) {
-	p, err := NewProducer(&ConfigMap{"bootstrap.servers": refusingAddress(t), "queue.buffering.max.messages": 10, "message.timeout.ms": 1000})
+	p, err := NewProducer(&ConfigMap{"bootstrap.servers": refusingAddress(t), "queue.buffering.max.messages": 10})
 	must(t, err)
 	defer p.Close()
 	m := &Message{TopicPartition: to("full", 0), Value: []byte("x")}
@@ -139,15 +139,33 @@ func TestQueueFull(t *testing.T) {
 	if err := p.ProduceContext(ctx, m, nil); !errors.Is(err, context.DeadlineExceeded) {
 		t.Error(err)
 	}
-	// When the messages have timed out there is room, and their reports say so.
-	must(t, p.ProduceContext(context.Background(), m, nil))
-	for range 10 {
+}
+
+func TestTimedOutMessagesFreeQueueSpace(t *testing.T) {
+	p, err := NewProducer(&ConfigMap{
+		"bootstrap.servers": refusingAddress(t), "queue.buffering.max.messages": 10,
+		"message.timeout.ms": 100,
+	})
+	must(t, err)
+	defer p.Close()
+	for range 11 {
+		must(t, p.ProduceContext(t.Context(), &Message{TopicPartition: to("full", 0)}, nil))
+	}
+	for range 11 {
+		wantCode(t, nextReport(t, p).TopicPartition.Error, ErrMsgTimedOut)
+	}
+}
+
+// nextReport skips connection errors, which can arrive at any time.
+func nextReport(t *testing.T, p *Producer) *Message {
+	t.Helper()
+	for timeout := time.After(testTimeout); ; {
 		select {
 		case ev := <-p.Events():
-			if e := ev.(*Message).TopicPartition.Error; !errors.Is(e, ErrMsgTimedOut) {
-				t.Error(e)
+			if e, ok := ev.(Error); !ok || e.Code() != ErrTransport && e.Code() != ErrAllBrokersDown {
+				return ev.(*Message)
 			}
-		case <-time.After(testTimeout):
+		case <-timeout:
 			t.Fatal("no report")
 		}
 	}
@@ -167,18 +185,15 @@ func TestPurge(t *testing.T) {
 		t.Error(err)
 	}
 	must(t, p.Purge(PurgeQueue|PurgeInFlight))
-	for range 5 {
-		select {
-		case ev := <-p.Events():
-			if e := ev.(*Message).TopicPartition.Error; !errors.Is(e, ErrPurgeQueue) && !errors.Is(e, ErrPurgeInflight) {
-				t.Error(e)
-			}
-		case <-time.After(testTimeout):
-			t.Fatal("no report")
-		}
-	}
-	if n := p.Flush(int(testTimeout / time.Millisecond)); n != 0 {
+	// Flush before the first call of Events, after which an unread connection error would count.
+	if n := p.Flush(int(testTimeout.Milliseconds())); n != 0 {
 		t.Error(n)
+	}
+	for range 5 {
+		e := nextReport(t, p).TopicPartition.Error
+		if !errors.Is(e, ErrPurgeQueue) && !errors.Is(e, ErrPurgeInflight) {
+			t.Error(e)
+		}
 	}
 }
 
@@ -198,7 +213,7 @@ func TestFlush(t *testing.T) {
 	// Asked for and not read, they do.
 	must(t, p.Produce(&Message{TopicPartition: to("flushed", 0)}, nil))
 	started := time.Now()
-	for p.Flush(50) != 1 || p.Len() != 1 || len(events) != 1 {
+	for p.Flush(50) != 1 || len(events) != 1 || p.Len() != 1 {
 		if time.Since(started) > testTimeout {
 			t.Fatal(p.Len(), len(events))
 		}
@@ -209,7 +224,7 @@ func TestFlush(t *testing.T) {
 		t.Error(n, err)
 	}
 	<-events
-	if n := p.Flush(1000); n != 0 {
+	if n := p.Flush(int(testTimeout.Milliseconds())); n != 0 {
 		t.Error(n)
 	}
 }
@@ -282,7 +297,7 @@ func TestConcurrentProduce(t *testing.T) {
 		}()
 	}
 	all.Wait()
-	if n := p.Flush(1000); n != 0 {
+	if n := p.Flush(int(testTimeout.Milliseconds())); n != 0 {
 		t.Error(n)
 	}
 }

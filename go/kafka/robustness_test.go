@@ -357,6 +357,10 @@ func TestDeliveryChannelsThatAreClosedOrNotRead(t *testing.T) {
 		}
 	}
 	within(t, "Flush", func() {
+		// A message still counts for a moment after its report has been received.
+		for p.Len() > 3 {
+			time.Sleep(time.Millisecond)
+		}
 		if left := p.Flush(50); left != 3 {
 			t.Errorf("%d are left of 3 reports that nobody read", left)
 		}
@@ -394,12 +398,12 @@ func TestProducerReportsUnreachableBrokers(t *testing.T) {
 }
 
 func TestAMisspeltGroupIDIsNamed(t *testing.T) {
-	_, err := NewConsumer(&ConfigMap{"bootstrap.servers": "localhost", "groupid": "g"})
+	_, err := NewConsumer(&ConfigMap{"bootstrap.servers": refusingAddress(t), "groupid": "g"})
 	wantCode(t, err, ErrInvalidArg)
 	if !strings.Contains(err.Error(), "groupid") || !strings.Contains(err.Error(), "group.id") {
 		t.Error(err)
 	}
-	_, err = NewConsumer(&ConfigMap{"bootstrap.servers": "localhost"})
+	_, err = NewConsumer(&ConfigMap{"bootstrap.servers": refusingAddress(t)})
 	wantCode(t, err, ErrInvalidArg)
 }
 

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -52,6 +53,17 @@ func fakeRegistry(t *testing.T, status int, response string) (url string, reques
 		defer mu.Unlock()
 		return append([]string{}, seen...)
 	}
+}
+
+// refusingURL holds a port without listening on it. Another test could take a closed server's port.
+func refusingURL(t *testing.T) string {
+	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
+	must(t, err)
+	t.Cleanup(func() { syscall.Close(fd) })
+	must(t, syscall.Bind(fd, &syscall.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}))
+	name, err := syscall.Getsockname(fd)
+	must(t, err)
+	return fmt.Sprintf("http://127.0.0.1:%d", name.(*syscall.SockaddrInet4).Port)
 }
 
 func clientOf(t *testing.T, conf *Config) Client {
@@ -282,15 +294,14 @@ func TestRetries(t *testing.T) {
 		fmt.Fprint(w, `{"id":9}`)
 	}))
 	defer server.Close()
-	nobody := httptest.NewServer(nil)
-	nobody.Close()
-	c := clientOf(t, NewConfig(nobody.URL+", "+server.URL))
+	down := refusingURL(t)
+	c := clientOf(t, NewConfig(down+", "+server.URL))
 	id, err := c.Register("s", SchemaInfo{Schema: `"int"`}, false)
 	must(t, err)
 	equal(t, id, 9)
 	equal(t, attempts.Load(), int64(3))
 
-	_, err = clientOf(t, NewConfig(nobody.URL)).GetAllSubjects()
+	_, err = clientOf(t, NewConfig(down)).GetAllSubjects()
 	if err == nil || !strings.Contains(err.Error(), "cannot reach the schema registry") {
 		t.Fatal(err)
 	}
@@ -376,7 +387,7 @@ func TestAuthentication(t *testing.T) {
 }
 
 func TestWrongProperties(t *testing.T) {
-	at := "http://127.0.0.1:1"
+	at := refusingURL(t)
 	with := func(change func(*Config)) *Config {
 		conf := NewConfig(at)
 		change(conf)

@@ -125,7 +125,6 @@ func TestWordCountOverABroker(t *testing.T) {
 }
 
 func TestAFunctionThatFailsEndsTheProgram(t *testing.T) {
-	broker := testBroker(t)
 	quiet(t)
 	enough := errors.New("enough of that")
 	for name, f := range map[string]func(*Batch) (*Batch, error){
@@ -133,6 +132,8 @@ func TestAFunctionThatFailsEndsTheProgram(t *testing.T) {
 		"panic": func(*Batch) (*Batch, error) { panic(enough) },
 	} {
 		t.Run(name, func(t *testing.T) {
+			// A record left by another subtest could fail the application before WaitRunning returns.
+			broker := testBroker(t)
 			b := New("fails-" + name)
 			b.Stream("lines", Fields{{"line", String}}, ValueFormat(FormatText)).MapBatch("mine", Fields{{"x", Int}}, f).To("out")
 			app := started(t, b, broker, "")
@@ -194,16 +195,17 @@ func TestCancelledWaitAndStoppedApp(t *testing.T) {
 }
 
 func TestInvalidConfig(t *testing.T) {
+	servers := testBroker(t).BootstrapServers()
 	b, _ := wordCount()
 	for _, c := range []struct {
 		conf kafka.ConfigMap
 		says string
 	}{
-		{kafka.ConfigMap{"bootstrap.servers": "localhost", "commit.interval.ms": "soon"}, "commit.interval.ms"},
-		{kafka.ConfigMap{"bootstrap.servers": "localhost", "application.id": "no name/"}, "application.id"},
-		{kafka.ConfigMap{"bootstrap.servers": "localhost", "state.dir": struct{}{}}, "state.dir"},
-		{kafka.ConfigMap{"bootstrap.servers": "localhost", "commit.interval": 5}, `did you mean "commit.interval.ms"?`},
-		{kafka.ConfigMap{"bootstrap.servers": "localhost", "go.delivery.report": true}, "go.delivery.reports"},
+		{kafka.ConfigMap{"bootstrap.servers": servers, "commit.interval.ms": "soon"}, "commit.interval.ms"},
+		{kafka.ConfigMap{"bootstrap.servers": servers, "application.id": "no name/"}, "application.id"},
+		{kafka.ConfigMap{"bootstrap.servers": servers, "state.dir": struct{}{}}, "state.dir"},
+		{kafka.ConfigMap{"bootstrap.servers": servers, "commit.interval": 5}, `did you mean "commit.interval.ms"?`},
+		{kafka.ConfigMap{"bootstrap.servers": servers, "go.delivery.report": true}, "go.delivery.reports"},
 		{kafka.ConfigMap{}, "bootstrap.servers is missing"},
 	} {
 		_, err := b.Start(c.conf)

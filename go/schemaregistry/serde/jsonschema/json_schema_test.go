@@ -2,6 +2,9 @@ package jsonschema
 
 import (
 	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"os"
 	"reflect"
 	"strings"
 	"testing"
@@ -81,7 +84,11 @@ func TestAMessageFulfilsItsSchema(t *testing.T) {
 
 // Nobody is asked for a schema but the registry.
 func TestSchemasElsewhere(t *testing.T) {
-	for _, at := range []string{"http://127.0.0.1:1/a.json", "file:///etc/passwd", "a.json"} {
+	dir := t.TempDir()
+	must(t, os.WriteFile(dir+"/a.json", []byte("{}"), 0o600))
+	server := httptest.NewServer(http.FileServer(http.Dir(dir)))
+	defer server.Close()
+	for _, at := range []string{server.URL + "/a.json", "file://" + dir + "/a.json", "a.json"} {
 		s, _ := registered(t, schemaregistry.SchemaInfo{Schema: `{"$ref": "` + at + `"}`})
 		_, err := s.Serialize("t", &map[string]any{})
 		if err == nil || !strings.Contains(err.Error(), "none of the schema's references") {
