@@ -38,7 +38,9 @@ func setToken(closed bool, handle uint64, refresher *tokenRefresher, t OAuthBear
 
 // setTokenFailure keeps the previous token and schedules another refresh event.
 func setTokenFailure(closed bool, handle uint64, refresher *tokenRefresher) error {
-	err := setToken(closed, handle, refresher, OAuthBearerToken{})
+	// The empty token has expired. With the real refresher, a concurrent poll could see a refresh
+	// that is due before the retry is scheduled.
+	err := setToken(closed, handle, new(tokenRefresher), OAuthBearerToken{})
 	if err == nil {
 		refresher.scheduleRetry()
 	}

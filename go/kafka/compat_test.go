@@ -166,3 +166,29 @@ func TestMetadataAutoCreatesTopics(t *testing.T) {
 		t.Error(all.Topics)
 	}
 }
+
+func TestTokenFailureNeverSchedulesAnImmediateRefresh(t *testing.T) {
+	c, err := NewConsumer(&ConfigMap{
+		"bootstrap.servers": unresponsiveAddress(t), "group.id": "g",
+		"security.protocol": "SASL_PLAINTEXT", "sasl.mechanisms": "OAUTHBEARER",
+	})
+	must(t, err)
+	defer c.Close()
+	earliest := time.Now().Add(tokenRetry / 2)
+	must(t, c.SetOAuthBearerTokenFailure("no token"))
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		for range 20_000 {
+			err = errors.Join(err, c.SetOAuthBearerTokenFailure("no token"))
+		}
+		done <- err
+	}()
+	for len(done) == 0 {
+		if at, due := c.tokens.before(earliest); due {
+			t.Error("a refresh is scheduled for", at)
+			break
+		}
+	}
+	must(t, <-done)
+}

@@ -568,13 +568,15 @@ func (p *Producer) Close() {
 		p.mu.Unlock()
 		return
 	}
+	// A channel created before this point is closed below. Events closes one that it creates later,
+	// and closing that again would panic.
+	events := p.events
 	p.mu.Unlock()
 	close(p.done)
 	p.waiter.close()
 	p.routines.Wait()
 	cabi.ProducerClose(p.handle, 0)
 	p.mu.Lock()
-	events := p.events
 	if events != nil {
 		p.fillLocked()
 		close(events)

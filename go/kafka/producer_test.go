@@ -343,3 +343,18 @@ func TestProducerMetadataAndOffsets(t *testing.T) {
 	wantCode(t, p.InitTransactions(context.Background()), ErrNotImplemented)
 	must(t, p.GetFatalError())
 }
+
+// Programs start `go func() { for range p.Events() {} }()`, which may first run during Close.
+func TestFirstEventsCallDuringClose(t *testing.T) {
+	p := testProducer(t, testBroker(t), nil)
+	p.routines.Add(1) // Holds Close between its two critical sections.
+	go func() {
+		defer p.routines.Done()
+		<-p.done
+		p.Events()
+	}()
+	p.Close()
+	if ev, open := <-p.Events(); open {
+		t.Error(ev)
+	}
+}

@@ -4,8 +4,10 @@ package streams
 
 import (
 	"context"
+	"errors"
 	"testing"
 
+	"github.com/wellhead-io/wellhead/go/internal/cabi"
 	"github.com/wellhead-io/wellhead/go/kafka"
 )
 
@@ -66,5 +68,23 @@ func TestStopOfAProgramThatNeverRan(t *testing.T) {
 	must(t, app.Stop(testContext(t)))
 	if app.State() != Stopped {
 		t.Error(app.State())
+	}
+}
+
+func TestWaitReturnsAFailureThatFollowsAnInternalTimeout(t *testing.T) {
+	quiet(t)
+	broker, b, failure := testBroker(t), New("fails"), errors.New("failure")
+	b.Stream("in", Fields{{"n", Int}}).Foreach("f", func(*Batch) error { return failure })
+	app := started(t, b, broker, "")
+	defer app.Stop(testContext(t))
+	err := app.wait(testContext(t), func(h uint64, _ int) *cabi.Error {
+		// The first call times out, and the application fails before wait sees that.
+		e := cabi.StreamsWaitEnded(h, 0)
+		produce(t, broker, "in", `{"n":1}`)
+		cabi.StreamsWaitEnded(h, int(testTimeout.Milliseconds()))
+		return e
+	}, finalError)
+	if !errors.Is(err, failure) {
+		t.Error(err)
 	}
 }

@@ -9,6 +9,7 @@ package cel
 import (
 	"fmt"
 	"strings"
+	"sync"
 	"time"
 
 	"cel.dev/cel-go/cel"
@@ -21,6 +22,9 @@ import (
 
 // programsMax is the capacity of the cache of compiled expressions.
 const programsMax = 1000
+
+// configuring guards writes of Executor.Config: every new serializer configures the shared executors.
+var configuring sync.Mutex
 
 func init() { Register() }
 
@@ -49,6 +53,8 @@ func newExecutor() *Executor {
 
 // Configure stores the properties.
 func (c *Executor) Configure(_ *schemaregistry.Config, config map[string]string) error {
+	configuring.Lock()
+	defer configuring.Unlock()
 	c.Config = config
 	return nil
 }

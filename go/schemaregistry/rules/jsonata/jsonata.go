@@ -29,6 +29,9 @@ var (
 	evaluating sync.Mutex
 )
 
+// configuring guards writes of Executor.Config: every new serializer configures the shared executors.
+var configuring sync.Mutex
+
 func init() { Register() }
 
 // Register adds the executor to the global rule registry. Importing the package calls it.
@@ -44,6 +47,8 @@ func NewExecutor() serde.RuleExecutor { return &Executor{} }
 
 // Configure stores the properties.
 func (e *Executor) Configure(_ *schemaregistry.Config, config map[string]string) error {
+	configuring.Lock()
+	defer configuring.Unlock()
 	e.Config = config
 	return nil
 }

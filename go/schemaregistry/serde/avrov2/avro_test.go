@@ -11,6 +11,7 @@ import (
 
 	"github.com/wellhead-io/wellhead/go/schemaregistry"
 	"github.com/wellhead-io/wellhead/go/schemaregistry/rules/cel"
+	"github.com/wellhead-io/wellhead/go/schemaregistry/rules/jsonata"
 	"github.com/wellhead-io/wellhead/go/schemaregistry/serde"
 )
 
@@ -287,4 +288,45 @@ func TestAStructWithoutAnyMemberIsRefused(t *testing.T) {
 	}
 	must(t, d.DeserializeInto("t", bytes, &part))
 	equal(t, part.Name, "a")
+}
+
+// Every constructor configures the global rule executors. The race detector checks this test.
+func TestConcurrentConstruction(t *testing.T) {
+	jsonata.Register()
+	client, _, _ := serdes(t, nil)
+	done := make(chan error, 8)
+	for range cap(done) {
+		go func() {
+			_, err := NewSerializer(client, serde.ValueSerde, nil)
+			done <- err
+		}()
+	}
+	for range cap(done) {
+		must(t, <-done)
+	}
+}
+
+// hookedSchema calls hook the first time its type is read.
+type hookedSchema struct {
+	avro.Schema
+	hook func()
+}
+
+func (s *hookedSchema) Type() avro.Type {
+	if hook := s.hook; hook != nil {
+		s.hook = nil
+		hook()
+	}
+	return s.Schema.Type()
+}
+
+func TestOverflowCheckWhileAnotherCallerCompilesIt(t *testing.T) {
+	var checker overflowChecker
+	var second error
+	schema := &hookedSchema{Schema: primitive(avro.Int)}
+	schema.hook = func() { second = checker.check(schema, 1<<40) }
+	must(t, checker.check(schema, 1))
+	if second == nil {
+		t.Fatal("the overflow was not detected")
+	}
 }

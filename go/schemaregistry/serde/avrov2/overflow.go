@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"reflect"
+	"slices"
 	"sync"
 
 	"github.com/hamba/avro/v2"
@@ -29,25 +30,36 @@ func (n *overflowChecker) check(schema avro.Schema, msg any) error {
 	if msg == nil {
 		return nil
 	}
-	if t := n.checkFor(schema, reflect.TypeOf(msg)); t != nil {
+	if t := (checkCompiler{overflowChecker: n}).checkFor(schema, reflect.TypeOf(msg)); t != nil {
 		return t(reflect.ValueOf(msg))
 	}
 	return nil
 }
 
-func (n *overflowChecker) checkFor(schema avro.Schema, of reflect.Type) valueCheck {
+// checkCompiler builds the checks of one type. Only finished checks enter the shared cache: a second
+// goroutine that found a placeholder there would recurse until the first one replaced it.
+type checkCompiler struct {
+	*overflowChecker
+	enclosing []checkKey
+}
+
+func (n checkCompiler) checkFor(schema avro.Schema, of reflect.Type) valueCheck {
 	at := checkKey{deref(schema), of}
 	if known, ok := n.checks.Load(at); ok {
 		return known.(valueCheck)
 	}
-	// A type may hold itself: until it is known it is looked up when a value comes.
-	n.checks.Store(at, valueCheck(func(v reflect.Value) error { return n.check(at.schema, v.Interface()) }))
+	if slices.Contains(n.enclosing, at) {
+		// A recursive type: look up its check when a value arrives.
+		checker := n.overflowChecker
+		return func(v reflect.Value) error { return checker.check(at.schema, v.Interface()) }
+	}
+	n.enclosing = append(n.enclosing, at)
 	result := n.compile(at.schema, of)
 	n.checks.Store(at, result)
 	return result
 }
 
-func (n *overflowChecker) compile(schema avro.Schema, of reflect.Type) valueCheck {
+func (n checkCompiler) compile(schema avro.Schema, of reflect.Type) valueCheck {
 	points := of.Kind() == reflect.Pointer || of.Kind() == reflect.Interface
 	if union, ok := schema.(*avro.UnionSchema); ok && !points {
 		return func(v reflect.Value) error {
@@ -94,7 +106,7 @@ func checkInt32(v reflect.Value) error {
 	return nil
 }
 
-func (n *overflowChecker) record(record *avro.RecordSchema, of reflect.Type) valueCheck {
+func (n checkCompiler) record(record *avro.RecordSchema, of reflect.Type) valueCheck {
 	type member struct {
 		name  string
 		index []int
@@ -126,7 +138,7 @@ func (n *overflowChecker) record(record *avro.RecordSchema, of reflect.Type) val
 	}
 }
 
-func (n *overflowChecker) list(list *avro.ArraySchema, of reflect.Type) valueCheck {
+func (n checkCompiler) list(list *avro.ArraySchema, of reflect.Type) valueCheck {
 	item := n.checkFor(list.Items(), of.Elem())
 	if item == nil {
 		return nil
@@ -142,7 +154,7 @@ func (n *overflowChecker) list(list *avro.ArraySchema, of reflect.Type) valueChe
 }
 
 // dict checks maps, and records that are represented as maps.
-func (n *overflowChecker) dict(schema avro.Schema, of reflect.Type) valueCheck {
+func (n checkCompiler) dict(schema avro.Schema, of reflect.Type) valueCheck {
 	types := map[string]avro.Schema{}
 	if record, ok := schema.(*avro.RecordSchema); ok {
 		for _, f := range record.Fields() {
