@@ -1,6 +1,5 @@
-//! Which subject the keys or values of a topic belong to, where it is not the topic's name that
-//! says it. Owns: what may be bound to what. Current clients ask for associations before their
-//! first record of a topic.
+//! Associations, which bind a subject to a topic's keys or values regardless of the topic's name.
+//! Current clients look them up before they serialize their first record for a topic.
 
 use crate::association_record::{Association, AssociationKey, STRONG, WEAK};
 use crate::error::{
@@ -18,9 +17,9 @@ use crate::subject;
 use md5::{Digest, Md5};
 
 const TOPIC: &str = "topic";
-/// Stands for every namespace in a question.
+/// Matches every namespace or name in a query.
 const WILDCARD: &str = "-";
-/// The most that one answer lists.
+/// The maximum number of associations in a response.
 const LISTED_MAX: usize = 1_000;
 
 impl Association {
@@ -29,7 +28,7 @@ impl Association {
     }
 }
 
-/// One association as a request has it.
+/// One requested association.
 struct AssociationRequest {
     association: Association,
     lifecycle: Option<bool>,
@@ -59,9 +58,7 @@ fn parse_request(request: &Json, info: &Json, id: &str) -> RegistryResult<Associ
     };
     let frozen = info.get("frozen").and_then(Json::as_bool).unwrap_or_default();
     if frozen && lifecycle != Some(true) {
-        return Err(invalid_association(
-            "'frozen' is for an association whose lifecycle is STRONG",
-        ));
+        return Err(invalid_association("'frozen' requires the lifecycle STRONG"));
     }
     let (name, namespace) = (need("resourceName")?, need("resourceNamespace")?);
     let own = || format!(":.{namespace}:{name}-{association_type}");
@@ -86,7 +83,7 @@ fn parse_request(request: &Json, info: &Json, id: &str) -> RegistryResult<Associ
 }
 
 impl Session<'_> {
-    /// Those that a question names: by `of`, and by what stands behind the question mark.
+    /// Lists the associations that match both `of` and the query parameters.
     pub fn list_associations(&self, query: &Query, of: impl Fn(&Association) -> bool) -> Json {
         let parts: Vec<&str> = query.all("associationType").collect();
         let resource = query.get("resourceType").filter(|r| !r.is_empty()).unwrap_or(TOPIC);
@@ -106,8 +103,8 @@ impl Session<'_> {
         })
     }
 
-    /// Makes what a request asks for, all or nothing. `id` is the path's, which may also change
-    /// what is there.
+    /// Creates the requested associations atomically. `id` is the resource id in the path of a PUT,
+    /// which may also update existing associations.
     pub fn associate(
         &self,
         request: &Json,
@@ -118,9 +115,7 @@ impl Session<'_> {
         if let (Some(path), Some(body)) = (id, &given)
             && path != body
         {
-            return Err(invalid_association(
-                "'resourceId' is another one in the path than in the body",
-            ));
+            return Err(invalid_association("'resourceId' differs between the path and the body"));
         }
         let resource = id.map(str::to_owned).or(given);
         if resource.is_none() && !dry_run {
@@ -137,14 +132,15 @@ impl Session<'_> {
             .take(3)
             .map(|i| parse_request(request, i, &resource))
             .collect::<RegistryResult<Vec<_>>>()?;
-        // Each is decided on what the ones before it come to: a schema among them gets an id.
+        // Each entry sees the effects of the previous ones, because a schema among them takes an
+        // id.
         let mut after = self.state.clone();
         let (mut records, mut responses) = (Vec::new(), Vec::new());
         for (i, one) in all.iter().enumerate() {
             let part = &one.association.key.association_type;
             if all[..i].iter().any(|o| o.association.key.association_type == *part) {
                 return Err(invalid_association(format!(
-                    "'associations' has two of the type '{part}'"
+                    "'associations' has two entries of type '{part}'"
                 )));
             }
             let mut new = Session { state: &after, ..*self }.plan_association(one, id.is_some())?;
@@ -169,7 +165,7 @@ impl Session<'_> {
         Ok(Decision { records, response: RestResponse::ok(&answer) })
     }
 
-    /// The records of one, and how the answer tells it.
+    /// Returns the records to write for one association, and its entry in the response.
     fn plan_association(
         &self,
         request: &AssociationRequest,
@@ -233,7 +229,8 @@ impl Session<'_> {
         Ok((records, Some(response)))
     }
 
-    /// Unbinds a resource. With `cascade` the subjects that belong to it alone are deleted as well.
+    /// Deletes a resource's associations. `cascadeLifecycle` also deletes strongly associated
+    /// subjects.
     pub fn dissociate(&self, query: &Query, id: &str) -> RegistryResult<Decision> {
         let parts: Vec<&str> = query.all("associationType").collect();
         let removed: Vec<&Association> = self
@@ -290,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn a_topic_is_bound_to_a_subject_and_let_go() {
+    fn associations_are_created_and_deleted() {
         let s = &mut State::default();
         let weak = r#"{"subject":"shop.Order","associationType":"value","lifecycle":"WEAK"}"#;
         let (status, responses) = ask(s, "POST", "/associations", &body("t1", weak));
@@ -330,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn schemas_may_come_with_it() {
+    fn an_association_can_register_a_schema() {
         let s = &mut State::default();
         let part = |part: &str, schema: &str| {
             format!(
@@ -352,7 +349,7 @@ mod tests {
     }
 
     #[test]
-    fn what_makes_no_sense_names_its_member() {
+    fn invalid_requests_name_the_field() {
         let s = &mut State::default();
         for (associations, says) in [
             ("", "associations"),
@@ -371,7 +368,7 @@ mod tests {
     }
 
     #[test]
-    fn its_records_are_the_originals() {
+    fn association_records_match_confluent() {
         let a = Association {
             key: AssociationKey {
                 name: "orders".into(),

@@ -1,5 +1,4 @@
-//! An association of a subject with a topic's keys or values, and its form in records and answers.
-//! Does not own: what may be bound to what (`association`).
+//! The stored form of a topic-subject association. `association` has the rules for creating them.
 
 use crate::json::{FloatFormat, Json, ObjectBuilder};
 use crate::model::text_of;
@@ -7,12 +6,12 @@ use crate::model::text_of;
 pub const STRONG: &str = "STRONG";
 pub const WEAK: &str = "WEAK";
 
-/// What is bound: the keys or the values of a resource.
+/// Identifies an association: a resource, its keys or values, and a subject.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub struct AssociationKey {
     pub name: String,
     pub namespace: String,
-    /// `topic` is the only type there is.
+    /// Always `topic`.
     pub resource_type: String,
     /// `key` or `value`.
     pub association_type: String,
@@ -22,10 +21,10 @@ pub struct AssociationKey {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Association {
     pub key: AssociationKey,
-    /// The resource's, which a topic made anew under its name has not.
+    /// Changes when a topic is recreated under the same name.
     pub resource_id: String,
     pub guid: String,
-    /// The subject belongs to this resource alone, and may go with it.
+    /// The resource owns the subject exclusively, so deletion may cascade to it.
     pub strong: bool,
     pub frozen: bool,
 }

@@ -1,5 +1,5 @@
-//! What the seven levels of compatibility ask for. Owns: which schemas are compared, and which way.
-//! Does not own: what a format finds (`format` and below it).
+//! The seven compatibility levels: which versions are compared, and in which direction. Each format
+//! implements the comparison itself.
 
 use crate::budget::Budget;
 use crate::direction::{NEW_READS, OLD_READS};
@@ -15,7 +15,7 @@ pub struct CompatibilityLevel {
     backward: bool,
     /// The old schema reads what the new one writes.
     forward: bool,
-    /// With all earlier versions, not with the latest alone.
+    /// Checks all earlier versions, not only the latest.
     transitive: bool,
 }
 
@@ -38,7 +38,7 @@ pub const LEVELS: [CompatibilityLevel; 7] = [
     level("FULL_TRANSITIVE", true, true, true),
 ];
 
-/// What holds where nobody said anything.
+/// The level that applies when none is configured.
 pub const DEFAULT: CompatibilityLevel = LEVELS[1];
 
 /// An old schema is quoted in a message up to this length.

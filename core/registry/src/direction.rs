@@ -1,11 +1,9 @@
 //! The two directions in which schemas are compared, as messages name them.
 
-/// What messages call the two schemas that are compared.
+/// The words for the reader and writer schemas in incompatibility messages.
 #[derive(Debug, Clone, Copy)]
 pub struct Direction {
-    /// The one that reads.
     pub reader: &'static str,
-    /// The one that wrote.
     pub writer: &'static str,
 }
 

@@ -1,6 +1,6 @@
-//! Why a request is not granted, with the codes and words of the original: programs look at both.
+//! REST errors. Codes and messages match Confluent Schema Registry, because clients inspect both.
 
-/// An error as the answer has it.
+/// An error response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RegistryError {
     pub status: u16,
@@ -10,7 +10,7 @@ pub struct RegistryError {
 
 pub type RegistryResult<T> = Result<T, RegistryError>;
 
-/// A refusal whose status is the first three digits of its code.
+/// The HTTP status is the first three digits of the code.
 fn with_code(code: u32, message: String) -> RegistryError {
     let status = if code > 999 { code / 100 } else { code };
     RegistryError { status: status as u16, code, message }
@@ -31,7 +31,7 @@ pub fn subject_not_found(subject: &str) -> RegistryError {
 pub fn version_not_found(version: i32) -> RegistryError {
     with_code(40402, format!("Version {version} not found."))
 }
-/// `what` is an id or a guid, or empty where a schema itself was asked about.
+/// `what` is an id or a GUID, or empty for a lookup by schema text.
 pub fn schema_not_found(what: &str) -> RegistryError {
     let space = if what.is_empty() { "" } else { " " };
     with_code(40403, format!("Schema{space}{what} not found"))
@@ -135,7 +135,6 @@ pub fn invalid_rules(why: impl Into<String>) -> RegistryError {
 pub fn context_not_empty(context: &str) -> RegistryError {
     with_code(42211, format!("The specified context '{context}' is not empty."))
 }
-/// What an association cannot be.
 pub fn invalid_association(why: impl Into<String>) -> RegistryError {
     with_code(42212, format!("The association specified is invalid: {}", why.into()))
 }

@@ -1,4 +1,4 @@
-//! The three formats behind one door.
+//! A common interface to Avro, JSON Schema and Protobuf.
 
 use crate::avro::Avro;
 use crate::budget::Budget;
@@ -10,7 +10,7 @@ pub const AVRO: &str = "AVRO";
 pub const JSON: &str = "JSON";
 pub const PROTOBUF: &str = "PROTOBUF";
 
-/// A schema that was understood.
+/// A parsed schema of any format.
 #[derive(Debug)]
 pub enum Schema {
     Avro(Avro),
@@ -18,8 +18,7 @@ pub enum Schema {
     Protobuf(Proto),
 }
 
-/// The schemas that one refers to, each after those that it needs itself: the name under which it
-/// is used, and its text.
+/// The name and text of each referenced schema, dependencies first.
 pub type References = Vec<(String, String)>;
 
 /// How many of a format's rules a schema must follow.
@@ -58,7 +57,7 @@ impl Schema {
             Schema::Protobuf(_) => PROTOBUF,
         }
     }
-    /// The text that is kept.
+    /// The stored text.
     pub fn canonical(&self) -> Result<String, String> {
         match self {
             Schema::Avro(s) => s.canonical(),
@@ -66,7 +65,7 @@ impl Schema {
             Schema::Protobuf(s) => Ok(s.canonical()),
         }
     }
-    /// The text that is kept where schemas are compared by what they mean.
+    /// The stored text with `normalize=true`.
     pub fn normalized(&self, budget: &Budget) -> Result<String, String> {
         match self {
             Schema::Avro(s) => s.normalized().canonical(),
@@ -74,7 +73,7 @@ impl Schema {
             Schema::Protobuf(s) => s.normalized(budget),
         }
     }
-    /// The text in a form that somebody asks for; one that is not known is the usual one.
+    /// The text for a `format` parameter. An unknown format gives the canonical text.
     pub fn formatted(&self, form: &str, budget: &Budget) -> Result<String, String> {
         match self {
             Schema::Avro(s) if form == "resolved" => s.resolved(),
@@ -82,14 +81,14 @@ impl Schema {
             other => other.canonical(),
         }
     }
-    /// The same for schemas that differ in nothing that matters.
+    /// A text that is equal for schemas that a lookup treats as the same.
     pub fn lookup_text(&self) -> Result<String, String> {
         match self {
             Schema::Avro(s) => s.lookup_text(),
             other => other.canonical(),
         }
     }
-    /// Why this one cannot read what was written with another of its kind.
+    /// Lists the reasons why this schema cannot read data written with `writer`.
     pub fn incompatibilities(
         &self,
         writer: &Schema,

@@ -1,6 +1,5 @@
-//! JSON as its writer meant it: members in their order, numbers by their digits. Schemas are
-//! compared and found again by their text, so what is read here is written as Jackson writes it,
-//! which is what the original registry's text went through.
+//! JSON values that preserve field order and the digits of numbers. Schemas are identified by their
+//! text, so the output must match Jackson, which Confluent Schema Registry uses.
 //!
 //! `serde_json` parses; its own `Value` keeps neither the order nor the digits.
 
@@ -16,25 +15,25 @@ pub enum Json {
     #[default]
     Null,
     Bool(bool),
-    /// As it was written.
+    /// The original digits.
     Number(String),
     Text(String),
     List(Vec<Json>),
-    /// Each name once; of several the last value counts, in the first one's place.
+    /// A duplicate key keeps its first position and its last value.
     Object(Vec<(String, Json)>),
 }
 
 /// How numbers with a fraction or an exponent are written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FloatFormat {
-    /// As Java writes a double: Avro's schemas.
+    /// Like Java's `double`; used for Avro.
     Double,
-    /// As Java writes a BigDecimal: schemas in JSON Schema.
+    /// Like Java's `BigDecimal`; used for JSON Schema.
     Exact,
 }
 
 impl Json {
-    /// Reads one value that is the whole text.
+    /// Parses a text that contains exactly one value.
     pub fn read(text: &str) -> Result<Json, String> {
         let (masked, numbers) = mask_numbers(text);
         let mut parser = serde_json::Deserializer::from_slice(&masked);
@@ -63,11 +62,11 @@ impl Json {
         Json::List(texts.into_iter().map(|t| Json::text(t.as_ref())).collect())
     }
 
-    /// The member of an object.
+    /// A field of an object.
     pub fn get(&self, name: &str) -> Option<&Json> {
         self.members().iter().find(|(n, _)| n == name).map(|(_, v)| v)
     }
-    /// The members of an object, none of anything else.
+    /// The fields of an object; empty for other values.
     pub fn members(&self) -> &[(String, Json)] {
         if let Json::Object(members) = self { members } else { &[] }
     }
@@ -80,7 +79,7 @@ impl Json {
     pub fn as_bool(&self) -> Option<bool> {
         if let Json::Bool(b) = self { Some(*b) } else { None }
     }
-    /// A whole number that fits.
+    /// The value, if it is an integer in range.
     pub fn as_int(&self) -> Option<i64> {
         if let Json::Number(n) = self { n.parse().ok() } else { None }
     }
@@ -88,7 +87,7 @@ impl Json {
         *self == Json::Null
     }
 
-    /// The same with the members of each object by name.
+    /// A copy with the fields of every object sorted by name.
     pub fn sorted(&self) -> Json {
         match self {
             Json::List(items) => Json::List(items.iter().map(Json::sorted).collect()),
@@ -102,7 +101,7 @@ impl Json {
         }
     }
 
-    /// Without spaces.
+    /// Writes compact JSON.
     pub fn write(&self, out: &mut String, float_format: FloatFormat) {
         match self {
             Json::Null => out.push_str("null"),
@@ -140,8 +139,7 @@ impl Json {
     }
 }
 
-/// An object of what is there; lists, objects and texts that are empty are left out, as the
-/// original does in most responses.
+/// Builds an object. Omits nulls, empty strings and empty lists, as most Confluent responses do.
 #[derive(Debug, Default)]
 pub struct ObjectBuilder(Vec<(String, Json)>);
 
@@ -174,7 +172,7 @@ impl ObjectBuilder {
     }
 }
 
-/// A text in quotation marks, escaped as Jackson does: what has to be, and no more.
+/// Writes a JSON string with Jackson's minimal escaping.
 pub fn quote(out: &mut String, text: &str) {
     out.push('"');
     for c in text.chars() {
@@ -233,7 +231,7 @@ fn decimal(out: &mut String, text: &str) {
     let adjusted = (size - 1).saturating_sub(scale);
     out.push_str(sign);
     if scale >= 0 && adjusted >= -6 {
-        // No more than some zeros are written that were not there: six at most.
+        // This adds at most six zeros.
         let point = (size - scale).max(0) as usize;
         let zeros = "0".repeat((scale - size).max(0) as usize);
         let (left, right) = digits.split_at(point);
@@ -334,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn members_keep_their_order_and_the_last_of_a_name_counts() {
+    fn field_order_is_kept_and_the_last_duplicate_wins() {
         let text = r#" { "b" : 1 , "a" : [ true , null , "x" ] , "b" : 2.50 } "#;
         assert_eq!(round(text, FloatFormat::Exact), r#"{"b":2.50,"a":[true,null,"x"]}"#);
         assert_eq!(
@@ -368,7 +366,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_json_is_refused_with_its_place() {
+    fn syntax_errors_have_a_position() {
         for bad in [
             "",
             "{",

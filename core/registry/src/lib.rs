@@ -1,8 +1,8 @@
-//! A schema registry as a replayable machine: a request and the state come to records and an
-//! answer, the records go to the topic `_schemas`, and what is read back from it is the state.
+//! A Confluent-compatible schema registry as a deterministic state machine. A request produces
+//! records and a response; the state is the replay of those records from the `_schemas` topic.
 //!
-//! Pure: no clock, no sockets, no threads. Whoever runs it gives an answer only when its records
-//! are durable, and reads them back before the next request (`wellhead-broker`).
+//! The crate uses no clock, socket or thread. Its host (`wellhead-broker`) must send a response
+//! only after its records are durable, and replay them before the next request.
 
 mod association;
 mod association_record;
@@ -40,12 +40,12 @@ pub use response::RestResponse;
 pub use rest::Request;
 pub use state::State;
 
-/// A schema in Protocol Buffers as a `FileDescriptorSet` in which its own file is the last.
-/// `references` are the files that it imports, by the names under which it does.
+/// Compiles a Protobuf schema to a `FileDescriptorSet` whose last file is the schema itself.
+/// `references` has the import name and text of each imported file.
 pub fn descriptor_set(text: &str, references: &[(String, String)]) -> Result<Vec<u8>, String> {
     let budget = &budget::Budget::default();
     protobuf::Proto::read(text, references, budget)?.descriptor_set(budget)
 }
 
-/// Where the schemas are kept: the original's topic, in its format.
+/// The topic that stores the schemas, in Confluent's record format.
 pub const TOPIC: &str = "_schemas";

@@ -1,5 +1,4 @@
-//! Whether a schema is there already. Owns: how a request's schema becomes the one that is kept,
-//! and when two of them are the same.
+//! Schema lookup: converts a requested schema to its stored form and finds an equivalent version.
 
 use crate::error::{RegistryResult, bad_request, invalid_schema};
 use crate::format::{AVRO, Schema, Validation};
@@ -14,20 +13,20 @@ use crate::state::StoredVersion;
 use crate::subject;
 use std::sync::Arc;
 
-/// A schema that was asked about: as it would be kept, and understood.
+/// A requested schema, parsed and in its stored form.
 pub struct ParsedSchema {
     pub version: Version,
     pub schema: Schema,
-    /// Of the request's text and of everything that it references.
+    /// Covers the request's text and everything that it references.
     pub fingerprint: Fingerprint,
     /// As sent and, where that can differ, as stored.
     lookup_fingerprints: Vec<Fingerprint>,
 }
 
-/// What a request says of a schema. Its version is 0 and its id -1 where it names none.
+/// Reads the schema in a request body. The version defaults to 0 and the id to -1.
 pub fn requested_version(subject: &str, request: &Json) -> RegistryResult<Version> {
     if !matches!(request, Json::Object(_)) {
-        return Err(bad_request("a request's body is a JSON object with the member \"schema\""));
+        return Err(bad_request("the request body must be a JSON object with a \"schema\" field"));
     }
     for unknown in ["schemaTagsToAdd", "schemaTagsToRemove", "propagateSchemaTags"] {
         if request.get(unknown).is_some_and(|v| !v.is_null() && v.as_bool() != Some(false)) {
@@ -53,7 +52,7 @@ pub fn requested_version(subject: &str, request: &Json) -> RegistryResult<Versio
 }
 
 impl Session<'_> {
-    /// Understands what was asked about and brings it into the form that is kept.
+    /// Parses and validates a requested schema, and converts it to its stored form.
     pub fn parse_requested(
         &self,
         requested: &Version,
@@ -73,7 +72,7 @@ impl Session<'_> {
         let resolved =
             self.resolve(&requested.subject, &requested.references, !new).map_err(invalid)?;
         let normalize = normalize && !imports;
-        // Older versions of the original let loose Avro through, and so it is in use.
+        // Older Confluent releases accepted invalid Avro, so such schemas are in use.
         let config = self.config_in_scope(&requested.subject);
         let loose = config.get("validateNewSchemas").and_then(Json::as_bool) == Some(false);
         let strict = new && !imports && !loose;
@@ -89,7 +88,7 @@ impl Session<'_> {
                 Ok(schema)
             });
             validated.map_err(|why| match read(&requested.schema, Validation::Relaxed) {
-                Ok(_) => format!("{why} (validateNewSchemas=false in /config lets it in)"),
+                Ok(_) => format!("{why} (set validateNewSchemas=false in /config to accept it)"),
                 Err(_) => why,
             })
         } else {
@@ -103,10 +102,10 @@ impl Session<'_> {
         match schema {
             // A descriptor may have names and values that no file can.
             Schema::Protobuf(_) => {
-                let stored = self
-                    .budget
-                    .scoped(|| read(&text, Validation::None)?.lookup_text())
-                    .map_err(|why| invalid(format!("it cannot be kept as a .proto file: {why}")))?;
+                let stored =
+                    self.budget.scoped(|| read(&text, Validation::None)?.lookup_text()).map_err(
+                        |why| invalid(format!("it cannot be stored as a .proto file: {why}")),
+                    )?;
                 lookup_fingerprints.push(fingerprint([&*stored]));
             }
             // The canonical text defines each type at its first use, which can nest deeper.
@@ -153,8 +152,8 @@ impl Session<'_> {
             .map(|s| s.id)
     }
 
-    /// Whether they differ in nothing that matters: not in the order of members, nor in whether
-    /// references are written out, nor in that one counts its versions and the other does not.
+    /// Compares two schemas, ignoring attribute order, inlined references, and a
+    /// `confluent:version` that only one of them has.
     pub fn is_equivalent(&self, requested: &ParsedSchema, stored: &StoredVersion) -> bool {
         let new = &requested.version;
         let written_out = new.references.is_empty() && !stored.references.is_empty();
@@ -167,8 +166,8 @@ impl Session<'_> {
                 .is_some_and(|l| requested.lookup_fingerprints.contains(&l))
     }
 
-    /// The version that has the schema as it was asked about, or as it would be registered: with
-    /// the metadata and the rules that come from the latest version and the settings.
+    /// Finds the version with this schema, either as requested or with the metadata and rules that
+    /// registration would add.
     pub fn look_up(
         &self,
         requested: &Version,
@@ -198,8 +197,8 @@ impl Session<'_> {
     }
 }
 
-/// Gives a schema the metadata and rules that come with its subject: what it says itself, else what
-/// the latest version has; below it the defaults of the settings, above it their overrides.
+/// Merges metadata and rules in increasing precedence: the config's defaults, the schema's own (or
+/// else the latest version's), and the config's overrides.
 pub fn apply_metadata_and_rules(
     requested: &mut Version,
     config: &Config,

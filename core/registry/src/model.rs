@@ -1,12 +1,12 @@
-//! What is kept with a schema: references, metadata, rules. Owns: their forms as JSON, which
-//! requests, answers and records share, and the hash that is a schema's guid.
+//! References, metadata and rule sets: their JSON form in requests, responses and records, and the
+//! hash that is a schema's GUID.
 
 use crate::json::{Json, ObjectBuilder};
 use md5::{Digest, Md5};
 use sha2::Sha256;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The member of metadata's properties that counts versions.
+/// The metadata property that holds the version number.
 pub const CONFLUENT_VERSION: &str = "confluent:version";
 
 /// Another schema, and the name under which this one uses it.
@@ -25,7 +25,7 @@ pub struct Metadata {
     pub sensitive: BTreeSet<String>,
 }
 
-/// One rule: its texts in the order of [`TEXTS`], its tags and parameters.
+/// A data contract rule. `texts` follows the order of [`RULE_STRING_FIELDS`].
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Rule {
     texts: [Option<String>; 8],
@@ -41,14 +41,14 @@ const MODES: [&str; 6] = ["UPGRADE", "DOWNGRADE", "UPDOWN", "WRITE", "READ", "WR
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RuleSet {
-    /// Of migration, of the domain, of encoding.
+    /// Migration, domain and encoding rules.
     lists: [Vec<Rule>; 3],
     enable_at: Option<String>,
 }
 
 const RULE_LISTS: [&str; 3] = ["migrationRules", "domainRules", "encodingRules"];
 
-/// The text of a member; numbers and truths are taken for theirs, as Jackson does.
+/// Reads a string field. Numbers and booleans are coerced, as in Jackson.
 pub fn text_of(json: &Json, name: &str) -> Option<String> {
     scalar_text(json.get(name)?)
 }
@@ -60,14 +60,14 @@ fn scalar_text(json: &Json) -> Option<String> {
     }
 }
 
-/// The whole number of a member, also in quotation marks.
+/// Reads an integer field, which may be quoted.
 pub fn int_of(json: &Json, name: &str) -> Result<Option<i32>, String> {
     match json.get(name) {
         None | Some(Json::Null) => Ok(None),
         Some(Json::Number(n) | Json::Text(n)) if n.trim().parse::<i32>().is_ok() => {
             Ok(n.trim().parse().ok())
         }
-        _ => Err(format!("\"{name}\" is not a whole number")),
+        _ => Err(format!("\"{name}\" must be an integer")),
     }
 }
 
@@ -95,7 +95,7 @@ impl Reference {
                 (Some(name), Some(subject), Some(version)) => {
                     Ok(Reference { name, subject, version })
                 }
-                _ => Err("a reference has a name, a subject and a version".to_owned()),
+                _ => Err("a reference requires a name, a subject and a version".to_owned()),
             }
         };
         json.map_or(&[][..], Json::items).iter().map(read).collect()
@@ -129,7 +129,7 @@ impl Metadata {
             .add("sensitive", Json::texts(&self.sensitive))
             .build()
     }
-    /// The same, and where both have a name, what `newer` says.
+    /// Merges both; `newer` wins on conflicts.
     pub fn merged(older: Option<Metadata>, newer: Option<Metadata>) -> Option<Metadata> {
         let (Some(mut all), Some(newer)) = (older.clone(), newer.clone()) else {
             return newer.or(older);
@@ -181,7 +181,6 @@ impl Rule {
         self.texts[5..].iter().flatten().for_each(|t| to.extend(t.as_bytes()));
         to.extend(self.disabled.then_some(1));
     }
-    /// Why it cannot be kept.
     fn validation_error(&self, migration: bool) -> Option<String> {
         let name = self.text("name").unwrap_or("");
         let first = name.chars().next();
@@ -196,7 +195,7 @@ impl Rule {
         }
         for (what, known) in [("kind", &KINDS[..]), ("mode", &MODES[..])] {
             if self.text(what).is_some_and(|given| !known.contains(&given)) {
-                return Some(format!("a rule's {what} is one of {}", known.join(", ")));
+                return Some(format!("a rule's {what} must be one of {}", known.join(", ")));
             }
         }
         let mode = self.text("mode").unwrap_or("");
@@ -228,7 +227,7 @@ impl RuleSet {
         }
         members.text("enableAt", self.enable_at.as_deref()).build()
     }
-    /// Why they cannot be kept.
+    /// Validates every rule, and rejects duplicate names.
     pub fn check(&self) -> Result<(), String> {
         let mut names = BTreeSet::new();
         for (i, rule) in
@@ -244,7 +243,7 @@ impl RuleSet {
         }
         Ok(())
     }
-    /// The older ones but those that `newer` has under the same name, then the newer ones.
+    /// Appends `newer`, removing older rules of the same names.
     pub fn merged(older: Option<RuleSet>, newer: Option<RuleSet>) -> Option<RuleSet> {
         let (Some(mut all), Some(newer)) = (older.clone(), newer.clone()) else {
             return newer.or(older);
@@ -257,13 +256,13 @@ impl RuleSet {
         all.enable_at = newer.enable_at.or(all.enable_at);
         Some(all)
     }
-    /// Whether one of them is of this type.
+    /// Whether any rule has this type.
     pub fn have_type(&self, kind: &str) -> bool {
         self.lists.iter().flatten().any(|r| r.text("type") == Some(kind))
     }
 }
 
-/// What tells schemas apart: the hash of the text and all that is kept with it.
+/// A schema's GUID: the MD5 of its text, references, metadata and rules.
 pub fn guid(
     schema: &str,
     references: &[Reference],
@@ -300,13 +299,13 @@ pub fn fingerprint<'a>(parts: impl IntoIterator<Item = &'a str>) -> Fingerprint 
     parts.into_iter().fold(Sha256::new(), add).finalize().into()
 }
 
-/// In groups of hexadecimal digits, as a UUID.
+/// Formats a GUID as a UUID.
 pub fn guid_text(guid: [u8; 16]) -> String {
     let hex = guid.map(|b| format!("{b:02x}")).concat();
     [&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-")
 }
 
-/// The other way; None where it is none.
+/// Parses a GUID, with or without hyphens.
 pub fn read_guid(text: &str) -> Option<[u8; 16]> {
     let digits: String = text.chars().filter(|c| *c != '-').collect();
     let valid = digits.len() == 32 && digits.bytes().all(|b| b.is_ascii_hexdigit());
@@ -320,7 +319,7 @@ mod tests {
 
     /// Hashes and forms that the original's own classes gave.
     #[test]
-    fn guids_and_forms_are_the_originals() {
+    fn guids_and_json_match_confluent() {
         assert_eq!(
             guid_text(guid("\"string\"", &[], None, None)),
             "095d71cf-1255-6b9d-5e33-0ad575b3df5d"

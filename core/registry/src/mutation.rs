@@ -1,6 +1,6 @@
-//! What may be changed, and the records that say it. Owns: registering, deleting, settings. Nothing
-//! here changes the state: it decides, the records go to the topic, and the state changes when they
-//! come back.
+//! Mutations: registration, deletion, configs and modes (Confluent's `KafkaSchemaRegistry`).
+//!
+//! These functions only produce records. The state changes when they are replayed from the topic.
 
 use crate::compat::PreviousVersion;
 use crate::error::{self, RegistryResult, invalid_schema, not_permitted};
@@ -16,7 +16,7 @@ use crate::subject::{self, DEFAULT, GLOBAL};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// An answer, and the records that have to be durable before it is given.
+/// A response, and the records that must be durable before it is sent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Decision {
     pub records: Vec<Record>,
@@ -33,7 +33,7 @@ fn ok_decision(records: Vec<Record>, body: &Json) -> RegistryResult<Decision> {
     Ok(Decision { records, response: RestResponse::ok(body) })
 }
 
-/// How a schema is to be registered.
+/// The query parameters of a registration.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct RegisterOptions {
     pub normalize: bool,
@@ -52,7 +52,7 @@ impl Session<'_> {
         Ok(())
     }
 
-    /// Registers a schema, or finds it where it is.
+    /// Registers a schema, or returns the version that already has it.
     pub fn register(
         &self,
         requested: Version,
@@ -101,7 +101,7 @@ impl Session<'_> {
         let validate =
             new.id < 0 && config.get("validateNewSchemas").and_then(Json::as_bool) != Some(false);
         let new = self.parse_requested(&new, validate, options.normalize)?;
-        // The same, now that metadata and rules of the subject came to it.
+        // Look again, now that the subject's metadata and rules have been applied.
         if new.version.version == 0
             && let Some(found) = self
                 .find(&new, false, false)
@@ -166,14 +166,14 @@ impl Session<'_> {
             None => self
                 .last_id(context)
                 .checked_add(1)
-                .ok_or_else(|| not_permitted("there is no id left"))?,
+                .ok_or_else(|| not_permitted("all schema ids of this context are in use"))?,
         };
         let mut records = Vec::new();
         if !self.has_context(context) {
             let value = ObjectBuilder::default().text("tenant", "default").text("context", context);
             records.push(Key::Context(context.to_owned()).with(value.build()));
         }
-        // A deleted version of the same schema gives way, unless somebody still refers to it.
+        // Purge soft-deleted versions of the same schema, unless they are still referenced.
         let old = self
             .versions(&new.subject)
             .filter(|s| s.deleted && s.id == new.id && s.version.version < new.version);
@@ -201,8 +201,7 @@ impl Session<'_> {
         )))
     }
 
-    /// What stands between a schema and those versions, the latest of them first; deleted ones do
-    /// not count.
+    /// Checks a schema against `versions`, which are ordered newest first. Skips deleted versions.
     pub fn incompatibilities<'a>(
         &'a self,
         new: &ParsedSchema,
@@ -319,7 +318,7 @@ impl Session<'_> {
         )
     }
 
-    /// The empty subject stands for the settings of all.
+    /// An empty subject means the top-level config.
     pub fn set_config(&self, subject: &str, request: &Json) -> RegistryResult<Decision> {
         match config_error(request) {
             None => {}
@@ -347,7 +346,7 @@ impl Session<'_> {
         ok_decision(record.into_iter().collect(), &body)
     }
 
-    /// `mode` None takes the subject's own away.
+    /// A `mode` of `None` removes the subject's override.
     pub fn set_mode(
         &self,
         subject: &str,
@@ -389,7 +388,7 @@ impl Session<'_> {
         ok_decision(records, &ObjectBuilder::default().text("mode", mode).build())
     }
 
-    /// With `all`, of a context: those of its subjects too.
+    /// For a context, `all` also deletes the modes of its subjects.
     pub fn delete_mode(&self, subject: &str, all: bool) -> RegistryResult<Decision> {
         let own = self.mode(subject);
         if own.is_none() && !subject.is_empty() && !all {
@@ -423,11 +422,11 @@ fn purge(versions: &[&Arc<StoredVersion>]) -> Vec<Record> {
         let key = Key::ReservedId { context: subject::context_of(&s.subject).to_owned(), id: s.id };
         key.with(ObjectBuilder::default().text("guid", &*guid_text(s.guid)).build())
     });
-    // The last first: versions may refer to earlier ones.
+    // Newest first, because a version may reference earlier ones.
     reservations.chain(versions.iter().rev().map(|s| s.key().tombstone())).collect()
 }
 
-/// Fields that the metadata reserve stay reserved, and no schema has them.
+/// Fields in `confluent:reserved` must stay reserved, and the schema must not use them.
 fn reserved_field_violations(
     new: &ParsedSchema,
     latest: Option<&Arc<StoredVersion>>,

@@ -1,24 +1,26 @@
-//! The address of a request: its path in parts, and what follows the question mark.
+//! Parses a request target into path segments and query parameters.
 
 use crate::error::{RegistryResult, bad_request};
 use percent_encoding::percent_decode_str;
 
-/// What follows the question mark, decoded.
+/// Decoded query parameters.
 #[derive(Debug, Default)]
 pub struct Query(Vec<(String, String)>);
 
-/// Takes `%xx` for what it stands for, and in a query `+` for a space.
+/// Decodes `%xx`, and with `plus` also `+` as a space.
 pub fn percent_decode(text: &str, plus: bool) -> RegistryResult<String> {
     let has_digits = |after: &str| after.bytes().take_while(u8::is_ascii_hexdigit).nth(1).is_some();
     if !text.split('%').skip(1).all(has_digits) {
-        return Err(bad_request(format!("\"{text}\" has a % without its two digits")));
+        return Err(bad_request(format!(
+            "\"{text}\" has a % that is not followed by two hex digits"
+        )));
     }
     let text = text.replace('+', if plus { " " } else { "+" });
     String::from_utf8(percent_decode_str(&text).collect())
-        .map_err(|_| bad_request("the address is not UTF-8"))
+        .map_err(|_| bad_request("the URL is not UTF-8"))
 }
 
-/// The parts of a path, and the query.
+/// Returns the path segments and the query.
 pub fn parse_target(target: &str) -> RegistryResult<(Vec<String>, Query)> {
     let (path, query) = target.split_once('?').unwrap_or((target, ""));
     let path = path.trim_matches('/');
@@ -41,14 +43,14 @@ impl Query {
     pub fn get<'a>(&'a self, name: &'a str) -> Option<&'a str> {
         self.all(name).next()
     }
-    /// Empty where it is not there.
+    /// Returns an empty string for an absent parameter.
     pub fn text<'a>(&'a self, name: &'a str) -> &'a str {
         self.get(name).unwrap_or("")
     }
     pub fn is(&self, name: &str) -> bool {
         self.text(name).eq_ignore_ascii_case("true")
     }
-    /// The part of a list that `offset` and `limit` ask for; a negative limit is none.
+    /// Applies `offset` and `limit`. A limit that is not positive is ignored.
     pub fn page<T>(&self, items: impl Iterator<Item = T>, most: usize) -> Vec<T> {
         let number = |name| self.text(name).parse::<usize>().ok();
         let limit = number("limit").filter(|l| *l > 0).unwrap_or(most).min(most);
@@ -61,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_are_taken_apart_before_they_are_decoded() {
+    fn urls_are_split_before_decoding() {
         let (parts, query) = parse_target(
             "/subjects/a%2Fb%20c+d/versions/?deleted=TRUE&key=a+b&key=%C3%A9&offset=1",
         )

@@ -1,25 +1,25 @@
-//! The records of `_schemas`, byte for byte as the original writes them, so that a topic can move
-//! both ways. Owns: keys and values. Does not own: what follows from them (`state`).
+//! The records of `_schemas`. They match Confluent's byte for byte, so the topic can be migrated in
+//! both directions. `state` applies them.
 
 use crate::association_record::AssociationKey;
 use crate::json::{FloatFormat, Json, ObjectBuilder};
 use crate::model::{Metadata, Reference, RuleSet, guid, int_of, text_of};
 
-/// What is written: a key, and its value or that it is gone.
+/// A record to write. A value of `None` is a tombstone.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Record {
     pub key: String,
     pub value: Option<String>,
 }
 
-/// What a record is about.
+/// A parsed record key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Key {
     Schema {
         subject: String,
         version: i32,
     },
-    /// The subject is empty for what holds where a subject says nothing.
+    /// The subject is empty for the top-level config.
     Config(String),
     Mode(String),
     DeleteSubject(String),
@@ -32,7 +32,7 @@ pub enum Key {
         context: String,
         id: i32,
     },
-    /// Of no consequence here: the original's mark, or one of a newer kind.
+    /// An ignored record: Confluent's `NOOP`, or an unknown key type.
     Other,
 }
 
@@ -57,7 +57,7 @@ fn subject_key(kind: &str, subject: &str) -> String {
 
 impl Key {
     pub fn read(bytes: &[u8]) -> Result<Key, String> {
-        let text = std::str::from_utf8(bytes).map_err(|_| "its key is not text")?;
+        let text = std::str::from_utf8(bytes).map_err(|_| "its key is not UTF-8")?;
         let json = Json::read(text).map_err(|e| format!("its key is {e}"))?;
         let subject = text_of(&json, "subject").unwrap_or_default();
         Ok(match text_of(&json, "keytype").unwrap_or_default().as_str() {
@@ -66,7 +66,9 @@ impl Key {
                 match int_of(&json, "magic")? {
                     None | Some(0 | 1) => Key::Schema { subject, version },
                     Some(other) => {
-                        return Err(format!("its key is of format {other}, and 0 and 1 are known"));
+                        return Err(format!(
+                            "its key has magic {other}; only 0 and 1 are supported"
+                        ));
                     }
                 }
             }
@@ -134,7 +136,7 @@ impl Version {
     /// Whether both may share an id. Equal guids are not enough: a guid ignores the schema type and
     /// the boundaries between its inputs.
     pub fn same_schema(&self, other: &Version) -> bool {
-        // Compared as stored, since records omit the empty members of a rule.
+        // Compared as stored, since records omit the empty fields of a rule.
         let rules = |v: &Version| v.rules.as_ref().map(RuleSet::json);
         self.kind == other.kind
             && self.schema == other.schema
@@ -153,7 +155,7 @@ impl Version {
             subject: text_of(json, "subject").unwrap_or_default(),
             version: int("version")?,
             id: int("id")?,
-            // Records of old have none.
+            // Old records have no schema type.
             kind: text_of(json, "schemaType").unwrap_or_else(|| crate::format::AVRO.to_owned()),
             references: Reference::read_all(json.get("references"))?,
             metadata: Metadata::read(json.get("metadata")),
@@ -178,7 +180,7 @@ impl Version {
     }
 }
 
-/// A value that says its subject first; settings for all have none.
+/// Starts a record value with its subject, which top-level settings omit.
 pub fn of_subject(subject: &str) -> ObjectBuilder {
     ObjectBuilder::default().text("subject", subject)
 }
@@ -189,7 +191,7 @@ mod tests {
 
     /// The texts are what the original's own classes wrote.
     #[test]
-    fn records_are_the_originals_to_the_byte() {
+    fn records_match_confluent_byte_for_byte() {
         let s = || "s".to_owned();
         for (key, text) in [
             (
@@ -225,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn records_of_old_and_of_newer_kinds_are_read() {
+    fn old_and_unknown_record_types_are_read() {
         let old = r#"{"subject":"a","version":1,"id":1,"schema":"\"int\""}"#;
         let version = Version::read(&Json::read(old).unwrap()).unwrap();
         assert_eq!((&*version.kind, version.deleted), ("AVRO", false));

@@ -1,11 +1,11 @@
-//! The forms of answers. Owns: which members stand in them, and in what order.
+//! REST response bodies, with the fields and field order of Confluent Schema Registry.
 
 use crate::error::RegistryError;
 use crate::json::{FloatFormat, Json, ObjectBuilder};
 use crate::model::{Metadata, Reference, RuleSet, guid_text};
 use crate::state::StoredVersion;
 
-/// What goes back to whoever asked.
+/// The HTTP status and body of a response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RestResponse {
     pub status: u16,
@@ -19,7 +19,7 @@ impl RestResponse {
     pub fn empty() -> RestResponse {
         RestResponse { status: 204, body: String::new() }
     }
-    /// A schema's text as it is.
+    /// A response whose body is the raw schema text.
     pub fn text(text: String) -> RestResponse {
         RestResponse { status: 200, body: text }
     }
@@ -33,7 +33,7 @@ impl From<RegistryError> for RestResponse {
     }
 }
 
-/// What is kept with the schema; `schema` is its text in the form that was asked for.
+/// Appends the stored fields of a schema. `schema` is its text in the requested format.
 fn schema_fields(before: ObjectBuilder, stored: &StoredVersion, schema: &str) -> ObjectBuilder {
     before
         .text("guid", &*guid_text(stored.guid))
@@ -60,7 +60,7 @@ pub fn version(stored: &StoredVersion, schema: &str) -> Json {
     )
 }
 
-/// The schema of an id; with its subject if one was asked about.
+/// The response to a lookup by id. It includes the subject only if the request named one.
 pub fn schema(
     stored: &StoredVersion,
     schema: &str,
@@ -72,7 +72,7 @@ pub fn schema(
     with_status_fields(all.add("maxId", last_id.map(Json::int)), stored)
 }
 
-/// What was registered, or was there.
+/// The response to a registration, whether the schema is new or already existed.
 pub fn registered(stored: &StoredVersion, schema: &str) -> Json {
     let before =
         ObjectBuilder::default().int("id", stored.id).int("version", stored.version.version);

@@ -1,5 +1,5 @@
-//! The interface that Confluent's clients speak: which path asks for what. Owns: paths, parameters,
-//! bodies. Does not own: sockets (the broker's), what is decided (`change`, `lookup`).
+//! Routing and parameters of the Confluent Schema Registry REST API. The broker serves HTTP;
+//! `mutation` and `lookup` implement the operations.
 
 use crate::budget::Budget;
 use crate::error::{
@@ -19,19 +19,19 @@ use crate::subject::{self, ANY, DEFAULT};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// The most schemas that one answer lists.
+/// The maximum number of schemas in a response.
 const SCHEMAS_MAX: usize = 1_000;
 
-/// One request as it came.
+/// An HTTP request.
 #[derive(Debug, Clone, Copy)]
 pub struct Request<'a> {
     pub method: &'a str,
-    /// The path and the query, as they stand in the request.
+    /// The path and query, still percent-encoded.
     pub target: &'a str,
     pub body: &'a [u8],
 }
 
-/// What a request is about, once its address is taken apart.
+/// A request with its target parsed.
 struct RequestContext<'a> {
     state: &'a Session<'a>,
     method: &'a str,
@@ -42,7 +42,7 @@ struct RequestContext<'a> {
 }
 
 impl State {
-    /// What a request comes to. `cluster` is the id of the cluster that keeps the topic.
+    /// Computes the records and response for a request. `cluster` is the Kafka cluster id.
     pub fn decide(&self, request: Request<'_>, cluster: &str) -> Decision {
         self.decide_within(request, cluster, &Budget::default())
             .unwrap_or_else(|limit| RestResponse::from(error::over_budget(&limit)).into())
@@ -144,7 +144,7 @@ impl Session<'_> {
         }
     }
 
-    /// A schema's text in the form that was asked for.
+    /// A schema's text in the requested format.
     fn format_schema(&self, stored: &StoredVersion, form: &str) -> RegistryResult<String> {
         if form.trim().is_empty() {
             return Ok(stored.schema.clone());
@@ -183,7 +183,7 @@ impl RequestContext<'_> {
         }
         body().map(|json| RestResponse::ok(&json).into())
     }
-    /// A subject of the path, in the path's context unless it names one.
+    /// Puts a subject into the path's context, unless it names its own.
     fn qualify(&self, name: &str) -> String {
         let own = name.starts_with(":.") || name.starts_with(ANY);
         subject::normalize(&if own { name.to_owned() } else { format!("{}{name}", self.scope) })
@@ -223,7 +223,7 @@ impl RequestContext<'_> {
         }
         Arc::new(copy)
     }
-    /// Those of a list of versions that were asked for.
+    /// Applies the `deleted` and `deletedOnly` parameters.
     fn passes_deleted_filter(&self, deleted: bool) -> bool {
         if self.query.is("deletedOnly") { deleted } else { !deleted || self.query.is("deleted") }
     }
@@ -232,7 +232,7 @@ impl RequestContext<'_> {
         let prefix =
             self.query.get("subjectPrefix").unwrap_or(if self.scope.is_empty() { ANY } else { "" });
         let prefix = self.qualify(prefix);
-        // A subject is deleted when all of it is.
+        // A subject is deleted when all its versions are.
         let subjects = self.state.subjects().filter(|(s, v)| {
             subject::has_prefix(s, &prefix)
                 && self.passes_deleted_filter(v.values().all(|v| v.deleted))
@@ -255,7 +255,7 @@ impl RequestContext<'_> {
             self.query.is("normalize") || self.state.config_in_scope(subject).is("normalize");
         let mut found = self.state.look_up(&requested, normalize, deleted)?;
         if found.is_none() && subject::context_of(subject) == DEFAULT {
-            // A subject that names no context is looked for in all of them.
+            // An unqualified subject is looked up in every context.
             let has_subject = |c: &&str| self.state.has(&(subject::prefix(c) + subject), deleted);
             for context in self.state.contexts().filter(has_subject) {
                 let qualified = crate::record::Version {
@@ -324,8 +324,8 @@ impl RequestContext<'_> {
                     normalize: self.query.is("normalize"),
                     force: self.query.is("force"),
                 };
-                // The client remembers the answer's text as its own, and whoever sends descriptors
-                // cannot read another.
+                // Clients cache the returned text, and one that sends descriptors cannot parse
+                // `.proto` text.
                 let omit_schema = requested.kind == PROTOBUF
                     && is_descriptor(&requested.schema)
                     && self.form().is_empty();
@@ -338,7 +338,7 @@ impl RequestContext<'_> {
         }
     }
 
-    /// A version, also of a subject of that name in another context.
+    /// Finds a version. An unqualified subject is looked up in every context.
     fn find(
         &self,
         subject: &str,
@@ -403,7 +403,7 @@ impl RequestContext<'_> {
         }
     }
 
-    /// Whether a schema would fit one version, or those that its subject's level looks at.
+    /// Checks a schema against one version, or against those that the subject's level requires.
     fn compatibility(&self, subject: &str, number: Option<i32>) -> RegistryResult<Decision> {
         if self.method != "POST" {
             return Err(no_such_method());
@@ -563,7 +563,7 @@ impl RequestContext<'_> {
         }
     }
 
-    /// Every version whose subject begins so.
+    /// Lists the versions of all subjects that match `subjectPrefix`.
     fn list(&self) -> RegistryResult<Json> {
         let prefix = self.qualify(self.query.text("subjectPrefix"));
         let rule = self.query.get("ruleType").filter(|r| !r.is_empty());

@@ -1,4 +1,4 @@
-//! The settings of a subject, a context or all: compatibility and what goes with it, and the mode.
+//! The config (compatibility level and related settings) and mode of a subject or context.
 
 use crate::compat::{self, CompatibilityLevel};
 use crate::json::{Json, ObjectBuilder};
@@ -8,7 +8,7 @@ use crate::model::{Metadata, RuleSet, text_of};
 const REQUEST_LEVEL: &str = "compatibility";
 const LEVEL: &str = "compatibilityLevel";
 
-/// The members of a config, in their order.
+/// The fields of a config, in output order.
 const NAMES: [&str; 13] = [
     "alias",
     "aliasForDeks",
@@ -36,18 +36,18 @@ pub const ACROSS_CONTEXTS: [&str; 6] = [
     "compatibilityGroup",
 ];
 
-/// Members that are there have a value in their one form.
+/// The fields that are set, each with its canonical value.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Config(Vec<(&'static str, Json)>);
 
 impl Config {
-    /// Reads what is known of it; the rest is left out.
+    /// Reads the known fields and ignores the rest.
     pub fn read(json: &Json) -> Config {
         let value = |name: &'static str| Some((name, canonical_value(name, json.get(name)?)?));
         Config(NAMES.into_iter().filter_map(value).collect())
     }
 
-    /// This one with what a request says: a member that is null is taken away.
+    /// Applies an update request. A null field is unset.
     pub fn updated(&self, request: &Json) -> Config {
         let mut all = Config::default();
         for name in NAMES {
@@ -90,16 +90,16 @@ impl Config {
     pub fn rules(&self, name: &str) -> Option<RuleSet> {
         RuleSet::read(self.get(name))
     }
-    /// Whether schemas get something from it.
+    /// Whether the config adds metadata or rules to new schemas.
     pub fn has_metadata_or_rules(&self) -> bool {
         NAMES[9..].iter().any(|n| self.get(n).is_some())
     }
 
-    /// As answers and records have it.
+    /// The form used in records and GET responses.
     pub fn json(&self, before: ObjectBuilder) -> Json {
         self.0.iter().fold(before, |all, (name, value)| all.add(name, value.clone())).build()
     }
-    /// As answers to changes have it.
+    /// The form used in PUT responses.
     pub fn update_response(&self) -> Json {
         let name = |n: &'static str| if n == LEVEL { REQUEST_LEVEL } else { n };
         self.0
@@ -107,7 +107,7 @@ impl Config {
             .fold(ObjectBuilder::default(), |all, (n, v)| all.add(name(n), v.clone()))
             .build()
     }
-    /// With the level that holds, whether or not it was set.
+    /// Fills in the effective level if none is set.
     pub fn with_level(self, level: CompatibilityLevel) -> Config {
         self.inherit(&Config(vec![(LEVEL, Json::text(level.name))]), &[LEVEL])
     }
@@ -126,7 +126,7 @@ fn canonical_value(name: &str, value: &Json) -> Option<Json> {
     }
 }
 
-/// Why a request's config cannot be kept.
+/// Validates a config update.
 pub fn config_error(request: &Json) -> Option<ConfigError> {
     let text = |name| text_of(request, name);
     let level = text(REQUEST_LEVEL).or_else(|| text(LEVEL));
@@ -136,7 +136,8 @@ pub fn config_error(request: &Json) -> Option<ConfigError> {
     match text("compatibilityPolicy").as_deref() {
         None | Some("STRICT" | "LENIENT") => {}
         Some(other) => {
-            let why = format!("compatibilityPolicy is STRICT or LENIENT; {other} is not supported");
+            let why =
+                format!("compatibilityPolicy must be STRICT or LENIENT; {other} is not supported");
             return Some(ConfigError::Unsupported(why));
         }
     }
@@ -150,21 +151,21 @@ pub fn config_error(request: &Json) -> Option<ConfigError> {
         .map(ConfigError::Rules)
 }
 
-/// See [`wrong`].
+/// Why a config update is invalid.
 pub enum ConfigError {
     Level,
     Unsupported(String),
     Rules(String),
 }
 
-/// What may be done with subjects.
+/// The operations that a subject allows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mode {
     ReadWrite,
     ReadOnly,
-    /// The original's, for who looks after several registries; here the same.
+    /// Confluent's mode for multi-tenant operators. Here it equals `ReadOnly`.
     ReadOnlyOverride,
-    /// Schemas come with their ids and versions from elsewhere.
+    /// Registrations supply their own ids and versions.
     Import,
     Forward,
 }

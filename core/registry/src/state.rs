@@ -1,8 +1,7 @@
-//! What the topic's records come to. Owns: every version, the ids, the settings, and how to find
-//! them. Does not own: what may be changed (`change`).
+//! The registry's in-memory state: versions, ids, settings and their indexes (Confluent's
+//! `InMemoryCache`).
 //!
-//! It changes by [`State::replay`] alone, record by record in the topic's order, so that whoever
-//! reads the same topic has the same state.
+//! Only [`State::replay`] changes it, in topic order, so all readers of the topic agree.
 
 use crate::association_record::{Association, AssociationKey};
 use crate::compat::PassedChecks;
@@ -16,13 +15,13 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Deref;
 use std::sync::{Arc, OnceLock};
 
-/// A version as it was read.
+/// A replayed version with its cached derived values.
 #[derive(Debug, Default)]
 pub struct StoredVersion {
     pub version: Version,
     pub guid: [u8; 16],
     pub timestamp_ms: i64,
-    /// What it is compared by, once somebody asked.
+    /// Computed by the first lookup that needs it.
     pub lookup_fingerprint: OnceLock<Fingerprint>,
     pub passed: PassedChecks,
 }
@@ -60,7 +59,7 @@ pub struct State {
     guids: HashMap<(String, [u8; 16]), Vec<i32>>,
     /// The largest id that a context ever had.
     last_ids: HashMap<String, i32>,
-    /// By subject, or a context's prefix; the empty one holds for all.
+    /// By subject or context prefix. The empty key is the top-level config.
     configs: BTreeMap<String, Config>,
     modes: BTreeMap<String, Mode>,
     contexts: BTreeSet<String>,
@@ -83,7 +82,7 @@ impl State {
         }
         let value = match value {
             Some(bytes) => {
-                let text = std::str::from_utf8(bytes).map_err(|_| "its value is not text")?;
+                let text = std::str::from_utf8(bytes).map_err(|_| "its value is not UTF-8")?;
                 Some(Json::read(text).map_err(|e| format!("its value is {e}"))?)
             }
             None => None,
@@ -211,7 +210,7 @@ impl State {
     pub fn all(&self) -> impl Iterator<Item = &Arc<StoredVersion>> {
         self.versions.values().flat_map(BTreeMap::values)
     }
-    /// A subject's versions, the first one first.
+    /// A subject's versions, oldest first.
     pub fn versions(&self, subject: &str) -> impl DoubleEndedIterator<Item = &Arc<StoredVersion>> {
         self.versions.get(subject).into_iter().flat_map(BTreeMap::values)
     }
@@ -263,8 +262,8 @@ impl State {
     pub fn reserved_for(&self, context: &str, id: i32) -> Option<[u8; 16]> {
         self.reserved_ids.get(&(context.to_owned(), id)).copied()
     }
-    /// The schema of an id, as `subject` has it, or whoever of its context. A subject that names no
-    /// context is looked for in all of them.
+    /// Finds the schema of an id under `subject`, or else in its context. An unqualified subject is
+    /// looked up in every context.
     pub fn by_id(&self, id: i32, subject: &str) -> Option<&Arc<StoredVersion>> {
         let (context, name) = subject::split(subject);
         let under = |context: &str| {
@@ -292,7 +291,7 @@ impl State {
         self.last_ids.get(context).copied().unwrap_or(0)
     }
 
-    /// The versions that refer to one, deleted ones too.
+    /// The versions that reference the given one, including soft-deleted ones.
     pub fn referring<'a>(
         &'a self,
         subject: &'a str,
@@ -304,14 +303,14 @@ impl State {
         self.all().filter(move |s| s.references.iter().any(|r| refers(s, r)))
     }
 
-    /// What was set for exactly this subject or context.
+    /// The config of exactly this subject or context, without inheritance.
     pub fn config(&self, subject: &str) -> Option<&Config> {
         self.configs.get(subject)
     }
     pub fn mode(&self, subject: &str) -> Option<Mode> {
         self.modes.get(subject).copied()
     }
-    /// Under a context's prefix.
+    /// The subjects in a context that have their own mode.
     pub fn modes_in(&self, prefix: &str) -> Vec<String> {
         let context = subject::context_of(prefix);
         self.modes

@@ -1,11 +1,11 @@
-//! Subjects and the contexts that they stand in. `:.test:orders-value` is `orders-value` in the
-//! context `.test`; a subject that names no context stands in the default one, `.`.
+//! Qualified subject names. `:.test:orders-value` is `orders-value` in the context `.test`; an
+//! unqualified subject is in the default context, `.`.
 
-/// Where a subject stands that says nothing of it.
+/// The context of unqualified subjects.
 pub const DEFAULT: &str = ".";
-/// Its settings hold for every context that has none.
+/// The context from which all others inherit settings.
 pub const GLOBAL: &str = ".__GLOBAL";
-/// Before a prefix: in whatever context.
+/// A prefix that matches every context.
 pub const ANY: &str = ":*:";
 
 /// The context of a subject and its name there.
@@ -21,18 +21,18 @@ pub fn context_of(subject: &str) -> &str {
     split(subject).0
 }
 
-/// The beginning of every subject in a context.
+/// The prefix of every subject in a context.
 pub fn prefix(context: &str) -> String {
     if context == DEFAULT { String::new() } else { format!(":{context}:") }
 }
 
-/// One way to write it: without the default context.
+/// The canonical spelling, which omits the default context.
 pub fn normalize(subject: &str) -> String {
     let (context, name) = split(subject);
     prefix(context) + name
 }
 
-/// A subject that another one names, which stands in the same context unless it says so.
+/// Qualifies a referenced subject with its parent's context, unless it names its own.
 pub fn resolve_reference(parent: &str, subject: &str) -> String {
     let (context, name) = split(subject);
     prefix(if context == DEFAULT { context_of(parent) } else { context }) + name
@@ -44,7 +44,7 @@ pub fn has_prefix(subject: &str, prefix: &str) -> bool {
     (context == wanted || prefix.starts_with(ANY)) && name.starts_with(start)
 }
 
-/// What follows `/contexts/` in a path, as a prefix of subjects; None where it cannot be one.
+/// Converts the segment after `/contexts/` to a subject prefix; `None` if it is invalid.
 pub fn of_path(context: &str) -> Option<String> {
     let bare = context.strip_prefix(':').unwrap_or(context);
     let bare = bare.strip_suffix(':').unwrap_or(bare);
@@ -52,15 +52,15 @@ pub fn of_path(context: &str) -> Option<String> {
     (!bare.contains(':')).then(|| prefix(&format!("{dot}{bare}")))
 }
 
-/// Whether schemas, or with `settings` a level and a mode, may be kept under it.
+/// Whether the subject may hold schemas or, with `settings`, a config and a mode.
 pub fn is_valid(subject: &str, settings: bool) -> bool {
     let (context, name) = split(subject);
     let reserved = matches!(name, "__GLOBAL" | "__EMPTY");
     !subject.chars().any(char::is_control) && !reserved && (settings || context != GLOBAL)
 }
 
-/// Whether what is asked for all of `scope` is asked for `subject`: a context's prefix stands for
-/// what is in it, the global one for everything, as does an empty one.
+/// Whether `scope` includes `subject`. A context prefix includes its subjects; the global context
+/// and the empty scope include everything.
 pub fn covers(scope: &str, subject: &str) -> bool {
     let (context, name) = split(scope);
     scope == subject
@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn contexts_are_told_from_names() {
+    fn qualified_subjects_are_split() {
         for (subject, context, name, normal_) in [
             ("a", ".", "a", "a"),
             ("", ".", "", ""),

@@ -1,5 +1,4 @@
-//! The interface as clients see it, against the machine alone: each request's records are replayed
-//! before the next one, as the broker does.
+//! REST API tests without a broker. Each request's records are replayed before the next request.
 
 mod formats;
 mod ids;
@@ -148,7 +147,7 @@ fn a_schema_has_one_id_and_a_version_in_each_subject() {
 }
 
 #[test]
-fn refusals_have_the_originals_codes() {
+fn error_codes_match_confluent() {
     let mut r = Registry::default();
     r.id("a", &record("R", INT));
     let bad = record("R", r#"{"name":"a","type":"nothing"}"#);
@@ -198,11 +197,11 @@ fn fits(kind: &str, old: &[&str], new: &str) -> Vec<&'static str> {
             assert_eq!(status, 200, "{answer}");
         }
         r.ask("PUT", "/config/s", &format!(r#"{{"compatibility":"{}"}}"#, level.name));
-        let (_, said) =
+        let (_, output) =
             r.ask("POST", "/compatibility/subjects/s/versions?verbose=true", &body(new, &more));
         let (status, answer) = r.ask("POST", "/subjects/s/versions", &body(new, &more));
         assert!([200, 409].contains(&status), "{answer}");
-        assert_eq!(said.contains("\"is_compatible\":true"), status == 200, "{said}");
+        assert_eq!(output.contains("\"is_compatible\":true"), status == 200, "{output}");
         status == 200
     });
     levels.map(|l| l.name).collect()
@@ -267,7 +266,7 @@ fn protobuf_changes_by_level() {
 
 /// Confluent's Python client takes the answer's text for what it sent.
 #[test]
-fn whoever_sends_a_descriptor_gets_no_text_back() {
+fn registering_a_descriptor_returns_no_text() {
     let mut r = Registry::default();
     let text = "syntax = \"proto3\";\n\nmessage R {\n  int32 a = 1;\n}\n";
     let kind = r#","schemaType":"PROTOBUF""#;
@@ -298,7 +297,7 @@ fn a_descriptor_may_only_pass_on_another_file() {
 }
 
 #[test]
-fn what_is_in_the_way_is_named() {
+fn errors_describe_the_incompatibility() {
     let mut r = Registry::default();
     r.id("a", &record("R", INT));
     let (_, answer) = r.register("a", &record("R", &format!("{INT},{WITHOUT}")));
@@ -454,7 +453,7 @@ fn metadata_and_rules_stay_with_their_subject() {
 }
 
 #[test]
-fn normalized_schemas_meet() {
+fn normalized_schemas_share_an_id() {
     let mut r = Registry::default();
     let one = r#"{"type":"int","logicalType":"date","a":1}"#;
     let other = r#"{"type":"int","a":1,"logicalType":"date"}"#;
@@ -464,7 +463,7 @@ fn normalized_schemas_meet() {
 }
 
 #[test]
-fn records_that_make_no_sense_change_nothing() {
+fn invalid_records_are_ignored() {
     let mut r = Registry::default();
     r.id("a", "\"int\"");
     for (key, value) in [
@@ -495,7 +494,7 @@ fn kept(descriptor: &str, file: &str) -> String {
     }
     text
 }
-fn refusal_of(protobuf: &str) -> String {
+fn error_of(protobuf: &str) -> String {
     let sent = body(protobuf, PROTOBUF);
     let (status, answer) = Registry::default().ask("POST", "/subjects/a/versions", &sent);
     assert_eq!(status, 422, "{answer}");
@@ -504,7 +503,7 @@ fn refusal_of(protobuf: &str) -> String {
 
 /// Defaults of bytes were kept without quotation marks, which nobody could read again.
 #[test]
-fn what_is_kept_of_protobuf_can_be_read() {
+fn canonical_protobuf_can_be_parsed() {
     let file = r#"message M { optional bytes a = 1 [default = ""];
         optional bytes b = 2 [default = "x \"\\\0001\377"]; }"#;
     let descriptor = "\
@@ -512,12 +511,12 @@ fn what_is_kept_of_protobuf_can_be_read() {
     let text = kept(descriptor, file);
     assert!(text.contains(r#"[default = "x \"\\\0001\377"]"#), "{text}");
     // A message with the name "a b".
-    assert!(refusal_of("IgUKA2EgYg==").contains("cannot be kept as a .proto file"));
+    assert!(error_of("IgUKA2EgYg==").contains("cannot be stored as a .proto file"));
 }
 
 /// Older versions of the original take such schemas, and so they are in use.
 #[test]
-fn loose_defaults_of_avro_are_taken_where_that_is_asked_for() {
+fn invalid_avro_defaults_need_validation_off() {
     for (type_, default, strict) in [
         (r#""string""#, "null", 422),
         (r#"["null","int"]"#, r#""null""#, 422),
@@ -558,6 +557,6 @@ fn a_group_of_a_descriptor_stays_one_or_is_refused() {
         // message M { extensions 1; } extend M { optional group G = 1 {} }
         "CgdhLnByb3RvIgkKAU0qBAgBEAIiAwoBRzoUCgFnEgIuTRgBIAEoCjICLkdSAWc=",
     ] {
-        assert!(refusal_of(descriptor).contains("the group g is not supported"));
+        assert!(error_of(descriptor).contains("the group g is not supported"));
     }
 }

@@ -1,6 +1,5 @@
-//! What the original's own libraries say of schemas, and what we say. Each line of `vectors/` has a
-//! schema, the text that is kept of it, its normal form, and what is in the way of older ones under
-//! a level; or that it is refused.
+//! Compares our results with those of Confluent's libraries. Each line in `vectors/` has a schema
+//! with its canonical text, normalized text and incompatibilities, or marks it as invalid.
 
 use crate::budget::Budget;
 use crate::compat::{CompatibilityLevel, PreviousVersion};
@@ -11,7 +10,7 @@ fn text<'a>(line: &'a Json, name: &str) -> Option<&'a str> {
     line.get(name).and_then(Json::as_str)
 }
 
-/// The differences of a file, a sentence each.
+/// Describes each mismatch in a vector file.
 fn differences(kind: &str, lines: &str) -> Vec<String> {
     let mut all = Vec::new();
     for (number, line) in lines.lines().enumerate() {
@@ -97,7 +96,7 @@ fn differences(kind: &str, lines: &str) -> Vec<String> {
                 .iter()
                 .map(|m| m.as_str().unwrap().to_owned())
                 .collect();
-            // The order of some of theirs is that of a hash table.
+            // Confluent reports some messages in hash table order.
             ours.sort();
             theirs.sort();
             differ("messages", &ours, &theirs);
@@ -113,19 +112,19 @@ fn check(kind: &str, lines: &str) {
 }
 
 #[test]
-fn avro_as_the_original() {
+fn avro_matches_confluent() {
     check("AVRO", include_str!("../vectors/avro.jsonl"));
 }
 
-/// Where something is `unevaluated...`, the messages are those of the original's own tests: its
-/// library forgets the keyword.
+/// The `unevaluated...` messages come from Confluent's tests, because its library drops the
+/// keyword.
 #[test]
-fn json_schemas_as_the_original() {
+fn json_schema_matches_confluent() {
     check("JSON", include_str!("../vectors/json.jsonl"));
 }
 
 #[test]
-fn protobuf_as_the_original() {
+fn protobuf_matches_confluent() {
     check("PROTOBUF", include_str!("../vectors/protobuf.jsonl"));
 }
 

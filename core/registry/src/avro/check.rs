@@ -1,5 +1,5 @@
-//! Whether data of one schema can be read with another, as Avro resolves them: names and aliases,
-//! promotions, unions, defaults, symbols. Each thing in the way is said with its place.
+//! Avro compatibility by the rules of schema resolution (Avro's `SchemaCompatibility`): names,
+//! aliases, promotions, unions, defaults and symbols. Each incompatibility has a path.
 
 use super::{Avro, Field, Named, Node, Primitive, Shape};
 use crate::budget::{Budget, NODE_BYTES, PAIR_STEPS};
@@ -7,14 +7,13 @@ use crate::direction::Direction;
 use std::collections::BTreeSet;
 use std::collections::HashMap;
 
-/// Clashes of one pair that are kept: types that are used twice, on each of many levels, double
-/// them.
+/// The limit per pair of types. A type used twice on each level doubles the count per level.
 const INCOMPATIBILITIES_MAX: usize = 200;
 
 #[derive(Debug, Clone)]
 struct Incompatibility {
     kind: &'static str,
-    /// The place and what else is to be said; `{r}` and `{w}` stand for the two schemas.
+    /// Includes the path. `{r}` and `{w}` are placeholders for the reader and the writer.
     description: String,
     additional_info: String,
 }
@@ -22,7 +21,7 @@ struct Incompatibility {
 struct Checker<'a> {
     reader: &'a Avro,
     writer: &'a Avro,
-    /// What is known of two types, by where they lie; None while they are looked at.
+    /// Results by the addresses of both types; `None` while the pair is being compared.
     memo: HashMap<(usize, usize), Option<Vec<Incompatibility>>>,
     path: Vec<String>,
     depth: usize,
@@ -32,7 +31,7 @@ struct Checker<'a> {
 }
 
 impl Avro {
-    /// Why this schema cannot read what was written with `writer`; nothing where it can.
+    /// Lists the reasons why this schema cannot read data written with `writer`.
     pub(crate) fn incompatibilities(
         &self,
         writer: &Avro,
@@ -88,7 +87,7 @@ fn steps(named: &Named) -> usize {
     members + named.aliases.iter().map(|a| name(&a.full())).sum::<usize>()
 }
 
-/// Where a type lies, which is what tells it from others.
+/// The address of a type's definition, which identifies it.
 fn address(schema: &Avro, node: &Node) -> usize {
     match node {
         Node::Name(name) => std::ptr::from_ref(schema.named(name)).addr(),
@@ -112,7 +111,7 @@ impl<'a> Checker<'a> {
             description.replace("{at}", &self.pointer()).replace("{more}", &additional_info);
         self.copy(&[Incompatibility { kind, description, additional_info }])
     }
-    /// Copies clashes, and charges their memory.
+    /// Copies incompatibilities, and charges their memory.
     fn copy(&self, incompatibilities: &[Incompatibility]) -> Vec<Incompatibility> {
         let bytes: usize = incompatibilities
             .iter()
@@ -138,7 +137,7 @@ impl<'a> Checker<'a> {
         let pair = (address(self.reader, reader), address(self.writer, writer));
         match self.memo.get(&pair) {
             Some(Some(incompatibilities)) => return self.copy(incompatibilities),
-            // Round the circle: fine, unless something else is not.
+            // A recursive type is compatible unless another part of it is not.
             Some(None) => return Vec::new(),
             None => {}
         }
@@ -151,7 +150,7 @@ impl<'a> Checker<'a> {
         found
     }
 
-    /// As if nothing lay around them: what is in a union is told by the union's place.
+    /// Compares with an empty path: a mismatch inside a union is reported at the union's path.
     fn compare_from_root(&mut self, reader: &'a Node, writer: &'a Node) -> Vec<Incompatibility> {
         let path = std::mem::take(&mut self.path);
         let found = self.nodes(reader, writer);
@@ -283,7 +282,7 @@ impl<'a> Checker<'a> {
 
     fn names(&mut self, reader: &Named, writer: &Named) -> Vec<Incompatibility> {
         let (own, written) = (&reader.name, writer.name.full());
-        // An alias without a namespace, of a type that has one, is no type without one either.
+        // An alias without a namespace, on a namespaced type, does not match a type without one.
         let alias = |a: &super::Name| {
             if a.namespace.is_none() && own.namespace.is_some() {
                 format!(".{}", a.name)
@@ -357,7 +356,7 @@ impl<'a> Checker<'a> {
         all
     }
 
-    /// A field that was not written needs a default.
+    /// A field that the writer lacks needs a default.
     fn missing_field(&mut self, field: &'a Field, writer: &'a Node) -> Vec<Incompatibility> {
         if field.default.is_some() {
             return Vec::new();
@@ -365,8 +364,7 @@ impl<'a> Checker<'a> {
         if let Node::Name(name) = &field.node
             && matches!(self.reader.named(name).shape, Shape::Enum { default: Some(_), .. })
         {
-            // An enum's own default is for symbols that are not known, and does not stand for a
-            // field.
+            // An enum's default replaces unknown symbols, not a missing field.
             return self.within("type", |c| c.nodes(&field.node, writer));
         }
         let description = "The field '{more}' at path '{at}' in the {r} schema has no default value and \

@@ -1,8 +1,8 @@
-//! Schemas in Avro: read, written as Apache Avro's Java library writes them, and compared.
-//! The stream engine builds its decoders from the same model.
+//! Avro schemas: parsing, canonical text as Apache Avro's Java library writes it, and
+//! compatibility. The stream engine builds its decoders from the same model.
 //!
-//! Types that have a name lie in one table, and everything else in trees that name them, so that a
-//! type may refer to itself and to what comes later.
+//! Named types are kept in one table and referenced by name, which allows recursive types and
+//! forward references.
 
 mod check;
 mod normalize;
@@ -15,12 +15,12 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Nested types, with each named type expanded at its first use. Bounds recursion.
 const NESTED_MAX: usize = 300;
 
-/// A schema and all that it needs.
+/// An Avro schema with all its named types.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Avro {
     pub root: Node,
     named: BTreeMap<String, Named>,
-    /// What its references define: written by name alone.
+    /// Types defined by schema references. The canonical text has only their names.
     imported: BTreeSet<String>,
 }
 
@@ -65,8 +65,7 @@ const PRIMITIVES: [(&str, Primitive); 8] = [
     ("bytes", Primitive::Bytes),
     ("string", Primitive::String),
 ];
-/// The types that are no plain ones: no reference within a namespace is short for a type of this
-/// name.
+/// A named type with one of these names is always written with its full name.
 const COMPLEX_TYPES: [&str; 6] = ["record", "enum", "array", "map", "union", "fixed"];
 
 impl Primitive {
@@ -78,7 +77,7 @@ impl Primitive {
     }
 }
 
-/// A name and the namespace that it stands in.
+/// A name and its namespace.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Name {
     namespace: Option<String>,
@@ -89,7 +88,7 @@ impl Name {
     pub fn full(&self) -> String {
         self.namespace.as_ref().map_or_else(|| self.name.clone(), |s| format!("{s}.{}", self.name))
     }
-    /// As it is written where `space` is the namespace.
+    /// The spelling of this name inside the given namespace.
     fn relative_to(&self, namespace: Option<&str>) -> String {
         let type_ = Primitive::of(&self.name).is_some() || COMPLEX_TYPES.contains(&&*self.name);
         if self.namespace.is_some() && self.namespace.as_deref() == namespace && !type_ {
@@ -130,7 +129,7 @@ pub struct Field {
 
 impl Avro {
     pub fn named(&self, name: &str) -> &Named {
-        // The reader refuses names that nothing defines.
+        // The parser rejects undefined names.
         &self.named[name]
     }
 }

@@ -1,10 +1,10 @@
-//! The form in which schemas that mean the same have the same text: properties and aliases by name,
-//! no empty docs, a logical type before all other properties.
+//! Avro normalization: sorts properties and aliases, drops empty docs, and puts the logical type
+//! first, so that equivalent schemas have the same text.
 
 use super::{Avro, Node, Primitive, Properties, Shape};
 use crate::json::Json;
 
-/// Logical types of the plain types that they are on.
+/// Pairs of underlying type and logical type.
 const LOGICAL_TYPES: [(&str, &str); 14] = [
     ("int", "date"),
     ("int", "time-millis"),
@@ -57,7 +57,7 @@ pub(super) fn each_properties(node: &mut Node, visit: fn(&str, &mut Properties))
     }
 }
 
-/// A number of a type with fractions is written as one.
+/// An integer default of a `float` or `double` is written with a fraction.
 fn default(of: &Node, value: Json) -> Json {
     match (of, &value) {
         (Node::Primitive(Primitive::Float | Primitive::Double, _), Json::Number(n))
@@ -78,7 +78,7 @@ fn properties(type_: &str, given: &mut Properties) {
     sort_properties(given);
     let of = |name: &str| given.iter().find(|(n, _)| n == name).map(|(_, v)| v.clone());
     let Some(Json::Text(logical)) = of("logicalType") else { return };
-    // Java's own note on a text keeps it from being anything else.
+    // A string with `avro.java.string` has no logical type.
     if !LOGICAL_TYPES.contains(&(type_, &logical)) || of("avro.java.string").is_some() {
         return;
     }
@@ -96,6 +96,6 @@ fn properties(type_: &str, given: &mut Properties) {
             first.push("scale");
         }
     }
-    // Stable, so that the others stay by name.
+    // The sort is stable, so the other properties stay ordered by name.
     given.sort_by_key(|(n, _)| first.iter().position(|f| f == n).unwrap_or(first.len()));
 }

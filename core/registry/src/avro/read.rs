@@ -1,4 +1,4 @@
-//! From JSON to types: what may stand where, and which names mean what.
+//! Parses and validates an Avro schema, and resolves its names.
 
 use super::{Avro, Field, Name, Named, Node, Primitive, Properties, Shape};
 use crate::budget::Budget;
@@ -37,7 +37,7 @@ impl Avro {
         let root = reader.node(&Json::read(text)?, None)?;
         let schema = Avro { root, named: reader.named, imported };
         schema.check_names(validation)?;
-        // Whether it is too deep to be written is found out now, and not when somebody asks for it.
+        // Reject a schema that is too deep to write now, not on a later request for it.
         schema.resolved()?;
         if validation == Validation::Strict {
             schema.check_defaults(budget)?;
@@ -45,7 +45,7 @@ impl Avro {
         Ok(schema)
     }
 
-    /// Every name is defined, and each branch of a union can be told from the others.
+    /// Checks that every name is defined and that the branches of each union are distinct.
     fn check_names(&self, validation: Validation) -> Read<()> {
         let mut pending = vec![&self.root];
         let records = self.named.values().filter_map(|n| match &n.shape {
@@ -105,8 +105,7 @@ impl Avro {
     /// Whether a value may be a default of this type.
     fn accepts_default(&self, node: &Node, value: &Json, depth: usize, budget: &Budget) -> bool {
         let whole = |least: i64, most: i64| value.as_int().is_some_and(|n| n >= least && n <= most);
-        // A record's own defaults stand for members that are left out, and may go round in a
-        // circle.
+        // Omitted fields take the record's own defaults, which may be cyclic.
         if depth > super::NESTED_MAX || budget.spend(4 + node.name_len() / 16).is_err() {
             return false;
         }
@@ -215,7 +214,7 @@ impl Reader<'_> {
             Some(namespace) if !name.contains('.') => format!("{namespace}.{name}"),
             _ => name.strip_prefix('.').unwrap_or(name).to_owned(),
         };
-        // What is not there yet may come later, in the namespace.
+        // An undeclared name may be a forward reference within the namespace.
         let bare = !self.declared.contains(&full) && self.declared.contains(name);
         Node::Name(if bare { name.to_owned() } else { full })
     }
@@ -295,7 +294,7 @@ impl Reader<'_> {
         let mut seen = BTreeSet::new();
         let mut symbols = Vec::with_capacity(all.len());
         for symbol in all {
-            let symbol = symbol.as_str().ok_or("an enum's symbols are texts")?;
+            let symbol = symbol.as_str().ok_or("enum symbols must be strings")?;
             self.validate_name(symbol)?;
             self.require(seen.insert(symbol), || format!("Duplicate enum symbol: {symbol}"))?;
             symbols.push(symbol.to_owned());
@@ -333,7 +332,7 @@ impl Reader<'_> {
         let order = text(json, "order").map(str::to_ascii_lowercase);
         let valid = matches!(order.as_deref(), None | Some("ascending" | "descending" | "ignore"));
         self.require(valid, || {
-            format!("the order of field {name} is ascending, descending or ignore")
+            format!("the order of field {name} must be ascending, descending or ignore")
         })?;
         let mut default = json.get("default").cloned();
         if let (Node::Primitive(Primitive::Float | Primitive::Double, _), Some(Json::Text(t))) =
@@ -353,7 +352,7 @@ impl Reader<'_> {
         })
     }
 
-    /// A name that says its namespace itself, or stands in `space`.
+    /// Parses a name. An unqualified name takes the given namespace.
     fn name(&self, name: &str, namespace: Option<&str>) -> Read<Name> {
         let (namespace, name) =
             name.rsplit_once('.').map_or((namespace, name), |(s, n)| (Some(s), n));

@@ -1,5 +1,5 @@
-//! From types to the text that the original registry keeps: the members in Avro's own order, each
-//! named type defined where it comes first.
+//! Writes the canonical Avro text that Confluent Schema Registry stores: attributes in Avro's
+//! order, and each named type defined at its first use.
 
 use super::normalize::{each_properties, sort_properties};
 use super::{Avro, Field, NESTED_MAX, Name, Named, Node, Properties, Shape};
@@ -15,11 +15,11 @@ struct Writer<'a> {
 }
 
 impl Avro {
-    /// The text that is kept: what its references define is named only.
+    /// The stored text. Types from schema references appear by name only.
     pub fn canonical(&self) -> Result<String, String> {
         self.write(self.imported.clone())
     }
-    /// The same with all that its references define.
+    /// The canonical text with referenced types inlined.
     pub fn resolved(&self) -> Result<String, String> {
         self.write(BTreeSet::new())
     }
@@ -28,14 +28,13 @@ impl Avro {
         writer.node(&self.root, None)?;
         Ok(writer.out)
     }
-    /// One type, for a person.
+    /// The text of one type, for error messages.
     pub(super) fn text_of(&self, node: &Node) -> String {
         let mut writer =
             Writer { schema: self, out: String::new(), seen: BTreeSet::new(), depth: 0 };
         writer.node(node, None).map_or_else(|e| e, |()| writer.out)
     }
-    /// Same for schemas that mean the same and say the same in their docs, however their text
-    /// differs.
+    /// A text that is equal for schemas with the same meaning and docs.
     pub fn lookup_text(&self) -> Result<String, String> {
         let mut plain = self.clone();
         for named in plain.named.values_mut() {
@@ -62,7 +61,7 @@ impl Avro {
 }
 
 impl Named {
-    /// Whether another definition of the same name says the same but for docs and aliases.
+    /// Whether two definitions of a name are equal, ignoring docs and aliases.
     pub(super) fn is_equivalent(&self, other: &Named) -> bool {
         fn essence(f: &Field) -> impl PartialEq {
             (&f.name, &f.node, &f.default, &f.order, &f.properties)
@@ -78,7 +77,7 @@ impl Named {
 }
 
 impl Writer<'_> {
-    /// The next member of an object; the first one begins it.
+    /// Writes an object key, after a comma unless it is the first.
     fn member(&mut self, name: &str) {
         let first = self.out.ends_with('{');
         if !first {

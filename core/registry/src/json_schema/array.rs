@@ -1,9 +1,9 @@
-//! Arrays: the items that have a place of their own, and all others.
+//! Compatibility of array schemas: tuple items, additional items and size limits.
 
 use super::check::Checker;
 use super::{Additional, Array, JsonSchema, NodeId, Shape};
 
-/// What items behind the named ones may be.
+/// What an array allows after its tuple items.
 enum ContentModel {
     Open,
     Of(NodeId),
@@ -30,7 +30,7 @@ impl Checker<'_> {
         self.tuple_items(was, is, negated);
         self.within("additionalItems", |c| match (was.additional, is.additional) {
             (Additional::Open | Additional::Of(_), Additional::Closed) => {
-                c.report("ADDITIONAL_ITEMS_REMOVED")
+                c.report("ADDITIONAL_ITEMS_REMOVED");
             }
             (Additional::Open, Additional::Of(_)) => c.report("ADDITIONAL_ITEMS_NARROWED"),
             (Additional::Of(was), Additional::Of(is)) => c.nodes(was, is, negated),

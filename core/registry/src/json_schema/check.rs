@@ -1,9 +1,9 @@
-//! Whether values that one schema allows are allowed by another. Owns: which parts are compared
-//! with each other, circles, combined schemas. Objects and arrays have files of their own.
+//! JSON Schema compatibility (Confluent's `SchemaDiff`): whether the reader accepts every value
+//! that the writer does. Objects and arrays have their own modules.
 //!
-//! A pair of nodes is compared once and its differences, told from the pair on, are kept. A pair
-//! that is met again within itself is taken to fit; if it then does not, all is compared again with
-//! that known, until nothing changes.
+//! Each pair of nodes is compared once, and its result is memoized with relative paths. A pair that
+//! recurs within itself is assumed compatible. If that proves wrong, the comparison repeats with
+//! this knowledge until it reaches a fixed point.
 
 use super::messages::describe;
 use super::{Combinator, Decimal, JsonSchema, Node, NodeId, Number, Shape, Text, matching};
@@ -12,7 +12,7 @@ use crate::direction::Direction;
 use crate::model::Fingerprint;
 use std::collections::{BTreeSet, HashMap, HashSet};
 
-/// Differences of one pair that are kept: what is used twice, on each of many levels, doubles them.
+/// The limit per pair of nodes. A node used twice on each level doubles the count per level.
 const INCOMPATIBILITIES_MAX: usize = 200;
 
 /// Differences that the policy LENIENT allows.
@@ -28,7 +28,7 @@ const LENIENT: [&str; 9] = [
     "PROPERTY_REMOVED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL",
 ];
 
-/// A kind and its place.
+/// The error type and its path.
 type Incompatibility = (&'static str, Vec<String>);
 
 pub(super) struct Checker<'a> {
@@ -37,16 +37,16 @@ pub(super) struct Checker<'a> {
     pub budget: &'a Budget,
     lenient: bool,
     memo: HashMap<Pair, Vec<Incompatibility>>,
-    /// Pairs that did not fit in earlier rounds.
+    /// Pairs found incompatible in earlier rounds.
     failed_pairs: HashMap<Pair, Vec<Incompatibility>>,
     in_progress: HashSet<Pair>,
-    /// A circle was taken to fit.
+    /// Whether this round assumed a cycle to be compatible.
     assumed_cycle: bool,
     path: Vec<String>,
     pub found: Vec<Incompatibility>,
 }
 
-/// A node of the old schema and one of the new; the other way round within `not`.
+/// A node of each schema. Inside `not`, the schemas swap roles.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 struct Pair {
     old: NodeId,
@@ -55,7 +55,7 @@ struct Pair {
 }
 
 impl JsonSchema {
-    /// Why this schema does not allow all that `writer` does; nothing where it does.
+    /// Lists the reasons why this schema rejects values that `writer` accepts.
     pub fn incompatibilities(
         &self,
         writer: &JsonSchema,
@@ -94,10 +94,10 @@ impl JsonSchema {
     pub(super) fn node(&self, id: NodeId) -> &Node {
         &self.nodes[id]
     }
-    /// What a node is once references are followed.
+    /// Follows references to the final node.
     fn target(&self, id: NodeId, budget: &Budget) -> NodeId {
         let mut at = id;
-        // A reference to a reference may lead back; the number of nodes bounds the way.
+        // References may form a cycle, so the node count bounds the walk.
         for _ in 0..self.nodes.len() {
             match self.nodes[at].shape {
                 Shape::Reference(next) if budget.spend(1).is_ok() => at = next,
@@ -123,14 +123,14 @@ impl<'a> Checker<'a> {
         self.path.pop();
         out
     }
-    /// What `f` finds, apart from the rest.
+    /// Returns the incompatibilities that `f` finds, without reporting them.
     pub fn capture(&mut self, f: impl FnOnce(&mut Self)) -> Vec<Incompatibility> {
         let rest = std::mem::take(&mut self.found);
         f(self);
         std::mem::replace(&mut self.found, rest)
     }
 
-    /// The two schemas, of which `not` exchanges the roles.
+    /// The writer and the reader, swapped inside `not`.
     pub fn schemas(&self, negated: bool) -> (&'a JsonSchema, &'a JsonSchema) {
         if negated { (self.new, self.old) } else { (self.old, self.new) }
     }
@@ -152,7 +152,7 @@ impl<'a> Checker<'a> {
         }
         if !self.memo.contains_key(&pair) {
             if !self.in_progress.insert(pair) {
-                // Round the circle.
+                // A cycle.
                 match self.failed_pairs.get(&pair) {
                     Some(incompatibilities) => self.rebase(&incompatibilities.clone()),
                     None => self.assumed_cycle = true,
@@ -239,7 +239,7 @@ impl<'a> Checker<'a> {
         }
     }
 
-    /// A limit that came, or that now lets less through; `kinds` say so.
+    /// Reports `kinds[0]` if a limit was added, and `kinds[1]` if it was tightened.
     pub fn limit(
         &mut self,
         path: &str,
@@ -281,7 +281,7 @@ impl<'a> Checker<'a> {
         match (&was.multiple_of, &is.multiple_of) {
             (None, Some(_)) => self.report_at("multipleOf", "MULTIPLE_OF_ADDED"),
             (Some(was), Some(is))
-                // Whoever was a multiple of the old one has to be one of the new one.
+                // Every multiple of the old divisor must be a multiple of the new one.
                 if !divides(is, was) => {
                     let kind = if divides(was, is) {
                         "MULTIPLE_OF_EXPANDED"
@@ -323,7 +323,7 @@ impl<'a> Checker<'a> {
         if was.len() > is.len() && how != Combinator::All {
             self.report("SUM_TYPE_NARROWED");
         }
-        // Each of the fewer ones needs a partner of its own.
+        // Each branch of the shorter list must match a different branch of the other.
         let (from, to) = self.schemas(negated);
         let unchanged: HashMap<_, _> = is
             .iter()
@@ -343,7 +343,7 @@ impl<'a> Checker<'a> {
 
 /// Whether `large` is a multiple of `small`, both as JSON writes numbers.
 fn divides(small: &str, large: &str) -> bool {
-    /// Digits and how many of them stand behind the point.
+    /// The unscaled digits and the scale.
     fn parts(text: &str) -> Option<(i128, i32)> {
         let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
         let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));

@@ -1,5 +1,5 @@
-//! From JSON to nodes. Owns: which keywords make which part. A schema
-//! with several parts (a type and an enum, say) is all of them.
+//! Loads a JSON Schema into a graph of nodes. Several constraints in one schema, such as a type and
+//! an enum, become an `allOf`.
 
 use super::resolve::{Draft, Index, ResourceId};
 use super::{
@@ -41,11 +41,11 @@ const NUMBER: [&str; 5] =
     ["minimum", "maximum", "exclusiveMinimum", "exclusiveMaximum", "multipleOf"];
 const TEXT: [&str; 4] = ["minLength", "maxLength", "pattern", "format"];
 
-/// Schemas of the language itself, which need not be looked up.
+/// URI prefixes of meta-schemas, which are not resolved.
 const META: [&str; 2] = ["http://json-schema.org/", "https://json-schema.org/"];
 
 impl JsonSchema {
-    /// Reads a schema; `references` are what it may refer to, by the names under which it does.
+    /// Parses a schema. `references` has the name and text of each referenced schema.
     pub fn read(
         text: &str,
         references: &[(String, String)],
@@ -66,8 +66,7 @@ impl JsonSchema {
             ref_targets: HashMap::new(),
             pending: Vec::new(),
         };
-        // A reference to the whole leads to another node, whose differences are told for
-        // themselves.
+        // A `$ref` to the root gets its own node, so its differences are reported separately.
         let root = loader.child(0, &json);
         while let Some((id, base, json)) = loader.pending.pop() {
             let base = loader.index.enter(base, json)?;
@@ -86,7 +85,7 @@ struct Loader<'a> {
     nodes: Vec<Node>,
     /// The targets of references.
     ref_targets: HashMap<*const Json, NodeId>,
-    /// Nodes that have a place and no shape yet.
+    /// Nodes that have an id but are not loaded yet.
     pending: Vec<(NodeId, ResourceId, &'a Json)>,
 }
 
@@ -99,7 +98,7 @@ impl<'a> Loader<'a> {
         self.nodes.push(Node { shape, ..Node::default() });
         self.nodes.len() - 1
     }
-    /// A node that is read later, so that depth is no matter and circles end.
+    /// Allocates a node to load later, which avoids recursion and terminates on cycles.
     fn child(&mut self, base: ResourceId, json: &'a Json) -> NodeId {
         let id = self.add(Shape::Any);
         self.pending.push((id, base, json));
@@ -112,7 +111,7 @@ impl<'a> Loader<'a> {
         Ok(fingerprint([&*text]))
     }
 
-    /// Where a reference leads.
+    /// Returns the target node of a reference.
     fn lookup(&mut self, base: ResourceId, reference: &str) -> Load<NodeId> {
         if META.iter().any(|m| reference.starts_with(m)) {
             return Ok(self.add(Shape::Any));
@@ -131,7 +130,12 @@ impl<'a> Loader<'a> {
             Json::Bool(true) => return Ok(Node::default()),
             Json::Bool(false) => return Ok(Node { shape: Shape::Nothing, ..Node::default() }),
             Json::Object(members) => members,
-            _ => return Err(format!("a schema is an object or a boolean, not {}", excerpt(json))),
+            _ => {
+                return Err(format!(
+                    "a schema must be an object or a boolean, not {}",
+                    excerpt(json)
+                ));
+            }
         };
         let entries: usize =
             members.iter().map(|(_, v)| 1 + v.items().len() + v.members().len()).sum();
@@ -144,7 +148,7 @@ impl<'a> Loader<'a> {
         let mut parts = Vec::new();
         let mut bare = false;
         if let Some(reference) = json.get("$ref") {
-            let reference = reference.as_str().ok_or("$ref is not a text")?;
+            let reference = reference.as_str().ok_or("$ref must be a string")?;
             parts.push(Shape::Reference(self.lookup(base, reference)?));
             bare = !modern;
         }
@@ -179,8 +183,8 @@ impl<'a> Loader<'a> {
         })
     }
 
-    /// The parts that the keywords make. Keywords of a type that is named are that part's own;
-    /// others make a part for values of their type.
+    /// Collects a schema's constraints. Keywords of a declared type belong to that type's
+    /// constraint. Other keywords add a constraint for the type that they apply to.
     fn parts(
         &mut self,
         base: ResourceId,
@@ -189,14 +193,14 @@ impl<'a> Loader<'a> {
         parts: &mut Vec<Shape>,
     ) -> Load<()> {
         if let Some(values) = json.get("enum") {
-            let Json::List(values) = values else { return Err("enum is not a list".into()) };
+            let Json::List(values) = values else { return Err("enum must be an array".into()) };
             let values = values.iter().map(|v| self.fingerprint(v, FloatFormat::Double));
             parts.push(Shape::Enum(values.collect::<Load<_>>()?));
         }
         for combinator in [Combinator::All, Combinator::Any, Combinator::One] {
             let Some(several) = json.get(combinator.name()) else { continue };
             let Json::List(several) = several else {
-                return Err(format!("{} is not a list", combinator.name()));
+                return Err(format!("{} must be an array", combinator.name()));
             };
             let mut seen = HashSet::new();
             let mut branches = Vec::new();
@@ -217,7 +221,7 @@ impl<'a> Loader<'a> {
             parts.push(Shape::Const(self.fingerprint(value, FloatFormat::Exact)?));
         }
         let mut of_type = |loader: &mut Self, name: &Json| {
-            let name = name.as_str().ok_or("type is a text or a list of texts")?;
+            let name = name.as_str().ok_or("type must be a string or an array of strings")?;
             let (shape, own): (_, &[&str]) = match name {
                 "string" => (Shape::Text(text(json)?), &TEXT),
                 "integer" | "number" => (Shape::Number(number(json, name == "integer")?), &NUMBER),
@@ -348,7 +352,7 @@ impl<'a> Loader<'a> {
 }
 
 fn texts(list: Option<&Json>, name: &str) -> Load<BTreeSet<String>> {
-    let wrong = || format!("{name} is not a list of texts");
+    let wrong = || format!("{name} must be an array of strings");
     match list {
         None => Ok(BTreeSet::new()),
         Some(Json::List(all)) => {
@@ -370,7 +374,7 @@ fn limits<const N: usize>(json: &Json, names: [&str; N]) -> Load<[Option<Decimal
 fn text(json: &Json) -> Load<Text> {
     let pattern = json.get("pattern");
     if pattern.is_some_and(|p| p.as_str().is_none()) {
-        return Err("pattern is not a text".into());
+        return Err("pattern must be a string".into());
     }
     Ok(Text {
         length: limits(json, ["minLength", "maxLength"])?,
@@ -380,13 +384,13 @@ fn text(json: &Json) -> Load<Text> {
 
 fn number(json: &Json, integer: bool) -> Load<Number> {
     let [least, most] = limits(json, ["minimum", "maximum"])?;
-    // In the fourth draft these two are truths about the others.
+    // In draft 4 these two are booleans that modify `minimum` and `maximum`.
     let exclusive = |name| json.get(name).and_then(Decimal::of);
     let limits = [least, most, exclusive("exclusiveMinimum"), exclusive("exclusiveMaximum")];
     let multiple_of = match json.get("multipleOf") {
         None => None,
         Some(Json::Number(n)) if n.parse::<f64>().is_ok_and(|n| n != 0.0) => Some(n.clone()),
-        Some(_) => return Err("multipleOf is not a number other than 0".into()),
+        Some(_) => return Err("multipleOf must be a nonzero number".into()),
     };
     Ok(Number { integer, limits, multiple_of })
 }

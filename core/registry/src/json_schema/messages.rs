@@ -1,9 +1,9 @@
-//! What stands between two schemas, in the original's words.
+//! Descriptions of JSON Schema incompatibilities, in Confluent's wording.
 
 use crate::direction::Direction;
 
-/// What is to be said of a kind, by how its name ends or begins; `{r}` and `{w}` are the schemas,
-/// `{at}` the place.
+/// Templates by suffix of the error type. `{r}` is the reader, `{w}` the writer and `{at}` the
+/// path.
 const DESCRIPTIONS: [(&[&str], &str); 12] = [
     (
         &["PROPERTY_ADDED_TO_UNOPEN_CONTENT_MODEL"],
@@ -62,13 +62,13 @@ const DESCRIPTIONS: [(&[&str], &str); 12] = [
     ),
 ];
 
-/// One thing in the way; `at` is its place.
+/// Formats one incompatibility at the path `at`.
 pub fn describe(kind: &str, at: &str, direction: Direction) -> String {
     let narrowed = ["SUM_TYPE_NARROWED", "PRODUCT_TYPE_NARROWED"].contains(&kind);
     let fits = |ends: &[&str]| {
         ends.iter().any(|e| kind.ends_with(e) && !(narrowed && *e == "TYPE_NARROWED"))
     };
-    // The original has no words for this one.
+    // Confluent has no description for `SCHEMA_ADDED`.
     let template =
         DESCRIPTIONS.iter().filter(|_| kind != "SCHEMA_ADDED").find(|(ends, _)| fits(ends));
     let description = template.map_or("", |(_, description)| description);

@@ -1,4 +1,4 @@
-//! Schemas in JSON Schema: what they allow, as a graph of plain parts, and compared part by part.
+//! JSON Schema, modelled as a graph of simple constraints that are compared pairwise.
 
 mod array;
 mod check;
@@ -15,7 +15,7 @@ use crate::model::Fingerprint;
 use pattern::Pattern;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A schema and what it refers to.
+/// A JSON Schema with its references resolved.
 #[derive(Debug)]
 pub struct JsonSchema {
     json: Json,
@@ -23,47 +23,44 @@ pub struct JsonSchema {
     root: NodeId,
 }
 
-/// The place of a node among all of them.
+/// An index into `JsonSchema::nodes`.
 type NodeId = usize;
 
-/// One schema within others.
+/// A subschema.
 #[derive(Debug, Default)]
 struct Node {
     shape: Shape,
-    /// It says what stands for a value that is left out.
     has_default: bool,
-    /// The original's converters mark numbers that they write as bytes.
+    /// `connect.type` is `bytes`: Confluent's converters mark numbers that they write as bytes.
     connect_bytes: bool,
-    /// Of the text of a branch: an unchanged branch is the first candidate for a match.
+    /// The hash of a branch's text. An unchanged branch is the first candidate for a match.
     fingerprint: Option<Fingerprint>,
 }
 
 #[derive(Debug, Default)]
 enum Shape {
-    /// Everything fits.
+    /// Accepts every value.
     #[default]
     Any,
-    /// Nothing fits.
+    /// Accepts no value.
     Nothing,
     Null,
     Boolean,
     Text(Text),
     Number(Number),
-    /// Exactly this.
     Const(Fingerprint),
-    /// One of these.
     Enum(BTreeSet<Fingerprint>),
     Combined(Combinator, Vec<NodeId>),
     Not(NodeId),
     Object(Box<Object>),
     Array(Box<Array>),
-    /// If, then and else are not looked into.
+    /// `if`, `then` and `else`, which are not compared.
     Conditional,
-    /// Whatever is there. Resolved before anything is compared.
+    /// A `$ref`, which is followed before comparing.
     Reference(NodeId),
 }
 
-/// How many of several schemas have to fit.
+/// `allOf`, `anyOf` or `oneOf`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Combinator {
     All,
@@ -89,7 +86,7 @@ struct Text {
 #[derive(Debug, Default)]
 struct Number {
     integer: bool,
-    /// The least and the most, with the limits themselves and without.
+    /// `minimum`, `maximum`, `exclusiveMinimum` and `exclusiveMaximum`.
     limits: [Option<Decimal>; 4],
     multiple_of: Option<String>,
 }
@@ -102,7 +99,7 @@ struct Object {
     additional: Additional,
     unevaluated: Option<NodeId>,
     size: [Option<Decimal>; 2],
-    /// Members that others ask for, and schemas that hold when a member is there.
+    /// This and the next field include the older `dependencies` keyword.
     dependent_required: BTreeMap<String, BTreeSet<String>>,
     dependent_schemas: BTreeMap<String, NodeId>,
 }
@@ -146,7 +143,7 @@ impl Decimal {
     }
 }
 
-/// What may stand beside what is named.
+/// The value of `additionalProperties` or `additionalItems`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 enum Additional {
     #[default]

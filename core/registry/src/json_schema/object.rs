@@ -1,14 +1,14 @@
-//! Objects: which members may be there, must be there, and what they are. A content model is open
-//! when whatever is not named may stand there, closed when nothing may, and else partially open.
+//! Compatibility of object schemas. A content model is open if it allows any undeclared property,
+//! closed if it allows none, and otherwise partially open.
 
 use super::check::Checker;
 use super::{Additional, JsonSchema, NodeId, Object, Shape};
 use crate::budget::Budget;
 
-/// What members that are not named may be.
+/// What an object allows for undeclared properties.
 enum ContentModel {
     Open,
-    /// As this node says.
+    /// They must match this schema.
     Of(NodeId),
     Closed,
 }
@@ -52,7 +52,7 @@ impl Checker<'_> {
         self.within("dependencies", |c| c.dependencies(was, is, negated));
         self.within("additionalProperties", |c| match (was.additional, is.additional) {
             (Additional::Open | Additional::Of(_), Additional::Closed) => {
-                c.report("ADDITIONAL_PROPERTIES_REMOVED")
+                c.report("ADDITIONAL_PROPERTIES_REMOVED");
             }
             (Additional::Open, Additional::Of(_)) => c.report("ADDITIONAL_PROPERTIES_NARROWED"),
             (Additional::Of(was), Additional::Of(is)) => c.nodes(was, is, negated),
@@ -81,7 +81,8 @@ impl Checker<'_> {
         );
     }
 
-    /// What is not named anywhere: nothing any more, or less than before.
+    /// Reports `kinds[0]` if unevaluated values became forbidden, and `kinds[1]` if they were
+    /// narrowed.
     pub(super) fn unevaluated(
         &mut self,
         was: Option<NodeId>,

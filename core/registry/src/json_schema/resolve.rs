@@ -175,7 +175,7 @@ impl<'a> Index<'a> {
         }
         let found =
             standard.into_iter().chain(fallback).find_map(|r| Some((r, self.find(r, fragment)?)));
-        found.ok_or_else(|| format!("$ref \"{reference}\" leads nowhere"))
+        found.ok_or_else(|| format!("the target of $ref \"{reference}\" does not exist"))
     }
 
     /// Follows a JSON pointer or an anchor. `$defs` also finds what is under `definitions`.

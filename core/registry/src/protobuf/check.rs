@@ -1,5 +1,5 @@
-//! Whether messages of one file can be read with another: fields by their numbers, types by the
-//! groups that share a form on the wire, members of a oneof by what they could be before.
+//! Protobuf compatibility (Confluent's `SchemaDiff`). Fields match by number, scalar types by wire
+//! encoding, and oneof fields by their previous membership.
 
 use super::names::{SymbolTable, Type, map_entry_types};
 use super::{Field, FieldType, Label, Message, Proto};
@@ -10,8 +10,7 @@ use std::collections::{BTreeMap, HashSet};
 
 const INCOMPATIBILITIES_MAX: usize = 500;
 
-/// What stands in the way, and what is to be said of it: `{r}` and `{w}` are the two schemas,
-/// `{at}` the place.
+/// Templates by error type. `{r}` is the reader, `{w}` the writer and `{at}` the path.
 const DESCRIPTIONS: [(&str, &str); 11] = [
     (
         "PACKAGE_CHANGED",
@@ -64,7 +63,7 @@ const DESCRIPTIONS: [(&str, &str); 11] = [
     ),
 ];
 
-/// The older schema and the newer one, or whatever belongs to them.
+/// One value for each of the two schemas.
 #[derive(Debug, Clone, Copy)]
 struct Pair<T> {
     old: T,
@@ -74,10 +73,10 @@ struct Pair<T> {
 struct Checker<'a> {
     names: Pair<SymbolTable<'a>>,
     packages: Pair<&'a str>,
-    /// The messages around this place.
+    /// The enclosing messages.
     scope: Vec<String>,
     path: Vec<String>,
-    /// Messages that were compared, by where they lie.
+    /// The addresses of message pairs that were already compared.
     seen: HashSet<(usize, usize)>,
     found: Vec<(&'static str, String)>,
     depth: usize,
@@ -85,7 +84,7 @@ struct Checker<'a> {
 }
 
 impl Proto {
-    /// Why this schema cannot read what was written with `writer`; nothing where it can.
+    /// Lists the reasons why this schema cannot read data written with `writer`.
     pub fn incompatibilities(
         &self,
         writer: &Proto,
@@ -128,7 +127,7 @@ impl Proto {
 
 /// What a field's type is on the wire.
 enum Shape {
-    /// The group of types that can be read as each other.
+    /// A group of wire-compatible scalar types.
     Scalar(&'static str),
     Map(String, String),
     /// A message by its full name, if it is known.
@@ -227,7 +226,7 @@ impl<'a> Checker<'a> {
         }
         self.depth += 1;
         self.oneofs(new, &before);
-        // A oneof of which nothing is left was taken away on purpose.
+        // Removing a whole oneof is allowed.
         let left = before.iter().filter(|(n, _)| after.contains_key(n));
         let left = left.filter_map(|(_, (_, o))| *o).collect::<BTreeSet<_>>();
         let new_oneofs = new.oneofs.iter().map(|o| &*o.name).collect::<BTreeSet<_>>();
@@ -258,7 +257,7 @@ impl<'a> Checker<'a> {
         self.depth -= 1;
     }
 
-    /// Fields that could all be set before, and now exclude each other.
+    /// Reports fields that could be set together before and now exclude each other.
     fn oneofs(&mut self, new: &Message, before: &BTreeMap<i32, (&Field, Option<&str>)>) {
         for oneof in &new.oneofs {
             let origins = oneof
@@ -299,7 +298,7 @@ impl<'a> Checker<'a> {
         }
     }
 
-    /// A map within a map is none that the language has.
+    /// Maps cannot be nested, so two maps never reach this function.
     fn shapes(&mut self, pair: Pair<Shape>, same: bool, labels: Pair<Option<Label>>) {
         match (pair.old, pair.new) {
             (Shape::Scalar(was), Shape::Scalar(is)) if was != is => {
@@ -322,7 +321,7 @@ impl<'a> Checker<'a> {
         }
     }
 
-    /// Messages of the files themselves are compared where they are declared; others here.
+    /// Compares imported messages. Local messages are compared at their declarations.
     fn named(&mut self, was: &str, is: &str) {
         let (old, new) = (self.names.old.declaration(was), self.names.new.declaration(is));
         let local = |full: &str, package: &str| {

@@ -1,5 +1,5 @@
-//! From a `FileDescriptorProto`, which some clients send, to what the file declares; and the
-//! numbers of the options that both ways know.
+//! Decodes a `FileDescriptorProto`, which some clients send instead of `.proto` text. The option
+//! tables are shared with `encode`.
 
 use super::names::map_entry_types;
 use super::token::Tokens;
@@ -13,16 +13,16 @@ use std::collections::HashSet;
 
 type Read<T> = Result<T, String>;
 
-/// How an option stands on the wire.
+/// The type of an option's value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OptionType {
     Bool,
     Text,
-    /// A constant, by its number.
+    /// An enum, with the names and numbers of its values.
     Of(&'static [(&'static str, i64)]),
 }
 
-/// Options by their numbers, in the order in which they are written as text.
+/// Option names, field numbers and types, in the order of the canonical text.
 pub type OptionTable = &'static [(&'static str, u32, OptionType)];
 
 const OPTIMIZE: OptionType = OptionType::Of(&[("SPEED", 1), ("CODE_SIZE", 2), ("LITE_RUNTIME", 3)]);
@@ -69,10 +69,10 @@ const IDEMPOTENCY: OptionType =
 pub const METHOD_OPTIONS: OptionTable =
     &[("deprecated", 33, OptionType::Bool), ("idempotency_level", 34, IDEMPOTENCY)];
 
-/// Confluent's notes on a declaration, by what they are on: a doc, parameters, tags.
+/// The extension number of the `confluent.*_meta` options (doc, params and tags).
 pub const META: u32 = 1088;
 
-/// The numbers of the plain types.
+/// The scalar values of `FieldDescriptorProto.Type`.
 pub const SCALAR_TYPE_NUMBERS: [(&str, i64); 15] = [
     ("double", 1),
     ("float", 2),
@@ -94,14 +94,18 @@ pub const SCALAR_TYPE_NUMBERS: [(&str, i64); 15] = [
 fn text(wire: WireValue<'_>) -> Read<String> {
     match wire {
         WireValue::Bytes(bytes) => String::from_utf8(bytes.to_vec())
-            .map_err(|_| "a descriptor has a text that is not UTF-8".into()),
-        WireValue::Number(_) => Err("a descriptor has a number where a text belongs".into()),
+            .map_err(|_| "the descriptor has a string that is not UTF-8".into()),
+        WireValue::Number(_) => {
+            Err("the descriptor has a number where a string is expected".into())
+        }
     }
 }
 fn inner(wire: WireValue<'_>) -> Read<&[u8]> {
     match wire {
         WireValue::Bytes(bytes) => Ok(bytes),
-        WireValue::Number(_) => Err("a descriptor has a number where a message belongs".into()),
+        WireValue::Number(_) => {
+            Err("the descriptor has a number where a message is expected".into())
+        }
     }
 }
 fn number(wire: WireValue<'_>) -> i32 {
@@ -112,7 +116,7 @@ pub fn read(bytes: &[u8], budget: &Budget) -> Read<File> {
     let mut file = File::default();
     let (mut imports, mut public, mut weak) = (Vec::new(), HashSet::new(), HashSet::new());
     let all = fields(bytes)?;
-    // It says last which syntax the fields before it have.
+    // `syntax` is encoded after the fields that depend on it.
     let proto3 = all.iter().any(|(n, w)| *n == 12 && matches!(w, WireValue::Bytes(b"proto3")));
     for (field, wire) in all {
         match field {
@@ -150,20 +154,21 @@ pub fn read(bytes: &[u8], budget: &Budget) -> Read<File> {
 
 fn message(bytes: &[u8], proto3: bool, depth: usize, budget: &Budget) -> Read<Message> {
     if depth == NESTED_MAX {
-        return Err(format!("more than {NESTED_MAX} messages within each other"));
+        return Err(format!("more than {NESTED_MAX} nested messages"));
     }
     let mut m = Message::default();
     for (field, wire) in fields(bytes)? {
         match field {
             1 => m.name = text(wire)?,
-            // Behind the oneofs that its fields may be in.
+            // Decoded below, once the oneofs are known.
             2 => {}
             3 => m.messages.push(message(inner(wire)?, proto3, depth + 1, budget)?),
             4 => m.enums.push(enum_(inner(wire)?)?),
             5 => m.extensions.push((vec![span(inner(wire)?, 1)?], Vec::new())),
             6 => extend(&mut m.extends, inner(wire)?, proto3, budget)?,
             7 => {
-                m.options = decode_options(inner(wire)?, MESSAGE_OPTIONS, "confluent.message_meta")?
+                m.options =
+                    decode_options(inner(wire)?, MESSAGE_OPTIONS, "confluent.message_meta")?;
             }
             8 => {
                 let name = fields(inner(wire)?)?.into_iter().find(|(n, _)| *n == 1);
@@ -186,7 +191,7 @@ fn message(bytes: &[u8], proto3: bool, depth: usize, budget: &Budget) -> Read<Me
             Some(i) => m
                 .oneofs
                 .get_mut(i)
-                .ok_or("a descriptor has a field of a oneof that is not there")?
+                .ok_or("a field of the descriptor refers to an undeclared oneof")?
                 .fields
                 .push(one),
             None => m.fields.push(one),
@@ -198,13 +203,13 @@ fn message(bytes: &[u8], proto3: bool, depth: usize, budget: &Budget) -> Read<Me
         m.groups.insert(0, group);
     }
     m.oneofs.retain(|o| !o.fields.is_empty());
-    // Numbers that are reserved stand before names.
+    // Reserved numbers precede reserved names.
     m.reserved.sort_by_key(|r| matches!(r[..], [Span::Name(_)]));
     Ok(m)
 }
 
-/// Makes one of a group's field and its message. That is the last one but for those of maps:
-/// records name a message by its place, which must not change for any other.
+/// Combines a group's field with its message, which must be the last one apart from map entries.
+/// Records identify messages by index, so no other message may move.
 fn group(field: &Field, messages: &mut Vec<Message>) -> Option<Group> {
     let m = messages.remove(messages.iter().rposition(|m| map_entry_types(m).is_none())?);
     let plain =
@@ -218,13 +223,13 @@ fn group(field: &Field, messages: &mut Vec<Message>) -> Option<Group> {
 }
 fn unsupported_group(field: &Field) -> String {
     format!(
-        "the group {} is not supported: a group has only plain fields, stands in no oneof or \
-         extend, and comes after the messages that are declared beside it",
+        "the group {} is not supported: a group must contain only fields, must not be in a \
+         oneof or extend, and must follow its sibling messages",
         field.name
     )
 }
 
-/// `past` is 1 where the end does not belong to the range.
+/// `past` is 1 if the end is exclusive.
 fn span(bytes: &[u8], past: i32) -> Read<Span> {
     let all = fields(bytes)?;
     let of = |n| all.iter().find(|(f, _)| *f == n).map_or(0, |(_, w)| number(*w));
@@ -255,7 +260,7 @@ fn field(bytes: &[u8], proto3: bool) -> Read<(Field, Option<usize>, String, bool
     let plain =
         || SCALAR_TYPE_NUMBERS.iter().find(|(_, n)| *n == kind).map(|(t, _)| (*t).to_owned());
     f.kind = FieldType::Of(named.or_else(plain).ok_or("a descriptor has a field without a type")?);
-    // Those of bytes alone are escaped as in a file.
+    // Only `bytes` defaults are escaped as in `.proto` text.
     if let Some(default) = f.default.as_mut().filter(|_| f.kind.text() == "bytes") {
         *default = Tokens::read(&format!("\"{default}\""))?.text()?;
     }
@@ -382,7 +387,7 @@ fn confluent_meta(bytes: &[u8]) -> Read<Vec<(String, Value)>> {
                     ("value".to_owned(), Value::Text(value)),
                 ];
                 if backward {
-                    // As it was written once, and so has to be for good.
+                    // Stored schemas have this order, so it cannot change.
                     pair.reverse();
                 }
                 params.push(Value::Map(pair));

@@ -1,13 +1,12 @@
-//! A schema with all that it imports as a `FileDescriptorSet`, by which readers of records know its
-//! messages. Owns: the files of Google and Confluent that everybody has and nobody registers, as
-//! far as messages of data use them.
+//! Builds the `FileDescriptorSet` that record decoders need. It includes the well-known data types
+//! of Google and Confluent, which clients do not register.
 
 use super::names::SymbolTable;
 use super::wire::Writer;
 use super::{File, Proto, encode, read};
 use crate::budget::Budget;
 
-/// By the names under which they are imported.
+/// Import names and texts.
 const WELL_KNOWN_FILES: [(&str, &str); 13] = [
     (
         "google/protobuf/timestamp.proto",
@@ -105,7 +104,7 @@ mod tests {
     use crate::protobuf::wire::{WireValue, fields};
 
     #[test]
-    fn each_file_that_everybody_has_can_be_read() {
+    fn every_well_known_file_parses() {
         let imports = WELL_KNOWN_FILES
             .iter()
             .map(|(n, _)| format!("import \"{n}\";"))
@@ -126,7 +125,7 @@ mod tests {
     /// Within the packages of Google and Confluent every name was taken for one of the innermost
     /// scope, such as `Struct.FieldsEntry.Value`.
     #[test]
-    fn names_within_the_packages_that_everybody_has() {
+    fn names_resolve_inside_well_known_packages() {
         let text = r#"syntax = "proto3"; package confluent.shop;
             import "google/protobuf/struct.proto";
             message M { google.protobuf.Struct meta = 1; map<string, N> all = 2; } message N {}"#;

@@ -1,6 +1,5 @@
-//! From declarations to a `FileDescriptorProto`, which clients ask for that have no reader of
-//! `.proto` files. Options of somebody's own are left out but Confluent's notes: how they stand on
-//! the wire is said elsewhere.
+//! Encodes a `FileDescriptorProto` for clients without a `.proto` parser. Custom options other than
+//! `confluent.*_meta` are omitted, because their wire types are declared elsewhere.
 
 use super::descriptor::{
     ENUM_OPTIONS, ENUM_VALUE_OPTIONS, FIELD_OPTIONS, FILE_OPTIONS, MESSAGE_OPTIONS, META,
@@ -15,7 +14,7 @@ use super::{
 
 type Encoded<T> = Result<T, String>;
 
-/// The name of a file that has none.
+/// The file name used for every schema.
 const NAME: &str = "default";
 
 pub fn file(file: &File, names: &SymbolTable<'_>) -> Encoded<Vec<u8>> {
@@ -62,7 +61,7 @@ fn extends(
     Ok(())
 }
 
-/// The name of the message that stands for a map's members.
+/// The name of a map field's entry message.
 fn entry_name(field: &str) -> String {
     let words = field.split('_').map(|w| {
         let mut chars = w.chars();
@@ -77,7 +76,7 @@ fn message(m: &Message, scope: &str, proto3: bool, names: &SymbolTable<'_>) -> E
     out.text(1, &m.name);
     names.budget.allocate(2 * full.len())?;
     let mut entries = Vec::new();
-    // Behind the real ones, each optional field of proto3 has a oneof of its own.
+    // Each proto3 optional field has a synthetic oneof, after the declared ones.
     let mut synthetic_oneofs: Vec<String> = Vec::new();
     let within =
         m.oneofs.iter().enumerate().flat_map(|(i, o)| o.fields.iter().map(move |f| (f, Some(i))));
@@ -158,7 +157,7 @@ fn label(label: Option<Label>) -> i64 {
     }
 }
 
-/// What every field has, whatever its type.
+/// Encodes the attributes that do not depend on the field's type.
 fn common_field(f: &Field, oneof: Option<usize>) -> Writer {
     let mut out = Writer::default();
     out.text(1, &f.name);
@@ -236,8 +235,7 @@ fn service(s: &Service, scope: &str, names: &SymbolTable<'_>) -> Encoded<Writer>
     Ok(out)
 }
 
-/// Ranges under one number, names under the other; `past` is 1 where the end does not belong to a
-/// range.
+/// Writes ranges and names under their own field numbers. `past` is 1 if the end is exclusive.
 fn spans(out: &mut Writer, (range, name): (u32, u32), all: &[Span], past: i64) {
     for span in all {
         let (first, last) = match span {
@@ -277,7 +275,7 @@ fn encode_options(all: &[ProtoOption], known: OptionTable) -> Writer {
     out
 }
 
-/// Confluent's notes on a declaration.
+/// Encodes the value of a `confluent.*_meta` option.
 fn confluent_meta(value: &Value) -> Writer {
     fn texts(value: &Value) -> Vec<&Value> {
         if let Value::List(all) = value { all.iter().collect() } else { vec![value] }

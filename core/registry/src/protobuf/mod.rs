@@ -1,5 +1,5 @@
-//! Schemas in Protocol Buffers: `.proto` files read from their text or from a descriptor, written
-//! as the original registry writes them, and compared.
+//! Protobuf schemas: parsing from `.proto` text or a descriptor, Confluent's canonical text, and
+//! compatibility.
 
 mod check;
 mod descriptor;
@@ -19,16 +19,16 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use names::SymbolTable;
 
-/// Messages within each other. Everything here recurses, and a peer chooses the schema.
+/// Limits message nesting, because this module recurses over untrusted input.
 const NESTED_MAX: usize = 50;
 /// `max` in ranges of numbers.
 const NUMBER_MAX: i32 = 536_870_911;
 
-/// A file and those that it imports.
+/// A Protobuf file with its imports.
 #[derive(Debug)]
 pub struct Proto {
     file: File,
-    /// By the name under which they are imported.
+    /// By import name.
     imported: Vec<(String, File)>,
 }
 
@@ -63,7 +63,7 @@ struct Message {
 enum Span {
     Name(String),
     One(i32),
-    /// Both ends belong to it.
+    /// Inclusive at both ends.
     Range(i32, i32),
 }
 
@@ -94,7 +94,7 @@ impl Label {
     }
 }
 
-/// A field's type as it was written: a plain one, or the name of another.
+/// A field's type as written: a scalar, an unresolved name, or a map.
 #[derive(Debug, Clone, PartialEq)]
 enum FieldType {
     Of(String),
@@ -151,16 +151,16 @@ struct Service {
 #[derive(Debug, Clone, Default, PartialEq)]
 struct Method {
     name: String,
-    /// Of the request and of the answer: whether it is a stream, and its type.
+    /// The `stream` flag and type of the request, then of the response.
     types: [(bool, String); 2],
     options: Vec<ProtoOption>,
 }
 
-/// What the language calls an option.
+/// An option and its value.
 #[derive(Debug, Clone, PartialEq)]
 struct ProtoOption {
     name: String,
-    /// One of somebody's own, which stands in parentheses.
+    /// A custom option, whose name is in parentheses.
     custom: bool,
     value: Value,
 }
@@ -168,11 +168,11 @@ struct ProtoOption {
 #[derive(Debug, Clone, PartialEq)]
 enum Value {
     Text(String),
-    /// A number, a truth or a constant.
+    /// A number, boolean or enum value.
     Word(String),
     Map(Vec<(String, Value)>),
     List(Vec<Value>),
-    /// A member of what was named: `(name).member = value`.
+    /// An assignment to a subfield: `(name).field = value`.
     Member(Box<ProtoOption>),
 }
 
@@ -187,8 +187,8 @@ const SCALAR_TYPES: [&str; 15] = [
     "fixed64", "sfixed32", "sfixed64", "bool", "string", "bytes",
 ];
 
-/// Whether a schema is sent as a descriptor in base64, as some clients do. No file has only these
-/// characters: each declaration ends with another.
+/// Whether a schema is a base64 descriptor. Every `.proto` declaration ends with a character
+/// outside the base64 alphabet, so this is unambiguous.
 pub fn is_descriptor(text: &str) -> bool {
     let text = text.trim().as_bytes();
     !text.is_empty() && text.iter().all(|b| b.is_ascii_alphanumeric() || b"+/=".contains(b))
@@ -218,7 +218,7 @@ impl Proto {
         };
         let schema =
             Proto { file, imported: references.iter().map(import).collect::<Result<_, String>>()? };
-        // Every type that is named is known.
+        // Check that every type name resolves.
         budget.scoped(|| normalize::file(&schema.file, &SymbolTable::of(&schema, budget)))?;
         budget.check()?;
         Ok(schema)

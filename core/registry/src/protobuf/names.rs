@@ -1,4 +1,4 @@
-//! Which types there are, and which of them a name means where it stands.
+//! The symbol table of a Protobuf schema, and scoped name resolution.
 
 use super::{
     Enum, Extend, FieldType, File, Label, Message, Proto, ProtoOption, SCALAR_TYPES, Value,
@@ -6,18 +6,18 @@ use super::{
 use crate::budget::{Budget, NODE_BYTES};
 use std::collections::HashMap;
 
-/// A type by its full name, without the dot before it.
+/// The kind of a named type.
 #[derive(Debug, Clone, Copy)]
 pub enum Type<'a> {
     Message(&'a Message),
     Enum,
-    /// Of Google's and Confluent's own files, which everybody has.
+    /// A well-known type of Google or Confluent. `number` is true for an enum.
     WellKnown {
         number: bool,
     },
 }
 
-/// The types of a file and of those that it imports.
+/// The types of a file and its imports, by full name without the leading dot.
 pub struct SymbolTable<'a> {
     types: HashMap<String, Declaration<'a>>,
     /// The label of each extension field, by its full name.
@@ -25,16 +25,15 @@ pub struct SymbolTable<'a> {
     pub budget: &'a Budget,
 }
 
-/// Where a type comes from.
+/// A type and where it is declared.
 #[derive(Debug, Clone, Copy)]
 pub struct Declaration<'a> {
     pub kind: Type<'a>,
     pub package: &'a str,
-    /// Not of the file itself.
     pub imported: bool,
 }
 
-/// Enums among the types that everybody has; all others are messages.
+/// All other well-known types are messages.
 const WELL_KNOWN_ENUMS: [&str; 8] = [
     "google.protobuf.NullValue",
     "google.protobuf.Syntax",
@@ -47,7 +46,7 @@ const WELL_KNOWN_ENUMS: [&str; 8] = [
 ];
 const WELL_KNOWN_PACKAGES: [&str; 3] = ["google.protobuf.", "google.type.", "confluent."];
 
-/// A name within a scope; the scope is empty or ends with a dot.
+/// Prefixes a name with its scope, which may be empty.
 fn qualify(scope: &str, name: &str) -> String {
     if scope.is_empty() { name.to_owned() } else { format!("{scope}.{name}") }
 }
@@ -108,9 +107,9 @@ impl<'a> SymbolTable<'a> {
         self.types.get(full).copied()
     }
 
-    /// What a name means in a scope: the innermost type of that name that is declared. Those that
-    /// everybody has are known only by how their names begin, so that within their packages any
-    /// name would do for one: they come last, and the outermost counts.
+    /// Resolves a name to the innermost declared type. Well-known types are recognized only by
+    /// prefix, so inside their packages any name would match. They therefore come last, outermost
+    /// first.
     pub fn resolve(&self, scope: &str, name: &str) -> Option<String> {
         let mut known = None;
         for full in self.candidates(scope, name) {
@@ -142,8 +141,7 @@ impl<'a> SymbolTable<'a> {
             .take_while(|full| self.budget.allocate(2 * full.len()).is_ok())
     }
 
-    /// The same type with its full name behind a dot; a message that stands for a map's members is
-    /// the map.
+    /// Fully qualifies a type, with a leading dot. A map entry message becomes a map.
     pub fn full(&self, scope: &str, kind: &FieldType) -> Result<FieldType, String> {
         self.budget.allocate(kind.text().len())?;
         let named = |name: &String| match name {
@@ -173,7 +171,7 @@ impl<'a> SymbolTable<'a> {
     }
 }
 
-/// The types of key and value, if the message stands for a map's members.
+/// The key and value types, if the message is a map entry.
 pub fn map_entry_types(message: &Message) -> Option<(String, String)> {
     let marked = |o: &ProtoOption| o.name == "map_entry" && o.value == Value::Word("true".into());
     if !message.options.iter().any(marked) {

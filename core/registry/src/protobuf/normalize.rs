@@ -1,5 +1,5 @@
-//! The form in which files that mean the same have the same text: types by their full names,
-//! everything that has a number by its number, maps as maps.
+//! Protobuf normalization: qualifies type names, sorts by number and rewrites map entries as maps,
+//! so that equivalent files have the same text.
 
 use super::names::{SymbolTable, map_entry_types};
 use super::{
@@ -31,7 +31,7 @@ pub fn file(file: &File, names: &SymbolTable<'_>) -> Normal<File> {
     Ok(all)
 }
 
-/// Without what extends messages, and without options of somebody's own.
+/// A copy without extensions and without custom options other than Confluent's.
 pub fn without_extensions(file: &File) -> File {
     fn own(options: &mut Vec<ProtoOption>) {
         options.retain(|o| !o.custom || o.name.starts_with("confluent."));
@@ -58,7 +58,7 @@ pub fn without_extensions(file: &File) -> File {
     all
 }
 
-/// One number or range each, by where it begins; names behind them.
+/// Gives each number or range its own statement, sorted by start, with names last.
 fn spans(all: &mut Vec<Vec<Span>>) {
     let mut single: Vec<Span> = all.drain(..).flatten().collect();
     for span in &mut single {
@@ -142,7 +142,7 @@ fn fields(all: &mut [Field], scope: &str, names: &SymbolTable<'_>) -> Normal<()>
     Ok(())
 }
 
-/// All that extends one message together.
+/// Merges the `extend` blocks of each message.
 fn extends(all: &[Extend], scope: &str, names: &SymbolTable<'_>) -> Normal<Vec<Extend>> {
     let mut out: Vec<Extend> = Vec::new();
     for extend in all {

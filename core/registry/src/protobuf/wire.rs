@@ -1,13 +1,13 @@
-//! The few forms of Protocol Buffers' wire that descriptors need.
+//! The subset of the Protobuf wire format that descriptors need.
 
-/// A field as it stands in a message.
+/// An encoded field value.
 #[derive(Debug, Clone, Copy)]
 pub enum WireValue<'a> {
     Number(u64),
     Bytes(&'a [u8]),
 }
 
-/// The fields of a message in their order. Lengths are held against what is there.
+/// Splits a message into its fields. Every length is checked against the input.
 pub fn fields(mut bytes: &[u8]) -> Result<Vec<(u32, WireValue<'_>)>, String> {
     let mut out = Vec::new();
     while !bytes.is_empty() {
@@ -20,10 +20,12 @@ pub fn fields(mut bytes: &[u8]) -> Result<Vec<(u32, WireValue<'_>)>, String> {
                 WireValue::Bytes(take(&mut bytes, len)?)
             }
             5 => WireValue::Bytes(take(&mut bytes, 4)?),
-            other => return Err(format!("a descriptor has a field of the unknown form {other}")),
+            other => {
+                return Err(format!("the descriptor has a field of unknown wire type {other}"));
+            }
         };
         out.push((
-            u32::try_from(key >> 3).map_err(|_| "a descriptor has a field without a number")?,
+            u32::try_from(key >> 3).map_err(|_| "the descriptor has an invalid field number")?,
             wire,
         ));
     }
@@ -34,7 +36,7 @@ fn take<'a>(bytes: &mut &'a [u8], len: u64) -> Result<&'a [u8], String> {
     let len = usize::try_from(len)
         .ok()
         .filter(|l| *l <= bytes.len())
-        .ok_or("a descriptor ends too early")?;
+        .ok_or("the descriptor is truncated")?;
     let (taken, rest) = bytes.split_at(len);
     *bytes = rest;
     Ok(taken)
@@ -49,10 +51,10 @@ fn number(bytes: &mut &[u8]) -> Result<u64, String> {
             return Ok(out);
         }
     }
-    Err("a descriptor has a number of more than ten bytes".into())
+    Err("the descriptor has a varint of more than ten bytes".into())
 }
 
-/// A message that is being written.
+/// A message encoder.
 #[derive(Debug, Default)]
 pub struct Writer(pub Vec<u8>);
 
@@ -76,7 +78,6 @@ impl Writer {
     pub fn text(&mut self, field: u32, text: &str) {
         self.bytes(field, text.as_bytes());
     }
-    /// A message that has something in it.
     pub fn message_unless_empty(&mut self, field: u32, inner: &Writer) {
         if !inner.0.is_empty() {
             self.bytes(field, &inner.0);

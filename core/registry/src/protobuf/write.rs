@@ -1,5 +1,5 @@
-//! From declarations to the text that the original registry keeps: no comments, a fixed order of
-//! sections, two spaces a level.
+//! Writes the canonical `.proto` text that Confluent Schema Registry stores: no comments, a fixed
+//! order of sections, and two-space indentation.
 
 use super::token::{Token, Tokens};
 use super::{
@@ -32,14 +32,14 @@ pub fn file(file: &File) -> String {
     out
 }
 
-/// Each line two spaces further in, the empty ones too.
+/// Indents every line by two spaces, including empty lines.
 fn indent(out: &mut String, text: &str) {
     for line in text.lines() {
         let _ = writeln!(out, "  {line}");
     }
 }
 
-/// What stands in braces, its sections apart.
+/// Writes a block with blank lines between its sections.
 fn braced(head: &str, sections: &[String]) -> String {
     let mut out = format!("{head} {{");
     for section in sections.iter().filter(|s| !s.is_empty()) {
@@ -89,7 +89,7 @@ fn extend(e: &Extend) -> String {
     braced(&format!("extend {}", e.name), &[e.fields.iter().map(field).collect()])
 }
 
-/// Its sections are not apart.
+/// An enum has no blank lines between its sections.
 fn enum_(e: &Enum) -> String {
     let reserved = e.reserved.iter().map(|r| format!("reserved {};\n", spans(r)));
     let constant = |c: &EnumValue| format!("{} = {}{};\n", c.name, c.number, options(&c.options));
@@ -139,7 +139,7 @@ fn field(f: &Field) -> String {
     let label = f.label.map(|l| format!("{} ", l.name())).unwrap_or_default();
     let mut all = f.options.clone();
     if let Some(default) = &f.default {
-        // The original quotes only strings, and cannot read what is not one word without.
+        // Confluent quotes only strings, but cannot parse an unquoted default of several tokens.
         let word = Tokens::read(default)
             .is_ok_and(|t| matches!(t.peek(), Token::Word(word) if word == default));
         let value = match &*f.kind.text() {
@@ -159,7 +159,7 @@ fn option(o: &ProtoOption) -> String {
     format!("option {};\n", setting(o))
 }
 
-/// Those of a field, in brackets behind a space.
+/// Formats a field's options in brackets, with a leading space.
 pub fn options(all: &[ProtoOption]) -> String {
     let all: Vec<String> = all.iter().map(setting).collect();
     if all.is_empty() { String::new() } else { format!(" {}", bracketed(&all)) }
@@ -229,7 +229,7 @@ fn escaped(text: &str) -> String {
     out
 }
 
-/// Bytes, a character each, as they stand between quotation marks and in a descriptor.
+/// Escapes bytes, given as one character each, for a string literal or a descriptor.
 pub fn octal(bytes: &str) -> String {
     let mut out = String::new();
     for c in escaped(bytes).chars() {
