@@ -1,5 +1,4 @@
-//! The shared library is installed as libwellhead.so, so that is the name a program that links it
-//! asks the loader for.
+//! Sets the soname to libwellhead.so, the name under which the shared library is installed.
 
 fn main() {
     println!("cargo:rerun-if-changed=build.rs");

@@ -1,4 +1,4 @@
-//! The admin over the border: one call with an operation's name and JSON.
+//! The admin client: one function that takes an operation name and a JSON request.
 #![allow(unsafe_code)]
 
 use crate::batch::{Batch, wh_view};
@@ -10,7 +10,7 @@ use crate::log;
 use wellhead::Admin;
 use wellhead_base::{Code, Error};
 
-/// Opens an admin. Properties have librdkafka's names.
+/// Creates an admin client. Properties use librdkafka's names.
 ///
 /// # Safety
 /// Pointers are valid for their lengths; `admin` points to a uint64_t; `err` is null or points to a
@@ -23,7 +23,7 @@ pub unsafe extern "C" fn wh_admin_new(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c).
+        // SAFETY: guaranteed by the caller (tested: table.c).
         let (props, out) = unsafe {
             (properties(properties_ptr, property_count)?, OutParam::new(admin, "the admin")?)
         };
@@ -33,14 +33,14 @@ pub unsafe extern "C" fn wh_admin_new(
     })
 }
 
-/// Opens an admin with the configuration of a producer or a consumer. It is closed on its own.
+/// Creates an admin client with the configuration of a producer or consumer. Close it separately.
 ///
 /// # Safety
 /// `admin` points to a uint64_t; `err` is null or points to a wh_error.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn wh_admin_of(client: u64, admin: *mut u64, err: *mut wh_error) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c).
+        // SAFETY: guaranteed by the caller (tested: table.c).
         let out = unsafe { OutParam::new(admin, "the admin")? };
         let made = match handle::get(client)? {
             Object::Producer(p) => p.admin()?,
@@ -48,7 +48,7 @@ pub unsafe extern "C" fn wh_admin_of(client: u64, admin: *mut u64, err: *mut wh_
             _ => {
                 return Err(Error::new(
                     Code::INVALID_TYPE,
-                    "the handle is neither a producer's nor a consumer's",
+                    "the handle is not a producer or a consumer",
                 ));
             }
         };
@@ -57,9 +57,9 @@ pub unsafe extern "C" fn wh_admin_of(client: u64, admin: *mut u64, err: *mut wh_
     })
 }
 
-/// Runs the operation named `op` with the request `json`, waiting up to `timeout_ms`; the batch's
-/// arena is the answer's JSON. Operations and shapes are in docs/internals/format.md, "The C border". A
-/// failure of one item is in the item.
+/// Runs the operation `op` with the request `json`, waiting up to `timeout_ms`. The batch's arena
+/// holds the JSON response, in which each item carries its own error. docs/internals/format.md
+/// lists the operations.
 ///
 /// # Safety
 /// Pointers are valid for their lengths; `batch` points to a uint64_t, `view` is null or points to
@@ -77,7 +77,7 @@ pub unsafe extern "C" fn wh_admin_call(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c).
+        // SAFETY: guaranteed by the caller (tested: table.c).
         let (op, request, answer) = unsafe {
             (
                 text(op, op_len, "the operation")?,
@@ -90,8 +90,8 @@ pub unsafe extern "C" fn wh_admin_call(
     })
 }
 
-/// Asks the cluster about one topic, or (`topic` null) all of them, through a producer, a consumer
-/// or an admin; the batch's arena is JSON, as of the admin's operation "metadata".
+/// Fetches metadata for one topic, or for all if `topic` is null, through any client. The batch's
+/// arena holds the same JSON as the admin operation "metadata".
 ///
 /// # Safety
 /// As wh_admin_call.
@@ -106,7 +106,7 @@ pub unsafe extern "C" fn wh_metadata(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c).
+        // SAFETY: guaranteed by the caller (tested: table.c).
         let (name, answer) =
             unsafe { (text(topic, topic_len, "the topic")?, BatchOut::new(batch, view)?) };
         let name = (!topic.is_null()).then_some(name);
@@ -115,13 +115,13 @@ pub unsafe extern "C" fn wh_metadata(
             Object::Producer(p) => p.metadata(name, wait)?,
             Object::Consumer(c) => c.metadata(name, wait)?,
             Object::Admin(a) => a.list_topics(name, wait)?,
-            _ => return Err(Error::new(Code::INVALID_TYPE, "the handle is not a client's")),
+            _ => return Err(Error::new(Code::INVALID_TYPE, "the handle is not a client")),
         };
         answer.put(Batch::text(json::metadata(&m).to_string()))
     })
 }
 
-/// Cancels what is under way and closes the handle.
+/// Cancels pending requests and closes the handle.
 ///
 /// # Safety
 /// `err` is null or points to a wh_error.

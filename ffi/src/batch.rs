@@ -1,12 +1,9 @@
-//! What comes back over the border: one batch of records, events, reports or partitions, as tables
-//! over one arena of bytes.
+//! The layout of results: tables of records, events, delivery reports or partitions that index one
+//! byte arena.
 //!
-//! Owns the layout of answers and the copy of records into the arena (the one copy on this side;
-//! the bytes of a record lie together: key, value, headers). A batch owns all that its view points
-//! to.
-//!
-//! Every integer is in the host's byte order. Every `*_offset` counts from the first byte of the
-//! arena.
+//! Records are copied once, into the arena, with key, value and headers adjacent. A batch owns
+//! everything that its view points to. Integers are in host byte order, and arena offsets count
+//! from its first byte.
 
 use crate::boundary::flags;
 use std::ptr;
@@ -15,11 +12,11 @@ use wellhead::{
 };
 use wellhead_base::Error;
 
-/// An offset: the first record that a partition has.
+/// Logical offset: the log start offset.
 pub const WH_OFFSET_BEGINNING: i64 = -2;
-/// An offset: the next record that will come.
+/// Logical offset: the next record to be written.
 pub const WH_OFFSET_END: i64 = -1;
-/// An offset: what the group committed.
+/// Logical offset: the group's committed offset.
 pub const WH_OFFSET_STORED: i64 = -1000;
 /// No offset.
 pub const WH_OFFSET_INVALID: i64 = -1001;
@@ -27,7 +24,7 @@ pub const WH_OFFSET_INVALID: i64 = -1001;
 pub const WH_OFFSET_TAIL_BASE: i64 = -2000;
 /// No partition: the producer chooses one.
 pub const WH_PARTITION_ANY: i32 = -1;
-// cbindgen needs the numbers themselves.
+// cbindgen needs literals.
 const _: () = {
     assert!(WH_OFFSET_BEGINNING == wellhead::OFFSET_BEGINNING);
     assert!(WH_OFFSET_END == wellhead::OFFSET_END);
@@ -41,54 +38,54 @@ const _: () = {
 pub const WH_EVENT_RECORDS: u32 = 1;
 /// The end of a partition was reached at `offset`.
 pub const WH_EVENT_EOF: u32 = 2;
-/// Partitions were given: `first` and `count` are rows of the partitions table. Answer with
+/// Partitions were assigned: `first` and `count` are rows of the partitions table. Respond with
 /// wh_consumer_assign.
 pub const WH_EVENT_ASSIGN: u32 = 3;
-/// Partitions are to be given back, or were lost (WH_FLAG_LOST). Answer with wh_consumer_assign.
+/// Partitions are being revoked, or were lost (WH_FLAG_LOST). Respond with wh_consumer_assign.
 pub const WH_EVENT_REVOKE: u32 = 4;
 /// The outcome of an asynchronous or automatic commit.
 pub const WH_EVENT_COMMITTED: u32 = 5;
-/// Something went wrong that belongs to no record that was given.
+/// An error that is not tied to a returned record.
 pub const WH_EVENT_ERROR: u32 = 6;
 
-/// One thing that happened, in order. 64 bytes.
+/// A client event. 64 bytes.
 #[repr(C)]
 #[derive(Clone, Copy, Default, Debug)]
 #[allow(non_camel_case_types)]
 pub struct wh_event {
     /// WH_EVENT_...
     pub kind: u32,
-    /// 0, or what went wrong (ERROR, COMMITTED).
+    /// ERROR and COMMITTED: the error code, or 0.
     pub code: i32,
     /// WH_FLAG_...
     pub flags: u32,
-    /// RECORDS, EOF, and ERROR where it is about one: the partition; else -1.
+    /// RECORDS, EOF and partition errors: the partition. Otherwise -1.
     pub partition: i32,
-    /// RECORDS, EOF, and ERROR where it is about one: the topic's name.
+    /// RECORDS, EOF and partition errors: the topic name.
     pub topic_offset: u64,
     pub topic_len: u32,
-    /// RECORDS: of the leader that wrote them; -1 where not known.
+    /// RECORDS: the leader epoch of the records, or -1 if unknown.
     pub leader_epoch: i32,
-    /// RECORDS: of the first record; EOF: of the end; ERROR: of what cannot be read,
-    /// WH_OFFSET_INVALID where that is none.
+    /// RECORDS: the first offset. EOF: the end offset. ERROR: the unreadable offset, or
+    /// WH_OFFSET_INVALID.
     pub offset: i64,
     pub first: u32,
     pub count: u32,
-    /// The text of `code`.
+    /// The error message.
     pub message_offset: u64,
     pub message_len: u32,
     pub reserved: u32,
 }
 
-/// One record. Its bytes lie together at `data_offset`: key, value, headers. A length of -1 means
-/// null and takes no bytes. A header is: u32 length of the name, i32 length of the value (-1:
-/// null), name, value. 48 bytes.
+/// A record. Its key, value and headers are adjacent at `data_offset`. A length of -1 means null
+/// and takes no bytes. Each header is a u32 name length, an i32 value length (-1 for null), the
+/// name and the value. 48 bytes.
 #[repr(C)]
 #[derive(Clone, Copy, Default, Debug)]
 #[allow(non_camel_case_types)]
 pub struct wh_record {
     pub offset: i64,
-    /// Milliseconds since the Unix epoch; -1 where there is none.
+    /// Milliseconds since the Unix epoch, or -1 if absent.
     pub timestamp: i64,
     pub data_offset: u64,
     pub key_len: i32,
@@ -96,12 +93,12 @@ pub struct wh_record {
     /// Bytes of all headers.
     pub headers_len: u32,
     pub header_count: u32,
-    /// 0 none, 1 set by the producer, 2 set by the broker.
+    /// 0: none, 1: CreateTime, 2: LogAppendTime.
     pub timestamp_type: u32,
     pub reserved: u32,
 }
 
-/// A partition with an offset, in both directions. 64 bytes.
+/// A topic partition and offset, used in arguments and results. 64 bytes.
 #[repr(C)]
 #[derive(Clone, Copy, Debug)]
 #[allow(non_camel_case_types)]
@@ -111,15 +108,15 @@ pub struct wh_partition {
     pub partition: i32,
     /// A record's offset, or one of WH_OFFSET_...
     pub offset: i64,
-    /// -1 where not known.
+    /// -1 if unknown.
     pub leader_epoch: i32,
-    /// Answers: 0, or what went wrong with this partition.
+    /// In results: this partition's error code, or 0.
     pub code: i32,
     /// Text committed with the offset.
     pub metadata_offset: u64,
     /// -1: none.
     pub metadata_len: i32,
-    /// The text of `code`.
+    /// The error message.
     pub message_len: u32,
     pub message_offset: u64,
     pub flags: u32,
@@ -145,17 +142,17 @@ impl Default for wh_partition {
     }
 }
 
-/// What became of one batch of sent records: `first` and `count` are rows of the tokens and of the
-/// timestamps. 80 bytes.
+/// The delivery report of one record batch: `first` and `count` are rows of the tokens and
+/// timestamps tables. 80 bytes.
 #[repr(C)]
 #[derive(Clone, Copy, Default, Debug)]
 #[allow(non_camel_case_types)]
 pub struct wh_report {
     pub topic_offset: u64,
     pub topic_len: u32,
-    /// -1 when the records never got one.
+    /// -1 if no partition was assigned.
     pub partition: i32,
-    /// Of the first record, the next ones follow; -1 where not known.
+    /// The offset of the first record, or -1 if unknown. The others follow consecutively.
     pub base_offset: i64,
     pub leader_epoch: i32,
     /// 0, or why the records were not delivered.
@@ -232,12 +229,12 @@ pub struct Batch {
     pub tokens: Vec<u64>,
     pub timestamps: Vec<i64>,
     pub arena: Vec<u8>,
-    /// What the addresses in the events point into.
+    /// Keeps alive the counters that the events point to.
     pub borrowed: Vec<Loan>,
 }
 
 impl Batch {
-    /// An answer that is only text.
+    /// A result that is only a string.
     pub fn text(text: String) -> Self {
         Self { arena: text.into_bytes(), ..Self::default() }
     }
@@ -356,8 +353,8 @@ impl Batch {
         (first, list.len() as u32)
     }
 
-    /// Appends a loan's records, until the arena has `max_bytes`, and the place where it is counted
-    /// what was taken.
+    /// Appends borrowed records until the arena reaches `max_bytes`, and the address of their
+    /// counter.
     pub fn push_borrowed(&mut self, borrowed: Loan, max_bytes: usize) {
         self.push_records(borrowed.records(), max_bytes);
         if let Some(event) = self.events.last_mut() {

@@ -1,6 +1,5 @@
-//! Reading record by record beyond the border, while the consumer keeps knowing what was taken: for
-//! bindings, which copy a batch once and give its records out one at a time. The number taken is
-//! counted in memory that both sides see, so that a record costs no call.
+//! Borrowed batches, for bindings that copy a batch once and return its records one at a time. A
+//! counter in shared memory keeps the consumer's position exact without an FFI call per record.
 #![allow(unsafe_code)]
 
 use crate::batch::{Batch, wh_view};
@@ -8,21 +7,22 @@ use crate::boundary::{ffi_call, wh_error};
 use crate::handle;
 use crate::lists::BatchOut;
 
-/// wh_consumer_lend, in a counter: the loan is over.
+/// Set in a counter of wh_consumer_borrow when its remaining records may no longer be taken.
 pub const WH_LOAN_ENDED: u32 = 1 << 31;
 const _: () = assert!(WH_LOAN_ENDED == wellhead::Loan::ENDED);
 
-/// Lends records that are there, at most `max_records` and no further ones once they take
-/// `max_bytes`; else returns the next other event. With `max_records` 0 that is one of those that
-/// come before all records (rebalances, commits), and what is lent stays lent. Does not block:
-/// wh_event_fd tells when to ask again. Nothing of either: the handle is 0.
+/// Borrows up to `max_records` fetched records, stopping once they reach `max_bytes`. If there are
+/// none, it returns the next other event, or else the batch handle 0. With `max_records` 0, it
+/// returns only an event that precedes all records (a rebalance or commit result), and borrowed
+/// records stay valid. It does not block; wait on wh_event_fd.
 ///
-/// A WH_EVENT_RECORDS that is lent has in `message_offset` the address of a uint32_t: its counter.
-/// Whoever takes the record n of the event, in the order of the batch, moves it from n to n + 1 by
-/// an atomic compare-and-swap; where that fails, the loan is over (WH_LOAN_ENDED), as its partition
-/// was revoked, sought or paused, and nothing more of this event may be taken. Only what was taken
-/// counts as read. The next call that lends ends what is lent; it also frees the batch `back`, that
-/// of before (0: none), whose counters nobody reads any more.
+/// In a borrowed WH_EVENT_RECORDS, `message_offset` is the address of a uint32_t counter. To take
+/// record n of the event, in batch order, compare-and-swap the counter from n to n + 1. If that
+/// fails (WH_BORROW_ENDED), the partition was revoked, repositioned or paused, and the event's
+/// other records must be skipped. Only taken records count as consumed.
+///
+/// The next call that borrows records ends the previous borrow. The call also frees the batch
+/// `back` (0 for none), whose counters must no longer be used.
 ///
 /// # Safety
 /// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to
@@ -38,7 +38,7 @@ pub unsafe extern "C" fn wh_consumer_lend(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c).
+        // SAFETY: guaranteed by the caller (tested: table.c).
         let answer = unsafe { BatchOut::new(batch, view)? };
         let c = handle::consumer(consumer)?;
         if back != 0 {
@@ -47,7 +47,7 @@ pub unsafe extern "C" fn wh_consumer_lend(
         let mut b = Batch::default();
         if max_records > 0 {
             for loan in c.lend(max_records)? {
-                // What has no room is lent again.
+                // Records that do not fit are borrowed again by the next call.
                 if b.arena.len() >= max_bytes.max(1) {
                     break;
                 }

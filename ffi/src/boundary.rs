@@ -1,9 +1,8 @@
-//! What every call passes: the wall that panics stop at, and the reading of the caller's pointers.
+//! The FFI boundary: catches panics, reports errors and validates the caller's pointers.
 //!
-//! Every `extern "C"` body is one call of `border`. Raw pointers are read here and nowhere else in
-//! this crate but through these helpers, each of which checks null, alignment and length first.
-//! What cannot be checked (that the pointer is really valid for its length) is the caller's
-//! promise, written at each function in the header.
+//! Every fallible `extern "C"` function runs inside `ffi_call`. The helpers here check for null,
+//! alignment and length before they use a pointer. The caller guarantees that a pointer is valid
+//! for its length, as each function's documentation states.
 #![allow(unsafe_code)]
 
 use std::any::Any;
@@ -12,36 +11,36 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
 
-/// What went wrong, for the caller: every function takes a pointer to one, which may be null. It is
-/// written only on failure. `code` is also what the function returns: 0 is success, codes from -1
-/// up are the broker's, below -100 this side's (they are librdkafka's numbers).
+/// Error details. Every fallible function takes an optional pointer to one, and writes it only on
+/// failure. The function also returns `code`: 0 is success, codes from -1 up come from the broker,
+/// and codes below -100 from the client. The numbers are librdkafka's.
 #[repr(C)]
 #[allow(non_camel_case_types)]
 pub struct wh_error {
     pub code: i32,
     /// WH_FLAG_FATAL, WH_FLAG_RETRIABLE.
     pub flags: u32,
-    /// Bytes of `message` without its final zero.
+    /// The length of `message`, excluding the terminating NUL.
     pub message_len: u32,
-    /// UTF-8, ends with a zero; cut when it is longer.
+    /// NUL-terminated UTF-8, truncated to fit.
     pub message: [c_char; 500],
 }
 
-/// The object that reported it cannot go on and must be closed.
+/// The object that reported the error is unusable and must be closed.
 pub const WH_FLAG_FATAL: u32 = 1;
 /// The same call may succeed later.
 pub const WH_FLAG_RETRIABLE: u32 = 2;
-/// Of a revocation: the partitions were lost, a commit would be refused.
+/// On a revocation: the partitions were lost, so a commit would fail.
 pub const WH_FLAG_LOST: u32 = 4;
 
-/// The flags of an error. A topic that is not there stays so until somebody makes it: who calls
-/// until it is no such error would call for ever.
+/// The flags of an error. An unknown topic is not retriable: it stays unknown until it is created,
+/// so a retry loop might never end.
 pub fn flags(e: &Error) -> u32 {
     let retriable = e.retriable() && e.code != Code::UNKNOWN_TOPIC_OR_PART;
     (if e.fatal { WH_FLAG_FATAL } else { 0 }) | (if retriable { WH_FLAG_RETRIABLE } else { 0 })
 }
 
-/// Runs a call's body: stops panics, writes the error out. Returns the code.
+/// Runs a function's body, catches panics, fills in `err` and returns the error code.
 pub(crate) fn ffi_call(err: *mut wh_error, body: impl FnOnce() -> Result<()>) -> i32 {
     let outcome = catch_unwind(AssertUnwindSafe(body));
     let e = match outcome {
@@ -58,14 +57,14 @@ pub(crate) fn ffi_call(err: *mut wh_error, body: impl FnOnce() -> Result<()>) ->
             n -= 1;
         }
         for (to, from) in message.iter_mut().zip(&text.as_bytes()[..n]) {
-            // What a caller gave may have a zero in it, and C would read no further.
+            // The message may quote input with a NUL, where C would stop reading.
             *to = if *from == 0 { b'?' } else { *from } as c_char;
         }
         // SAFETY: not null and aligned; the caller promises that a non-null `err` points to a
         // wh_error (tested: table.c).
         unsafe { err.write(wh_error { code, flags: flags(&e), message_len: n as u32, message }) };
     }
-    // An error whose code says success would be taken for one.
+    // An error with code 0 would look like success.
     if code == 0 { i32::from(Code::FAIL.get()) } else { code }
 }
 
@@ -77,7 +76,7 @@ fn panic_text(panic: &Box<dyn Any + Send>) -> &str {
         .unwrap_or("a panic without a message")
 }
 
-/// The caller's array.
+/// Borrows an array from the caller.
 ///
 /// # Safety
 /// A pointer that is not null is valid for `len` reads of `T` during `'a`, and any bytes there are
@@ -93,14 +92,14 @@ pub unsafe fn array<'a, T: Copy>(ptr: *const T, len: usize, what: &str) -> Resul
         return Err(Error::invalid_arg(format!("{what} is not aligned")));
     }
     if len > isize::MAX as usize / size_of::<T>().max(1) {
-        return Err(Error::invalid_arg(format!("the length of {what} cannot be")));
+        return Err(Error::invalid_arg(format!("the length of {what} is too large")));
     }
     // SAFETY: not null, aligned, not larger than an object can be; validity is the caller's promise
-    // (tested: pointers_that_cannot_be_are_refused, table.c).
+    // (tested: invalid_pointers_are_rejected, table.c).
     Ok(unsafe { std::slice::from_raw_parts(ptr, len) })
 }
 
-/// The caller's array to write to.
+/// Mutably borrows an array from the caller.
 ///
 /// # Safety
 /// As `array`, for writes, and nothing else uses it during `'a`.
@@ -114,12 +113,12 @@ pub unsafe fn array_mut<'a, T: Copy>(ptr: *mut T, len: usize, what: &str) -> Res
     Ok(unsafe { std::slice::from_raw_parts_mut(ptr, len) })
 }
 
-/// The caller's text.
+/// Borrows a UTF-8 string from the caller.
 ///
 /// # Safety
 /// As `array`.
 pub unsafe fn text<'a>(ptr: *const u8, len: usize, what: &str) -> Result<&'a str> {
-    // SAFETY: handed on (tested: pointers_that_cannot_be_are_refused).
+    // SAFETY: guaranteed by the caller (tested: invalid_pointers_are_rejected).
     let bytes = unsafe { array(ptr, len, what)? };
     std::str::from_utf8(bytes).map_err(|_| Error::invalid_arg(format!("{what} is not UTF-8")))
 }
@@ -135,8 +134,7 @@ pub fn nullable_len(len: impl Into<i64>, what: &str) -> Result<Option<usize>> {
     }
 }
 
-/// Where a result goes. Checked before the work is done, so that nothing is made that nobody can
-/// have.
+/// An output parameter. It is validated first, so that a call never creates an unreachable object.
 pub struct OutParam<T>(*mut T);
 
 impl<T> OutParam<T> {
@@ -154,7 +152,7 @@ impl<T> OutParam<T> {
     }
 }
 
-/// Milliseconds of a caller; negative means for ever (a year).
+/// Converts a timeout in milliseconds. A negative value means no limit (one year).
 pub fn timeout(ms: i32) -> Duration {
     u64::try_from(ms).map_or(Duration::from_secs(365 * 86_400), Duration::from_millis)
 }
@@ -164,9 +162,9 @@ mod tests {
     use super::*;
 
     /// The fuzz target c_abi_sequence gave a property's name with a zero in it, and the message was
-    /// shorter than it said.
+    /// shorter than it output.
     #[test]
-    fn a_message_has_no_zero_but_its_last() {
+    fn messages_have_no_interior_nul() {
         let mut err = wh_error { code: 0, flags: 0, message_len: 0, message: [1; 500] };
         let code = ffi_call(&raw mut err, || Err(Error::invalid_arg("no property a\0b")));
         assert_eq!((code, err.code), (i32::from(Code::INVALID_ARG.get()), code));
@@ -179,27 +177,27 @@ mod tests {
     }
 
     #[test]
-    fn a_panic_stops_here_and_a_long_message_is_cut_between_characters() {
+    fn panics_are_caught_and_long_messages_truncated() {
         let mut e = wh_error { code: 0, flags: 0, message_len: 0, message: [1; 500] };
-        let said = |e: &wh_error| {
+        let output = |e: &wh_error| {
             e.message[..e.message_len as usize].iter().map(|c| *c as u8).collect::<Vec<u8>>()
         };
         assert_eq!(ffi_call(&raw mut e, || panic!("boom {}", 7)), -196);
-        assert_eq!(said(&e), b"internal error: boom 7");
+        assert_eq!(output(&e), b"internal error: boom 7");
         let long = "é".repeat(400);
         assert_eq!(ffi_call(&raw mut e, || Err(Error::invalid_arg(long.clone()))), -186);
         assert_eq!(e.message_len, 498);
-        assert!(String::from_utf8(said(&e)).is_ok());
+        assert!(String::from_utf8(output(&e)).is_ok());
         assert_eq!(e.message[498], 0);
         assert_eq!(ffi_call(std::ptr::null_mut(), || Err(Error::code(Code::NO_ERROR))), -196);
     }
 
     #[test]
-    fn pointers_that_cannot_be_are_refused() {
+    fn invalid_pointers_are_rejected() {
         let word = [0u64; 2];
         let odd = std::ptr::without_provenance::<u64>(word.as_ptr().addr() + 1);
         // SAFETY: refused before anything is read, or valid (tested:
-        // pointers_that_cannot_be_are_refused).
+        // invalid_pointers_are_rejected).
         unsafe {
             assert!(array::<u8>(std::ptr::null(), 3, "x").is_err());
             assert!(array::<u8>(std::ptr::null(), 0, "x").is_ok());

@@ -1,4 +1,4 @@
-//! The embedded broker over the border.
+//! The embedded broker, and the library's version.
 #![allow(unsafe_code)]
 
 use crate::batch::{Batch, wh_view};
@@ -11,7 +11,7 @@ use std::path::Path;
 use std::sync::{Arc, LazyLock};
 use wellhead::Broker;
 
-/// The library's version, as text that lives for ever.
+/// Returns the library version as a static string.
 #[unsafe(no_mangle)]
 pub extern "C" fn wh_version() -> *const c_char {
     concat!(env!("CARGO_PKG_VERSION"), "\0").as_ptr().cast()
@@ -24,9 +24,9 @@ pub extern "C" fn wh_commit() -> *const c_char {
     COMMIT.as_ptr().cast()
 }
 
-/// Opens the broker of a data directory, which is made when it is not there, and starts it.
-/// Properties have Kafka's broker names; without `listeners` it takes no port and is reached in
-/// this process alone. Blocks until it serves.
+/// Starts an embedded broker on a data directory, creating the directory if needed. Properties use
+/// Kafka's broker names. Without `listeners`, the broker opens no port and only this process can
+/// reach it. Blocks until the broker is ready.
 ///
 /// # Safety
 /// Pointers are valid for their lengths; `broker` points to a uint64_t; `err` is null or points to
@@ -41,7 +41,7 @@ pub unsafe extern "C" fn wh_broker_open(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c).
+        // SAFETY: guaranteed by the caller (tested: table.c).
         let (dir, props, out) = unsafe {
             (
                 text(dir, dir_len, "the directory")?,
@@ -57,7 +57,7 @@ pub unsafe extern "C" fn wh_broker_open(
     })
 }
 
-/// What a client's bootstrap.servers takes to reach this broker: the batch's arena is the text.
+/// Returns the bootstrap.servers value for this broker in the batch's arena.
 ///
 /// # Safety
 /// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to
@@ -70,14 +70,14 @@ pub unsafe extern "C" fn wh_broker_bootstrap_servers(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c).
+        // SAFETY: guaranteed by the caller (tested: table.c).
         let answer = unsafe { BatchOut::new(batch, view)? };
         answer.put(Batch::text(handle::broker(broker)?.bootstrap_servers()))
     })
 }
 
-/// Where the broker's schema registry answers, as http://127.0.0.1:8081, if the property
-/// registry.listeners names an address; else a text of length 0. The batch's arena is the text.
+/// Returns the URL of the broker's schema registry in the batch's arena, such as
+/// http://127.0.0.1:8081. It is empty unless registry.listeners is set.
 ///
 /// # Safety
 /// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to
@@ -90,7 +90,7 @@ pub unsafe extern "C" fn wh_broker_registry_url(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c).
+        // SAFETY: guaranteed by the caller (tested: table.c).
         let answer = unsafe { BatchOut::new(batch, view)? };
         answer.put(Batch::text(handle::broker(broker)?.registry_url().unwrap_or_default()))
     })

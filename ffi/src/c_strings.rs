@@ -1,9 +1,5 @@
-//! The same for texts as C has them, which end with a zero: what a code is called, one record at a
-//! time, topics by name.
-//!
-//! Owns no decision and no other way to do things: `batch` and `lists` carry what is many. The
-//! header's last part has the rest of what a person writes by hand: initialisers, and WH_TEXT for
-//! the functions that take a length.
+//! Convenience functions on NUL-terminated strings: error names, sending one record, and
+//! subscribing by topic name. The macros at the end of the header complement them.
 #![allow(unsafe_code)]
 
 use crate::boundary::{array, ffi_call, nullable_len, wh_error};
@@ -13,7 +9,7 @@ use std::sync::OnceLock;
 use wellhead::ProducerRecord;
 use wellhead_base::{Code, Error, Result};
 
-/// The names and texts of all codes, each with its final zero, made once.
+/// The names and descriptions of all error codes as C strings.
 fn codes() -> &'static [(i16, CString, CString)] {
     static CODES: OnceLock<Vec<(i16, CString, CString)>> = OnceLock::new();
     let c_string = |text: &str| CString::new(text).unwrap_or_default();
@@ -30,24 +26,24 @@ fn row(code: i32) -> Option<&'static (i16, CString, CString)> {
     all.binary_search_by_key(&code, |r| i32::from(r.0)).ok().map(|i| &all[i])
 }
 
-/// What a code is called: NO_OFFSET for -168, which the header has as WH_ERR_NO_OFFSET.
-/// UNKNOWN_CODE for what is none. Never freed.
+/// Returns the name of an error code as a static string, such as NO_OFFSET for WH_ERR_NO_OFFSET
+/// (-168), or UNKNOWN_CODE.
 #[unsafe(no_mangle)]
 pub extern "C" fn wh_error_name(code: i32) -> *const c_char {
     row(code).map_or(c"UNKNOWN_CODE", |r| &r.1).as_ptr()
 }
 
-/// What a code means, for a person, where there is no message: results of wh_producer_send_batch,
-/// codes of events. Never freed.
+/// Returns the description of an error code as a static string. Use it for codes without a message,
+/// such as the results of wh_producer_send_batch.
 #[unsafe(no_mangle)]
 pub extern "C" fn wh_error_text(code: i32) -> *const c_char {
     row(code).map_or(c"Unknown error code", |r| &r.2).as_ptr()
 }
 
-/// The caller's text, up to its zero.
+/// Borrows a NUL-terminated UTF-8 string.
 ///
 /// # Safety
-/// A pointer that is not null ends with a zero and is valid up to it during `'a`.
+/// A pointer that is not null is NUL-terminated and valid during `'a`.
 unsafe fn c_str<'a>(text: *const c_char, what: &str) -> Result<&'a str> {
     if text.is_null() {
         return Err(Error::invalid_arg(format!("{what} is null")));
@@ -57,27 +53,27 @@ unsafe fn c_str<'a>(text: *const c_char, what: &str) -> Result<&'a str> {
     text.to_str().map_err(|_| Error::invalid_arg(format!("{what} is not UTF-8")))
 }
 
-/// The caller's bytes: null is null, a length of -1 that of a text up to its zero.
+/// Borrows nullable bytes. A length of -1 means NUL-terminated.
 ///
 /// # Safety
-/// As `ended` for a length of -1, else as `border::array`.
+/// As `c_str` for a length of -1, else as `boundary::array`.
 unsafe fn bytes<'a>(data: *const c_void, len: i64, what: &str) -> Result<Option<&'a [u8]>> {
     match nullable_len(len, what)? {
         _ if data.is_null() && len <= 0 => Ok(None),
-        // SAFETY: the caller's promise (tested: table.c, plain.c).
+        // SAFETY: guaranteed by the caller (tested: table.c, plain.c).
         Some(len) => unsafe { array(data.cast::<u8>(), len, what) }.map(Some),
         // SAFETY: not null; the caller's promise (tested: plain.c).
         None => Ok(Some(unsafe { CStr::from_ptr(data.cast()) }.to_bytes())),
     }
 }
 
-/// Queues one record without headers, for now, to the partition that the partitioner chooses; never
-/// blocks. Key and value are bytes: a length of -1 is that of a text, and a null pointer a null.
-/// `token` comes back in the report. All is copied before it returns. QUEUE_FULL (-184): wait for
-/// reports, or flush. Who sends many is faster with wh_producer_send_batch.
+/// Copies and queues one record without blocking. It has no headers, the current time as its
+/// timestamp, and a partition chosen by the partitioner. A null pointer is a null key or value, and
+/// a length of -1 means NUL-terminated. The delivery report returns `token`. On QUEUE_FULL (-184),
+/// wait for reports or flush. wh_producer_send_batch is faster for many records.
 ///
 /// # Safety
-/// `topic` ends with a zero; `key` and `value` are valid for their lengths, or end with a zero;
+/// `topic` is NUL-terminated; `key` and `value` are valid for their lengths, or NUL-terminated;
 /// `err` is null or points to a wh_error.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn wh_producer_send(
@@ -91,7 +87,7 @@ pub unsafe extern "C" fn wh_producer_send(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c, plain.c).
+        // SAFETY: guaranteed by the caller (tested: table.c, plain.c).
         let (topic, key, value) = unsafe {
             (
                 c_str(topic, "the topic")?,
@@ -112,10 +108,10 @@ pub unsafe extern "C" fn wh_producer_send(
     })
 }
 
-/// Joins the group for these topics, instead of those of before; ^ begins a regular expression.
+/// Replaces the subscription. A name that starts with ^ is a regular expression.
 ///
 /// # Safety
-/// `topics` is valid for `topic_count` texts, each of which ends with a zero; `err` is null or
+/// `topics` is valid for `topic_count` strings, each of which is NUL-terminated; `err` is null or
 /// points to a wh_error.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn wh_consumer_subscribe_to(
@@ -125,13 +121,13 @@ pub unsafe extern "C" fn wh_consumer_subscribe_to(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c, plain.c).
+        // SAFETY: guaranteed by the caller (tested: table.c, plain.c).
         let topics = unsafe { array(topics, topic_count, "the topics")? };
         // SAFETY: the same (tested: table.c, plain.c).
         let names: Vec<&str> =
             topics.iter().map(|t| unsafe { c_str(*t, "a topic") }).collect::<Result<_>>()?;
         if names.is_empty() {
-            return Err(Error::invalid_arg("no topic is named"));
+            return Err(Error::invalid_arg("the topic list is empty"));
         }
         handle::consumer(consumer)?.subscribe(&names)
     })

@@ -1,4 +1,4 @@
-//! The consumer over the border: events, records among them, come in batches.
+//! The consumer. Records and other events are returned in batches.
 #![allow(unsafe_code)]
 
 use crate::batch::{Batch, wh_partition, wh_view};
@@ -10,21 +10,21 @@ use std::time::Duration;
 use wellhead::{Consumer, Event, OFFSET_INVALID, TopicPartition};
 use wellhead_base::{Code, Error};
 
-/// Records taken from the core at first, to learn how large they are; so that a batch ends soon
-/// after `max_bytes`.
+/// The size of the first poll, which estimates the record size so that a batch ends near
+/// `max_bytes`.
 const RECORDS_FIRST: usize = 128;
 
 /// wh_consumer_assign: the list replaces the assignment.
 pub const WH_ASSIGN_REPLACE: u32 = 0;
 /// wh_consumer_assign: the list is added.
 pub const WH_ASSIGN_ADD: u32 = 1;
-/// wh_consumer_assign: the list is taken away.
+/// wh_consumer_assign: the list is removed.
 pub const WH_ASSIGN_REMOVE: u32 = 2;
-/// wh_consumer_assign: nothing is assigned any more; the list is not read.
+/// wh_consumer_assign: the assignment is cleared, and the list is ignored.
 pub const WH_ASSIGN_NONE: u32 = 3;
 
-/// Opens a consumer. Properties have librdkafka's names. Does not wait for a broker. Without
-/// group.id it can assign, but neither subscribe nor commit.
+/// Creates a consumer without waiting for a broker. Properties use librdkafka's names. Without
+/// group.id it can assign partitions, but cannot subscribe or commit.
 ///
 /// # Safety
 /// Pointers are valid for their lengths; `consumer` points to a uint64_t; `err` is null or points
@@ -37,7 +37,7 @@ pub unsafe extern "C" fn wh_consumer_new(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c).
+        // SAFETY: guaranteed by the caller (tested: table.c).
         let (props, out) = unsafe {
             (properties(properties_ptr, property_count)?, OutParam::new(consumer, "the consumer")?)
         };
@@ -47,8 +47,8 @@ pub unsafe extern "C" fn wh_consumer_new(
     })
 }
 
-/// Joins the group for the topics of the list (their names alone count; ^ begins a regular
-/// expression). An empty list leaves it.
+/// Subscribes to the topics in the list; the other fields are ignored. A name that starts with ^ is
+/// a regular expression. An empty list unsubscribes.
 ///
 /// # Safety
 /// Pointers are valid for their lengths; `err` is null or points to a wh_error.
@@ -62,7 +62,7 @@ pub unsafe extern "C" fn wh_consumer_subscribe(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c).
+        // SAFETY: guaranteed by the caller (tested: table.c).
         let list = unsafe { partitions(list, count, arena, arena_len)? };
         let c = handle::consumer(consumer)?;
         if list.is_empty() {
@@ -72,7 +72,7 @@ pub unsafe extern "C" fn wh_consumer_subscribe(
     })
 }
 
-/// The topics subscribed to, as partitions of which only the topic counts.
+/// Returns the subscribed topics in the partitions table. Only the topic names are set.
 ///
 /// # Safety
 /// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to
@@ -85,7 +85,7 @@ pub unsafe extern "C" fn wh_consumer_subscription(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c).
+        // SAFETY: guaranteed by the caller (tested: table.c).
         let answer = unsafe { BatchOut::new(batch, view)? };
         let mut b = Batch::default();
         for topic in handle::consumer(consumer)?.subscription() {
@@ -95,8 +95,8 @@ pub unsafe extern "C" fn wh_consumer_subscription(
     })
 }
 
-/// Changes the assignment: `how` is WH_ASSIGN_... The offset of an entry may be special;
-/// WH_OFFSET_INVALID means the committed one, else auto.offset.reset.
+/// Changes the assignment; `how` is a WH_ASSIGN_ constant. Offsets may be logical.
+/// WH_OFFSET_INVALID starts at the committed offset, or else applies auto.offset.reset.
 ///
 /// # Safety
 /// Pointers are valid for their lengths; `err` is null or points to a wh_error.
@@ -111,7 +111,7 @@ pub unsafe extern "C" fn wh_consumer_assign(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c).
+        // SAFETY: guaranteed by the caller (tested: table.c).
         let list = unsafe { partitions(list, count, arena, arena_len)? };
         let c = handle::consumer(consumer)?;
         match how {
@@ -119,12 +119,12 @@ pub unsafe extern "C" fn wh_consumer_assign(
             WH_ASSIGN_ADD => c.incremental_assign(&list),
             WH_ASSIGN_REMOVE => c.incremental_unassign(&tps(&list)),
             WH_ASSIGN_NONE => c.unassign(),
-            _ => Err(Error::invalid_arg(format!("there is no WH_ASSIGN_ of {how}"))),
+            _ => Err(Error::invalid_arg(format!("{how} is not a WH_ASSIGN_ constant"))),
         }
     })
 }
 
-/// The assignment, with the offsets that it was given to begin at.
+/// Returns the assigned partitions with the start offsets that they were assigned with.
 ///
 /// # Safety
 /// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to
@@ -137,7 +137,7 @@ pub unsafe extern "C" fn wh_consumer_assignment(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c).
+        // SAFETY: guaranteed by the caller (tested: table.c).
         let answer = unsafe { BatchOut::new(batch, view)? };
         let mut b = Batch::default();
         for p in handle::consumer(consumer)?.assigned() {
@@ -147,8 +147,8 @@ pub unsafe extern "C" fn wh_consumer_assignment(
     })
 }
 
-/// `lost`: 1 when the assignment was taken away without a chance to commit. `protocol`: 0 none yet,
-/// 1 eager, 2 cooperative.
+/// Returns the group membership state. `lost` is 1 if the assignment was lost without a chance to
+/// commit. `protocol` is 0 (none yet), 1 (eager) or 2 (cooperative).
 ///
 /// # Safety
 /// `lost` and `protocol` point to an int32_t each; `err` is null or points to a wh_error.
@@ -160,7 +160,7 @@ pub unsafe extern "C" fn wh_consumer_membership(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c).
+        // SAFETY: guaranteed by the caller (tested: table.c).
         let (lost, protocol) =
             unsafe { (OutParam::new(lost, "lost")?, OutParam::new(protocol, "protocol")?) };
         let c = handle::consumer(consumer)?;
@@ -174,8 +174,8 @@ pub unsafe extern "C" fn wh_consumer_membership(
     })
 }
 
-/// With 1, WH_EVENT_ASSIGN and WH_EVENT_REVOKE come and wait for wh_consumer_assign; with 0 they
-/// are handled inside.
+/// With 1, a rebalance emits WH_EVENT_ASSIGN or WH_EVENT_REVOKE and waits for wh_consumer_assign.
+/// With 0, the library handles rebalances itself.
 ///
 /// # Safety
 /// `err` is null or points to a wh_error.
@@ -191,10 +191,10 @@ pub unsafe extern "C" fn wh_consumer_set_rebalance_events(
     })
 }
 
-/// Waits up to `timeout_ms` (negative: for ever) for events and returns them in order: at most
-/// `max_records` records, and no further ones once they take `max_bytes`. `max_records` 0 asks for
-/// the events that are neither records nor ends of partitions, also those that wait behind records,
-/// and does not block. Nothing happened: the handle is 0.
+/// Waits up to `timeout_ms` (negative: no limit) for events and returns them in order. The batch
+/// has at most `max_records` records, and stops growing once it reaches `max_bytes`. With
+/// `max_records` 0, the call does not block and returns only events other than records and EOFs,
+/// including those queued behind records. The batch handle is 0 if there are no events.
 ///
 /// # Safety
 /// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to
@@ -210,7 +210,7 @@ pub unsafe extern "C" fn wh_consumer_poll(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c).
+        // SAFETY: guaranteed by the caller (tested: table.c).
         let answer = unsafe { BatchOut::new(batch, view)? };
         let c = handle::consumer(consumer)?;
         let mut b = Batch::default();
@@ -224,14 +224,14 @@ pub unsafe extern "C" fn wh_consumer_poll(
             let want = (max_records - b.records.len()).min(fitting);
             let events = match if max_records == 0 { c.poll_events() } else { c.poll(want, wait) } {
                 Ok(events) => events,
-                // What came before the error is given first; the error comes again.
+                // Return the earlier events first. The next poll reports the error again.
                 Err(_) if !b.is_empty() => break,
                 Err(e) => return Err(e),
             };
             for e in &events {
                 b.push_event(e);
             }
-            // Anything but records is for the caller to see now: it may have to answer it.
+            // Return other events at once, because the caller may have to respond to them.
             let only_records = events.iter().all(|e| matches!(e, Event::Records(_)));
             if events.is_empty()
                 || !only_records
@@ -250,10 +250,10 @@ pub unsafe extern "C" fn wh_consumer_poll(
     })
 }
 
-/// Commits the list (`list` null: what is stored). With `wait` 1 it blocks up to `timeout_ms` and
-/// the batch tells each partition's outcome; with 2 it fails instead when that of any partition is
-/// an error. With 0 the outcome comes as WH_EVENT_COMMITTED and the batch handle is 0. NO_OFFSET
-/// (-168): nothing to commit.
+/// Commits the listed offsets, or the stored offsets if `list` is null. With `wait` 1, it blocks up
+/// to `timeout_ms` and the batch has each partition's result. With 2, it also fails if any
+/// partition fails. With 0, the result arrives as WH_EVENT_COMMITTED and the batch handle is 0.
+/// Returns NO_OFFSET (-168) if there is nothing to commit.
 ///
 /// # Safety
 /// Pointers are valid for their lengths; `batch` points to a uint64_t, `view` is null or points to
@@ -272,7 +272,7 @@ pub unsafe extern "C" fn wh_consumer_commit(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c).
+        // SAFETY: guaranteed by the caller (tested: table.c).
         let (offsets, answer) =
             unsafe { (partitions(list, count, arena, arena_len)?, BatchOut::new(batch, view)?) };
         let offsets = (!list.is_null()).then_some(offsets.as_slice());
@@ -289,7 +289,7 @@ pub unsafe extern "C" fn wh_consumer_commit(
     })
 }
 
-/// Sets what the next commit without a list commits: each offset is that of the next record to
+/// Stores offsets for the next commit without a list. Each is the offset of the next record to
 /// read.
 ///
 /// # Safety
@@ -304,13 +304,13 @@ pub unsafe extern "C" fn wh_consumer_store_offsets(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c).
+        // SAFETY: guaranteed by the caller (tested: table.c).
         let list = unsafe { partitions(list, count, arena, arena_len)? };
         handle::consumer(consumer)?.store_offsets(&list)
     })
 }
 
-/// wh_consumer_offsets: what the group committed; WH_OFFSET_INVALID where nothing.
+/// wh_consumer_offsets: the committed offset, or WH_OFFSET_INVALID if there is none.
 pub const WH_OFFSETS_COMMITTED: u32 = 0;
 /// wh_consumer_offsets: one past the last record polled; WH_OFFSET_INVALID before the first. Does
 /// not block.
@@ -319,7 +319,7 @@ pub const WH_OFFSETS_POSITION: u32 = 1;
 /// milliseconds; -1 when there is none.
 pub const WH_OFFSETS_FOR_TIMES: u32 = 2;
 
-/// Offsets of the list's partitions; `which` is WH_OFFSETS_...
+/// Returns offsets of the listed partitions; `which` is a WH_OFFSETS_ constant.
 ///
 /// # Safety
 /// Pointers are valid for their lengths; `batch` points to a uint64_t, `view` is null or points to
@@ -338,7 +338,7 @@ pub unsafe extern "C" fn wh_consumer_offsets(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c).
+        // SAFETY: guaranteed by the caller (tested: table.c).
         let (list, answer) =
             unsafe { (partitions(list, count, arena, arena_len)?, BatchOut::new(batch, view)?) };
         let c = handle::consumer(consumer)?;
@@ -346,14 +346,14 @@ pub unsafe extern "C" fn wh_consumer_offsets(
             WH_OFFSETS_COMMITTED => c.committed(&tps(&list), timeout(timeout_ms))?,
             WH_OFFSETS_POSITION => c.position(&tps(&list)),
             WH_OFFSETS_FOR_TIMES => c.offsets_for_times(&list, timeout(timeout_ms))?,
-            _ => return Err(Error::invalid_arg(format!("there is no WH_OFFSETS_ of {which}"))),
+            _ => return Err(Error::invalid_arg(format!("{which} is not a WH_OFFSETS_ constant"))),
         };
         answer.put(batch_of(&found))
     })
 }
 
-/// Goes on from each entry's offset, which may be special. Records of before do not come any more
-/// once this returns. The batch tells each partition's outcome.
+/// Seeks each partition to its offset, which may be logical. Records fetched before the call are
+/// discarded. The batch has each partition's result.
 ///
 /// # Safety
 /// Pointers are valid for their lengths; `batch` points to a uint64_t, `view` is null or points to
@@ -371,7 +371,7 @@ pub unsafe extern "C" fn wh_consumer_seek(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c).
+        // SAFETY: guaranteed by the caller (tested: table.c).
         let (mut list, answer) =
             unsafe { (partitions(list, count, arena, arena_len)?, BatchOut::new(batch, view)?) };
         let c = handle::consumer(consumer)?;
@@ -397,15 +397,15 @@ pub unsafe extern "C" fn wh_consumer_pause(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c).
+        // SAFETY: guaranteed by the caller (tested: table.c).
         let list = tps(&unsafe { partitions(list, count, arena, arena_len)? });
         let c = handle::consumer(consumer)?;
         if paused != 0 { c.pause(&list) } else { c.resume(&list) }
     })
 }
 
-/// The first offset and the next one of the list's one partition: asked of the broker (`cached` 0),
-/// or as the last fetch said (1).
+/// Returns the low and high watermarks of one partition: from the broker (`cached` 0), or from the
+/// last fetch response (`cached` 1).
 ///
 /// # Safety
 /// Pointers are valid for their lengths; `low` and `high` point to an int64_t each; `err` is null
@@ -423,7 +423,7 @@ pub unsafe extern "C" fn wh_consumer_watermarks(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c).
+        // SAFETY: guaranteed by the caller (tested: table.c).
         let (list, low, high) = unsafe {
             (
                 partitions(partition, 1, arena, arena_len)?,
@@ -448,8 +448,8 @@ pub unsafe extern "C" fn wh_consumer_watermarks(
     })
 }
 
-/// Which membership this consumer has: the batch's arena is JSON {"group_id", "generation_id",
-/// "member_id", "group_instance_id"}. STATE (-172) when it has no group.
+/// Returns the group metadata in the batch's arena, as JSON with "group_id", "generation_id",
+/// "member_id" and "group_instance_id". Returns STATE (-172) if the consumer has no group.
 ///
 /// # Safety
 /// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to
@@ -462,7 +462,7 @@ pub unsafe extern "C" fn wh_consumer_group_metadata(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c).
+        // SAFETY: guaranteed by the caller (tested: table.c).
         let answer = unsafe { BatchOut::new(batch, view)? };
         let m = handle::consumer(consumer)?
             .group_metadata()
@@ -477,8 +477,8 @@ pub unsafe extern "C" fn wh_consumer_group_metadata(
     })
 }
 
-/// Commits what is stored (enable.auto.commit), leaves the group, stops the consumer and closes the
-/// handle. Waits up to `timeout_ms`. The handle is closed also when it returns an error.
+/// Commits the stored offsets if enable.auto.commit is set, leaves the group and closes the handle.
+/// Waits up to `timeout_ms`. The handle is closed even if the call fails.
 ///
 /// # Safety
 /// `err` is null or points to a wh_error.

@@ -1,4 +1,4 @@
-//! What a client logs in with from its next connection on.
+//! Updates the SASL credentials of a running client.
 #![allow(unsafe_code)]
 
 use crate::boundary::{ffi_call, wh_error};
@@ -7,11 +7,11 @@ use crate::lists::{properties, wh_property};
 use wellhead::Token;
 use wellhead_base::{Code, Error, Result};
 
-/// Gives a producer, a consumer or an admin other credentials for connections that are made from
-/// now on: `sasl.username` with `sasl.password`, or a token of OAUTHBEARER as `token`, its end as
-/// `expires.ms` (since 1970) and what goes with it as `extension.NAME`; an empty token leaves the
-/// last one. Credentials of a client that logs in by no password change nothing; a token then is
-/// STATE (-172).
+/// Sets the credentials that a producer, consumer or admin client uses for new connections.
+///
+/// For PLAIN and SCRAM, pass `sasl.username` and `sasl.password`; other mechanisms ignore them. For
+/// OAUTHBEARER, pass `token`, `expires.ms` (Unix time) and any `extension.NAME`. An empty token
+/// keeps the previous one. A token for a client that does not use OAUTHBEARER returns STATE (-172).
 ///
 /// # Safety
 /// `properties_ptr` points to `property_count` properties; `err` is null or points to a wh_error.
@@ -23,14 +23,14 @@ pub unsafe extern "C" fn wh_set_login(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c).
+        // SAFETY: guaranteed by the caller (tested: table.c).
         let given = unsafe { properties(properties_ptr, property_count)? };
         let client = handle::get(client)?;
         let get = |name: &str| given.iter().find(|(k, _)| k == name).map(|(_, v)| v.as_str());
         if let Some(value) = get("token") {
             let expires_ms = get("expires.ms")
                 .and_then(|ms| ms.parse().ok())
-                .ok_or_else(|| Error::invalid_arg("expires.ms is no number"))?;
+                .ok_or_else(|| Error::invalid_arg("expires.ms must be an integer"))?;
             let extension = |(k, v): &(String, String)| {
                 k.strip_prefix("extension.").map(|name| (name.to_owned(), v.clone()))
             };
@@ -47,7 +47,9 @@ pub unsafe extern "C" fn wh_set_login(
             };
         }
         let (Some(user), Some(password)) = (get("sasl.username"), get("sasl.password")) else {
-            return Err(Error::invalid_arg("neither a token nor sasl.username and sasl.password"));
+            return Err(Error::invalid_arg(
+                "expected either token, or sasl.username and sasl.password",
+            ));
         };
         match client {
             Object::Producer(p) => p.set_credentials(user, password),
@@ -60,5 +62,5 @@ pub unsafe extern "C" fn wh_set_login(
 }
 
 fn not_a_client() -> Result<()> {
-    Err(Error::new(Code::INVALID_TYPE, "the handle is no client's"))
+    Err(Error::new(Code::INVALID_TYPE, "the handle is not a client"))
 }

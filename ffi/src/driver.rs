@@ -1,4 +1,4 @@
-//! The test driver over the border: a plan without a broker, fed record by record.
+//! The topology test driver, which runs a plan record by record without a broker.
 #![allow(unsafe_code)]
 
 use crate::batch::{Batch, wh_record, wh_view};
@@ -15,12 +15,12 @@ use wellhead_base::{Error, Result};
 
 pub use crate::driver_handle::Driver;
 
-/// Opens a driver for a plan (JSON). Every topic has one partition but for those of `partitions`, a
-/// list of topics with their counts. The wall clock begins at 0.
+/// Creates a test driver for a JSON plan. Topics have one partition unless `partitions` lists
+/// another count. The wall clock starts at 0.
 ///
 /// # Safety
 /// Pointers are valid for their lengths; `driver` points to a uint64_t; `err` is null or points to
-/// a wh_error. The functions keep the promises of wh_function_call.
+/// a wh_error. The functions follow the contract of wh_function_call.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn wh_driver_new(
     plan: *const u8,
@@ -34,18 +34,18 @@ pub unsafe extern "C" fn wh_driver_new(
 ) -> i32 {
     ffi_call(err, || {
         crate::log::init();
-        // SAFETY: the caller's promise (tested: table.c, streams.c).
+        // SAFETY: guaranteed by the caller (tested: table.c, streams.c).
         let (plan, counts, registered, out) = unsafe {
             (
                 text(plan, plan_len, "the plan")?,
-                array(partitions, partition_count, "the counts of partitions")?,
+                array(partitions, partition_count, "the partition counts")?,
                 functions(functions_ptr, function_count)?,
                 OutParam::new(driver, "the driver")?,
             )
         };
         let mut by_topic = BTreeMap::new();
         for c in counts {
-            // SAFETY: the caller's promise (tested: table.c).
+            // SAFETY: guaranteed by the caller (tested: table.c).
             let topic = unsafe { text(c.topic, c.topic_len, "a topic's name")? };
             if c.partitions < 1 {
                 return Err(Error::invalid_arg(format!(
@@ -62,8 +62,7 @@ pub unsafe extern "C" fn wh_driver_new(
     })
 }
 
-/// One record into a partition of a topic that the plan reads, and everything that comes of it. A
-/// length of -1 means null.
+/// Sends one record to a source topic and processes it to completion. A length of -1 means null.
 ///
 /// # Safety
 /// Pointers are valid for their lengths; `err` is null or points to a wh_error.
@@ -85,23 +84,22 @@ pub unsafe extern "C" fn wh_driver_pipe(
             if len == -1 {
                 return Ok(None);
             }
-            // A record of Kafka's has no longer ones.
+            // Kafka records use 32-bit lengths.
             let len =
                 i32::try_from(len).ok().and_then(|n| usize::try_from(n).ok()).ok_or_else(|| {
                     Error::invalid_arg(format!("the length of {what} cannot be {len}"))
                 })?;
-            // SAFETY: the caller's promise (tested: table.c, streams.c).
+            // SAFETY: guaranteed by the caller (tested: table.c, streams.c).
             Ok(Some(unsafe { array(ptr, len, what)? }))
         };
-        // SAFETY: the caller's promise (tested: table.c, streams.c).
+        // SAFETY: guaranteed by the caller (tested: table.c, streams.c).
         let topic = unsafe { text(topic, topic_len, "the topic")? };
         let (key, value) = (maybe(key, key_len, "the key")?, maybe(value, value_len, "the value")?);
         handle::driver(driver)?.with(|d| d.pipe_batch(topic, partition, &[(key, value, timestamp)]))
     })
 }
 
-/// Event time is at least `timestamp`, as if a later record had come: windows that are closed by
-/// then go out.
+/// Advances event time to at least `timestamp`, and emits the windows that close.
 ///
 /// # Safety
 /// `err` is null or points to a wh_error.
@@ -114,7 +112,7 @@ pub unsafe extern "C" fn wh_driver_advance_time(
     ffi_call(err, || handle::driver(driver)?.with(|d| d.advance_time(timestamp)))
 }
 
-/// The wall clock goes on by so many milliseconds: timers, and inputs that count as idle.
+/// Advances the wall clock, which fires wall-clock timers and marks inputs as idle.
 ///
 /// # Safety
 /// `err` is null or points to a wh_error.
@@ -127,10 +125,10 @@ pub unsafe extern "C" fn wh_driver_advance_wall(
     ffi_call(err, || handle::driver(driver)?.with(|d| d.advance_wall(duration_ms)))
 }
 
-/// The next records that were written to a topic, at most `max_records`, in the order of writing:
-/// rows of the records table, without headers, their offset -1. Nothing: the handle is 0.
-/// UNKNOWN_TOPIC_OR_PART (3) for a misspelling of a topic that the plan writes; other topics that
-/// it does not write are empty, with a warning.
+/// Returns up to `max_records` unread output records of a topic, in order, in the records table.
+/// They have no headers and offset -1. The batch handle is 0 if there are none. A likely
+/// misspelling of an output topic returns UNKNOWN_TOPIC_OR_PART (3); any other topic that the plan
+/// does not write is empty and logs a warning.
 ///
 /// # Safety
 /// Pointers are valid for their lengths; `batch` points to a uint64_t, `view` is null or points to
@@ -146,7 +144,7 @@ pub unsafe extern "C" fn wh_driver_read(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c, streams.c).
+        // SAFETY: guaranteed by the caller (tested: table.c, streams.c).
         let (topic, answer) =
             unsafe { (text(topic, topic_len, "the topic")?, BatchOut::new(batch, view)?) };
         let mut b = Batch::default();
@@ -172,7 +170,7 @@ pub unsafe extern "C" fn wh_driver_read(
     })
 }
 
-/// What the table of the plan's node `node` holds; as wh_streams_table.
+/// Like wh_streams_table, for a test driver.
 ///
 /// # Safety
 /// As wh_streams_table.
@@ -184,14 +182,14 @@ pub unsafe extern "C" fn wh_driver_table(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c, streams.c).
+        // SAFETY: guaranteed by the caller (tested: table.c, streams.c).
         let out = unsafe { OutParam::new(stream, "the stream")? };
         out.put(arrow_stream(&handle::driver(driver)?.with(|d| d.table(node))?)?);
         Ok(())
     })
 }
 
-/// Some rows of a table; as wh_streams_find.
+/// Like wh_streams_find, for a test driver.
 ///
 /// # Safety
 /// As wh_streams_find.
@@ -205,7 +203,7 @@ pub unsafe extern "C" fn wh_driver_find(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c, streams.c).
+        // SAFETY: guaranteed by the caller (tested: table.c, streams.c).
         let (keys, out) =
             unsafe { (text(keys, keys_len, "the keys")?, OutParam::new(stream, "the stream")?) };
         let driver = handle::driver(driver)?;
@@ -215,7 +213,7 @@ pub unsafe extern "C" fn wh_driver_find(
     })
 }
 
-/// What wh_driver_table gives as lines of JSON; as wh_streams_table_json.
+/// Like wh_streams_table_json, for a test driver.
 ///
 /// # Safety
 /// As wh_streams_table_json.
@@ -228,13 +226,13 @@ pub unsafe extern "C" fn wh_driver_table_json(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c, streams.c).
+        // SAFETY: guaranteed by the caller (tested: table.c, streams.c).
         let answer = unsafe { BatchOut::new(batch, view)? };
         answer.put(json_lines(&handle::driver(driver)?.with(|d| d.table(node))?)?)
     })
 }
 
-/// What happened so far: the arena is a JSON object of numbers.
+/// Returns the driver's counters in the batch's arena, as a JSON object of numbers.
 ///
 /// # Safety
 /// As wh_streams_metrics.
@@ -246,14 +244,14 @@ pub unsafe extern "C" fn wh_driver_metrics(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c).
+        // SAFETY: guaranteed by the caller (tested: table.c).
         let answer = unsafe { BatchOut::new(batch, view)? };
         let counters = handle::driver(driver)?.with(|d| Ok(d.counters()))?;
         answer.put(Batch::text(json(&counters)?))
     })
 }
 
-/// Rows that are in no answer so far; as wh_streams_told.
+/// Like wh_streams_dropped_records, for a test driver.
 ///
 /// # Safety
 /// As wh_streams_metrics.
@@ -265,14 +263,14 @@ pub unsafe extern "C" fn wh_driver_told(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c).
+        // SAFETY: guaranteed by the caller (tested: table.c).
         let answer = unsafe { BatchOut::new(batch, view)? };
         let told = handle::driver(driver)?.with(|d| Ok(d.told()))?;
         answer.put(Batch::text(json(&told)?))
     })
 }
 
-/// Ends the program and starts it again from what its changelogs would hold.
+/// Restarts the topology and restores its state as if from its changelogs.
 ///
 /// # Safety
 /// `err` is null or points to a wh_error.
@@ -281,7 +279,7 @@ pub unsafe extern "C" fn wh_driver_restart(driver: u64, err: *mut wh_error) -> i
     ffi_call(err, || handle::driver(driver)?.restart())
 }
 
-/// Closes the handle; what was not read is gone.
+/// Closes the handle and discards unread output.
 ///
 /// # Safety
 /// `err` is null or points to a wh_error.

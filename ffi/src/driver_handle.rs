@@ -1,7 +1,7 @@
-//! What the handle of a test driver stands for.
+//! The object behind a test driver handle.
 //!
-//! A driver's calls are one at a time: another thread waits. A function of the plan that calls its
-//! own driver is refused, as it would see it half way.
+//! Calls are serialized. A callback that calls its own driver fails, because it would see a partly
+//! processed batch.
 
 use parking_lot::ReentrantMutex;
 use std::cell::RefCell;

@@ -1,11 +1,8 @@
-//! The user's functions of a stream program: how the engine calls out over the border, and Arrow's
-//! C structs on the way.
+//! User-defined functions of a streams application, called through the Arrow C data interface.
 //!
-//! Owns: a registered function's life (its context is released once, when nothing can call it any
-//! more) and the check of what it gives back, since columns that break Arrow's rules would break
-//! the engine's. Does not own: when a function is called (the plan says that). This is the one
-//! place from which the library calls back: on the program's own thread, or inside a test driver's
-//! call.
+//! These are the library's only callbacks. They run on the application's thread, or inside a test
+//! driver call. A function's context is released once, after its last possible call. Its output is
+//! validated, because the engine relies on Arrow's invariants.
 #![allow(unsafe_code)]
 
 use crate::boundary::{array, text, wh_error};
@@ -17,16 +14,17 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use wellhead::streams::ops::{self, BatchedFn, Functions, Gave, Why};
 use wellhead_base::{Code, Error, Result};
 
-/// A user's function over a batch of rows: gets the key and value columns and, last, `_timestamp`,
-/// as one struct array, and gives its columns in the same way. A plan's "foreach" gives nothing:
-/// `out_array` and `out_schema` are null there.
+/// A user-defined function over a batch of rows. The input is a struct array of the key columns,
+/// the value columns and `_timestamp`; the output is a struct array too. For "foreach", `out_array`
+/// and `out_schema` are null.
 ///
-/// Ownership is Arrow's: what comes in may be read until the function returns, or be moved away
-/// (then its `release` is set to null); what goes out belongs to the library, which calls its
-/// `release`. Returns 0, or a code; that ends the program with the text in `error->message`, which
-/// ends with a zero (`message_len` may stay 0). It is called by one thread at a time for one
-/// program, which is not the thread that started it; by a test driver on the thread that is in a
-/// call of the driver. It must not unwind. Its own program refuses its calls (STATE, -172).
+/// Ownership follows Arrow's rules. The input is valid until the function returns, unless the
+/// function moves it and sets its `release` to null. The library owns and releases the output.
+///
+/// Return 0, or an error code to fail the application with the NUL-terminated text in
+/// `error->message` (`message_len` may stay 0). An application calls its functions one at a time on
+/// its own thread; a test driver calls them on its caller's thread. A function must not unwind. Its
+/// calls to its own application return STATE (-172).
 #[allow(non_camel_case_types)]
 pub type wh_function_call = Option<
     unsafe extern "C" fn(
@@ -41,30 +39,32 @@ pub type wh_function_call = Option<
 
 /// wh_process_call: rows of the input.
 pub const WH_PROCESS_ROWS: i32 = 0;
-/// wh_process_call: keys whose timers on event time are due, and in `_timestamp` what each was set
-/// for.
+/// wh_process_call: keys with due event-time timers. `_timestamp` is each timer's scheduled time.
 pub const WH_PROCESS_EVENT_TIMERS: i32 = 1;
-/// wh_process_call: the same of timers on the wall clock.
+/// wh_process_call: keys with due wall-clock timers.
 pub const WH_PROCESS_WALL_TIMERS: i32 = 2;
-/// A change of state: keep `value` for the key.
+/// State change: store `value` for the key.
 pub const WH_CHANGE_PUT: i64 = 0;
-/// A change of state: the key has nothing any more.
+/// State change: delete the key's value.
 pub const WH_CHANGE_DELETE: i64 = 1;
-/// A change of state: a timer on event time, or on the wall clock, at `time`.
+/// State change: set an event-time or wall-clock timer for `time`.
 pub const WH_CHANGE_SET_EVENT_TIMER: i64 = 2;
 pub const WH_CHANGE_SET_WALL_TIMER: i64 = 3;
-/// A change of state: that timer is taken back.
+/// State change: cancel the timer set for `time`.
 pub const WH_CHANGE_CANCEL_EVENT_TIMER: i64 = 4;
 pub const WH_CHANGE_CANCEL_WALL_TIMER: i64 = 5;
 
-/// A user's function with state for each key and timers, of a plan's "process". The rows are those
-/// that wh_function_call gets, with two columns more: `_key`, an integer that is the same for rows
-/// of one key and counts from 0 in the order of their first rows; and `_state`, the bytes that the
-/// key has, in its first row (null: nothing; null in its other rows too). It gives rows as there,
-/// and changes of state in their order as a struct of `_key` (int64), `what` (int64,
-/// WH_CHANGE_...), `value` (binary) and `time` (int64, milliseconds); either may be left released:
-/// nothing. `why` is WH_PROCESS_..., `event_time` the greatest time of a row so far, INT64_MIN
-/// before the first. What is said of wh_function_call holds here.
+/// A processor: a user-defined function with per-key state and timers, for a plan's "process" node.
+/// The rules of wh_function_call apply.
+///
+/// The input has two more columns. `_key` numbers the distinct keys from 0 in order of appearance.
+/// `_state` has a key's stored bytes in its first row, and is null otherwise. `why` is a
+/// WH_PROCESS_ constant. `event_time` is the highest row timestamp so far, or INT64_MIN before the
+/// first row.
+///
+/// The outputs are rows and an ordered list of state changes: a struct of `_key` (int64), `what`
+/// (int64, a WH_CHANGE_ constant), `value` (binary) and `time` (int64, milliseconds). An output
+/// that is left released is empty.
 #[allow(non_camel_case_types)]
 pub type wh_process_call = Option<
     unsafe extern "C" fn(
@@ -81,13 +81,13 @@ pub type wh_process_call = Option<
     ) -> i32,
 >;
 
-/// Told once when a function's context is not used any more; from any thread. May be null.
+/// Called once, on any thread, when a function's context is no longer used. May be null.
 #[allow(non_camel_case_types)]
 pub type wh_function_release = Option<unsafe extern "C" fn(context: *mut c_void)>;
 
-/// A user's function by the name that the plan has for it: `call` for "map" and "foreach", or
-/// `process` for "process", and the other null. `release` is called for functions of a call that
-/// succeeded; on failure the caller keeps the contexts.
+/// A user-defined function and its name in the plan. Set either `call` (for "map" and "foreach") or
+/// `process`. `release` is called only if the registering call succeeds; otherwise the caller still
+/// owns `context`.
 #[repr(C)]
 #[derive(Clone, Copy)]
 #[allow(non_camel_case_types)]
@@ -106,7 +106,7 @@ struct Function {
     process: wh_process_call,
     release: wh_function_release,
     context: *mut c_void,
-    /// The call that registers it succeeded, so the context is ours to release.
+    /// Set once the registering call has succeeded.
     owns_context: AtomicBool,
 }
 
@@ -126,14 +126,14 @@ impl Drop for Function {
     }
 }
 
-/// Registered functions, before it is sure that the call succeeds.
+/// Functions whose contexts the caller still owns.
 pub struct RegisteredFunctions {
     all: Vec<Arc<Function>>,
     pub functions: Functions,
 }
 
 impl RegisteredFunctions {
-    /// The call succeeded: from now on contexts are released with the last user of each.
+    /// Call on success: each context is then released with its last reference.
     pub fn take_ownership(self) {
         for f in &self.all {
             f.owns_context.store(true, Ordering::Release);
@@ -141,17 +141,17 @@ impl RegisteredFunctions {
     }
 }
 
-/// The caller's functions.
+/// Reads the caller's list of functions.
 ///
 /// # Safety
-/// `ptr` and every pointer in it are valid for their lengths during the call; what they name may be
-/// called until it is released.
+/// `ptr` and every pointer in it are valid for their lengths during the call; the functions stay
+/// callable until they are released.
 pub unsafe fn functions(ptr: *const wh_function, count: usize) -> Result<RegisteredFunctions> {
-    // SAFETY: the caller's promise (tested: table.c, streams.c).
+    // SAFETY: guaranteed by the caller (tested: table.c, streams.c).
     let list = unsafe { array(ptr, count, "the functions")? };
     let mut out = RegisteredFunctions { all: Vec::new(), functions: Functions::default() };
     for f in list {
-        // SAFETY: the caller's promise (tested: table.c).
+        // SAFETY: guaranteed by the caller (tested: table.c).
         let name = unsafe { text(f.name, f.name_len, "a function's name")? }.to_owned();
         if f.call.is_none() == f.process.is_none() {
             let what = if f.call.is_none() { "is null" } else { "has both a call and a process" };
@@ -186,10 +186,10 @@ impl Function {
     fn map(&self, batch: &RecordBatch) -> Result<RecordBatch> {
         let (mut array, mut schema) = (FFI_ArrowArray::empty(), FFI_ArrowSchema::empty());
         self.run(batch, &raw mut array, &raw mut schema)?;
-        self.import_output(array, schema)?.ok_or_else(|| self.invalid("gave no columns"))
+        self.import_output(array, schema)?.ok_or_else(|| self.invalid("returned no columns"))
     }
 
-    /// What the function filled in; None where it left it released.
+    /// Imports a function's output; `None` if it was left released.
     fn import_output(
         &self,
         array: FFI_ArrowArray,
@@ -201,14 +201,13 @@ impl Function {
         // SAFETY: the function promised to fill both by Arrow's rules; what can be checked of the
         // columns is checked next (tested: streams.c).
         let data = unsafe { from_ffi(array, &schema) }
-            .map_err(|e| self.invalid(&format!("gave what cannot be read: {e}")))?;
-        // Offsets, lengths and UTF-8: a column that lies about them would be read out of bounds
-        // later.
+            .map_err(|e| self.invalid(&format!("returned an unreadable Arrow array: {e}")))?;
+        // Invalid offsets, lengths or UTF-8 would cause out-of-bounds reads later.
         data.validate_full()
-            .map_err(|e| self.invalid(&format!("gave columns that are not whole: {e}")))?;
+            .map_err(|e| self.invalid(&format!("returned invalid columns: {e}")))?;
         if !matches!(data.data_type(), arrow_schema::DataType::Struct(_)) || data.null_count() > 0 {
             return Err(self.invalid(&format!(
-                "gave {} and not a struct of columns without nulls of its own",
+                "returned {}; expected a struct array without top-level nulls",
                 data.data_type()
             )));
         }
@@ -248,11 +247,14 @@ impl Function {
         self.run(batch, std::ptr::null_mut(), std::ptr::null_mut())
     }
 
-    /// Both are released when they go, unless the function moved them away.
+    /// Both structs are released on drop, unless the function moved them.
     fn export_input(&self, batch: &RecordBatch) -> Result<(FFI_ArrowArray, FFI_ArrowSchema)> {
         let data = StructArray::from(batch.clone()).into_data();
         to_ffi(&data).map_err(|e| {
-            Error::new(Code::FAIL, format!("columns for the function \"{}\": {e}", self.name))
+            Error::new(
+                Code::FAIL,
+                format!("cannot export columns for the function \"{}\": {e}", self.name),
+            )
         })
     }
 
@@ -280,13 +282,12 @@ impl Function {
         self.check_status(code, &error)
     }
 
-    /// The error that a function said, where its code is one.
+    /// Converts a function's return code and message to a result.
     fn check_status(&self, code: i32, error: &wh_error) -> Result<()> {
         if code == 0 {
             return Ok(());
         }
-        // Who writes the text by snprintf leaves the length as it was, 0: then it ends with its
-        // zero.
+        // A function that uses snprintf leaves the length at 0, so read up to the NUL.
         let max_len =
             if error.message_len == 0 { error.message.len() } else { error.message_len as usize };
         let message: Vec<u8> =
@@ -302,7 +303,7 @@ impl Function {
             format!(
                 "the function \"{}\" failed: {}",
                 self.name,
-                if message.is_empty() { "it said nothing" } else { &message }
+                if message.is_empty() { "no error message" } else { &message }
             ),
         ))
     }

@@ -1,16 +1,13 @@
-//! Handles: generation-checked numbers instead of pointers.
+//! Handles: generation-checked indexes into a process-wide slab.
 //!
-//! Owns the one slab of the process. The low half of a handle is a slot, the high half the
-//! generation of the object in it; the generation moves on when the object goes, so a second close,
-//! a use after close, zero and any number that was never given out are told apart from a live
-//! handle without touching memory that may be gone. A slot whose generations are used up is
-//! retired.
+//! The low half of a handle is the slot and the high half is its generation, which increases on
+//! close. Double closes, use after close, zero and made-up numbers are thus detected without
+//! touching freed memory. A slot whose generations are exhausted is retired.
 //!
-//! A child of a fork has a slab of its own, whose slots go on where its parents' ended: so it opens
-//! what it needs, and a handle from before the fork is told apart from its own.
+//! A forked child starts a new slab at the slot number where its parent's ended. It can open new
+//! objects, and handles from before the fork are recognized.
 //!
-//! A call holds its object by a reference count while it runs, so a close on another thread cannot
-//! pull it away.
+//! Each call holds a reference to its object, so a concurrent close cannot free it.
 
 use crate::batch::Batch;
 use crate::driver_handle::Driver;
@@ -22,7 +19,7 @@ use wellhead::{Admin, Broker, Consumer, Producer};
 use wellhead_base::process::PerProcess;
 use wellhead_base::{Code, Error, Result};
 
-/// What a handle stands for.
+/// The object behind a handle.
 #[derive(Clone)]
 pub enum Object {
     Broker(Arc<Broker>),
@@ -42,14 +39,14 @@ impl Object {
             Object::Consumer(_) => "consumer",
             Object::Admin(_) => "admin",
             Object::Batch(_) => "batch",
-            Object::Program(_) => "stream program",
+            Object::Program(_) => "streams application",
             Object::Driver(_) => "test driver",
         }
     }
 }
 
 struct Slot {
-    /// Of the object in the slot, or of the next one; from 1.
+    /// The generation of the current or next object. Starts at 1.
     generation: u32,
     object: Option<Object>,
 }
@@ -63,7 +60,7 @@ struct Slab {
 }
 
 static SLAB: PerProcess<RwLock<Slab>> = PerProcess::new();
-/// Slots that were ever made, by this process and its parents.
+/// The number of slots allocated by this process and its ancestors.
 static SLOTS: AtomicU32 = AtomicU32::new(0);
 
 fn slab() -> &'static RwLock<Slab> {
@@ -88,7 +85,8 @@ pub fn insert(object: Object) -> Result<u64> {
                 .ok()
                 .and_then(|n| slab.first.checked_add(n))
                 .filter(|n| *n < u32::MAX);
-            let i = next.ok_or_else(|| Error::new(Code::CRIT_SYS_RESOURCE, "no handle is left"))?;
+            let i =
+                next.ok_or_else(|| Error::new(Code::CRIT_SYS_RESOURCE, "too many open handles"))?;
             SLOTS.store(i + 1, Ordering::SeqCst);
             slab.slots.push(Slot { generation: 1, object: None });
             i
@@ -100,7 +98,7 @@ pub fn insert(object: Object) -> Result<u64> {
     Ok(u64::from(slot.generation) << 32 | u64::from(index))
 }
 
-/// Why `handle` stands for nothing.
+/// Explains why `handle` has no object.
 fn invalid_handle(slab: &Slab, handle: u64) -> Error {
     let (index, generation) = (handle as u32, (handle >> 32) as u32);
     match slab.slot_index(index).and_then(|at| slab.slots.get(at)) {
@@ -127,8 +125,7 @@ pub fn get(handle: u64) -> Result<Object> {
     }
 }
 
-/// Takes the object of `handle` out, if `wanted` says it is of the right kind; the handle is closed
-/// from then on.
+/// Closes a handle and returns its object, if `wanted` accepts its type.
 fn remove(handle: u64, noun: &str, wanted: impl Fn(&Object) -> bool) -> Result<Object> {
     let mut slab = slab().write();
     let (index, generation) = (handle as u32, (handle >> 32) as u32);
@@ -154,7 +151,7 @@ fn remove(handle: u64, noun: &str, wanted: impl Fn(&Object) -> bool) -> Result<O
 fn wrong_type(noun: &str, is: &Object) -> Error {
     Error::new(
         Code::INVALID_TYPE,
-        format!("the handle is that of a {}, not of a {noun}", is.type_name()),
+        format!("wrong handle type: got {}, expected {noun}", is.type_name()),
     )
 }
 
@@ -182,7 +179,7 @@ kinds! {
     consumer take_consumer Consumer Consumer, "consumer";
     admin take_admin Admin Admin, "admin";
     batch take_batch Batch Arc<Batch>, "batch";
-    program take_program Program Arc<App>, "stream program";
+    program take_program Program Arc<App>, "streams application";
     driver take_driver Driver Arc<Driver>, "test driver";
 }
 
@@ -196,7 +193,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_handle_dies_once_and_its_number_never_comes_back() {
+    fn closed_handles_are_never_reused() {
         let first = insert(Object::Batch(Arc::default())).unwrap();
         assert!(batch(first).is_ok());
         assert_eq!(producer(first).err().map(|e| e.code), Some(Code::INVALID_TYPE));

@@ -1,9 +1,8 @@
-//! The admin's requests and answers as JSON: rare, small, and easier to keep stable across
-//! languages than a struct each.
+//! Admin requests and responses as JSON. They are rare and small, and JSON is easier to keep stable
+//! across languages than one struct per operation.
 //!
-//! Owns the shapes, which docs/internals/format.md lists ("The C border", admin). A failure of one item is
-//! its "error" member {"code", "message", "flags"}; a member that is null or missing takes its
-//! default.
+//! docs/internals/format.md lists the fields. A failed item has an "error" object with "code",
+//! "message" and "flags". A null or missing field takes its default.
 
 mod configs;
 mod groups;
@@ -19,7 +18,7 @@ use wellhead::{
 };
 use wellhead_base::{Error, Result};
 
-/// A request's member, read with its path in the error.
+/// A request field, with its name for error messages.
 struct RequestField<'a>(&'a Value, &'a str);
 
 impl<'a> RequestField<'a> {
@@ -33,7 +32,7 @@ impl<'a> RequestField<'a> {
         self.0.is_null()
     }
     fn text(&self) -> Result<&'a str> {
-        self.0.as_str().ok_or_else(|| self.type_error("a text"))
+        self.0.as_str().ok_or_else(|| self.type_error("a string"))
     }
     fn text_or_none(&self) -> Result<Option<&'a str>> {
         if self.is_null() { Ok(None) } else { self.text().map(Some) }
@@ -42,12 +41,12 @@ impl<'a> RequestField<'a> {
         if self.is_null() {
             Ok(default)
         } else {
-            self.0.as_i64().ok_or_else(|| self.type_error("a whole number"))
+            self.0.as_i64().ok_or_else(|| self.type_error("an integer"))
         }
     }
     fn int32(&self, default: i32) -> Result<i32> {
         i32::try_from(self.int(i64::from(default))?)
-            .map_err(|_| self.type_error("a number of 32 bits"))
+            .map_err(|_| self.type_error("a 32-bit integer"))
     }
     fn flag(&self) -> Result<bool> {
         if self.is_null() {
@@ -92,13 +91,13 @@ impl<'a> RequestField<'a> {
             8 => ResourceType::BrokerLogger,
             16 => ResourceType::ClientMetrics,
             32 => ResourceType::Group,
-            n => return Err(Error::invalid_arg(format!("there is no resource type {n}"))),
+            n => return Err(Error::invalid_arg(format!("unknown resource type {n}"))),
         };
         Ok(ConfigResource { kind, name: self.get("name").text()?.to_owned() })
     }
 }
 
-/// Runs the operation `op` with the JSON `request`, and returns the answer's JSON.
+/// Runs the operation `op` with a JSON request, and returns the JSON response.
 pub fn call(admin: &Admin, op: &str, request: &str, timeout: Duration) -> Result<String> {
     let parsed: Value = if request.trim().is_empty() {
         Value::Null
@@ -185,7 +184,7 @@ fn topic(t: &TopicMetadata) -> Value {
     })
 }
 
-/// The shape of metadata, which producers and consumers answer too.
+/// Cluster metadata as JSON. Producers and consumers return the same form.
 pub fn metadata(m: &Metadata) -> Value {
     json!({
         "cluster_id": m.cluster_id, "controller_id": m.controller_id,

@@ -1,17 +1,18 @@
-//! The C ABI: what other languages link. Batches cross it, not records.
+//! The C ABI, which Go and other languages link. Records cross it in batches.
 //!
-//! Owns: handles (`handle`), the border every call passes (`border`), the layout of batches
-//! (`batch`), and one file of functions per object. Does not own: any decision; each function reads
-//! its arguments, calls the facade crate and lays out the answer.
+//! Each function validates its arguments (`boundary`), looks up its object (`handle`), calls the
+//! `wellhead` crate and lays out the result (`batch`).
 //!
-//! Invariants. A handle is a number, never a pointer, and stale or wrong ones are refused. No panic
-//! and no unwinding leaves a function. What happens waits in a queue behind a pollable descriptor;
-//! the one callback is the user's function of a stream program (`functions`). Every pointer that a
-//! caller passes is only used during the call, but for such functions; every pointer that a caller
-//! gets belongs to a batch and lives until that is freed, or to an Arrow struct and lives until
-//! that is released.
+//! Invariants:
+//! - A handle is a number, never a pointer. Stale handles and handles of the wrong type are
+//!   rejected.
+//! - No panic unwinds out of a function.
+//! - Events are queued behind a pollable file descriptor. The only callbacks are the user-defined
+//!   functions of a streams application (`functions`).
+//! - Apart from those, the caller's pointers are used only during the call.
+//! - A returned pointer is valid until its batch is freed or its Arrow struct is released.
 //!
-//! What holds for everything that crosses is in docs/internals/format.md, "The C border".
+//! docs/internals/format.md describes the data layouts.
 
 pub mod admin;
 pub mod batch;

@@ -1,5 +1,5 @@
-//! Lists of a caller: properties and partitions. Every range is checked against the arena it points
-//! into.
+//! Property and partition lists passed by the caller, and result batches. Every range is checked
+//! against its arena.
 #![allow(unsafe_code)]
 
 use crate::batch::{Batch, wh_partition, wh_view};
@@ -9,7 +9,7 @@ use std::sync::Arc;
 use wellhead::{TopicPartition, TopicPartitionOffset};
 use wellhead_base::{Error, Result};
 
-/// One configuration property; neither text needs a final zero.
+/// A configuration property. The strings need not be NUL-terminated.
 #[repr(C)]
 #[derive(Clone, Copy, Debug)]
 #[allow(non_camel_case_types)]
@@ -36,7 +36,8 @@ pub struct wh_partition_count {
 /// # Safety
 /// `ptr` and every pointer in it are valid for their lengths during the call.
 pub unsafe fn properties(ptr: *const wh_property, count: usize) -> Result<Vec<(String, String)>> {
-    // SAFETY: the caller's promise, for the array and then for each text in it (tested: table.c).
+    // SAFETY: guaranteed by the caller, for the array and then for each text in it (tested:
+    // table.c).
     unsafe {
         array(ptr, count, "the properties")?
             .iter()
@@ -50,7 +51,7 @@ pub unsafe fn properties(ptr: *const wh_property, count: usize) -> Result<Vec<(S
     }
 }
 
-/// The bytes of a range, if the arena has it.
+/// Returns a bounds-checked range of the arena.
 pub fn range<'a>(arena: &'a [u8], offset: u64, len: u64, what: &str) -> Result<&'a [u8]> {
     let end = offset.checked_add(len).filter(|&e| e <= arena.len() as u64);
     match end {
@@ -77,7 +78,7 @@ pub unsafe fn partitions(
     arena: *const u8,
     arena_len: usize,
 ) -> Result<Vec<TopicPartitionOffset>> {
-    // SAFETY: the caller's promise (tested: table.c).
+    // SAFETY: guaranteed by the caller (tested: table.c).
     let (rows, arena) =
         unsafe { (array(list, count, "the partitions")?, array(arena, arena_len, "the arena")?) };
     rows.iter()
@@ -101,7 +102,7 @@ pub fn tps(list: &[TopicPartitionOffset]) -> Vec<TopicPartition> {
     list.iter().map(TopicPartitionOffset::tp).collect()
 }
 
-/// Lists as a batch.
+/// A batch that holds a partition list.
 pub fn batch_of(list: &[TopicPartitionOffset]) -> Batch {
     let mut b = Batch::default();
     for p in list {
@@ -110,7 +111,7 @@ pub fn batch_of(list: &[TopicPartitionOffset]) -> Batch {
     b
 }
 
-/// Where an answer goes: the handle of a batch, and its view.
+/// The output parameters for a result: a batch handle and an optional view.
 pub struct BatchOut {
     handle: OutParam<u64>,
     view: *mut wh_view,
@@ -123,7 +124,7 @@ impl BatchOut {
         if !view.is_aligned() {
             return Err(Error::invalid_arg("the view is not aligned"));
         }
-        // SAFETY: the caller's promise (tested: table.c).
+        // SAFETY: guaranteed by the caller (tested: table.c).
         Ok(Self { handle: unsafe { OutParam::new(handle, "the batch")? }, view })
     }
     pub fn put(self, batch: Batch) -> Result<()> {
@@ -146,24 +147,24 @@ impl BatchOut {
     }
 }
 
-/// The tables of a batch, again.
+/// Returns the view of an existing batch.
 ///
 /// # Safety
 /// `view` points to a wh_view; `err` is null or points to a wh_error.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn wh_batch_view(batch: u64, view: *mut wh_view, err: *mut wh_error) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c).
+        // SAFETY: guaranteed by the caller (tested: table.c).
         let view = unsafe { OutParam::new(view, "the view")? };
         view.put(handle::batch(batch)?.view());
         Ok(())
     })
 }
 
-/// Frees a batch. What its view points to is gone from then on.
+/// Frees a batch, which invalidates the pointers in its view.
 ///
 /// # Safety
-/// `err` is null or points to a wh_error; nobody reads the batch any more.
+/// `err` is null or points to a wh_error; the batch is no longer being read.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn wh_batch_free(batch: u64, err: *mut wh_error) -> i32 {
     ffi_call(err, || handle::take_batch(batch).map(drop))

@@ -1,6 +1,5 @@
-//! What the engine has to say to a person goes to standard error, a line each, as the field's C
-//! library does it; wh_log_level turns it down. Owns that level. A host program that gathers the
-//! engine's `tracing` events itself keeps them.
+//! Logs warnings and errors to standard error, one line each, as librdkafka does. A `tracing`
+//! subscriber that the host program has installed takes precedence.
 #![allow(unsafe_code)]
 
 use crate::boundary::{ffi_call, wh_error};
@@ -14,15 +13,15 @@ use wellhead_base::Error;
 
 /// wh_log_level: nothing is written.
 pub const WH_LOG_OFF: u32 = 0;
-/// wh_log_level: what went wrong for good.
+/// wh_log_level: permanent failures only.
 pub const WH_LOG_ERRORS: u32 = 1;
-/// wh_log_level: also what is tried again. The default.
+/// wh_log_level: also failures that are retried. The default.
 pub const WH_LOG_WARNINGS: u32 = 2;
 
 static LEVEL: AtomicU32 = AtomicU32::new(WH_LOG_WARNINGS);
 static ONCE: Once = Once::new();
 
-/// Begins to listen; every function that opens something calls it.
+/// Installs the logger. Every function that creates an object calls it.
 pub fn init() {
     ONCE.call_once(|| {
         let _ = tracing::subscriber::set_global_default(StderrLogger);
@@ -83,7 +82,7 @@ impl Subscriber for StderrLogger {
         }
         let mut text = LogLine::default();
         event.record(&mut text);
-        // One write a line; nobody can be told when standard error is gone.
+        // One write per line. A failure to write to standard error cannot be reported.
         let _ = std::io::Write::write_all(
             &mut std::io::stderr(),
             text.line(*event.metadata().level() == Level::ERROR).as_bytes(),
@@ -93,7 +92,7 @@ impl Subscriber for StderrLogger {
     fn exit(&self, _: &Id) {}
 }
 
-/// How much is written to standard error from now on, in the whole process: WH_LOG_...
+/// Sets the process-wide log level to a WH_LOG_ constant.
 ///
 /// # Safety
 /// `err` is null or points to a wh_error.
@@ -101,7 +100,7 @@ impl Subscriber for StderrLogger {
 pub unsafe extern "C" fn wh_log_level(level: u32, err: *mut wh_error) -> i32 {
     ffi_call(err, || {
         if level > WH_LOG_WARNINGS {
-            return Err(Error::invalid_arg(format!("there is no WH_LOG_ of {level}")));
+            return Err(Error::invalid_arg(format!("{level} is not a WH_LOG_ constant")));
         }
         LEVEL.store(level, Ordering::Relaxed);
         Ok(())

@@ -1,4 +1,4 @@
-//! The producer over the border: records go in batches, reports come in batches.
+//! The producer. Records and delivery reports cross the boundary in batches.
 #![allow(unsafe_code)]
 
 use crate::batch::{Batch, wh_view};
@@ -12,14 +12,13 @@ use std::time::Duration;
 use wellhead::{Event, Producer, ProducerRecord};
 use wellhead_base::{Code, Error, Result};
 
-/// One record to send. Its bytes lie together at `data_offset` of the arena: key, value, headers
-/// (as in wh_record); a length of -1 means null and takes no bytes, and any other negative length
-/// is INVALID_ARG. 64 bytes.
+/// A record to send. Its key, value and headers are adjacent at `data_offset` in the arena, as in
+/// wh_record. A length of -1 means null; any other negative length is INVALID_ARG. 64 bytes.
 #[repr(C)]
 #[derive(Clone, Copy, Default, Debug)]
 #[allow(non_camel_case_types)]
 pub struct wh_send {
-    /// Comes back in the report.
+    /// An opaque value that the delivery report returns.
     pub token: u64,
     /// Milliseconds since the Unix epoch; 0 is now.
     pub timestamp: i64,
@@ -38,7 +37,7 @@ pub struct wh_send {
 
 const _: () = assert!(size_of::<wh_send>() == 64);
 
-/// Opens a producer. Properties have librdkafka's names. Does not wait for a broker.
+/// Creates a producer without waiting for a broker. Properties use librdkafka's names.
 ///
 /// # Safety
 /// Pointers are valid for their lengths; `producer` points to a uint64_t; `err` is null or points
@@ -51,7 +50,7 @@ pub unsafe extern "C" fn wh_producer_new(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c).
+        // SAFETY: guaranteed by the caller (tested: table.c).
         let (props, out) = unsafe {
             (properties(properties_ptr, property_count)?, OutParam::new(producer, "the producer")?)
         };
@@ -63,10 +62,10 @@ pub unsafe extern "C" fn wh_producer_new(
     })
 }
 
-/// Queues a batch of records in order; never blocks. `results` gets one code per record, 0 for a
-/// queued one. Returns 0 when all are queued and PARTIAL (-158) when some were refused; on any
-/// other code nothing was queued and `results` is not written. From the first QUEUE_FULL (-184) on,
-/// every record is refused with it, so that order holds. All is copied before it returns.
+/// Copies and queues records in order without blocking. `results` receives one code per record, 0
+/// if it was queued. Returns 0 if all were queued and PARTIAL (-158) if some were rejected. On any
+/// other code, nothing was queued and `results` is not written. After the first QUEUE_FULL (-184),
+/// all later records get that code too, which preserves order.
 ///
 /// # Safety
 /// Pointers are valid for their lengths; `err` is null or points to a wh_error.
@@ -81,7 +80,7 @@ pub unsafe extern "C" fn wh_producer_send_batch(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c).
+        // SAFETY: guaranteed by the caller (tested: table.c).
         let (arena, records, results) = unsafe {
             (
                 array(arena, arena_len, "the arena")?,
@@ -102,8 +101,7 @@ pub unsafe extern "C" fn wh_producer_send_batch(
     })
 }
 
-/// The hot loop of producing; about what `Producer::send` costs, and one UTF-8 check per change of
-/// topic.
+/// The hot loop. It adds only one UTF-8 check per change of topic to the cost of `Producer::send`.
 fn send_all(producer: &Producer, arena: &[u8], records: &[wh_send], results: &mut [i16]) -> usize {
     let mut rejected = 0;
     let mut headers: Vec<(&str, Option<&[u8]>)> = Vec::new();
@@ -165,13 +163,13 @@ fn send_one<'a>(
     producer.send_at(&record, now_ms)
 }
 
-/// Reads packed headers; their count must fit their bytes exactly.
+/// Decodes headers. `count` headers must use exactly the given bytes.
 fn read_headers<'a>(
     mut rest: &'a [u8],
     count: u32,
     out: &mut Vec<(&'a str, Option<&'a [u8]>)>,
 ) -> Result<()> {
-    let bad = || Error::invalid_arg("a record's headers do not fit their bytes");
+    let bad = || Error::invalid_arg("a record's header_count does not match its header bytes");
     for _ in 0..count {
         let (lens, after) = rest.split_at_checked(8).ok_or_else(bad)?;
         let name_len = u32::from_ne_bytes([lens[0], lens[1], lens[2], lens[3]]) as usize;
@@ -187,10 +185,10 @@ fn read_headers<'a>(
     if rest.is_empty() { Ok(()) } else { Err(bad()) }
 }
 
-/// Waits up to `timeout_ms` (negative: for ever) for delivery reports and returns up to
-/// `max_reports` of them (one per batch of records); and, as WH_EVENT_ERROR, what went wrong and
-/// belongs to no record: a broker that cannot be reached, or none of them. Nothing of either: the
-/// handle is 0. Ends early when another thread closes the producer.
+/// Waits up to `timeout_ms` (negative: no limit) and returns up to `max_reports` delivery reports,
+/// one per record batch. Client errors, such as unreachable brokers, are returned as
+/// WH_EVENT_ERROR. The batch handle is 0 if there are neither. Returns early if another thread
+/// closes the producer.
 ///
 /// # Safety
 /// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to
@@ -205,7 +203,7 @@ pub unsafe extern "C" fn wh_producer_reports(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c).
+        // SAFETY: guaranteed by the caller (tested: table.c).
         let answer = unsafe { BatchOut::new(batch, view)? };
         let p = handle::producer(producer)?;
         let mut b = Batch::default();
@@ -223,8 +221,8 @@ pub unsafe extern "C" fn wh_producer_reports(
     })
 }
 
-/// With 0, reports are dropped as they come; then only wh_producer_outstanding and
-/// wh_producer_flush tell of delivery.
+/// With 0, delivery reports are discarded. Only wh_producer_outstanding and wh_producer_flush then
+/// show progress.
 ///
 /// # Safety
 /// `err` is null or points to a wh_error.
@@ -240,8 +238,8 @@ pub unsafe extern "C" fn wh_producer_set_reports(
     })
 }
 
-/// Sends what lingers and waits up to `timeout_ms` until all is delivered or failed; `remaining`
-/// gets what is still under way.
+/// Sends lingering records and waits up to `timeout_ms` until all are delivered or have failed.
+/// `remaining` receives the number still outstanding.
 ///
 /// # Safety
 /// `remaining` points to a uint64_t; `err` is null or points to a wh_error.
@@ -253,19 +251,19 @@ pub unsafe extern "C" fn wh_producer_flush(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c).
+        // SAFETY: guaranteed by the caller (tested: table.c).
         let out = unsafe { OutParam::new(remaining, "remaining")? };
         out.put(handle::producer(producer)?.flush(timeout(timeout_ms)) as u64);
         Ok(())
     })
 }
 
-/// Records queued or in flight; `waiting` (may be null) gets the records whose reports wait to be
-/// polled.
+/// Returns the number of queued and in-flight records. `waiting` (may be null) receives the number
+/// of records whose reports have not been polled.
 ///
 /// # Safety
-/// `outstanding` points to a uint64_t; `waiting` is null or does; `err` is null or points to a
-/// wh_error.
+/// `outstanding` points to a uint64_t; `waiting` is null or points to one; `err` is null or points
+/// to a wh_error.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn wh_producer_outstanding(
     producer: u64,
@@ -274,20 +272,20 @@ pub unsafe extern "C" fn wh_producer_outstanding(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c).
+        // SAFETY: guaranteed by the caller (tested: table.c).
         let out = unsafe { OutParam::new(outstanding, "outstanding")? };
         let p = handle::producer(producer)?;
         out.put(p.outstanding() as u64);
         if !waiting.is_null() {
-            // SAFETY: the caller's promise (tested: table.c).
+            // SAFETY: guaranteed by the caller (tested: table.c).
             unsafe { OutParam::new(waiting, "waiting")? }.put(p.reports_waiting() as u64);
         }
         Ok(())
     })
 }
 
-/// Fails what is queued (PURGE_QUEUE, -152) and, when asked, what is in flight (PURGE_INFLIGHT,
-/// -151).
+/// Fails queued records with PURGE_QUEUE (-152) if `queued` is set, and in-flight records with
+/// PURGE_INFLIGHT (-151) if `in_flight` is set.
 ///
 /// # Safety
 /// `err` is null or points to a wh_error.
@@ -317,7 +315,7 @@ pub unsafe extern "C" fn wh_fatal_error(client: u64, err: *mut wh_error) -> i32 
             _ => {
                 return Err(Error::new(
                     Code::INVALID_TYPE,
-                    "the handle is neither a producer's nor a consumer's",
+                    "the handle is not a producer or a consumer",
                 ));
             }
         };
@@ -348,15 +346,15 @@ pub unsafe extern "C" fn wh_producer_close(
     })
 }
 
-/// The descriptor that is readable while a producer's reports or a consumer's events wait. Poll it;
-/// do not read or close it. It lives as long as the handle.
+/// Returns a file descriptor that is readable while a producer has reports or a consumer has
+/// events. Poll it, but do not read or close it. It is valid until the handle is closed.
 ///
 /// # Safety
 /// `fd` points to an int32_t; `err` is null or points to a wh_error.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn wh_event_fd(client: u64, fd: *mut i32, err: *mut wh_error) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c).
+        // SAFETY: guaranteed by the caller (tested: table.c).
         let out = unsafe { OutParam::new(fd, "fd")? };
         out.put(match handle::get(client)? {
             Object::Producer(p) => p.event_fd(),
@@ -364,7 +362,7 @@ pub unsafe extern "C" fn wh_event_fd(client: u64, fd: *mut i32, err: *mut wh_err
             _ => {
                 return Err(Error::new(
                     Code::INVALID_TYPE,
-                    "the handle is neither a producer's nor a consumer's",
+                    "the handle is not a producer or a consumer",
                 ));
             }
         });

@@ -1,4 +1,4 @@
-//! What producers and consumers tell of themselves, under librdkafka's names.
+//! Producer and consumer statistics in librdkafka's JSON format.
 #![allow(unsafe_code)]
 
 use crate::batch::{Batch, wh_view};
@@ -8,9 +8,9 @@ use crate::lists::BatchOut;
 use wellhead_base::env::{Clock, SystemClock};
 use wellhead_base::{Code, Error};
 
-/// The statistics of a producer or a consumer, as statistics.interval.ms has them: the batch's
-/// arena is their JSON, whose "name" is the client's. Round trips are those since the call before.
-/// Does not block.
+/// Returns a producer's or consumer's statistics in the batch's arena, as the JSON of
+/// statistics.interval.ms. "name" is the client's name. Round-trip times cover the period since the
+/// previous call. Does not block.
 ///
 /// # Safety
 /// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to
@@ -23,7 +23,7 @@ pub unsafe extern "C" fn wh_stats(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c).
+        // SAFETY: guaranteed by the caller (tested: table.c).
         let answer = unsafe { BatchOut::new(batch, view)? };
         let wall_ms = SystemClock::default().wall_ms();
         let text = match handle::get(client)? {
@@ -32,7 +32,7 @@ pub unsafe extern "C" fn wh_stats(
             _ => {
                 return Err(Error::new(
                     Code::INVALID_TYPE,
-                    "the handle is neither a producer's nor a consumer's",
+                    "the handle is not a producer or a consumer",
                 ));
             }
         };

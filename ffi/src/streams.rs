@@ -1,7 +1,6 @@
-//! Stream programs over the border: plans as JSON down, states, figures and tables up.
+//! Streams applications: JSON plans, lifecycle, metrics and interactive queries.
 //!
-//! A table comes as an Arrow C stream that owns its columns, or as lines of JSON for a small one.
-//! Owns nothing but the wording of arguments: the facade's `streams` does the work.
+//! A table is returned as an Arrow C stream that owns its columns, or as JSON Lines.
 #![allow(unsafe_code)]
 
 use crate::batch::{Batch, wh_view};
@@ -18,15 +17,15 @@ use wellhead::streams::run::{App, Config, State};
 use wellhead::streams::{Chunk, Expr, Format, Keys, Plan};
 use wellhead_base::{Code, Error, Result};
 
-/// wh_streams_state: topics are made and the group is joined.
+/// wh_streams_state: creating topics and joining the group.
 pub const WH_STREAMS_STARTING: i32 = 0;
-/// wh_streams_state: state comes back.
+/// wh_streams_state: restoring state stores.
 pub const WH_STREAMS_RESTORING: i32 = 1;
-/// wh_streams_state: it runs.
+/// wh_streams_state: processing records.
 pub const WH_STREAMS_RUNNING: i32 = 2;
-/// wh_streams_state: it was stopped.
+/// wh_streams_state: stopped without an error.
 pub const WH_STREAMS_STOPPED: i32 = 3;
-/// wh_streams_state: it ended by an error, which wh_streams_wait_ended gives.
+/// wh_streams_state: failed; wh_streams_wait_ended returns the error.
 pub const WH_STREAMS_FAILED: i32 = 4;
 
 /// A table as an Arrow stream of one batch.
@@ -50,9 +49,8 @@ pub(crate) fn json_lines(chunk: &Chunk) -> Result<Batch> {
     Ok(Batch { arena, ..Batch::default() })
 }
 
-/// Checks a plan (JSON; docs/reference/streams.md) and describes what would run: subtopologies, nodes with
-/// their columns, stores, topics. The batch's arena is the text. A mistake is INVALID_ARG, and its
-/// message names what is meant.
+/// Validates a JSON plan (docs/reference/streams.md) and describes its subtopologies, nodes,
+/// columns, stores and topics as text in the batch's arena. An invalid plan returns INVALID_ARG.
 ///
 /// # Safety
 /// Pointers are valid for their lengths; `batch` points to a uint64_t, `view` is null or points to
@@ -66,15 +64,15 @@ pub unsafe extern "C" fn wh_streams_check(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c, streams.c).
+        // SAFETY: guaranteed by the caller (tested: table.c, streams.c).
         let (plan, answer) =
             unsafe { (text(plan, plan_len, "the plan")?, BatchOut::new(batch, view)?) };
         answer.put(Batch::text(Plan::from_json(plan)?.check()?.describe()))
     })
 }
 
-/// What a program that ran `old_plan` finds when it goes on with `plan`: the arena is JSON with the
-/// lists "kept", "added", "orphaned" and "changed" of stores and internal topics.
+/// Compares `plan` with `old_plan`. The batch's arena holds JSON with the stores and internal
+/// topics that are "kept", "added", "orphaned" and "changed".
 ///
 /// # Safety
 /// As wh_streams_check.
@@ -89,7 +87,7 @@ pub unsafe extern "C" fn wh_streams_diff(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c, streams.c).
+        // SAFETY: guaranteed by the caller (tested: table.c, streams.c).
         let (plan, old, answer) = unsafe {
             (
                 text(plan, plan_len, "the plan")?,
@@ -102,7 +100,7 @@ pub unsafe extern "C" fn wh_streams_diff(
     })
 }
 
-/// Reads SQL text of one expression: the arena is the JSON that a plan has for it.
+/// Parses a SQL expression. The batch's arena holds its JSON form for use in a plan.
 ///
 /// # Safety
 /// As wh_streams_check.
@@ -115,20 +113,26 @@ pub unsafe extern "C" fn wh_expr_parse(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c, streams.c).
+        // SAFETY: guaranteed by the caller (tested: table.c, streams.c).
         let (expr, answer) =
             unsafe { (text(expr, expr_len, "the expression")?, BatchOut::new(batch, view)?) };
         answer.put(Batch::text(json(&Expr::parse(expr)?)?))
     })
 }
 
-/// Runs SQL statements (docs/reference/streams.md) over a plan and the names of its streams and tables.
-/// `catalog` is a JSON list of entries, as an earlier call gave it; `{"name":"orders","node":3}` is
-/// enough to name a node of the plan, and a text of length 0 is an empty one. The arena is JSON:
-/// "plan", the plan with what the statements made; "catalog"; and "answers", one a statement:
-/// {"query":node,"kind":...} of SELECT, {"made":{"name":...,"node":...},"kind":...} of CREATE ...
-/// AS, {"rows":[[...]]} of SHOW and DESCRIBE, {"text":...} of EXPLAIN, else {"done":...}. A mistake
-/// is INVALID_ARG, names its line and column, and gives nothing.
+/// Applies SQL statements (docs/reference/sql.md) to a plan. `catalog` is the JSON list that an
+/// earlier call returned, or empty. An entry such as `{"name":"orders","node":3}` names a plan
+/// node.
+///
+/// The batch's arena holds JSON with the new "plan", the new "catalog", and one entry per statement
+/// in "answers":
+/// - SELECT: {"query":node,"kind":...}
+/// - CREATE ... AS: {"made":{"name":...,"node":...},"kind":...}
+/// - SHOW and DESCRIBE: {"rows":[[...]]}
+/// - EXPLAIN: {"text":...}
+/// - others: {"done":...}
+///
+/// An invalid statement returns INVALID_ARG with its line and column, and no batch.
 ///
 /// # Safety
 /// As wh_streams_check.
@@ -145,7 +149,7 @@ pub unsafe extern "C" fn wh_streams_sql(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c, streams.c).
+        // SAFETY: guaranteed by the caller (tested: table.c, streams.c).
         let (plan, catalog, sql, answer) = unsafe {
             (
                 text(plan, plan_len, "the plan")?,
@@ -159,16 +163,17 @@ pub unsafe extern "C" fn wh_streams_sql(
 }
 
 pub fn json(of: &impl serde::Serialize) -> Result<String> {
-    serde_json::to_string(of).map_err(|e| Error::new(Code::FAIL, format!("an answer as JSON: {e}")))
+    serde_json::to_string(of)
+        .map_err(|e| Error::new(Code::FAIL, format!("cannot encode the result as JSON: {e}")))
 }
 
-/// Starts a program: checks the plan and starts its thread. Properties are the program's
-/// (application.id, commit.interval.ms, state.dir, ...) and its clients'. Does not wait for a
-/// broker: wh_streams_wait_running does.
+/// Validates a plan and starts the application's thread. Properties configure the application
+/// (application.id, commit.interval.ms, state.dir, ...) and its clients. Does not wait for a
+/// broker; see wh_streams_wait_running.
 ///
 /// # Safety
 /// Pointers are valid for their lengths; `program` points to a uint64_t; `err` is null or points to
-/// a wh_error. The functions keep the promises of wh_function_call.
+/// a wh_error. The functions follow the contract of wh_function_call.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn wh_streams_start(
     plan: *const u8,
@@ -181,7 +186,7 @@ pub unsafe extern "C" fn wh_streams_start(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c, streams.c).
+        // SAFETY: guaranteed by the caller (tested: table.c, streams.c).
         let (plan, props, registered, out) = unsafe {
             (
                 text(plan, plan_len, "the plan")?,
@@ -216,7 +221,7 @@ pub unsafe extern "C" fn wh_registry_configure(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c).
+        // SAFETY: guaranteed by the caller (tested: table.c).
         let (url, props) = unsafe {
             (text(url, url_len, "the URL")?, properties(properties_ptr, property_count)?)
         };
@@ -241,7 +246,7 @@ pub unsafe extern "C" fn wh_streams_reset(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c).
+        // SAFETY: guaranteed by the caller (tested: table.c).
         let (props, answer) =
             unsafe { (properties(properties_ptr, property_count)?, BatchOut::new(batch, view)?) };
         log::init();
@@ -252,7 +257,7 @@ pub unsafe extern "C" fn wh_streams_reset(
     })
 }
 
-/// What the program is doing: `state` gets WH_STREAMS_...
+/// Writes the application's state, a WH_STREAMS_ constant, to `state`.
 ///
 /// # Safety
 /// `state` points to an int32_t; `err` is null or points to a wh_error.
@@ -263,7 +268,7 @@ pub unsafe extern "C" fn wh_streams_state(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c).
+        // SAFETY: guaranteed by the caller (tested: table.c).
         let out = unsafe { OutParam::new(state, "the state")? };
         out.put(match handle::program(program)?.state() {
             State::Starting => WH_STREAMS_STARTING,
@@ -276,8 +281,8 @@ pub unsafe extern "C" fn wh_streams_state(
     })
 }
 
-/// Waits up to `timeout_ms` (negative: for ever) until the program runs. The error by which it
-/// failed; STATE (-172) when it was stopped; TIMED_OUT (-185).
+/// Waits up to `timeout_ms` (negative: no limit) until the application is running. Otherwise
+/// returns its failure, STATE (-172) if it was stopped, or TIMED_OUT (-185).
 ///
 /// # Safety
 /// `err` is null or points to a wh_error.
@@ -290,8 +295,8 @@ pub unsafe extern "C" fn wh_streams_wait_running(
     ffi_call(err, || handle::program(program)?.wait_running(timeout(timeout_ms)))
 }
 
-/// Waits up to `timeout_ms` until the program ended. 0 when it was stopped, the error by which it
-/// failed, or TIMED_OUT (-185).
+/// Waits up to `timeout_ms` until the application ends. Returns 0 if it was stopped, its failure,
+/// or TIMED_OUT (-185).
 ///
 /// # Safety
 /// `err` is null or points to a wh_error.
@@ -304,7 +309,7 @@ pub unsafe extern "C" fn wh_streams_wait_ended(
     ffi_call(err, || handle::program(program)?.wait_ended(timeout(timeout_ms)))
 }
 
-/// The program's figures: the arena is a JSON object of numbers.
+/// Returns the application's metrics in the batch's arena, as a JSON object of numbers.
 ///
 /// # Safety
 /// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to
@@ -318,19 +323,21 @@ pub unsafe extern "C" fn wh_streams_metrics(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c).
+        // SAFETY: guaranteed by the caller (tested: table.c).
         let answer = unsafe { BatchOut::new(batch, view)? };
         let metrics = handle::program(program)?.metrics(timeout(timeout_ms))?;
         answer.put(Batch::text(json(&metrics)?))
     })
 }
 
-/// Rows that are in no answer since the program began, also of one that has ended: the arena is a
-/// JSON list, empty where there are none, with an object for each kind: "fate" (unreadable, late,
-/// partly_late or skipped; dead_letter and aside are those that the plan reads as dead letters and
-/// late rows), "source" (the topic, or the operator that had them), "count", "first" (one of them:
-/// "reason", and "partition" and "offset" where it is a record), and "text", all of it as a
-/// sentence.
+/// Reports the records dropped since the application started, even after it has ended. The batch's
+/// arena holds a JSON list with one object per source and reason:
+/// - "fate": unreadable, late, partly_late or skipped; or dead_letter and aside for records sent to
+///   the dead-letter and late side outputs
+/// - "source": the topic or operator
+/// - "count": the number of records
+/// - "first": the first one's "reason", and its "partition" and "offset" if it came from a topic
+/// - "text": a one-sentence summary
 ///
 /// # Safety
 /// As wh_streams_metrics.
@@ -343,7 +350,7 @@ pub unsafe extern "C" fn wh_streams_told(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c).
+        // SAFETY: guaranteed by the caller (tested: table.c).
         let answer = unsafe { BatchOut::new(batch, view)? };
         let told = handle::program(program)?.told(timeout(timeout_ms))?;
         answer.put(Batch::text(json(&told)?))
@@ -363,12 +370,12 @@ pub unsafe extern "C" fn wh_streams_commit(
     ffi_call(err, || handle::program(program)?.commit(timeout(timeout_ms)))
 }
 
-/// What the table of the plan's node `node` holds in this process, sorted by key, with a last
-/// column `_timestamp`. `stream` is overwritten with a stream of one batch, which belongs to the
-/// caller: it lives until its `release` is called, whatever becomes of the program.
+/// Returns this process's rows of the table at plan node `node`, sorted by key, with `_timestamp`
+/// as the last column. `stream` is overwritten with a one-batch Arrow stream. The caller must
+/// release it, and it may outlive the application.
 ///
 /// # Safety
-/// `stream` points to room for a struct ArrowArrayStream, which is not read; `err` is null or
+/// `stream` points to space for a struct ArrowArrayStream, which is not read; `err` is null or
 /// points to a wh_error.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn wh_streams_table(
@@ -379,20 +386,20 @@ pub unsafe extern "C" fn wh_streams_table(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c, streams.c).
+        // SAFETY: guaranteed by the caller (tested: table.c, streams.c).
         let out = unsafe { OutParam::new(stream, "the stream")? };
         out.put(arrow_stream(&handle::program(program)?.table(node, timeout(timeout_ms))?)?);
         Ok(())
     })
 }
 
-/// Some rows of a table, as wh_streams_table gives all. `keys` is JSON:
-/// {"from":[...],"to":[...],"after":[...],"limit":n}, each of which may be left out; a text of
-/// length 0 is all rows. Bounds are values of the key's columns in their order, or of the first of
-/// them, and both are included (a key alone is from and to at once); `after` is the whole key that
-/// the page before ended with. Timestamps are milliseconds, bytes base64. A table that is made of
-/// others (a filter, a join of two tables) is made of their rows when it is asked. What is read is
-/// what the program has processed, of one moment.
+/// Runs an interactive query: like wh_streams_table, for a key range. `keys` is empty for all rows,
+/// or JSON with any of {"from":[...],"to":[...],"after":[...],"limit":n}.
+///
+/// `from` and `to` are inclusive, and list the values of the key columns or of a prefix of them.
+/// Set both to look up one key. `after` is the full last key of the previous page. Timestamps are
+/// milliseconds and bytes are base64. Derived tables, such as filters and table joins, are computed
+/// on demand. The result is a consistent snapshot of what has been processed.
 ///
 /// # Safety
 /// As wh_streams_table; `keys` is valid for its length.
@@ -407,7 +414,7 @@ pub unsafe extern "C" fn wh_streams_find(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c, streams.c).
+        // SAFETY: guaranteed by the caller (tested: table.c, streams.c).
         let (keys, out) =
             unsafe { (text(keys, keys_len, "the keys")?, OutParam::new(stream, "the stream")?) };
         let program = handle::program(program)?;
@@ -416,8 +423,7 @@ pub unsafe extern "C" fn wh_streams_find(
     })
 }
 
-/// What wh_streams_table gives as text: the arena has a line for each row, a JSON object. For
-/// tables that are small.
+/// Like wh_streams_table, but returns JSON Lines in the batch's arena. Intended for small tables.
 ///
 /// # Safety
 /// As wh_streams_metrics.
@@ -431,15 +437,15 @@ pub unsafe extern "C" fn wh_streams_table_json(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        // SAFETY: the caller's promise (tested: table.c, streams.c).
+        // SAFETY: guaranteed by the caller (tested: table.c, streams.c).
         let answer = unsafe { BatchOut::new(batch, view)? };
         answer.put(json_lines(&handle::program(program)?.table(node, timeout(timeout_ms))?)?)
     })
 }
 
-/// Commits, leaves the group and ends the program; waits up to `timeout_ms`. The handle stays open:
-/// state and error can still be asked. Returns the error by which the program failed, or TIMED_OUT
-/// (-185) while it still stops.
+/// Commits, leaves the group and stops the application, waiting up to `timeout_ms`. The handle
+/// stays open for reading the state and error. Returns the application's failure, or TIMED_OUT
+/// (-185) if it is still stopping.
 ///
 /// # Safety
 /// `err` is null or points to a wh_error.
@@ -448,10 +454,9 @@ pub unsafe extern "C" fn wh_streams_stop(program: u64, timeout_ms: i32, err: *mu
     ffi_call(err, || handle::program(program)?.stop(timeout(timeout_ms)))
 }
 
-/// Stops the program and closes its handle. Returns what wh_streams_stop does, and the handle is
-/// closed whatever that is. After TIMED_OUT (-185) a function may still be at work: its context is
-/// in use until its `release` is called. From a function of the program it is refused (STATE,
-/// -172), and the handle stays open.
+/// Like wh_streams_stop, but also closes the handle, whatever the result. After TIMED_OUT (-185), a
+/// user-defined function may still be running: its context is in use until `release` is called. A
+/// call from such a function returns STATE (-172) and leaves the handle open.
 ///
 /// # Safety
 /// `err` is null or points to a wh_error.

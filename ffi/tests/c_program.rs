@@ -1,9 +1,9 @@
-//! Builds the programs of ffi/tests/c against the committed header and the shared library, and runs
-//! them: records there and back (abi.c), every function with every bad handle and argument
-//! (table.c), threads over one handle (threads.c), stream programs and their functions (streams.c),
-//! and what a person writes by hand (plain.c). Under AddressSanitizer when the machine's C compiler
-//! has it; `make asan` builds the library itself with it, too, and names it in WELLHEAD_ASAN_LIB.
-//! Without a C compiler the tests say so and are skipped.
+//! Builds and runs the C programs in ffi/tests/c against the committed header and the shared
+//! library: round trips (abi.c), invalid handles and arguments (table.c), concurrency (threads.c),
+//! streams (streams.c) and convenience functions (plain.c).
+//!
+//! They use AddressSanitizer if the C compiler has it. `make asan` also instruments the library and
+//! passes it in WELLHEAD_ASAN_LIB. Without a C compiler, the tests are reported as skipped.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -12,8 +12,8 @@ use std::time::{Duration, Instant};
 
 /// What `rustc --print native-static-libs` names for this library.
 const SYSTEM_LIBRARIES: &[&str] = &["-lgcc_s", "-lutil", "-lrt", "-lpthread", "-lm", "-ldl", "-lc"];
-/// Nothing here takes a tenth of it.
-const PATIENCE: Duration = Duration::from_secs(300);
+/// More than ten times the longest expected run.
+const TIMEOUT: Duration = Duration::from_secs(300);
 
 fn here() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -30,7 +30,7 @@ fn library(folder: &Path) -> Vec<PathBuf> {
     if let Some(lib) = sanitized_library() {
         return vec![lib];
     }
-    // It lies beside the test, or one folder up when it was asked for by name.
+    // Cargo puts it next to the test binary, or one folder up if it was built as a named target.
     let exe = std::env::current_exe().unwrap();
     let deps = exe.parent().unwrap();
     let built = [deps.join("libwellhead_c.so"), deps.join("../libwellhead_c.so")]
@@ -43,7 +43,7 @@ fn library(folder: &Path) -> Vec<PathBuf> {
     vec![link, format!("-Wl,-rpath,{}", folder.display()).into()]
 }
 
-/// Tells the person and, where `make test` gathers them, the list of skipped tests.
+/// Prints the reason, and adds it to the list of skipped tests that `make test` shows.
 fn skip(why: &str) {
     println!("skipped: {why}");
     let list = here().join("../build");
@@ -65,7 +65,7 @@ struct Program {
 }
 
 impl Program {
-    /// None: this machine cannot, and was told so.
+    /// Returns `None`, and reports a skip, if there is no C compiler.
     fn build(name: &str) -> Option<Program> {
         let tmp = tempfile::tempdir().unwrap();
         let cc = std::env::var("CC").unwrap_or_else(|_| "cc".into());
@@ -123,7 +123,7 @@ impl Program {
             })
         };
         let (out, err) = (read(Box::new(out)), read(Box::new(err)));
-        let end = Instant::now() + PATIENCE;
+        let end = Instant::now() + TIMEOUT;
         let mut hangs = false;
         let status = loop {
             if let Some(status) = child.try_wait().unwrap() {
@@ -170,34 +170,34 @@ fn the_abi_holds_in_c() {
 }
 
 #[test]
-fn the_sanitizer_sees() {
+fn the_sanitizer_detects_use_after_free() {
     let Some(program) = Program::build("abi.c") else { return };
     let kinds = [("program", program.asan), ("library", sanitized_library().is_some())];
     for (kind, _) in kinds.iter().filter(|k| k.1) {
         let ran = program.run(&[kind]);
-        let said = String::from_utf8_lossy(&ran.stderr);
+        let output = String::from_utf8_lossy(&ran.stderr);
         assert!(
-            !ran.status.success() && said.contains("heap-use-after-free"),
-            "{kind}: {}\n{said}",
+            !ran.status.success() && output.contains("heap-use-after-free"),
+            "{kind}: {}\n{output}",
             ran.status
         );
     }
 }
 
 #[test]
-fn a_close_meets_calls_of_other_threads() {
+fn close_is_safe_during_concurrent_calls() {
     let Some(program) = Program::build("threads.c") else { return };
     program.holds(&[&seed()]);
 }
 
 #[test]
-fn stream_programs_and_their_functions_hold() {
+fn streams_applications_and_callbacks() {
     let Some(program) = Program::build("streams.c") else { return };
     program.holds(&[]);
 }
 
 #[test]
-fn what_is_written_by_hand_is_short() {
+fn convenience_functions_and_macros() {
     let Some(program) = Program::build("plain.c") else { return };
     program.holds(&[]);
 }
@@ -250,10 +250,10 @@ fn functions() -> Vec<(String, bool)> {
 fn every_function_refuses_every_bad_handle_and_argument() {
     let Some(program) = Program::build("table.c") else { return };
     let out = program.holds(&[&seed()]);
-    let said = |what: &str| {
+    let output = |what: &str| {
         out.lines().filter_map(|l| l.strip_prefix(what)).map(str::to_owned).collect::<BTreeSet<_>>()
     };
-    let (rows, arguments) = (said("row "), said("argument "));
+    let (rows, arguments) = (output("row "), output("argument "));
     let functions = functions();
     assert!(functions.len() > 30, "the header was not read: {functions:?}");
     // They cannot fail.

@@ -1,5 +1,5 @@
-//! What is generated from this crate and from the code table is committed; here it is made anew and
-//! compared. `WELLHEAD_REGENERATE=1 cargo test -p wellhead-ffi --test generated` writes it.
+//! Checks that the committed C header and Go error constants are current. To update them, run
+//! `WELLHEAD_REGENERATE=1 cargo test -p wellhead-ffi --test generated`.
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -81,7 +81,7 @@ fn the_error_constants_of_go_are_the_code_table() {
         writeln!(out, "\t{name}:{:pad$}{text:?},", "", pad = width + 1 - name.len()).unwrap();
     }
     out.push_str("}\n\nvar errorRetriable = map[ErrorCode]bool{\n");
-    // As the flags of an error say it.
+    // Uses the same rule as WH_FLAG_RETRIABLE.
     let again =
         |r: &&(String, i16, &str, bool)| flags(&Error::code(Code(r.1))) & WH_FLAG_RETRIABLE != 0;
     let again: Vec<_> = rows.iter().filter(again).map(|r| &r.0).collect();

@@ -346,7 +346,8 @@ func TestProducerMetadataAndOffsets(t *testing.T) {
 
 // Programs start `go func() { for range p.Events() {} }()`, which may first run during Close.
 func TestFirstEventsCallDuringClose(t *testing.T) {
-	p := testProducer(t, testBroker(t), nil)
+	p, err := NewProducer(&ConfigMap{"bootstrap.servers": testBroker(t).BootstrapServers()})
+	must(t, err)
 	p.routines.Add(1) // Holds Close between its two critical sections.
 	go func() {
 		defer p.routines.Done()

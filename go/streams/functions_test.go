@@ -147,7 +147,7 @@ func TestFunctionsThatFail(t *testing.T) {
 		{"two of a name", func(_ *TestDriver, in *Batch) (*Batch, error) { return one(in).Keep(one(in), "x"), nil }, []string{`two columns "x"`}},
 		{"text that is none", func(_ *TestDriver, in *Batch) (*Batch, error) {
 			return one(in).AddStrings("z", []string{"\xff"}, nil), nil
-		}, []string{"not whole"}},
+		}, []string{"invalid columns"}},
 		{"more rows without times", func(_ *TestDriver, in *Batch) (*Batch, error) {
 			return NewBatch().AddInt64s("x", make([]int64, 2), nil), nil
 		}, []string{"_timestamp"}},

@@ -1,4 +1,4 @@
-//! The admin's operations about settings and the cluster itself, as JSON.
+//! Admin operations on configs and the cluster.
 
 use super::{RequestField, broker, error};
 use serde_json::{Map, Value, json};
@@ -60,7 +60,7 @@ pub(super) fn incremental_alter_configs(
                 1 => AlterOp::Delete,
                 2 => AlterOp::Append,
                 3 => AlterOp::Subtract,
-                n => return Err(Error::invalid_arg(format!("there is no config operation {n}"))),
+                n => return Err(Error::invalid_arg(format!("unknown config operation {n}"))),
             };
             Ok(ConfigChange {
                 name: c.get("name").text()?.to_owned(),

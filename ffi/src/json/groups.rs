@@ -1,4 +1,4 @@
-//! The admin's operations about groups and their offsets, as JSON.
+//! Admin operations on consumer groups and their offsets.
 
 use super::{RequestField, broker, error, outcomes, partitions};
 use serde_json::{Map, Value, json};

@@ -1,4 +1,4 @@
-//! The admin's operations about who may do what, and elections of leaders, as JSON.
+//! Admin operations on ACLs, SCRAM credentials and leader election.
 
 use super::{RequestField, error, optional_error};
 use serde_json::{Value, json};
@@ -9,8 +9,7 @@ use wellhead_base::{Code, Error, Result};
 
 impl RequestField<'_> {
     fn byte(&self, default: i8) -> Result<i8> {
-        i8::try_from(self.int(i64::from(default))?)
-            .map_err(|_| self.type_error("a number of 8 bits"))
+        i8::try_from(self.int(i64::from(default))?).map_err(|_| self.type_error("an 8-bit integer"))
     }
     fn string(&self) -> Result<String> {
         self.text().map(str::to_owned)
@@ -128,10 +127,7 @@ pub(super) fn call(
             done.iter().map(row).collect()
         }
         _ => {
-            return Err(Error::new(
-                Code::INVALID_ARG,
-                format!("there is no admin operation \"{op}\""),
-            ));
+            return Err(Error::new(Code::INVALID_ARG, format!("unknown admin operation \"{op}\"")));
         }
     })
 }

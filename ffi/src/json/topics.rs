@@ -1,4 +1,4 @@
-//! The admin's operations about topics and their partitions, as JSON.
+//! Admin operations on topics and partitions.
 
 use super::{RequestField, error, outcomes, partitions, topic};
 use serde_json::{Map, Value, json};
